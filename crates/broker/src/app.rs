@@ -96,7 +96,8 @@ pub struct App {
 impl App {
     /// The broker's services, for a gRPC server or for callers in this process.
     pub fn routes(&self) -> Routes {
-        let control = BrokerControlServer::new(Control::new(self.broker.clone(), self.backup.clone()))
+        let control = Control::new(self.broker.clone(), self.backup.clone(), self.mirrors.clone());
+        let control = BrokerControlServer::new(control)
             .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         let groups = Groups::new(

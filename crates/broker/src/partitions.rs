@@ -29,7 +29,7 @@ use tracing::{debug, error, warn};
 
 use crate::broker_context::{BrokerContext, PartitionEvent};
 use crate::config::BrokerConfig;
-use crate::partition::Partition;
+use crate::partition::{MirrorRole, Partition};
 use dir_moves::DirMoves;
 use reassignments::Reassignments;
 pub use replica_events::{broker_state, metadata_applied};
@@ -210,7 +210,7 @@ impl Partitions {
             }
         };
         let partition = self.new_partition(key, topic, config.clone(), log);
-        partition.set_mirror_role(image.mirrors().partition(key).into());
+        partition.set_mirror_role(MirrorRole::of(image.mirrors(), key));
         partition.set_copied(self.has_future_log(key));
         self.hosted.write().insert(key, partition.clone());
         if let Some(error) = partition.log().quarantined() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strom_client::{CallError, ControllerClient, RetrySafety};
 use strom_proto::v1;
-use strom_types::{BrokerEpoch, BrokerId};
+use strom_types::{BrokerEpoch, BrokerId, ProducerId};
 use tokio::sync::Mutex;
 
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,6 +32,14 @@ impl ProducerIds {
     pub(crate) fn beginning_with(mut self, block: std::ops::Range<i64>) -> Self {
         self.block = Mutex::new(block);
         self
+    }
+
+    /// Gives up a block from before the cluster had its own range. A mirror cannot forward the writes of such ids.
+    pub(crate) async fn discard_colliding(&self) {
+        let mut block = self.block.lock().await;
+        if ProducerId(block.start).may_collide() {
+            *block = 0..0;
+        }
     }
 
     /// Returns an id that no other producer of this cluster has.

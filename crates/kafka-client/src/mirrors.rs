@@ -15,14 +15,32 @@ pub const MIRRORS_LEVEL: i16 = 8;
 /// What to do with a mirror or its topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MirrorAction {
-    Create = 1,
-    Delete = 2,
+    Create {
+        /// Leaders forward clients' writes to the source until the promotion, and copy new records back after it.
+        forwards_writes: bool,
+    },
+    Delete,
     /// Make topics ordinary ones once they have all records of the source.
-    Promote = 3,
+    Promote,
     /// Make topics ordinary ones without the source.
-    FailOver = 4,
-    /// End promotions that are not complete.
-    Cancel = 5,
+    FailOver,
+    /// End promotions and reverts that are not complete.
+    Cancel,
+    /// Make promoted topics follow the source again, once it has all records.
+    Revert,
+}
+
+impl MirrorAction {
+    fn id(self) -> i8 {
+        match self {
+            Self::Create { .. } => 1,
+            Self::Delete => 2,
+            Self::Promote => 3,
+            Self::FailOver => 4,
+            Self::Cancel => 5,
+            Self::Revert => 6,
+        }
+    }
 }
 
 /// The state of a mirrored partition.
@@ -33,6 +51,9 @@ pub enum CopyState {
     FailingOver,
     Promoted,
     Failed,
+    Reverting,
+    /// Promoted, and its records can no longer be copied back.
+    Diverged,
 }
 
 /// Names or regular expressions of a change. Only a new mirror has more than topics.
@@ -53,10 +74,17 @@ impl CopyState {
             Self::FailingOver,
             Self::Promoted,
             Self::Failed,
+            Self::Reverting,
+            Self::Diverged,
         ];
         usize::try_from(state)
             .ok()
             .and_then(|index| states.get(index).copied())
+    }
+
+    /// Whether clients' writes are appended here.
+    pub fn is_writable(self) -> bool {
+        matches!(self, Self::Promoted | Self::Reverting | Self::Diverged)
     }
 }
 
@@ -73,7 +101,11 @@ impl Client {
         let texts = |texts: &[String]| texts.iter().map(|text| ByteStr::from(text.clone())).collect();
         let build = |_: i16, deadline: Deadline| AlterMirrorRequest {
             mirror: ByteStr::from(mirror.to_owned()),
-            action: action as i8,
+            action: action.id(),
+            forward_writes: action
+                == MirrorAction::Create {
+                    forwards_writes: true,
+                },
             topics: texts(&names.topics),
             excluded_topics: texts(&names.excluded_topics),
             groups: texts(&names.groups),

@@ -96,6 +96,20 @@ impl Client {
         Ok(found)
     }
 
+    /// The first and the next offset of a partition, without retries.
+    pub async fn extent_at(&self, leader: i32, key: &TopicPartition) -> Result<(Offset, Offset), KafkaError> {
+        let deadline = self.deadline();
+        let connection = self.broker(leader, deadline).await?;
+        let list = async |timestamp| {
+            let wanted = OffsetSpecs::from([(key.clone(), timestamp)]);
+            let request = |version| list_request(&wanted, false, version, deadline);
+            let response = connection.call(deadline, request).await?;
+            let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
+            listed(key, answers.next().ok_or_else(|| no_leader("offsets", &wanted))?)
+        };
+        tokio::try_join!(list(EARLIEST), list(LATEST))
+    }
+
     /// The end offsets of these topics' partitions, without retries. Partitions whose leader does not answer are left
     /// out.
     pub async fn available_end_offsets(&self, topics: &[TopicView]) -> Offsets {

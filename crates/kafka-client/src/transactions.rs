@@ -140,26 +140,50 @@ impl Client {
         producer: MarkedProducer,
     ) -> Result<(), KafkaError> {
         let subject = format!("the transaction of producer {} in {key}", producer.id);
-        let build = |_: i16, _: Deadline| WriteTxnMarkersRequest {
-            markers: vec![WritableTxnMarker {
-                producer_id: producer.id,
-                producer_epoch: producer.epoch,
-                transaction_result: false,
-                topics: vec![WritableTxnMarkerTopic {
-                    name: ByteStr::from(key.topic.to_string()),
-                    partition_indexes: vec![key.partition],
-                }],
-                coordinator_epoch: producer.coordinator_epoch,
-                ..Default::default()
-            }],
-        };
-        let failure = |response: &WriteTxnMarkersResponse| {
-            let topics = response.markers.iter().flat_map(|marker| &marker.topics);
-            let mut partitions = topics.flat_map(|topic| &topic.partitions);
-            partitions.find_map(|partition| KafkaError::from_code(&subject, partition.error_code, None))
-        };
+        let build = |_: i16, _: Deadline| abort_markers(key, &[producer]);
+        let failure = |response: &WriteTxnMarkersResponse| marker_failure(&subject, response);
         self.request_ok(Target::Broker(leader), &subject, build, failure)
             .await?;
         Ok(())
     }
+
+    /// Writes one abort marker for each producer, in their order. The request is never repeated, because each marker
+    /// takes an offset.
+    pub async fn write_abort_markers(
+        &self,
+        leader: i32,
+        key: &TopicPartition,
+        producers: &[MarkedProducer],
+    ) -> Result<(), KafkaError> {
+        let deadline = self.deadline();
+        let connection = self.broker(leader, deadline).await?;
+        let response = connection
+            .call(deadline, |_| abort_markers(key, producers))
+            .await?;
+        marker_failure(&format!("markers in {key}"), &response).map_or(Ok(()), Err)
+    }
+}
+
+fn abort_markers(key: &TopicPartition, producers: &[MarkedProducer]) -> WriteTxnMarkersRequest {
+    let topic = ByteStr::from(key.topic.to_string());
+    let markers = producers.iter().map(|producer| WritableTxnMarker {
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        transaction_result: false,
+        topics: vec![WritableTxnMarkerTopic {
+            name: topic.clone(),
+            partition_indexes: vec![key.partition],
+        }],
+        coordinator_epoch: producer.coordinator_epoch,
+        ..Default::default()
+    });
+    WriteTxnMarkersRequest {
+        markers: markers.collect(),
+    }
+}
+
+fn marker_failure(subject: &str, response: &WriteTxnMarkersResponse) -> Option<KafkaError> {
+    let topics = response.markers.iter().flat_map(|marker| &marker.topics);
+    let mut partitions = topics.flat_map(|topic| &topic.partitions);
+    partitions.find_map(|partition| KafkaError::from_code(subject, partition.error_code, None))
 }

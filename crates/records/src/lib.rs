@@ -19,6 +19,7 @@ mod leader_epoch;
 mod legacy;
 mod policy;
 mod record;
+mod resend;
 mod search;
 mod validate;
 mod varint;
@@ -47,6 +48,7 @@ pub use legacy::{
 };
 pub use policy::ProducePolicy;
 pub use record::{Headers, MAX_DECOMPRESSED_BYTES, Record, RecordHeader, RecordIter};
+pub use resend::{Resend, ResendError, as_produced, resend_at};
 pub use search::{find_timestamp, offset_of_max_timestamp};
 pub use validate::{ReceivedBatch, validate_produce};
 pub use varint::{put_varlong, take_varlong};

@@ -36,8 +36,9 @@ pub use log_copy::{CopiedLog, CopyState, LogCopy};
 pub use log_view::{EpochEnd, EpochStart, LogPosition, LogUnreadable, LogView, RemoteEnd};
 pub use metadata::{BrokerState, IsrMember, PartitionState, RecoveryState, ReplicaConfig};
 pub use mirror::{
-    BatchIdentity, CopyPosition, MirrorCopy, MirrorEffect, MirrorFailure, MirrorGoal, MirrorStatus,
-    MirrorWait, SourceExtent, SourceLeader, SourceRecords,
+    BatchIdentity, CopyPosition, ForwardOutcome, ForwardedWrite, LATE_WRITE_MAX, MirrorCopy, MirrorEffect,
+    MirrorFailure, MirrorGoal, MirrorRules, MirrorStatus, MirrorWait, ReverseCopy, ReverseEnd, ReverseReply,
+    ReverseRequest, SourceExtent, SourceLeader, SourceRecords, SourceSequences, WriteQueue, WriteRoute,
 };
 pub use query::{AckWait, Acks, AcksState, FetchBounds, OUTCOME_UNKNOWN};
 pub use replica::Replica;

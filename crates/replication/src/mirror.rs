@@ -4,26 +4,39 @@
 //! still lose in a clean election. It is pure: the caller sends its requests, reports the replies and carries out the
 //! effects.
 
+mod forwarding;
 mod identity;
 mod promotion;
+mod reverse;
+mod rules;
+mod source_sequences;
 mod status;
+mod switch;
 #[cfg(test)]
 mod tests;
+mod write_queue;
 
 use std::time::Duration;
 
 use strom_types::{Mono, Offset};
 
+pub use forwarding::{ForwardOutcome, ForwardedWrite, WriteRoute};
 pub use identity::BatchIdentity;
+pub use reverse::{ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest};
+pub use rules::Rules as MirrorRules;
+pub use source_sequences::SourceSequences;
 pub use status::{MirrorFailure, MirrorStatus, MirrorWait};
+pub use switch::LATE_WRITE_MAX;
+pub use write_queue::WriteQueue;
 
+use forwarding::Forwarding;
 use promotion::Promotion;
 
 /// Evidence that the source has lost records must last this long, since a deposed leader may still answer.
 const CONFIRM_AFTER: Duration = Duration::from_secs(10);
 /// The pause after the first error. It doubles up to the second value.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How often a promotion checks whether an open transaction has ended.
 const TRANSACTION_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the source of a promoted partition is checked for late records.
@@ -47,6 +60,8 @@ pub struct CopyPosition {
     pub start: Offset,
     pub end: Offset,
     pub high_watermark: Offset,
+    /// The last stable offset.
+    pub stable_end: Offset,
     pub has_open_transaction: bool,
 }
 
@@ -120,9 +135,11 @@ pub struct MirrorCopy {
     complete_at: Option<Mono>,
     written_at: Option<Mono>,
     missed: i64,
+    /// Records that were written to the source, and not through this copy.
+    direct: i64,
     has_ended: bool,
-    #[cfg(test)]
-    broken: Option<tests::Mutant>,
+    forwarding: Option<Forwarding>,
+    rules: MirrorRules,
 }
 
 impl MirrorCopy {
@@ -145,23 +162,26 @@ impl MirrorCopy {
             complete_at: None,
             written_at: None,
             missed: 0,
+            direct: 0,
             has_ended: false,
-            #[cfg(test)]
-            broken: None,
+            forwarding: None,
+            rules: MirrorRules::default(),
         }
     }
 
-    /// Call this when the metadata has changed the goal.
+    /// Breaks the rules that are switched off, for mutation tests.
+    #[cfg(any(test, feature = "mutants"))]
+    #[must_use]
+    pub fn with_rules(self, rules: MirrorRules) -> Self {
+        MirrorCopy { rules, ..self }
+    }
+
+    /// Call this when the partition's state in the metadata has changed. An earlier report then has no effect any more.
     pub fn set_goal(&mut self, goal: MirrorGoal) {
-        if goal != self.goal {
-            self.goal = goal;
-            self.promotion = Promotion::default();
-            self.has_ended = false;
+        (self.goal, self.promotion, self.has_ended) = (goal, Promotion::default(), false);
+        if let Some(forwarding) = &mut self.forwarding {
+            forwarding.switch = switch::Switch::default();
         }
-    }
-
-    pub fn goal(&self) -> MirrorGoal {
-        self.goal
     }
 
     fn follows_source(&self) -> bool {
@@ -176,10 +196,26 @@ impl MirrorCopy {
             MirrorGoal::Copy => self.is_out_of_range,
             MirrorGoal::Promote => {
                 let is_compared = self.last_batch.is_none() || self.compared_with.is_some();
-                self.is_out_of_range || (is_compared && self.promotion.needs_end(now))
+                self.is_out_of_range
+                    || (is_compared && self.is_source_idle() && self.promotion.needs_end(now))
             }
         };
         is_wanted && !self.has_ended && now >= self.resume_after
+    }
+
+    /// Whether this copy adds nothing to the source now, and will not before the promotion.
+    fn is_source_idle(&self) -> bool {
+        self.forwarding.as_ref().is_none_or(|forwarding| {
+            let waits = forwarding.has_writes_in_flight() && self.rules.promotion_waits_for_writes;
+            forwarding.switch.holds_writes() && !waits
+        })
+    }
+
+    /// Whether clients' writes may depend on a fetch that [`next_fetch`](Self::next_fetch) does not allow yet, or on a
+    /// quick reply. Fetches from the same broker should then not wait long.
+    pub fn is_urgent(&self, log: &CopyPosition) -> bool {
+        let waits = self.complete_at.is_none() || log.high_watermark < self.awaited;
+        waits && self.forwarding.is_some() && self.follows_source() && self.problem.is_none()
     }
 
     /// The offset to fetch from `leader` now, if any.
@@ -197,7 +233,7 @@ impl MirrorCopy {
 
     /// Whether the source's leader is known to have the last batch of the copy.
     fn is_compared_with(&self, leader: SourceLeader) -> bool {
-        self.last_batch.is_none() || self.compared_with == Some(leader) || !self.may_compare()
+        self.last_batch.is_none() || self.compared_with == Some(leader) || !self.rules.compare_with_new_leader
     }
 
     /// Handles fetched records.
@@ -230,7 +266,7 @@ impl MirrorCopy {
         };
         if self.compared_with != Some(fetched.leader) {
             if let Some(last) = self.last_batch.filter(|last| !last.agrees_with(&first))
-                && self.may_compare()
+                && self.rules.compare_with_new_leader
             {
                 return self.fail(
                     MirrorFailure::Diverged {
@@ -287,7 +323,7 @@ impl MirrorCopy {
                 self.compared_with = None;
             } else if extent.end < log.end {
                 self.is_out_of_range = true;
-            } else {
+            } else if self.is_source_idle() {
                 self.promotion.set_end(extent.end);
                 self.on_progress(now, log, effects);
             }
@@ -342,7 +378,12 @@ impl MirrorCopy {
     fn source_answered(&mut self, now: Mono, extent: SourceExtent) {
         self.problem = None;
         self.pause = PAUSE_MIN;
-        if self.extent.is_some_and(|known| extent.end > known.end) {
+        let direct = match &mut self.forwarding {
+            Some(forwarding) => forwarding.count_direct(now, extent.end),
+            None => self.extent.map_or(0, |known| extent.end - known.end),
+        };
+        if direct > 0 {
+            self.direct += direct;
             self.written_at = Some(now);
         }
         self.extent = Some(extent);
@@ -359,7 +400,7 @@ impl MirrorCopy {
         }
     }
 
-    /// Call this when the log or its high watermark has changed, and when the goal has.
+    /// Call this regularly, and when the log, its high watermark or the goal has changed.
     pub fn on_progress(&mut self, now: Mono, log: &CopyPosition, effects: &mut Vec<MirrorEffect>) {
         if self.has_ended {
             return;
@@ -373,7 +414,9 @@ impl MirrorCopy {
             }
             MirrorGoal::FailOver => is_replicated,
             MirrorGoal::Promote => {
-                let is_complete = self.promotion.is_reached(log.end) || !self.asks_for_end();
+                let has_forwarded = self.hold_writes(now, log);
+                let has_end = self.promotion.is_reached(log.end) || !self.rules.promotion_asks_for_end;
+                let is_complete = has_forwarded && has_end;
                 if is_complete && is_replicated && log.has_open_transaction {
                     // Its producer may write more, so the end is asked for again.
                     self.promotion.ask_again(now + TRANSACTION_INTERVAL);
@@ -387,20 +430,18 @@ impl MirrorCopy {
         }
     }
 
-    /// Call this if a report to the controllers was definitely refused. The copy then continues.
-    pub fn report_refused(&mut self) {
-        self.has_ended = false;
-        self.promotion = Promotion::default();
-    }
-
-    #[cfg(not(test))]
-    fn may_compare(&self) -> bool {
-        true
-    }
-
-    #[cfg(not(test))]
-    fn asks_for_end(&self) -> bool {
-        true
+    /// Begins or ends an attempt of a promotion. Returns whether the log has all forwarded writes, and new ones wait.
+    fn hold_writes(&mut self, now: Mono, log: &CopyPosition) -> bool {
+        let may_begin = self.is_current(now) && !log.has_open_transaction;
+        let Some(forwarding) = &mut self.forwarding else {
+            return true;
+        };
+        let may_continue = now >= forwarding.late_writes_until || !self.rules.wait_for_late_writes;
+        if !forwarding.switch.advance(now, may_begin, may_continue) {
+            self.promotion = Promotion::default();
+            return false;
+        }
+        forwarding.is_copied(log.end) || !self.rules.promotion_waits_for_writes
     }
 }
 

@@ -7,6 +7,7 @@ mod epochs;
 mod error_code;
 mod identity;
 mod ids;
+mod mirror_producers;
 mod producer_order;
 mod rules;
 mod time;

@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use bytes::Bytes;
 use strom_cluster::codes::*;
 use strom_cluster::group::{Member, wait_coordinator};
 use strom_cluster::raw::RawClient;
@@ -23,9 +24,12 @@ const MIRROR: &str = "old";
 const CREATE: i8 = 1;
 const PROMOTE: i8 = 3;
 const FAIL_OVER: i8 = 4;
+const REVERT: i8 = 6;
 /// The states of DescribeMirrors.
+const COPYING: i8 = 0;
 const PROMOTED: i8 = 3;
 const FAILED: i8 = 4;
+const DIVERGED: i8 = 6;
 
 async fn source() -> Cluster {
     let cluster = Cluster::builder().start().await;
@@ -50,8 +54,13 @@ async fn target(source: &Cluster, folder: &TempDir) -> Cluster {
 
 /// Creates the mirror for the topic and all groups, or changes the topic. Returns the error code.
 async fn alter(cluster: &Cluster, action: i8) -> i16 {
+    alter_with(cluster, action, false).await
+}
+
+async fn alter_with(cluster: &Cluster, action: i8, forward_writes: bool) -> i16 {
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     let request = AlterMirrorRequest {
+        forward_writes,
         mirror: MIRROR.into(),
         action,
         topics: vec![TOPIC.into()],
@@ -189,4 +198,137 @@ async fn a_recreated_topic_ends_the_copy_which_can_then_be_used() {
         .map(|(_, value)| value.clone())
         .collect::<Vec<_>>();
     assert_eq!(values, ["a", "b", "c"]);
+}
+
+/// A cluster that forwards writes to the source, and has copied it.
+async fn forwarding_target(source: &Cluster, folder: &TempDir) -> Cluster {
+    let mut target = target(source, folder).await;
+    target.allow_log("mirror");
+    target.allow_log("copied");
+    assert_eq!(alter_with(&target, CREATE, true).await, NONE);
+    wait_copied(source, &target).await;
+    target
+}
+
+/// Writes to the first partition as a client does, which retries. Returns the offset.
+async fn write(cluster: &Cluster, records: Bytes) -> i64 {
+    until("the batch is acknowledged", || async {
+        let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+        let reply = produce(&mut raw, TOPIC, 0, records.clone()).await;
+        let retriable = [NOT_ENOUGH_REPLICAS, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT];
+        assert!(
+            reply.error_code == NONE || retriable.contains(&reply.error_code),
+            "{reply:?}"
+        );
+        (reply.error_code == NONE).then_some(reply.base_offset)
+    })
+    .await
+}
+
+async fn switch(cluster: &Cluster, action: i8, state: i8) {
+    assert_eq!(alter(cluster, action).await, NONE);
+    wait_state(cluster, state).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_producer_continues_through_a_promotion_and_a_revert() {
+    let folder = TempDir::new().unwrap();
+    let source = source().await;
+    let mut old = RawClient::connect(&source.bootstrap()).await;
+    produce_values(&mut old, TOPIC, 0, &["direct"]).await;
+    let target = forwarding_target(&source, &folder).await;
+    let mut new = RawClient::connect(&target.bootstrap()).await;
+    let (id, epoch) = init_producer_id(&mut new).await;
+    let of_producer = |sequence, value| sequenced(id, epoch, sequence, &[value]);
+
+    assert_eq!(write(&target, of_producer(0, "forwarded")).await, 1);
+    assert_eq!(
+        read(&target).await[0].len(),
+        2,
+        "what is acknowledged can be read here"
+    );
+    let colliding = produce(&mut new, TOPIC, 0, sequenced(7, 0, 0, &["no"])).await;
+    assert_eq!(colliding.error_code, INVALID_PRODUCER_ID_MAPPING);
+
+    switch(&target, PROMOTE, PROMOTED).await;
+    assert_eq!(write(&target, of_producer(0, "forwarded")).await, 1, "a retry");
+    assert_eq!(write(&target, of_producer(1, "promoted")).await, 2);
+    assert_eq!(write(&target, batch(&["not", "idempotent"])).await, 3);
+
+    switch(&target, REVERT, COPYING).await;
+    assert_eq!(write(&target, of_producer(1, "promoted")).await, 2, "a retry");
+    assert_eq!(write(&target, of_producer(2, "reverted")).await, 5);
+    assert_eq!(read(&target).await, read(&source).await);
+
+    assert_eq!(delete_records(&mut new, TOPIC, 0, 2).await, (2, NONE));
+    for raw in [&mut old, &mut new] {
+        assert_eq!(list_offset(raw, TOPIC, 0, -2).await.offset, 2);
+    }
+
+    // A direct write ends the reverse copy, but not the promoted topic.
+    switch(&target, PROMOTE, PROMOTED).await;
+    produce_values(&mut old, TOPIC, 0, &["forgotten"]).await;
+    assert_eq!(write(&target, of_producer(3, "here")).await, 6);
+    until("the partition has diverged", || async {
+        (partitions(&target).await?[0].state == DIVERGED).then_some(())
+    })
+    .await;
+    assert_eq!(alter(&target, REVERT).await, INVALID_REQUEST);
+    assert_eq!(write(&target, of_producer(4, "still")).await, 7);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_that_were_deleted_before_they_were_copied_back_leave_a_gap() {
+    let folder = TempDir::new().unwrap();
+    let source = source().await;
+    let target = forwarding_target(&source, &folder).await;
+    switch(&target, PROMOTE, PROMOTED).await;
+    let file = folder.path().join(format!("{MIRROR}.properties"));
+    let connection = fs::read(&file).unwrap();
+    fs::remove_file(&file).unwrap();
+    until("the source is unavailable", || async {
+        partitions(&target).await?[0]
+            .detail
+            .contains("cannot read")
+            .then_some(())
+    })
+    .await;
+    write(&target, batch(&["a", "b", "c"])).await;
+    write(&target, batch(&["d"])).await;
+    let mut new = RawClient::connect(&target.bootstrap()).await;
+    assert_eq!(delete_records(&mut new, TOPIC, 0, 2).await, (2, NONE));
+    fs::write(&file, connection).unwrap();
+    switch(&target, REVERT, COPYING).await;
+    let mut old = RawClient::connect(&source.bootstrap()).await;
+    let copied_back = read_all(&mut old, TOPIC, 0, 2).await;
+    assert_eq!(copied_back, [(2, "c".to_owned()), (3, "d".to_owned())]);
+    assert_eq!(write(&target, batch(&["e"])).await, 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offsets_that_are_committed_here_reach_the_source() {
+    let folder = TempDir::new().unwrap();
+    let source = source().await;
+    let mut old = RawClient::connect(&source.bootstrap()).await;
+    produce_values(&mut old, TOPIC, 0, &["a", "b", "c"]).await;
+    wait_coordinator(&mut old, GROUP).await;
+    let target = forwarding_target(&source, &folder).await;
+    let mut new = RawClient::connect(&target.bootstrap()).await;
+    let mut member = Member::new(GROUP);
+    assert_eq!(member.join(&mut new).await.error_code, NONE);
+    assert_eq!(member.sync(&mut new, &[]).await.error_code, NONE);
+    // The second one is a reset.
+    for offset in [3, 1] {
+        assert_eq!(member.commit(&mut new, TOPIC, offset, "").await, NONE);
+        until("the source has the offset", || async {
+            assert_eq!(
+                member
+                    .heartbeat(&mut RawClient::connect(&target.bootstrap()).await)
+                    .await,
+                NONE
+            );
+            (committed(&source).await == offset).then_some(())
+        })
+        .await;
+    }
 }

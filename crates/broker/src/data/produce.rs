@@ -273,6 +273,10 @@ fn refusal(partition: &Partition, error: &ProduceError) -> ProducePartitionReply
             let message = "the topic is a copy of one in another cluster until it is promoted".to_owned();
             refused(*code, message, Vec::new(), None)
         }
+        ProduceError::Refused(code @ ErrorCode::InvalidProducerIdMapping) if partition.forwards_writes() => {
+            let message = "the producer's id is older than the mirror of this topic; restart the producer";
+            refused(*code, message.to_owned(), Vec::new(), None)
+        }
         ProduceError::Refused(code) => failed(*code),
     }
 }

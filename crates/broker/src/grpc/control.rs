@@ -17,6 +17,7 @@ use tonic::{Request, Response, Status};
 use super::{log_dirs, txn_markers};
 use crate::backup::Backup;
 use crate::broker::Broker;
+use crate::mirror::BrokerMirrors;
 use crate::partition::{Deletion, OffsetLookup, Partition};
 use crate::restore::BackupTopics;
 
@@ -34,6 +35,7 @@ const BLOCKING_MAX: usize = 32;
 pub(crate) struct Control {
     broker: Broker,
     backup: Backup,
+    mirrors: BrokerMirrors,
     /// Permits for requests that may read from disk.
     permits: Arc<Semaphore>,
     backup_topics: BackupTopics,
@@ -42,11 +44,12 @@ pub(crate) struct Control {
 type Reply<T> = Result<Response<T>, Status>;
 
 impl Control {
-    pub(crate) fn new(broker: Broker, backup: Backup) -> Self {
+    pub(crate) fn new(broker: Broker, backup: Backup, mirrors: BrokerMirrors) -> Self {
         Control {
             backup_topics: BackupTopics::of(&broker),
             broker,
             backup,
+            mirrors,
             permits: Arc::new(Semaphore::new(BLOCKING_MAX)),
         }
     }
@@ -58,6 +61,22 @@ impl Control {
             .partitions()
             .get(key)
             .ok_or(ErrorCode::NotLeaderOrFollower)
+    }
+
+    /// Finds the partition. If its writes are forwarded, also deletes the records at its source, and returns where that
+    /// begins now.
+    async fn forward_deletion(
+        &self,
+        want: &v1::DeleteRecordsPartition,
+        deadline: Instant,
+    ) -> Result<(Arc<Partition>, Option<Offset>), ErrorCode> {
+        let partition = self.partition(want.key.as_ref())?;
+        if !partition.forwards_writes() {
+            return Ok((partition, None));
+        }
+        let deleted = timeout_at(deadline, self.mirrors.delete_at_source(&partition, want.offset)).await;
+        let start = deleted.map_err(|_| ErrorCode::RequestTimedOut)??;
+        Ok((partition, Some(start)))
     }
 
     /// Looks up an offset in the object store, if only that has the records.
@@ -177,11 +196,20 @@ impl BrokerControl for Control {
     ) -> Reply<v1::DeleteRecordsReply> {
         let request = request.into_inner();
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.into());
-        let begin = move |this: Control| -> Vec<Result<Deletion, ErrorCode>> {
-            let delete = |want: &v1::DeleteRecordsPartition| {
-                this.partition(want.key.as_ref())?.delete_records(want.offset)
+        let wanted = request
+            .partitions
+            .iter()
+            .map(|want| self.forward_deletion(want, deadline));
+        let wanted = join_all(wanted).await;
+        let begin = move |_: Control| -> Vec<Result<Deletion, ErrorCode>> {
+            let delete = |(wanted, want): (Result<_, ErrorCode>, &v1::DeleteRecordsPartition)| {
+                let (partition, source_start): (Arc<Partition>, _) = wanted?;
+                match source_start {
+                    Some(start) => partition.delete_copied_records(start),
+                    None => partition.delete_records(want.offset),
+                }
             };
-            request.partitions.iter().map(delete).collect()
+            wanted.into_iter().zip(&request.partitions).map(delete).collect()
         };
         let mut partitions = Vec::new();
         for deletion in self.blocking(begin).await?.into_inner() {

@@ -1,38 +1,50 @@
-//! Copies the partitions of one mirror that this broker leads. There is at most one fetch in flight for each broker of
-//! the source.
+//! Copies the partitions of one mirror that this broker leads: from the source until their promotion, and back to it
+//! afterwards if the mirror forwards writes. There is at most one fetch in flight for each broker of the source.
 
 mod copies;
 mod fetch;
+mod forward;
 mod offsets;
+mod partition_copy;
 mod reports;
+mod reverse;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use strom_kafka_client::{Client, Connection, Deadline, KafkaError};
 use strom_kafka_codec::messages::MetadataResponse;
 use strom_locks::Mutex;
 use strom_replication::MirrorFailure;
 use strom_types::{MetadataOffset, Mono, TopicIdPartition};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::sleep;
 
 use super::leaders::SourceLeaders;
+use super::problems::Reporter;
+use super::producer::SourceProducer;
 use super::state::MirrorState;
 use crate::broker::Broker;
 use crate::partition::Wake;
-use copies::{BegunCopy, PartitionCopy};
+use copies::BegunCopy;
 use fetch::FetchReply;
+use forward::ForwardReply;
 use offsets::OffsetsReply;
+use partition_copy::PartitionCopy;
 use reports::{ReportReply, Reports};
+use reverse::ReverseOutcome;
 
 /// How often to look for work if nothing happens.
 const TICK: Duration = Duration::from_millis(100);
+/// The same while clients' writes wait for a switch.
+const SWITCH_TICK: Duration = Duration::from_millis(5);
+/// Limit for clients' writes that wait or are being forwarded.
+const WRITE_BYTES_MAX: usize = 64 << 20;
 /// How often the file with the connection's settings is read.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the statuses for operators and metrics are updated.
@@ -46,6 +58,8 @@ enum Reply {
     Fetched(FetchReply),
     Offsets(OffsetsReply),
     Reported(ReportReply),
+    Forwarded(Box<ForwardReply>),
+    Reversed(ReverseOutcome),
 }
 
 pub(super) struct Copier {
@@ -55,7 +69,8 @@ pub(super) struct Copier {
     applied: MetadataOffset,
     copies: BTreeMap<TopicIdPartition, PartitionCopy>,
     leaders: SourceLeaders,
-    client: Option<Arc<Client>>,
+    /// Has the client for the current settings.
+    producer: Option<SourceProducer>,
     settings_read: Option<Mono>,
     /// Connections for fetches, by broker of the source.
     connections: Arc<Mutex<HashMap<i32, Arc<Connection>>>>,
@@ -63,6 +78,10 @@ pub(super) struct Copier {
     busy: BTreeSet<i32>,
     requests_offsets: bool,
     requests_leaders: bool,
+    /// The number of requests in flight for reverse copies, and the partition of the last one.
+    reverse_requests: usize,
+    last_reversed: Option<TopicIdPartition>,
+    write_memory: Arc<Semaphore>,
     reports: Reports,
     in_flight: FuturesUnordered<BoxFuture<'static, Reply>>,
     wake: Arc<CopierWake>,
@@ -71,7 +90,7 @@ pub(super) struct Copier {
     published: Option<Mono>,
 }
 
-/// Wakes the copier when copied records are replicated.
+/// Wakes the copier when copied records are replicated, and when a client writes.
 #[derive(Default)]
 struct CopierWake {
     notify: Notify,
@@ -102,12 +121,15 @@ impl Copier {
             applied: MetadataOffset(0),
             copies: BTreeMap::new(),
             leaders: SourceLeaders::default(),
-            client: None,
+            producer: None,
             settings_read: None,
             connections: Arc::default(),
             busy: BTreeSet::new(),
             requests_offsets: false,
             requests_leaders: false,
+            reverse_requests: 0,
+            last_reversed: None,
+            write_memory: Arc::new(Semaphore::new(WRITE_BYTES_MAX)),
             reports: Reports::default(),
             in_flight: FuturesUnordered::new(),
             wake: Arc::default(),
@@ -120,18 +142,21 @@ impl Copier {
     pub(super) async fn run(mut self) {
         let wake = Arc::clone(&self.wake);
         let mut metadata = self.broker.applied().subscribe();
+        self.broker.producer_ids().discard_colliding().await;
         loop {
             self.follow_metadata();
             self.advance_promotions();
+            self.advance_reverse_copies();
             self.send_requests();
             self.publish();
+            let is_switching = self.copies.values().any(PartitionCopy::is_switching);
             tokio::select! {
-                Some(reply) = self.in_flight.next() => self.take(reply).await,
+                Some(reply) = self.in_flight.next() => self.take_all(reply).await,
                 () = wake.notify.notified() => {}
                 changed = metadata.changed() => if changed.is_err() {
                     return;
                 },
-                () = sleep(TICK) => {}
+                () = sleep(if is_switching { SWITCH_TICK } else { TICK }) => {}
             }
         }
     }
@@ -142,35 +167,41 @@ impl Copier {
 
     fn send_requests(&mut self) {
         self.send_reports();
-        if let Some(client) = self.current_client() {
-            self.request_leaders(&client);
-            self.request_offsets(&client);
-            self.request_records(&client);
+        self.read_settings();
+        let producer = self.producer.clone();
+        if self.mirror.settings.forwards_writes {
+            self.forward_writes(producer.as_ref());
+        }
+        if let Some(producer) = producer {
+            self.request_leaders(producer.client());
+            self.request_offsets(producer.client());
+            self.request_records(producer.client());
+            self.send_reverse_requests(&producer);
         }
     }
 
-    /// The client for the current settings. `None` if they are missing or invalid.
-    fn current_client(&mut self) -> Option<Arc<Client>> {
+    /// Replaces the connections if their settings have changed. There are none while the settings are invalid.
+    fn read_settings(&mut self) {
         let now = self.now();
         if self
             .settings_read
             .is_some_and(|at| now.since(at) < SETTINGS_INTERVAL)
         {
-            return self.client.clone();
+            return;
         }
         self.settings_read = Some(now);
-        let client = self.mirror.source.client();
-        let known = self.client.take();
-        match client {
+        let known = self.producer.as_ref().map(SourceProducer::client);
+        match self.mirror.source.client() {
+            Ok(client) if known.is_some_and(|known| Arc::ptr_eq(known, &client)) => {}
             Ok(client) => {
-                if !known.is_some_and(|known| Arc::ptr_eq(&known, &client)) {
-                    self.connections.lock().clear();
-                }
-                self.client = Some(client);
+                self.connections.lock().clear();
+                self.producer = Some(SourceProducer::new(client));
             }
-            Err(problem) => self.source_is_unavailable(&problem),
+            Err(problem) => {
+                self.producer = None;
+                self.source_is_unavailable(&problem);
+            }
         }
-        self.client.clone()
     }
 
     fn request_leaders(&mut self, client: &Arc<Client>) {
@@ -189,6 +220,14 @@ impl Copier {
         }));
     }
 
+    /// Handles this reply and all others that have arrived, before all partitions are visited again.
+    async fn take_all(&mut self, first: Reply) {
+        self.take(first).await;
+        while let Some(Some(reply)) = self.in_flight.next().now_or_never() {
+            self.take(reply).await;
+        }
+    }
+
     async fn take(&mut self, reply: Reply) {
         match reply {
             Reply::Begun(begun) => self.begin(begun),
@@ -201,7 +240,9 @@ impl Copier {
             }
             Reply::Fetched(reply) => self.take_records(reply).await,
             Reply::Offsets(reply) => self.take_offsets(&reply),
-            Reply::Reported(reply) => self.take_report(&reply),
+            Reply::Reported(reply) => self.take_report(reply),
+            Reply::Forwarded(reply) => self.take_forwarded(*reply),
+            Reply::Reversed(outcome) => self.take_reversed(outcome),
         }
     }
 
@@ -215,7 +256,7 @@ impl Copier {
                 deleted.push(*key);
             } else if !self.leaders.has(topic, key.partition) {
                 let problem = "the partition has no leader in the source cluster".to_owned();
-                copy.core.on_unavailable(now, problem);
+                copy.source_is_unavailable(now, problem);
             }
         }
         for key in deleted {
@@ -224,6 +265,9 @@ impl Copier {
                 copy.core.on_unusable(MirrorFailure::Deleted, &mut effects);
             }
             self.carry_out(key, effects, None);
+            let reverse = self.copies.get_mut(&key).and_then(|copy| copy.reverse.as_mut());
+            let end = reverse.and_then(|reverse| reverse.on_unusable(MirrorFailure::Deleted));
+            self.end_reverse_copy(key, end);
         }
     }
 
@@ -231,7 +275,7 @@ impl Copier {
     fn source_is_unavailable(&mut self, problem: &str) {
         let now = self.now();
         for copy in self.copies.values_mut() {
-            copy.core.on_unavailable(now, problem.to_owned());
+            copy.source_is_unavailable(now, problem.to_owned());
         }
     }
 
@@ -242,8 +286,22 @@ impl Copier {
             return;
         }
         self.published = Some(now);
-        let statuses = self.copies.iter();
-        let statuses = statuses.filter_map(|(key, copy)| Some((*key, copy.status(now)?)));
-        self.mirror.set_statuses(statuses.collect());
+        let (mut statuses, mut problems) = (BTreeMap::new(), BTreeMap::new());
+        for (key, copy) in &mut self.copies {
+            let Some(status) = copy.status(now) else {
+                continue;
+            };
+            copy.hold_compaction(status.copy.lag);
+            let of_reverse = copy.reverse.as_ref().and(status.copy.problem.as_ref());
+            if let Some(problem) = of_reverse.or(copy.write_problem.as_ref()) {
+                problems.insert(status.topic.to_string(), problem.clone());
+            }
+            statuses.insert(*key, status);
+        }
+        let mirror = &self.mirror;
+        mirror.set_statuses(statuses);
+        mirror
+            .problems
+            .set(&mirror.settings.name, Reporter::Writes, Vec::from_iter(problems));
     }
 }

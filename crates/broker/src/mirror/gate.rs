@@ -38,7 +38,7 @@ pub(super) struct GroupGate {
 }
 
 impl GroupGate {
-    /// Call this when a member wants to join a group that has had none here. With this error, clients try again.
+    /// Call this when a member wants to join a group that may have members at the source. With this error, clients try again.
     pub(super) fn join(&self, group: &str, now: Mono) -> Result<(), ErrorCode> {
         let mut groups = self.groups.lock();
         groups.retain(|_, group| now.since(group.asked_at) < FORGOTTEN_AFTER);
@@ -90,6 +90,11 @@ impl GroupGate {
             group.checked_at = Some(now);
             group.admission = admission;
         }
+    }
+
+    /// Call this when the group has members here.
+    pub(super) fn forget(&self, group: &str) {
+        self.groups.lock().remove(group);
     }
 
     /// Whether members may be joining now, so that the group's offsets must not change.

@@ -24,7 +24,7 @@ use super::problems::Reporter;
 use super::state::MirrorState;
 use crate::broker::Broker;
 use crate::end_offsets::{EndOffsets, EndRequest};
-use local_groups::LocalGroup;
+pub(super) use local_groups::LocalGroup;
 use offset_copy::{CopiedOffset, OffsetPair};
 
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -287,7 +287,11 @@ fn mirrored_topic<'a>(image: &'a Image, mirror: &str, topic: &str) -> Option<&'a
 }
 
 /// The same for a topic in which groups continue where they were at the source.
-fn followed_topic<'a>(image: &'a Image, mirror: &str, topic: &str) -> Option<&'a MirrorTopicImage> {
+pub(super) fn followed_topic<'a>(
+    image: &'a Image,
+    mirror: &str,
+    topic: &str,
+) -> Option<&'a MirrorTopicImage> {
     mirrored_topic(image, mirror, topic).filter(|topic| !topic.is_failed_over)
 }
 

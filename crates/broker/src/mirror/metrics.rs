@@ -12,7 +12,7 @@ use strom_runtime::admin::SeriesWriter;
 use strom_types::BrokerId;
 
 use super::RunningMirrors;
-use super::state::PartitionStatuses;
+use super::state::{PartitionStatuses, RecordCounts};
 use crate::broker_context::Images;
 
 pub(super) struct MirrorCollector {
@@ -41,24 +41,24 @@ impl fmt::Debug for MirrorCollector {
 
 impl Collector for MirrorCollector {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let (mut topics, mut missed) = (Vec::new(), Vec::new());
+        let (mut topics, mut counts) = (Vec::new(), Vec::new());
         for (name, mirror) in &*self.running.read() {
             let labels = |topic: &Arc<str>| [("mirror", name.to_string()), ("topic", topic.to_string())];
             let lags = topic_lags(&mirror.state.statuses.lock());
             topics.extend(lags.into_iter().map(|(topic, lag)| (labels(&topic), lag)));
-            let counts = mirror.state.missed.lock();
-            missed.extend(counts.iter().map(|(topic, count)| (labels(topic), *count)));
+            let by_topic = mirror.state.counts.lock();
+            counts.extend(by_topic.iter().map(|(topic, count)| (labels(topic), *count)));
         }
         let mut out = SeriesWriter::new(encoder);
         let copying = || topics.iter().filter(|(_, lag)| lag.is_copying);
         out.gauges(
             "strom_mirror_lag_records",
-            "Records of the source cluster that are not copied yet",
+            "Records that are not copied from the source cluster yet, or after the promotion, back to it",
             copying().filter_map(|(labels, lag)| Some((labels.clone(), lag.records?))),
         )?;
         out.gauges(
             "strom_mirror_lag_seconds",
-            "Time since the copy last had everything that the source had",
+            "Time since both clusters last had the same records",
             copying().map(|(labels, lag)| (labels.clone(), lag.time.as_secs_f64())),
         )?;
         let promoted = topics.iter().filter(|(_, lag)| !lag.is_copying);
@@ -67,12 +67,28 @@ impl Collector for MirrorCollector {
             "Records that were written to the source cluster after the promotion, and are not here",
             promoted.map(|(labels, lag)| (labels.clone(), lag.late)),
         )?;
-        let missed = missed.iter().map(|(labels, count)| (labels.clone(), *count));
+        let series = |count: fn(&RecordCounts) -> u64| {
+            counts
+                .iter()
+                .map(move |(labels, counts)| (labels.clone(), count(counts)))
+        };
         out.counters(
             "strom_mirror_missed_records",
             "Records that the source cluster deleted before they were copied",
             None,
-            missed,
+            series(|counts| counts.missed),
+        )?;
+        out.counters(
+            "strom_mirror_forwarded_records",
+            "Records of clients that were forwarded to the source cluster",
+            None,
+            series(|counts| counts.forwarded),
+        )?;
+        out.counters(
+            "strom_mirror_direct_records",
+            "Records that producers wrote to the source cluster directly before the promotion",
+            None,
+            series(|counts| counts.direct),
         )?;
         let states = partition_states(&(self.images)(), self.broker);
         out.gauges(
@@ -91,7 +107,7 @@ fn topic_lags(statuses: &PartitionStatuses) -> BTreeMap<Arc<str>, TopicLag> {
             ..TopicLag::default()
         });
         topic.late += status.copy.late;
-        if !status.is_promoted {
+        if !status.is_promoted || status.copy.reverse_lag.is_some() {
             topic.is_copying = true;
             topic.time = topic.time.max(status.copy.lag);
             let records = topic.records.zip(status.lag_records());
@@ -127,5 +143,7 @@ fn state_name(state: &MirrorPartitionState) -> &'static str {
         MirrorPartitionState::FailingOver => "failing_over",
         MirrorPartitionState::Promoted(_) => "promoted",
         MirrorPartitionState::Failed(_) => "failed",
+        MirrorPartitionState::Reverting(_) => "reverting",
+        MirrorPartitionState::Diverged(..) => "diverged",
     }
 }

@@ -8,6 +8,9 @@ mod groups;
 mod leaders;
 mod metrics;
 mod problems;
+mod producer;
+mod reverse_offsets;
+mod reverse_request;
 mod source;
 mod state;
 mod status;
@@ -18,11 +21,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use strom_groups::Coordinator;
+use strom_kafka_client::TopicPartition;
+use strom_kafka_client::offsets::Offsets;
 use strom_locks::RwLock;
 use strom_metadata::MirrorImage;
 use strom_proto::v1;
 use strom_runtime::Shutdown;
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, Offset};
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::info;
 
@@ -30,9 +36,11 @@ use crate::broker::Broker;
 use crate::broker_context::images;
 use crate::end_offsets::EndOffsets;
 use crate::groups::GroupAdmission;
+use crate::partition::Partition;
 use copier::Copier;
 use groups::GroupCopier;
 use metrics::MirrorCollector;
+use reverse_offsets::ReverseOffsets;
 use state::MirrorState;
 use topics::TopicFollower;
 
@@ -112,14 +120,45 @@ impl BrokerMirrors {
         let state = MirrorState::new(settings, Path::new(&folder.unwrap_or_default()));
         let state = Arc::new(state);
         let (mirror, broker) = (|| Arc::clone(&state), || self.broker.clone());
-        let work: [BoxFuture<'static, ()>; 3] = [
+        let work: [BoxFuture<'static, ()>; 4] = [
             Box::pin(Copier::new(mirror(), broker()).run()),
             Box::pin(TopicFollower::new(mirror(), broker()).run()),
             Box::pin(GroupCopier::new(mirror(), broker(), self.ends.clone()).run()),
+            Box::pin(ReverseOffsets::new(mirror(), broker()).run()),
         ];
         RunningMirror {
             tasks: work.into_iter().map(|task| tasks.spawn(task)).collect(),
             state,
+        }
+    }
+
+    /// Deletes the records of a copy's source before `offset`. Returns the source's log start offset.
+    pub(crate) async fn delete_at_source(
+        &self,
+        partition: &Partition,
+        offset: Offset,
+    ) -> Result<Offset, ErrorCode> {
+        partition.admit_read(None, None)?;
+        let image = self.broker.metadata().image();
+        let topic = image.mirrors().topic(partition.key().topic_id);
+        let mirror = topic.and_then(|topic| Some(Arc::clone(&self.running.read().get(&topic.mirror)?.state)));
+        let client = mirror.and_then(|mirror| mirror.source.client().ok());
+        let client = client.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let key = TopicPartition::new(partition.topic(), partition.key().partition);
+        let deleted = client
+            .delete_records(&Offsets::from([(key.clone(), offset)]))
+            .await;
+        match deleted.map(|mut starts| starts.remove(&key)) {
+            Ok(Some(Ok(start))) => Ok(start),
+            Ok(Some(Err(error))) | Err(error) => Err(match error.code() {
+                Some(
+                    code @ (ErrorCode::OffsetOutOfRange
+                    | ErrorCode::PolicyViolation
+                    | ErrorCode::TopicAuthorizationFailed),
+                ) => code,
+                _ => ErrorCode::RequestTimedOut,
+            }),
+            Ok(None) => Err(ErrorCode::RequestTimedOut),
         }
     }
 
@@ -150,10 +189,10 @@ impl GroupAdmission for BrokerMirrors {
         }
         let coordinators = self.broker.coordinators();
         let (key, name) = (coordinators.partition_of(group)?, group.to_owned());
-        let is_here = coordinators.read_state(key, move |core| core.has_had_members(&name));
-        if is_here.await? {
-            return Ok(());
-        }
+        let members = move |core: &Coordinator| (core.has_had_members(&name), core.has_members(&name));
+        let (has_had_members, has_members) = coordinators.read_state(key, members).await?;
+        // If writes are forwarded, an empty group may have gone back to the source.
+        gates.retain(|mirror| !has_had_members || (mirror.settings.forwards_writes && !has_members));
         let now = self.broker.clock().mono();
         gates.iter().try_for_each(|mirror| mirror.gate.join(group, now))
     }

@@ -14,6 +14,8 @@ const PROBLEMS_MAX: usize = 1_000;
 pub(super) enum Reporter {
     Topics,
     Groups,
+    Writes,
+    ReverseOffsets,
 }
 
 /// Messages by subject: a topic, a group, or nothing for the whole mirror.

@@ -7,14 +7,26 @@ use std::sync::Arc;
 use strom_locks::Mutex;
 use strom_metadata::{Image, MirrorImage, NameFilter};
 use strom_proto::v1;
+use strom_replication::MirrorStatus;
 use strom_types::TopicIdPartition;
 
 use super::gate::GroupGate;
 use super::problems::Problems;
+use super::reverse_offsets::AgreedOffsets;
 use super::source::SourceCluster;
 use super::status::PartitionStatus;
 
 pub(super) type PartitionStatuses = BTreeMap<TopicIdPartition, PartitionStatus>;
+
+/// The records of a topic since the mirror began on this broker.
+#[derive(Clone, Copy, Default)]
+pub(super) struct RecordCounts {
+    /// The source had deleted them before they were copied.
+    pub(super) missed: u64,
+    pub(super) forwarded: u64,
+    /// Producers have written them to the source directly.
+    pub(super) direct: u64,
+}
 
 pub(super) struct MirrorState {
     pub(super) settings: Arc<MirrorImage>,
@@ -22,11 +34,11 @@ pub(super) struct MirrorState {
     pub(super) group_filter: NameFilter,
     pub(super) source: SourceCluster,
     pub(super) statuses: Mutex<PartitionStatuses>,
-    /// Records that the source had deleted before they were copied here, by topic.
-    pub(super) missed: Mutex<BTreeMap<Arc<str>, u64>>,
+    pub(super) counts: Mutex<BTreeMap<Arc<str>, RecordCounts>>,
     /// Groups of the source that this broker coordinates, and whether they have had members here.
     pub(super) groups: Mutex<BTreeMap<String, bool>>,
     pub(super) gate: GroupGate,
+    pub(super) agreed: AgreedOffsets,
     pub(super) problems: Problems,
 }
 
@@ -40,9 +52,10 @@ impl MirrorState {
             source: SourceCluster::new(folder, &settings.name),
             settings: Arc::clone(settings),
             statuses: Mutex::default(),
-            missed: Mutex::default(),
+            counts: Mutex::default(),
             groups: Mutex::default(),
             gate: GroupGate::default(),
+            agreed: AgreedOffsets::default(),
             problems: Problems::default(),
         }
     }
@@ -61,15 +74,19 @@ impl MirrorState {
             && !known.any(|topic| *topic.name == *name)
     }
 
-    /// Replaces the statuses of all partitions, and counts the records that were missed since.
+    /// Replaces the statuses of all partitions, and counts their new records.
     pub(super) fn set_statuses(&self, statuses: PartitionStatuses) {
         let mut current = self.statuses.lock();
-        let mut missed = self.missed.lock();
+        let mut counts = self.counts.lock();
         for (key, status) in &statuses {
-            let before = current.get(key).map_or(0, |before| before.copy.missed);
-            if let Ok(more @ 1..) = u64::try_from(status.copy.missed - before) {
-                *missed.entry(Arc::clone(&status.topic)).or_default() += more;
-            }
+            let (now, before) = (&status.copy, current.get(key).map(|before| &before.copy));
+            let more = |count: fn(&MirrorStatus) -> i64| {
+                u64::try_from(count(now) - before.map_or(0, count)).unwrap_or(0)
+            };
+            let topic = counts.entry(Arc::clone(&status.topic)).or_default();
+            topic.missed += more(|status| status.missed);
+            topic.forwarded += more(|status| status.forwarded);
+            topic.direct += more(|status| status.direct);
         }
         *current = statuses;
     }
@@ -80,10 +97,7 @@ impl MirrorState {
         let groups = groups.iter().map(|(group, &is_here)| v1::MirrorGroupStatus {
             group: group.clone(),
             is_here,
-            waits_for: match is_here {
-                true => String::new(),
-                false => self.gate.waits_for(group).unwrap_or_default(),
-            },
+            waits_for: self.gate.waits_for(group).unwrap_or_default(),
         });
         v1::DescribeMirrorReply {
             partitions: statuses

@@ -16,10 +16,11 @@ pub(super) struct PartitionStatus {
 }
 
 impl PartitionStatus {
-    /// Number of records of the source that are not here yet. `None` = unknown.
+    /// Number of records that are not copied yet, in either direction. `None` = unknown.
     pub(super) fn lag_records(&self) -> Option<i64> {
         let source = self.copy.extent?;
-        Some((source.end - self.end.max(source.start)).max(0))
+        let of_copy = (source.end - self.end.max(source.start)).max(0);
+        Some(self.copy.reverse_lag.unwrap_or(of_copy))
     }
 
     pub(super) fn to_proto(&self, key: TopicIdPartition) -> v1::MirrorPartitionStatus {
@@ -32,6 +33,8 @@ impl PartitionStatus {
             late,
             waits_for,
             problem,
+            reverse_lag,
+            ..
         } = &self.copy;
         let waits_for = waits_for.as_ref().map(ToString::to_string);
         let details: Vec<&str> = [waits_for.as_deref(), problem.as_deref()]
@@ -48,6 +51,7 @@ impl PartitionStatus {
             missed_records: *missed,
             written_ms: written.map_or(-1, millis),
             late_records: *late,
+            reverse_lag: reverse_lag.unwrap_or(-1),
             detail: details.join("; "),
         }
     }

@@ -13,6 +13,17 @@ impl Partition {
     /// Moves the log start offset up to `offset` (`-1` = the high watermark). Waits for the disk, without the
     /// partition's lock. The caller waits for the followers and for the object store with the returned [`Deletion`].
     pub(crate) fn delete_records(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
+        self.inner.lock().mirror.check_own()?;
+        self.delete_before(offset)
+    }
+
+    /// The same for a copy whose source has deleted the records before `offset`.
+    pub(crate) fn delete_copied_records(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
+        let end = self.inner.lock().replica.deletable_end();
+        self.delete_before(offset.clamp(0, end.max(0)))
+    }
+
+    fn delete_before(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
         let offset = self.begin_deletion(offset)?;
         let start = match self.log.load().log_start_offset() {
             start if start < offset => self.log.load().wait_for_log_start(),
@@ -36,7 +47,6 @@ impl Partition {
     fn begin_deletion(&self, offset: Offset) -> Result<Offset, ErrorCode> {
         let inner = self.inner.lock();
         inner.replica.admit_fetch(self.context.now_with_lease(), None)?;
-        inner.mirror.check_own()?;
         // As in Kafka (`deleteRecordsOnLeader`), records of a log that is only compacted cannot be deleted by offset.
         let policy = inner.config.cleanup_policy;
         if policy.compact && !policy.delete {

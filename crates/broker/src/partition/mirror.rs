@@ -1,14 +1,11 @@
 //! A partition that is a copy of one in another cluster. Until it is promoted, only the mirror writes to it.
 
 use strom_log::{Log, last_batch_of};
-use strom_metadata::MirrorPartitionState;
+use strom_metadata::{MirrorPartitionState, Mirrors};
 use strom_records::BatchHeader;
-use strom_types::{ErrorCode, Offset};
+use strom_types::{ErrorCode, Offset, TopicIdPartition};
 
 use super::Partition;
-
-/// Kafka has allocated the producer ids below this one, or Strom before it had its own range.
-const FOREIGN_PRODUCER_IDS_END: i64 = 1 << 40;
 
 /// How a partition belongs to a mirror.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -18,23 +15,24 @@ pub(crate) enum MirrorRole {
     None,
     /// It follows its source, and clients can only read it.
     Copy,
+    /// It follows its source, and the mirror forwards clients' writes there.
+    Forwarding,
     /// An ordinary partition. Its records before this offset were copied.
     Promoted(Offset),
 }
 
-impl From<Option<&MirrorPartitionState>> for MirrorRole {
-    fn from(state: Option<&MirrorPartitionState>) -> Self {
-        match state {
+impl MirrorRole {
+    pub(crate) fn of(mirrors: &Mirrors, key: TopicIdPartition) -> Self {
+        match mirrors.partition(key).map(MirrorPartitionState::promoted_offset) {
             None => MirrorRole::None,
-            Some(MirrorPartitionState::Promoted(offset)) => MirrorRole::Promoted(*offset),
-            Some(_) => MirrorRole::Copy,
+            Some(Some(offset)) => MirrorRole::Promoted(offset),
+            Some(None) if mirrors.forwards_writes(key.topic_id) => MirrorRole::Forwarding,
+            Some(None) => MirrorRole::Copy,
         }
     }
-}
 
-impl MirrorRole {
     pub(super) fn is_copy(self) -> bool {
-        self == MirrorRole::Copy
+        matches!(self, MirrorRole::Copy | MirrorRole::Forwarding)
     }
 
     /// Whether consumers may still know leader epochs of the source cluster. They would reset their position if they
@@ -57,7 +55,7 @@ impl MirrorRole {
         let MirrorRole::Promoted(promoted) = self else {
             return Ok(());
         };
-        if !(0..FOREIGN_PRODUCER_IDS_END).contains(&header.producer_id.get()) {
+        if !header.producer_id.may_collide() {
             return Ok(());
         }
         // A producer of the source cluster had the same id. The log could mistake this batch for a duplicate. With this
@@ -83,6 +81,13 @@ impl MirrorRole {
 impl Partition {
     /// Call this before the partition can lead, and when the metadata changes.
     pub(crate) fn set_mirror_role(&self, role: MirrorRole) {
-        self.inner.lock().mirror = role;
+        let mut inner = self.inner.lock();
+        if std::mem::replace(&mut inner.mirror, role) != role {
+            self.release_writes(inner);
+        }
+    }
+
+    pub(crate) fn forwards_writes(&self) -> bool {
+        self.inner.lock().mirror == MirrorRole::Forwarding
     }
 }

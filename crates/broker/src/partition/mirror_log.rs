@@ -6,13 +6,13 @@ use bytes::Bytes;
 use strom_log::{
     AppendError, AppendInfo, FollowerAppend, Log, Mutation, ProducerState, ReadError, append_copied, skip_to,
 };
-use strom_records::{Batch, BatchHeader, ControlMarker, MarkerKind};
+use strom_records::{Batch, BatchHeader, BatchIter, ControlMarker, MarkerKind};
 use strom_replication::{Acks, BatchIdentity, CopyPosition, Event, RoleKind};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 use thiserror::Error;
 
 use super::produce::AppendOptions;
-use super::{Ack, Inner, Partition, Wake, WakeAt};
+use super::{Ack, CompactionHold, Inner, Partition, PartitionRead, Source, Wake, WakeAt};
 use crate::broker_context::PartitionEvent;
 
 /// Access to the log in one leadership.
@@ -44,6 +44,7 @@ pub(crate) fn batch_identity(header: &BatchHeader) -> BatchIdentity {
         record_count: header.record_count,
         crc: header.crc,
         has_delete_horizon: header.delete_horizon_ms().is_some(),
+        producer: header.producer_batch(),
     }
 }
 
@@ -53,10 +54,12 @@ impl MirrorLog<'_> {
         let inner = self.partition.inner.lock();
         let leads = inner.replica.role() == RoleKind::Leader && inner.replica.leader().1 == self.leader_epoch;
         let log = self.partition.log.load();
+        let high_watermark = inner.replica.high_watermark();
         leads.then(|| CopyPosition {
             start: log.log_start_offset(),
             end: log.log_end_offset(),
-            high_watermark: inner.replica.high_watermark(),
+            high_watermark,
+            stable_end: self.partition.known_last_stable_offset(high_watermark),
             has_open_transaction: log.oldest_transaction().is_some(),
         })
     }
@@ -83,6 +86,51 @@ impl MirrorLog<'_> {
         let chunk = log.read(end - 1, 1, end, true)?;
         let header = BatchHeader::parse(&chunk.records).ok();
         Ok(header.as_ref().map(batch_identity))
+    }
+
+    /// The batches before the last stable offset that end at or after `offset`, and whether consumers see their records.
+    /// They end with the first one that they do not see. May read from the disk.
+    pub(crate) fn committed_batches(
+        &self,
+        offset: Offset,
+        max_bytes: usize,
+    ) -> Result<Vec<(Batch, bool)>, ErrorCode> {
+        let bounds = self.partition.admit_read(Some(self.leader_epoch), None)?;
+        let read = PartitionRead {
+            offset,
+            last_fetched_epoch: None,
+            read_committed: true,
+            max_bytes,
+            min_one: true,
+        };
+        let part = self.partition.read(bounds, &read, Source::Files(None))?;
+        let part = part
+            .filter(|part| !part.is_late)
+            .ok_or(ErrorCode::OffsetNotAvailable)?;
+        let records = match part.pieces.as_slice() {
+            [whole] => whole.clone(),
+            pieces => pieces.concat().into(),
+        };
+        let mut batches = Vec::new();
+        for batch in BatchIter::new(records) {
+            let batch = batch.map_err(|_| ErrorCode::CorruptMessage)?;
+            let header = batch.header;
+            // The listed transactions end after this batch, because no marker has come before it.
+            let is_its_own = |(producer, first): &(i64, Offset)| {
+                *producer == header.producer_id.get() && *first <= header.base_offset
+            };
+            let is_aborted = header.is_transactional() && part.aborted.iter().any(is_its_own);
+            batches.push((batch, !is_aborted && !header.is_control()));
+            if is_aborted || header.is_control() {
+                break;
+            }
+        }
+        Ok(batches)
+    }
+
+    /// Keeps compaction away from the records at and after `offset`.
+    pub(crate) fn hold_compaction(&self, offset: Offset) -> CompactionHold {
+        self.partition.compaction_holds.hold(offset)
     }
 
     /// Appends batches of the source at their own offsets. They must have the epoch of this leadership.

@@ -13,6 +13,7 @@ mod log_copy;
 mod log_view;
 mod mirror;
 mod mirror_log;
+mod mirror_writes;
 mod offsets;
 mod produce;
 mod read;
@@ -43,6 +44,7 @@ pub(crate) use fetched_records::{OFFSET_MAX, check_records};
 pub(crate) use log_copy::{CopyError, FutureLog};
 pub(crate) use mirror::MirrorRole;
 pub(crate) use mirror_log::{MirrorLog, batch_identity};
+pub(crate) use mirror_writes::WaitingWrite;
 pub(crate) use offsets::OffsetLookup;
 pub(crate) use produce::{ProduceError, ProduceOptions, ValidatedBatch};
 pub(crate) use read::{FetchedPartition, PartitionRead, ReadBounds, Reader, Source, WakeAt};
@@ -62,6 +64,7 @@ use crate::remote_log::{RemotePartition, remote_mode};
 use compaction_holds::CompactionHolds;
 use last_markers::LastMarkers;
 use log_view::ReplicaLogView;
+use mirror_writes::MirrorWrites;
 use replicate::{FetchedBatches, Followers};
 use ticks::Ticks;
 use verification::Verifications;
@@ -105,6 +108,8 @@ struct Inner {
     /// The producers at the offset where an empty log is about to begin.
     remote_producers: Option<(Offset, Bytes)>,
     mirror: MirrorRole,
+    /// Only while this replica leads a partition of a mirror that forwards writes.
+    mirror_writes: Option<Box<MirrorWrites>>,
 }
 
 impl Inner {
@@ -144,6 +149,7 @@ impl Partition {
             copied_log: CopiedLog::default(),
             remote_producers: None,
             mirror: MirrorRole::default(),
+            mirror_writes: None,
         };
         Arc::new(Partition {
             key,

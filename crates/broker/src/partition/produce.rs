@@ -31,7 +31,7 @@ pub(crate) struct ProduceOptions {
 
 /// A client's batch that has been validated.
 pub(crate) struct ValidatedBatch {
-    batch: Batch,
+    pub(super) batch: Batch,
     options: AppendOptions,
 }
 
@@ -121,7 +121,12 @@ impl Partition {
     /// Appends a validated batch. `ack` is completed once the condition of its `acks` is met. `Err` = the batch was
     /// rejected before anything was written, and `ack` is not completed.
     pub(crate) fn append_produced(&self, batch: ValidatedBatch, ack: Ack) -> Result<(), ProduceError> {
-        self.append(batch.batch, batch.options, ack)?;
+        let mut inner = self.inner.lock();
+        if inner.defers_writes() {
+            return Ok(self.defer_write(&mut inner, batch, ack)?);
+        }
+        inner.check_write_order(&batch.batch.header)?;
+        self.append(inner, batch, ack)?;
         Ok(())
     }
 
@@ -138,7 +143,7 @@ impl Partition {
             ..AppendOptions::of_coordinator(self.context.clock().wall(), &self.config())
         };
         let batch = Batch::whole(batch).map_err(|_| ErrorCode::CorruptMessage)?;
-        self.append(batch, options, ack)
+        self.append(self.inner.lock(), ValidatedBatch { batch, options }, ack)
     }
 
     /// The state of an append by [`Partition::append_as_coordinator`] that ends at `last_offset`.
@@ -155,8 +160,24 @@ impl Partition {
         self.inner.lock().replica.acks_state(self.now_with_lease(), &wait)
     }
 
-    fn append(&self, batch: Batch, options: AppendOptions, ack: Ack) -> Result<AppendInfo, ErrorCode> {
-        let mut inner = self.inner.lock();
+    fn append(
+        &self,
+        mut inner: MutexGuard<'_, Inner>,
+        batch: ValidatedBatch,
+        ack: Ack,
+    ) -> Result<AppendInfo, ErrorCode> {
+        let appended = self.admit_and_append(&mut inner, batch, ack)?;
+        drop(inner);
+        appended.map_err(|error| self.refused(&error))
+    }
+
+    /// The inner result is that of [`append_locked`](Self::append_locked).
+    pub(super) fn admit_and_append(
+        &self,
+        inner: &mut MutexGuard<'_, Inner>,
+        ValidatedBatch { batch, options }: ValidatedBatch,
+        ack: Ack,
+    ) -> Result<Result<AppendInfo, AppendError>, ErrorCode> {
         let leader_epoch =
             inner
                 .replica
@@ -164,16 +185,15 @@ impl Partition {
         inner.mirror.admit(&self.log.load(), &batch.header)?;
         let joining = match options.transaction {
             None => None,
-            Some(transaction) => Some(self.check_transaction(&inner, &batch.header, transaction)?),
+            Some(transaction) => Some(self.check_transaction(inner, &batch.header, transaction)?),
         };
-        let appended = self.append_locked(&mut inner, leader_epoch, batch, options, ack);
+        let appended = self.append_locked(inner, leader_epoch, batch, options, ack);
         if let (Some(batch), Ok(info)) = (joining, &appended)
             && !info.duplicate
         {
             inner.verifications.begun(batch);
         }
-        drop(inner);
-        appended.map_err(|error| self.refused(&error))
+        Ok(appended)
     }
 
     /// Appends records that were admitted under the lock. An error means that they are not in the log. Pass it to

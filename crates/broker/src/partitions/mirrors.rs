@@ -6,6 +6,7 @@ use strom_metadata::Image;
 use strom_types::TopicIdPartition;
 
 use super::Partitions;
+use crate::partition::MirrorRole;
 
 impl Partitions {
     /// Call this before a change can make a replica the leader, so that clients never write to a copy.
@@ -23,7 +24,7 @@ impl Partitions {
             for &partition in partitions {
                 let key = TopicIdPartition::new(id, partition);
                 if let Some(partition) = self.get(key) {
-                    partition.set_mirror_role(mirrors.partition(key).into());
+                    partition.set_mirror_role(MirrorRole::of(mirrors, key));
                 }
             }
         }

@@ -21,6 +21,7 @@ use crate::ExitCode;
 const COPYING: i8 = 0;
 const PROMOTED: i8 = 3;
 const FAILED: i8 = 4;
+const DIVERGED: i8 = 6;
 
 fn versions() -> ApiVersionsResponse {
     ApiVersionsResponse {
@@ -152,6 +153,32 @@ async fn a_promotion_waits_for_the_producers_and_for_all_partitions() {
 }
 
 #[tokio::test]
+async fn a_revert_waits_until_the_partitions_follow_the_source() {
+    for (end, code, message) in [
+        (COPYING, ExitCode::Ok, "reverted 1 topic"),
+        (DIVERGED, ExitCode::Failed, "2 partitions cannot be reverted"),
+    ] {
+        let descriptions = AtomicUsize::new(0);
+        let broker = FakeBroker::start(move |call| match call.key {
+            ApiKey::ApiVersions => call.reply(&versions()),
+            ApiKey::DescribeMirrors => match descriptions.fetch_add(1, Ordering::Relaxed) {
+                0 | 1 => described(call, mirror(PROMOTED, -1)),
+                _ => described(call, mirror(end, -1)),
+            },
+            ApiKey::AlterMirror => {
+                assert_eq!(call.read::<AlterMirrorRequest>().action, 6);
+                call.reply(&AlterMirrorResponse::default())
+            }
+            _ => golden::answer(call),
+        })
+        .await;
+        let ran = strom(&broker.address, "mirror revert old --topics orders --yes", "").await;
+        assert_eq!(ran.code, code, "{}", ran.err);
+        assert!(ran.err.contains(message), "{}", ran.err);
+    }
+}
+
+#[tokio::test]
 async fn other_clusters_and_missing_features_are_explained() {
     let kafka = FakeBroker::start(|call| match call.key {
         ApiKey::ApiVersions => call.reply(&ApiVersionsResponse {
@@ -165,11 +192,6 @@ async fn other_clusters_and_missing_features_are_explained() {
     for (broker, line, message) in [
         (&kafka, "describe", "not a Strom cluster"),
         (&older, "create old", "a version of Strom without mirrors"),
-        (
-            &older,
-            "revert old --topics orders",
-            "cannot copy promoted topics back",
-        ),
     ] {
         let ran = strom(&broker.address, &format!("mirror {line}"), "").await;
         assert_eq!(ran.code, ExitCode::Failed, "{line}");

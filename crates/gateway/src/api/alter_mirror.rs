@@ -1,4 +1,4 @@
-//! AlterMirror (key 20000, only in Strom): creates, promotes and deletes mirrors of other clusters.
+//! AlterMirror (key 20000, only in Strom): creates, promotes, reverts and deletes mirrors of other clusters.
 
 use strom_client::RetrySafety;
 use strom_kafka_codec::messages::{AlterMirrorRequest, AlterMirrorResponse};
@@ -51,6 +51,7 @@ fn command(request: &AlterMirrorRequest) -> v1::AlterMirrorRequest {
         excluded_topics: texts(&request.excluded_topics),
         groups: texts(&request.groups),
         excluded_groups: texts(&request.excluded_groups),
+        forwards_writes: request.forward_writes,
         ..Default::default()
     };
     v1::AlterMirrorRequest {

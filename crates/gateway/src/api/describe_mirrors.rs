@@ -88,6 +88,7 @@ async fn describe(call: &Call, image: &Image, mirror: &MirrorImage) -> Described
         excluded_topics: texts(&mirror.excluded_topics),
         groups: texts(&mirror.groups),
         excluded_groups: texts(&mirror.excluded_groups),
+        forward_writes: mirror.forwards_writes,
         created_ms: mirror.created_at.0,
         mirror_topics: topics,
         mirror_groups: reports.groups,
@@ -165,12 +166,13 @@ fn describe_partition(
             written_ms: status.written_ms,
             missed_records: status.missed_records,
             late_records: status.late_records,
+            reverse_lag: status.reverse_lag,
             detail: text(&status.detail),
             ..described
         },
     };
     match state {
-        MirrorPartitionState::Failed(reason) => MirrorPartition {
+        MirrorPartitionState::Failed(reason) | MirrorPartitionState::Diverged(_, reason) => MirrorPartition {
             detail: text(reason),
             ..described
         },

@@ -59,6 +59,10 @@ impl Coordinator {
             .get(group_id)
             .is_some_and(|group| !group.protocol_type().is_empty())
     }
+
+    pub fn has_members(&self, group_id: &str) -> bool {
+        self.groups.get(group_id).is_some_and(|group| !group.is_empty())
+    }
 }
 
 impl Group {

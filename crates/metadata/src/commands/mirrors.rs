@@ -1,4 +1,4 @@
-//! Mirrors of other clusters: operators create, promote and delete them.
+//! Mirrors of other clusters: operators create, promote, revert and delete them.
 
 mod follow;
 mod report;
@@ -35,7 +35,9 @@ pub(super) fn alter(
     match request.action() {
         Action::Create => create(builder, context, request)?,
         Action::Delete => delete(builder, &request.mirror)?,
-        Action::Promote | Action::FailOver | Action::Cancel => change_topics(builder, request)?,
+        Action::Promote | Action::FailOver | Action::Revert | Action::Cancel => {
+            change_topics(builder, request)?
+        }
         Action::Unspecified => return Err(invalid("The action is unknown.")),
     }
     if request.validate_only {
@@ -84,8 +86,12 @@ pub(super) fn add_own_partitions(
         return Ok(());
     };
     let mut changed = MirrorTopicImage::clone(mirrored);
+    let state = match builder.image.mirrors().forwards_writes(mirrored.id) {
+        true => MirrorPartitionState::Diverged(0, "the partition was added after the promotion".into()),
+        false => MirrorPartitionState::Promoted(0),
+    };
     for key in added {
-        changed.set_partition(key.partition, MirrorPartitionState::Promoted(0));
+        changed.set_partition(key.partition, state.clone());
     }
     builder
         .push(Record::MirrorTopic(changed.to_record()))
@@ -211,21 +217,20 @@ fn change_topics(
         ));
     }
     for (mirrored, topic) in chosen {
+        if request.action() == Action::Revert {
+            check_is_copied_back(&image, mirrored)?;
+        }
         let mut changed = MirrorTopicImage::clone(mirrored);
         changed.is_failed_over |= request.action() == Action::FailOver;
         for &partition in topic.partitions.keys() {
-            let next = next_state(request.action(), mirrored.partition(partition)).map_err(|reason| {
-                invalid(format!(
-                    "{}-{partition} cannot be promoted, because it has failed: {reason}. Fail it over to keep its \
-                     records, or delete the topic here to copy it again.",
-                    mirrored.name
-                ))
-            })?;
+            let next = next_state(request.action(), mirrored.partition(partition))
+                .map_err(|refusal| invalid(format!("{}-{partition} {refusal}", mirrored.name)))?;
             if let Some(next) = next {
                 changed.set_partition(partition, next);
             }
         }
         if changed != **mirrored {
+            changed.epoch = changed.epoch.wrapping_add(1);
             builder
                 .push(Record::MirrorTopic(changed.to_record()))
                 .map_err(|error| broken(&error))?;
@@ -234,15 +239,41 @@ fn change_topics(
     Ok(())
 }
 
-/// The state after the action, or `None` if it stays. The error is the reason of a failure that prevents a promotion.
-fn next_state(action: Action, state: &MirrorPartitionState) -> Result<Option<MirrorPartitionState>, &str> {
-    use MirrorPartitionState::{Copying, Failed, FailingOver, Promoted, Promoting};
+fn check_is_copied_back(image: &Image, topic: &MirrorTopicImage) -> Result<(), CommandError> {
+    let reason = if !image.mirrors().forwards_writes(topic.id) {
+        "its mirror was created without --forward-writes"
+    } else if topic.is_failed_over {
+        "it has failed over"
+    } else {
+        return Ok(());
+    };
+    Err(invalid(format!(
+        "{} cannot be reverted, because {reason}. The source cluster lacks the records that were written here.",
+        topic.name
+    )))
+}
+
+/// The state after the action, or `None` if it stays. The error says why the action is impossible.
+fn next_state(action: Action, state: &MirrorPartitionState) -> Result<Option<MirrorPartitionState>, String> {
+    use MirrorPartitionState::{Copying, Diverged, Failed, FailingOver, Promoted, Promoting, Reverting};
     Ok(match (action, state) {
-        (Action::Promote, Failed(reason)) => return Err(reason),
+        (Action::Promote, Failed(reason)) => {
+            return Err(format!(
+                "cannot be promoted, because it has failed: {reason}. Fail it over to keep its records, or delete the \
+                 topic here to copy it again."
+            ));
+        }
+        (Action::Revert, Diverged(_, reason)) => {
+            return Err(format!("cannot be reverted, because it has diverged: {reason}."));
+        }
         (Action::Promote, Copying) => Some(Promoting),
         (Action::FailOver, Copying | Promoting | Failed(_)) => Some(FailingOver),
+        (Action::Revert, Promoted(offset)) => Some(Reverting(*offset)),
         // A failover may have ended transactions, so the copy can no longer follow the source.
-        (Action::Cancel, Promoting) => Some(Copying),
-        (_, Copying | Promoting | FailingOver | Promoted(_) | Failed(_)) => None,
+        (Action::Cancel | Action::Revert, Promoting) => Some(Copying),
+        (Action::Cancel | Action::Promote | Action::FailOver, Reverting(offset)) => Some(Promoted(*offset)),
+        (_, Copying | Promoting | FailingOver | Promoted(_) | Failed(_) | Reverting(_) | Diverged(..)) => {
+            None
+        }
     })
 }

@@ -23,6 +23,8 @@ pub struct MirrorImage {
     pub groups: Vec<String>,
     pub excluded_groups: Vec<String>,
     pub created_at: WallMs,
+    /// Leaders forward clients' writes to the source until the promotion, and copy new records back after it.
+    pub forwards_writes: bool,
 }
 
 /// A topic that a mirror copies, or has copied.
@@ -35,6 +37,8 @@ pub struct MirrorTopicImage {
     pub source_id: Option<TopicId>,
     /// An operator has given up the source.
     pub is_failed_over: bool,
+    /// Increases with each change by an operator. A leader's report counts only in the epoch in which it was decided.
+    pub epoch: i32,
     /// By partition. Missing ones are being copied.
     partitions: Vec<MirrorPartitionState>,
 }
@@ -52,6 +56,10 @@ pub enum MirrorPartitionState {
     Promoted(Offset),
     /// The partition can no longer be copied.
     Failed(Arc<str>),
+    /// Promoted at this offset. The leader makes it follow the source again once the source has all records.
+    Reverting(Offset),
+    /// Promoted at this offset. Its records can no longer be copied back.
+    Diverged(Offset, Arc<str>),
 }
 
 /// All mirrors and their topics.
@@ -74,6 +82,7 @@ impl MirrorImage {
             groups: record.groups.clone(),
             excluded_groups: record.excluded_groups.clone(),
             created_at: WallMs(record.created_ms),
+            forwards_writes: record.forwards_writes,
         })
     }
 
@@ -85,6 +94,7 @@ impl MirrorImage {
             groups: self.groups.clone(),
             excluded_groups: self.excluded_groups.clone(),
             created_ms: self.created_at.0,
+            forwards_writes: self.forwards_writes,
         }
     }
 
@@ -107,31 +117,42 @@ impl MirrorPartitionState {
             State::FailingOver => MirrorPartitionState::FailingOver,
             State::Promoted => MirrorPartitionState::Promoted(partition.promoted_offset),
             State::Failed => MirrorPartitionState::Failed(Arc::from(partition.reason.as_str())),
+            State::Reverting => MirrorPartitionState::Reverting(partition.promoted_offset),
+            State::Diverged => MirrorPartitionState::Diverged(
+                partition.promoted_offset,
+                Arc::from(partition.reason.as_str()),
+            ),
         }
     }
 
     pub fn to_proto(&self) -> v1::MirrorPartition {
-        let with = |state: State| v1::MirrorPartition {
-            state: state.into(),
-            ..Default::default()
+        let (state, reason) = match self {
+            MirrorPartitionState::Copying => (State::Copying, ""),
+            MirrorPartitionState::Promoting => (State::Promoting, ""),
+            MirrorPartitionState::FailingOver => (State::FailingOver, ""),
+            MirrorPartitionState::Promoted(_) => (State::Promoted, ""),
+            MirrorPartitionState::Failed(reason) => (State::Failed, &**reason),
+            MirrorPartitionState::Reverting(_) => (State::Reverting, ""),
+            MirrorPartitionState::Diverged(_, reason) => (State::Diverged, &**reason),
         };
-        match self {
-            MirrorPartitionState::Copying => with(State::Copying),
-            MirrorPartitionState::Promoting => with(State::Promoting),
-            MirrorPartitionState::FailingOver => with(State::FailingOver),
-            MirrorPartitionState::Promoted(offset) => v1::MirrorPartition {
-                promoted_offset: *offset,
-                ..with(State::Promoted)
-            },
-            MirrorPartitionState::Failed(reason) => v1::MirrorPartition {
-                reason: reason.to_string(),
-                ..with(State::Failed)
-            },
+        v1::MirrorPartition {
+            state: state.into(),
+            promoted_offset: self.promoted_offset().unwrap_or(0),
+            reason: reason.to_owned(),
         }
     }
 
+    /// The first offset that was written here. `None` if the partition is a copy.
+    pub fn promoted_offset(&self) -> Option<Offset> {
+        match self {
+            Self::Promoted(offset) | Self::Reverting(offset) | Self::Diverged(offset, _) => Some(*offset),
+            Self::Copying | Self::Promoting | Self::FailingOver | Self::Failed(_) => None,
+        }
+    }
+
+    /// Whether the partition is an ordinary one, and stays so.
     pub fn is_promoted(&self) -> bool {
-        matches!(self, MirrorPartitionState::Promoted(_))
+        matches!(self, Self::Promoted(_) | Self::Diverged(..))
     }
 }
 
@@ -143,6 +164,7 @@ impl MirrorTopicImage {
             mirror: Arc::from(mirror),
             source_id,
             is_failed_over: false,
+            epoch: 0,
             partitions: Vec::new(),
         }
     }
@@ -155,6 +177,7 @@ impl MirrorTopicImage {
         let partitions = record.partitions.iter().map(MirrorPartitionState::from_proto);
         Ok(MirrorTopicImage {
             is_failed_over: record.failed_over,
+            epoch: record.epoch,
             partitions: partitions.collect(),
             ..Self::new(
                 &record.mirror,
@@ -177,6 +200,7 @@ impl MirrorTopicImage {
                 .map(MirrorPartitionState::to_proto)
                 .collect(),
             failed_over: self.is_failed_over,
+            epoch: self.epoch,
         }
     }
 
@@ -229,6 +253,12 @@ impl Mirrors {
             DiffItem::Add(id, _) | DiffItem::Remove(id, _) | DiffItem::Update { new: (id, _), .. } => *id,
         });
         changes.collect()
+    }
+
+    /// Whether the topic belongs to a mirror that forwards writes.
+    pub fn forwards_writes(&self, id: TopicId) -> bool {
+        let mirror = self.topic(id).and_then(|topic| self.get(&topic.mirror));
+        mirror.is_some_and(|mirror| mirror.forwards_writes)
     }
 
     /// `None` for a partition that no mirror copies or has copied.

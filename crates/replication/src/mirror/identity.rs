@@ -1,6 +1,6 @@
 //! Compares a batch in two clusters.
 
-use strom_types::Offset;
+use strom_types::{Offset, ProducerBatch};
 
 /// What identifies a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -11,19 +11,50 @@ pub struct BatchIdentity {
     pub crc: u32,
     /// Compaction has set a delete horizon, which changes the CRC.
     pub has_delete_horizon: bool,
+    /// `None` if the batch has no producer id.
+    pub producer: Option<ProducerBatch>,
 }
 
 impl BatchIdentity {
-    /// Whether both batches can belong to the same log. Compaction removes batches and records, but never changes the
-    /// offsets of a batch.
+    /// Whether the source's batch `other` can belong to the same log. Compaction removes batches and records, but never
+    /// changes the offsets of a batch.
     pub(super) fn agrees_with(&self, other: &BatchIdentity) -> bool {
         if self.last_offset < other.base_offset || other.last_offset < self.base_offset {
+            return true;
+        }
+        if other.is_of_reverse_copy() || self.is_same_write(other) {
             return true;
         }
         let has_same_offsets = (self.base_offset, self.last_offset) == (other.base_offset, other.last_offset);
         let is_comparable =
             self.record_count == other.record_count && self.has_delete_horizon == other.has_delete_horizon;
         has_same_offsets && (!is_comparable || self.crc == other.crc)
+    }
+
+    /// Whether a reverse copy has written this batch of the source at the right offset. `here` is the batch that this
+    /// cluster has there, if it still has one.
+    pub fn is_copied_back(&self, here: Option<&BatchIdentity>) -> bool {
+        match here {
+            _ if self.is_of_reverse_copy() => true,
+            Some(here) => self.is_same_write(here),
+            None => self
+                .producer
+                .is_some_and(|batch| !batch.id.may_collide() && !batch.id.is_of_reverse_copy()),
+        }
+    }
+
+    /// Markers have no sequence.
+    fn is_of_reverse_copy(&self) -> bool {
+        let expected = ProducerBatch::of_reverse_copy(self.base_offset);
+        self.producer
+            .is_some_and(|batch| (batch.id, batch.epoch) == (expected.id, expected.epoch))
+    }
+
+    /// Each cluster may have changed the timestamps or the compression.
+    fn is_same_write(&self, other: &BatchIdentity) -> bool {
+        let write = |batch: &BatchIdentity| (batch.base_offset, batch.last_offset, batch.producer);
+        let is_unique = self.producer.is_some_and(|batch| !batch.id.may_collide());
+        is_unique && write(self) == write(other)
     }
 }
 
@@ -39,6 +70,7 @@ mod tests {
             record_count: 10,
             crc: 7,
             has_delete_horizon: false,
+            producer: None,
         };
         let cases = [
             (batch, true),

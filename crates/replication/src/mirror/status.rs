@@ -23,6 +23,12 @@ pub enum MirrorFailure {
     OldFormat(i8),
     #[error("the topic was deleted in the source cluster")]
     Deleted,
+    #[error(
+        "a producer has written to the source directly, at or after offset {offset}; these records are not here"
+    )]
+    DirectWrite { offset: Offset },
+    #[error("the records from offset {offset} on were removed from the brokers before they were copied back")]
+    Removed { offset: Offset },
 }
 
 /// What a promotion waits for.
@@ -38,16 +44,27 @@ pub enum MirrorWait {
     Transaction,
     #[error("waits for the controllers")]
     Controllers,
+    #[error("waits for writes whose outcome is unknown, for at most 15 s")]
+    LateWrites,
+    #[error("waits for forwarded writes")]
+    ForwardedWrites,
+    #[error("waits until {0} records are copied back")]
+    ReverseCopy(i64),
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MirrorStatus {
     pub extent: Option<SourceExtent>,
     /// Time since the copy last had everything that the source had. For a copy that never had, since its leadership
     /// began.
     pub lag: Duration,
-    /// Time since the source last got a record. `None` = none since the leadership began.
+    /// Records that the source lacks. `None` = there is no reverse copy.
+    pub reverse_lag: Option<i64>,
+    /// Time since a producer last wrote to the source directly. `None` = none has since the leadership began.
     pub written: Option<Duration>,
+    /// Records that producers have written to the source directly, and through this copy.
+    pub direct: i64,
+    pub forwarded: i64,
     /// Offsets that the source had deleted before they were copied.
     pub missed: i64,
     /// Offsets that were written to the source after the promotion.
@@ -67,21 +84,35 @@ impl MirrorCopy {
             extent: self.extent,
             lag: now.since(self.complete_at.unwrap_or(self.began)),
             written: self.written_at.map(|at| now.since(at)),
+            reverse_lag: None,
+            direct: self.direct,
+            forwarded: self
+                .forwarding
+                .as_ref()
+                .map_or(0, |forwarding| forwarding.records),
             missed: self.missed,
             late,
-            waits_for: self.waits_for(log),
+            waits_for: self.waits_for(now, log),
             problem: self.problem.clone(),
         }
     }
 
-    fn waits_for(&self, log: &CopyPosition) -> Option<MirrorWait> {
+    fn waits_for(&self, now: Mono, log: &CopyPosition) -> Option<MirrorWait> {
         let is_replicated = log.high_watermark >= log.end;
         let missing = match self.goal {
             MirrorGoal::Copy | MirrorGoal::Watch(_) => return None,
             MirrorGoal::Promote | MirrorGoal::FailOver if self.has_ended => {
                 return Some(MirrorWait::Controllers);
             }
-            MirrorGoal::Promote => self.promotion.missing(log.end),
+            MirrorGoal::Promote => match &self.forwarding {
+                Some(forwarding) if now < forwarding.late_writes_until => {
+                    return Some(MirrorWait::LateWrites);
+                }
+                Some(forwarding) if forwarding.has_writes_in_flight() => {
+                    return Some(MirrorWait::ForwardedWrites);
+                }
+                _ => self.promotion.missing(log.end),
+            },
             MirrorGoal::FailOver => Some(0),
         };
         Some(match missing {

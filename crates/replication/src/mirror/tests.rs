@@ -7,23 +7,6 @@ use strom_types::{Mono, Offset};
 
 use super::*;
 
-/// A rule that a copy breaks, to prove that the tests would notice.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Mutant {
-    NoComparison,
-    NoSourceEnd,
-}
-
-impl MirrorCopy {
-    pub(super) fn may_compare(&self) -> bool {
-        self.broken != Some(Mutant::NoComparison)
-    }
-
-    pub(super) fn asks_for_end(&self) -> bool {
-        self.broken != Some(Mutant::NoSourceEnd)
-    }
-}
-
 /// The source: its batches, of which those below the high watermark are committed.
 struct Source {
     batches: Vec<BatchIdentity>,
@@ -59,6 +42,7 @@ impl Source {
             record_count: records,
             crc: self.next_crc,
             has_delete_horizon: false,
+            producer: None,
         });
     }
 
@@ -107,13 +91,12 @@ struct Copier {
     high_watermark: Offset,
     promoted: Option<Offset>,
     failure: Option<MirrorFailure>,
-    mutant: Option<Mutant>,
+    rules: MirrorRules,
 }
 
 impl Copier {
-    fn new(mutant: Option<Mutant>) -> Self {
-        let mut core = MirrorCopy::new(Mono(0), MirrorGoal::Copy, None);
-        core.broken = mutant;
+    fn new(rules: MirrorRules) -> Self {
+        let core = MirrorCopy::new(Mono(0), MirrorGoal::Copy, None).with_rules(rules);
         Copier {
             now: Mono(0),
             core,
@@ -123,7 +106,7 @@ impl Copier {
             high_watermark: 0,
             promoted: None,
             failure: None,
-            mutant,
+            rules,
         }
     }
 
@@ -132,6 +115,7 @@ impl Copier {
             start: self.start,
             end: self.end,
             high_watermark: self.high_watermark,
+            stable_end: self.high_watermark,
             has_open_transaction: false,
         }
     }
@@ -142,8 +126,7 @@ impl Copier {
         self.batches.retain(|batch| batch.last_offset < end);
         self.end = end;
         let goal = self.core.goal;
-        self.core = MirrorCopy::new(self.now, goal, self.batches.last().copied());
-        self.core.broken = self.mutant;
+        self.core = MirrorCopy::new(self.now, goal, self.batches.last().copied()).with_rules(self.rules);
     }
 
     /// One exchange with the source. The reply may be lost.
@@ -235,10 +218,10 @@ impl Copier {
 }
 
 /// Runs a random history. Returns whether the copy failed, and whether it is what it should be.
-fn run(seed: u64, mutant: Option<Mutant>) -> (bool, bool) {
+fn run(seed: u64, rules: MirrorRules) -> (bool, bool) {
     let mut random = Random(seed);
     let mut source = Source::new([0, 0, 7, 5_000_000_000][random.below(4) as usize]);
-    let mut copier = Copier::new(mutant);
+    let mut copier = Copier::new(rules);
     let may_lose = random.chance(50);
     for _ in 0..300 {
         copier.now = copier.now + Duration::from_millis(random.below(400));
@@ -275,7 +258,7 @@ fn run(seed: u64, mutant: Option<Mutant>) -> (bool, bool) {
 fn a_copy_equals_its_source_or_fails() {
     let mut failures = 0;
     for seed in 0..3_000 {
-        let (failed, is_correct) = run(seed, None);
+        let (failed, is_correct) = run(seed, MirrorRules::default());
         assert!(is_correct, "seed {seed}");
         failures += usize::from(failed);
     }
@@ -287,8 +270,8 @@ fn a_copy_equals_its_source_or_fails() {
 
 #[test]
 fn broken_rules_are_noticed() {
-    for mutant in [Mutant::NoComparison, Mutant::NoSourceEnd] {
-        let is_noticed = (0..3_000).any(|seed| !run(seed, Some(mutant)).1);
+    for mutant in ["compare_with_new_leader", "promotion_asks_for_end"] {
+        let is_noticed = (0..3_000).any(|seed| !run(seed, MirrorRules::without(mutant).unwrap()).1);
         assert!(is_noticed, "{mutant:?}");
     }
 }
@@ -296,7 +279,7 @@ fn broken_rules_are_noticed() {
 #[test]
 fn an_empty_source_moves_the_copy_to_its_end() {
     let source = Source::new(70);
-    let mut copier = Copier::new(None);
+    let mut copier = Copier::new(MirrorRules::default());
     copier.settle(&source);
     assert_eq!((copier.end, copier.start, &copier.failure), (70, 70, &None));
     assert_eq!(copier.core.status(copier.now, &copier.log()).missed, 0);
@@ -309,7 +292,7 @@ fn deleted_records_are_counted() {
         source.append(1);
     }
     source.commit();
-    let mut copier = Copier::new(None);
+    let mut copier = Copier::new(MirrorRules::default());
     copier.settle(&source);
     for _ in 0..10 {
         source.append(1);
@@ -328,7 +311,7 @@ fn a_source_that_is_shorter_for_a_moment_is_not_a_failure() {
     source.append(3);
     source.append(3);
     source.commit();
-    let mut copier = Copier::new(None);
+    let mut copier = Copier::new(MirrorRules::default());
     copier.settle(&source);
     let complete = source.batches.clone();
     source.elect(3);
@@ -354,6 +337,7 @@ fn a_promotion_waits_for_transactions_and_a_failover_ends_them() {
         start: 0,
         end: 9,
         high_watermark: 9,
+        stable_end: 0,
         has_open_transaction: true,
     };
     let leader = SourceLeader { broker: 1, epoch: 1 };
@@ -394,7 +378,7 @@ fn a_reply_without_room_for_the_partition_compares_nothing() {
     let mut source = Source::new(0);
     source.append(3);
     source.commit();
-    let mut copier = Copier::new(None);
+    let mut copier = Copier::new(MirrorRules::default());
     copier.settle(&source);
     source.elect(0);
     source.append(3);
@@ -419,6 +403,7 @@ fn late_records_at_the_source_are_counted() {
         start: 0,
         end: 30,
         high_watermark: 30,
+        stable_end: 30,
         has_open_transaction: false,
     };
     let mut copy = MirrorCopy::new(Mono(0), MirrorGoal::Watch(20), None);

@@ -5,36 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_metadata::{Image, MirrorPartitionState};
-use strom_records::with_leader_epoch;
-use strom_replication::{BatchIdentity, CopyPosition, MirrorCopy, MirrorEffect, MirrorGoal};
-use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition};
+use strom_replication::{BatchIdentity, MirrorEffect, MirrorGoal};
+use strom_types::{LeaderEpoch, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::super::fetched_batches::FetchedBatches;
-use super::super::status::PartitionStatus;
+use super::partition_copy::{CopyGoal, PartitionCopy};
 use super::{Copier, Reply};
 use crate::partition::{MirrorLog, Partition, Wake};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The copy of a partition in one leadership.
-pub(super) struct PartitionCopy {
-    pub(super) partition: Arc<Partition>,
-    pub(super) leader_epoch: LeaderEpoch,
-    pub(super) core: MirrorCopy,
-    /// The last batch of the log has not been read yet.
-    pub(super) is_beginning: bool,
-    /// A report to the controllers is under way. Until its outcome is known, the goal stays.
-    pub(super) is_reporting: bool,
-}
-
 /// A partition that this broker leads, and what should happen to its copy.
 struct LedCopy {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
-    goal: MirrorGoal,
+    wanted: CopyGoal,
 }
 
 /// A copy whose last batch was read.
@@ -42,52 +30,6 @@ pub(super) struct BegunCopy {
     key: TopicIdPartition,
     leader_epoch: LeaderEpoch,
     last_batch: Result<Option<BatchIdentity>, String>,
-}
-
-fn goal(state: &MirrorPartitionState) -> Option<MirrorGoal> {
-    match state {
-        MirrorPartitionState::Copying => Some(MirrorGoal::Copy),
-        MirrorPartitionState::Promoting => Some(MirrorGoal::Promote),
-        MirrorPartitionState::FailingOver => Some(MirrorGoal::FailOver),
-        MirrorPartitionState::Promoted(offset) => Some(MirrorGoal::Watch(*offset)),
-        MirrorPartitionState::Failed(_) => None,
-    }
-}
-
-impl PartitionCopy {
-    fn log(&self) -> MirrorLog<'_> {
-        MirrorLog {
-            partition: &self.partition,
-            leader_epoch: self.leader_epoch,
-        }
-    }
-
-    /// `None` if this replica no longer leads, or is not ready yet.
-    pub(super) fn position(&self) -> Option<CopyPosition> {
-        self.log().position()
-    }
-
-    pub(super) fn status(&self, now: Mono) -> Option<PartitionStatus> {
-        let position = self.position()?;
-        Some(PartitionStatus {
-            topic: Arc::clone(self.partition.topic()),
-            end: position.end,
-            is_promoted: matches!(self.core.goal(), MirrorGoal::Watch(_)),
-            copy: self.core.status(now, &position),
-        })
-    }
-
-    /// Appends the fetched batches that begin at or after an offset.
-    fn append(&mut self, fetched: &FetchedBatches, from: Offset) -> Result<(), String> {
-        let (Some(records), Some(last)) = (fetched.since(from), fetched.last()) else {
-            return Ok(());
-        };
-        let records = with_leader_epoch(&records, self.leader_epoch).map_err(|error| error.to_string())?;
-        let appended = self.log().append(&records);
-        appended.map_err(|error| error.to_string())?;
-        self.core.appended(last);
-        Ok(())
-    }
 }
 
 impl Copier {
@@ -105,23 +47,29 @@ impl Copier {
         let keys: BTreeSet<TopicIdPartition> = led.iter().map(|led| led.partition.key()).collect();
         self.copies.retain(|key, _| keys.contains(key));
         for led in led {
-            let known = self.copies.get_mut(&led.partition.key());
-            match known.filter(|copy| copy.leader_epoch == led.leader_epoch) {
-                // The controllers have accepted the report.
-                Some(copy) if matches!(led.goal, MirrorGoal::Watch(_)) => {
-                    copy.is_reporting = false;
-                    copy.core.set_goal(led.goal);
+            let (key, now) = (led.partition.key(), self.now());
+            let known = self.copies.get_mut(&key);
+            let begins = match known.filter(|copy| copy.leader_epoch == led.leader_epoch) {
+                // The outcome of a report arrives only in this way.
+                Some(copy) => copy.wanted != led.wanted && copy.follow(now, led.wanted),
+                None => {
+                    self.add_copy(led);
+                    true
                 }
-                Some(copy) if copy.is_reporting => {}
-                Some(copy) => copy.core.set_goal(led.goal),
-                None => self.read_last_batch(led),
+            };
+            if begins {
+                self.read_last_batch(key, Duration::ZERO);
             }
         }
     }
 
-    /// Makes the copies follow the metadata again, although it has not changed.
-    pub(super) fn review_goals(&mut self) {
-        self.applied = MetadataOffset(0);
+    fn add_copy(&mut self, led: LedCopy) {
+        let (key, forwards) = (led.partition.key(), self.mirror.settings.forwards_writes);
+        let copy = PartitionCopy::new(self.now(), led.partition, led.leader_epoch, led.wanted, forwards);
+        if forwards {
+            copy.log().open_writes(&self.write_memory, self.wake.clone());
+        }
+        self.copies.insert(key, copy);
     }
 
     fn led_partitions(&self, image: &Image) -> Vec<LedCopy> {
@@ -134,13 +82,15 @@ impl Copier {
             for (&index, state) in partitions {
                 let leads = state.leader == Some(self.broker.id());
                 let key = TopicIdPartition::new(mirrored.id, index);
-                if let (true, Some(goal)) = (leads, goal(mirrored.partition(index)))
+                let copies_back = self.mirror.settings.forwards_writes && !mirrored.is_failed_over;
+                let wanted = CopyGoal::of(mirrored.partition(index), mirrored.epoch, copies_back);
+                if let (true, Some(wanted)) = (leads, wanted)
                     && let Some(partition) = self.broker.partitions().get(key)
                 {
                     led.push(LedCopy {
                         partition,
                         leader_epoch: state.leader_epoch,
-                        goal,
+                        wanted,
                     });
                 }
             }
@@ -149,22 +99,13 @@ impl Copier {
     }
 
     /// Begins a copy. The log's last batch is read first, so that it can be compared with the source.
-    fn read_last_batch(&mut self, led: LedCopy) {
-        let LedCopy {
-            partition,
-            leader_epoch,
-            goal,
-        } = led;
-        let key = partition.key();
-        let copy = PartitionCopy {
-            partition: Arc::clone(&partition),
-            leader_epoch,
-            core: MirrorCopy::new(self.now(), goal, None),
-            is_beginning: true,
-            is_reporting: false,
+    fn read_last_batch(&mut self, key: TopicIdPartition, delay: Duration) {
+        let Some(copy) = self.copies.get(&key) else {
+            return;
         };
-        self.copies.insert(key, copy);
+        let (partition, leader_epoch) = (Arc::clone(&copy.partition), copy.leader_epoch);
         self.in_flight.push(Box::pin(async move {
+            sleep(delay).await;
             let read = spawn_blocking(move || {
                 let log = MirrorLog {
                     partition: &partition,
@@ -175,15 +116,10 @@ impl Copier {
                     error.to_string()
                 })
             });
-            let last_batch = read.await.unwrap_or_else(|error| Err(error.to_string()));
-            if last_batch.is_err() {
-                // The next attempt begins at once.
-                sleep(RETRY_PAUSE).await;
-            }
             Reply::Begun(BegunCopy {
                 key,
                 leader_epoch,
-                last_batch,
+                last_batch: read.await.unwrap_or_else(|error| Err(error.to_string())),
             })
         }));
     }
@@ -191,19 +127,16 @@ impl Copier {
     pub(super) fn begin(&mut self, begun: BegunCopy) {
         let now = self.now();
         let copy = self.copies.get_mut(&begun.key);
-        let Some(copy) = copy.filter(|copy| copy.leader_epoch == begun.leader_epoch) else {
+        let Some(copy) = copy.filter(|copy| copy.leader_epoch == begun.leader_epoch && copy.is_beginning)
+        else {
             return;
         };
         match begun.last_batch {
-            Ok(last_batch) => {
-                copy.core = MirrorCopy::new(now, copy.core.goal(), last_batch);
-                copy.is_beginning = false;
-            }
+            Ok(last_batch) => copy.begin(now, last_batch),
             Err(error) => {
                 let topic = copy.partition.topic();
                 warn!(%topic, partition = begun.key.partition, %error, "cannot read the end of a copy");
-                self.copies.remove(&begun.key);
-                self.review_goals();
+                self.read_last_batch(begun.key, RETRY_PAUSE);
             }
         }
     }
@@ -212,8 +145,8 @@ impl Copier {
     pub(super) fn advance_promotions(&mut self) {
         let now = self.now();
         let ending = self.copies.iter().filter(|(_, copy)| {
-            let is_ending = matches!(copy.core.goal(), MirrorGoal::Promote | MirrorGoal::FailOver);
-            is_ending && !copy.is_beginning && !copy.is_reporting
+            let is_ending = matches!(copy.wanted.goal, MirrorGoal::Promote | MirrorGoal::FailOver);
+            is_ending && !copy.is_beginning
         });
         let keys: Vec<TopicIdPartition> = ending.map(|(key, _)| *key).collect();
         for key in keys {
@@ -248,16 +181,19 @@ impl Copier {
                     self.written(key, skipped.map_err(|error| error.to_string()));
                 }
                 MirrorEffect::AbortTransactions => {
+                    copy.log().fail_uncopied_writes();
                     let aborted = copy.log().abort_transactions();
                     self.written(key, aborted.map_err(|error| error.to_string()));
                 }
                 MirrorEffect::AdvanceStart(offset) => copy.log().follow_start(offset),
                 MirrorEffect::Promote { offset } => {
+                    copy.log().fail_uncopied_writes();
                     let topic = copy.partition.topic();
                     info!(%topic, partition = key.partition, offset, "a copied partition is complete");
                     self.report(key, &MirrorPartitionState::Promoted(offset));
                 }
                 MirrorEffect::Fail(failure) => {
+                    copy.log().fail_uncopied_writes();
                     let topic = copy.partition.topic();
                     warn!(%topic, partition = key.partition, %failure, "a partition can no longer be copied");
                     self.report(key, &MirrorPartitionState::Failed(failure.to_string().into()));
@@ -278,10 +214,9 @@ impl Copier {
         }
     }
 
-    fn report(&mut self, key: TopicIdPartition, state: &MirrorPartitionState) {
-        if let Some(copy) = self.copies.get_mut(&key) {
-            copy.is_reporting = true;
-            self.reports.push(key, copy.leader_epoch, state);
+    pub(super) fn report(&mut self, key: TopicIdPartition, state: &MirrorPartitionState) {
+        if let Some(copy) = self.copies.get(&key) {
+            self.reports.push(copy, state);
         }
     }
 }

@@ -11,7 +11,7 @@ use strom_kafka_codec::messages::fetch_response::PartitionData;
 use strom_kafka_codec::messages::{FetchRequest, FetchResponse};
 use strom_locks::Mutex;
 use strom_replication::{SourceExtent, SourceLeader, SourceRecords};
-use strom_types::{ErrorCode, Offset, TopicIdPartition};
+use strom_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use tokio::task::yield_now;
 
 use super::super::fetched_batches::{FetchFault, FetchedBatches};
@@ -19,6 +19,10 @@ use super::{Copier, Reply};
 
 /// How long the source may wait for new records.
 const WAIT_MAX: Duration = Duration::from_millis(500);
+/// The same if writes are forwarded: they are acknowledged only when they are copied, and a partition that is not in the
+/// fetch waits for the next one.
+const FORWARDING_WAIT_MAX: Duration = Duration::from_millis(100);
+const URGENT_WAIT_MAX: Duration = Duration::from_millis(5);
 /// How much longer a reply may take.
 const REPLY_SLACK: Duration = Duration::from_secs(30);
 /// Limits of a reply and of one partition in it. A larger first batch is returned anyway.
@@ -28,9 +32,17 @@ const PARTITION_BYTES_MAX: i32 = 4 << 20;
 /// A partition in a request.
 struct RequestedOffset {
     key: TopicIdPartition,
+    leader_epoch: LeaderEpoch,
     topic: Arc<str>,
     leader: SourceLeader,
     offset: Offset,
+}
+
+/// The next fetch from a broker.
+#[derive(Default)]
+struct DueFetch {
+    requested: Vec<RequestedOffset>,
+    is_urgent: bool,
 }
 
 pub(super) struct FetchReply {
@@ -47,13 +59,22 @@ impl Copier {
             return;
         }
         self.turn = self.turn.wrapping_add(1);
-        for (broker, mut requested) in self.due_offsets() {
+        for (broker, due) in self.due_fetches() {
+            let mut requested = due.requested;
+            if requested.is_empty() {
+                continue;
+            }
+            let wait = match (due.is_urgent, self.mirror.settings.forwards_writes) {
+                (true, _) => URGENT_WAIT_MAX,
+                (false, true) => FORWARDING_WAIT_MAX,
+                (false, false) => WAIT_MAX,
+            };
             let turn = self.turn.checked_rem(requested.len()).unwrap_or(0);
             requested.rotate_left(turn);
             self.busy.insert(broker);
             let (client, connections) = (Arc::clone(client), Arc::clone(&self.connections));
             self.in_flight.push(Box::pin(async move {
-                let response = fetch(&client, &connections, broker, &requested).await;
+                let response = fetch(&client, &connections, broker, &requested, wait).await;
                 Reply::Fetched(FetchReply {
                     broker,
                     requested,
@@ -63,22 +84,25 @@ impl Copier {
         }
     }
 
-    /// The offsets to fetch now, by broker of the source.
-    fn due_offsets(&self) -> HashMap<i32, Vec<RequestedOffset>> {
+    /// What to fetch now, by broker of the source.
+    fn due_fetches(&self) -> HashMap<i32, DueFetch> {
         let now = self.now();
-        let mut due: HashMap<i32, Vec<RequestedOffset>> = HashMap::new();
+        let mut due: HashMap<i32, DueFetch> = HashMap::new();
         for (key, copy) in self.copies.iter().filter(|(_, copy)| !copy.is_beginning) {
             let topic = copy.partition.topic();
             let leader = self.leaders.get(topic, key.partition);
             let Some(leader) = leader.filter(|leader| !self.busy.contains(&leader.broker)) else {
                 continue;
             };
-            let offset = copy
-                .position()
-                .and_then(|position| copy.core.next_fetch(now, &position, leader));
-            if let Some(offset) = offset {
-                due.entry(leader.broker).or_default().push(RequestedOffset {
+            let Some(position) = copy.position() else {
+                continue;
+            };
+            let fetch = due.entry(leader.broker).or_default();
+            fetch.is_urgent |= copy.core.is_urgent(&position);
+            if let Some(offset) = copy.core.next_fetch(now, &position, leader) {
+                fetch.requested.push(RequestedOffset {
                     key: *key,
+                    leader_epoch: copy.leader_epoch,
                     topic: Arc::clone(topic),
                     leader,
                     offset,
@@ -132,7 +156,10 @@ impl Copier {
     /// `has_records` = the reply has records of any partition.
     fn take_partition(&mut self, requested: &RequestedOffset, data: PartitionData, has_records: bool) {
         let now = self.now();
-        let Some(copy) = self.copies.get_mut(&requested.key) else {
+        let copy = self.copies.get_mut(&requested.key);
+        let Some(copy) =
+            copy.filter(|copy| copy.leader_epoch == requested.leader_epoch && !copy.is_beginning)
+        else {
             return;
         };
         let Some(position) = copy.position() else {
@@ -186,9 +213,10 @@ async fn fetch(
     connections: &Mutex<HashMap<i32, Arc<Connection>>>,
     broker: i32,
     requested: &[RequestedOffset],
+    wait: Duration,
 ) -> Result<FetchResponse, KafkaError> {
     let open = connections.lock().get(&broker).cloned();
-    let connection = match open.filter(|open| !open.is_broken()) {
+    let connection = match open.filter(|open| !open.is_broken() && !open.expires_soon()) {
         Some(connection) => connection,
         None => {
             let connection = client.open_connection(broker).await?;
@@ -196,13 +224,13 @@ async fn fetch(
             connection
         }
     };
-    let deadline = Deadline::after(WAIT_MAX + REPLY_SLACK);
-    let response = connection.call(deadline, |_| request(requested)).await?;
+    let deadline = Deadline::after(wait + REPLY_SLACK);
+    let response = connection.call(deadline, |_| request(requested, wait)).await?;
     KafkaError::check("fetching", response.error_code, None)?;
     Ok(response)
 }
 
-fn request(requested: &[RequestedOffset]) -> FetchRequest {
+fn request(requested: &[RequestedOffset], wait: Duration) -> FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for one in requested {
         let partition = FetchPartition {
@@ -222,7 +250,7 @@ fn request(requested: &[RequestedOffset]) -> FetchRequest {
         }
     }
     FetchRequest {
-        max_wait_ms: i32::try_from(WAIT_MAX.as_millis()).unwrap_or(i32::MAX),
+        max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
         min_bytes: 1,
         max_bytes: REPLY_BYTES_MAX,
         topics,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use strom_kafka_client::offsets::{EARLIEST, Offsets};
 use strom_kafka_client::topics::PartitionView;
-use strom_kafka_client::{Client, TopicPartition, TopicView};
+use strom_kafka_client::{Client, TopicView};
 use strom_replication::{SourceExtent, SourceLeader};
 use strom_types::TopicIdPartition;
 use uuid::Uuid;
@@ -30,6 +30,7 @@ impl Copier {
             let topic = copy.partition.topic();
             if let Some(leader) = self.leaders.get(topic, key.partition)
                 && !copy.is_beginning
+                && copy.reverse.is_none()
                 && copy.core.needs_offsets(now)
             {
                 requested.push((*key, leader));
@@ -45,11 +46,14 @@ impl Copier {
         self.requests_offsets = true;
         let (client, topics) = (Arc::clone(client), Vec::from_iter(topics.into_values()));
         self.in_flight.push(Box::pin(async move {
-            let starts = client.available_offsets(&topics, EARLIEST).await;
+            let (starts, ends) = tokio::join!(
+                client.available_offsets(&topics, EARLIEST),
+                client.available_end_offsets(&topics)
+            );
             Reply::Offsets(OffsetsReply {
                 requested,
                 starts,
-                ends: client.available_end_offsets(&topics).await,
+                ends,
             })
         }));
     }
@@ -61,10 +65,7 @@ impl Copier {
             let Some(copy) = self.copies.get_mut(&key) else {
                 continue;
             };
-            let of_source = TopicPartition {
-                topic: Arc::clone(copy.partition.topic()),
-                partition: key.partition,
-            };
+            let of_source = copy.source_partition();
             let mut effects = Vec::new();
             match (reply.starts.get(&of_source), reply.ends.get(&of_source)) {
                 (Some(&start), Some(&end)) => {

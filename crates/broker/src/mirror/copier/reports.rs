@@ -1,4 +1,4 @@
-//! Reports to the controllers which partitions are promoted or have failed.
+//! Reports to the controllers which partitions are promoted or reverted, or have failed.
 
 use std::time::Duration;
 
@@ -6,16 +6,16 @@ use strom_client::{CallError, RetrySafety};
 use strom_metadata::MirrorPartitionState;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_types::{LeaderEpoch, TopicIdPartition};
 use tracing::warn;
 
+use super::partition_copy::PartitionCopy;
 use super::{Copier, Reply};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit of partitions in one report.
 const PARTITIONS_MAX: usize = 1_000;
 
-type PartitionReports = Vec<(TopicIdPartition, v1::MirrorPartitionReport)>;
+type PartitionReports = Vec<v1::MirrorPartitionReport>;
 
 /// Reports that wait, and whether some are in flight.
 #[derive(Default)]
@@ -30,19 +30,15 @@ pub(super) struct ReportReply {
 }
 
 impl Reports {
-    pub(super) fn push(
-        &mut self,
-        key: TopicIdPartition,
-        leader_epoch: LeaderEpoch,
-        state: &MirrorPartitionState,
-    ) {
-        let report = v1::MirrorPartitionReport {
+    pub(super) fn push(&mut self, copy: &PartitionCopy, state: &MirrorPartitionState) {
+        let key = copy.partition.key();
+        self.waiting.push(v1::MirrorPartitionReport {
             topic_id: topic_id_bytes(key.topic_id),
             partition: key.partition,
-            leader_epoch: leader_epoch.get(),
+            leader_epoch: copy.leader_epoch.get(),
             state: Some(state.to_proto()),
-        };
-        self.waiting.push((key, report));
+            topic_epoch: copy.wanted.topic_epoch,
+        });
     }
 }
 
@@ -57,7 +53,7 @@ impl Copier {
         let request = v1::ReportMirrorPartitionsRequest {
             broker_id: self.broker.id().get(),
             broker_epoch: self.broker.epoch().get(),
-            partitions: sent.iter().map(|(_, report)| report.clone()).collect(),
+            partitions: sent.clone(),
         };
         let controller = self.broker.controller().clone();
         self.in_flight.push(Box::pin(async move {
@@ -74,24 +70,13 @@ impl Copier {
         }));
     }
 
-    /// The controllers' decision arrives with the metadata. If the outcome is unknown, the report is repeated.
-    pub(super) fn take_report(&mut self, reply: &ReportReply) {
+    /// The controllers' decision arrives with the metadata, also if they refuse a report: the state or the leader has
+    /// then changed. If the outcome is unknown, the report is repeated.
+    pub(super) fn take_report(&mut self, reply: ReportReply) {
         self.reports.is_sending = false;
-        let errors = match &reply.outcome {
-            Ok(reply) => &reply.errors,
-            Err(error) => {
-                warn!(%error, "cannot report the states of mirrored partitions yet");
-                self.reports.waiting.extend(reply.sent.iter().cloned());
-                return;
-            }
-        };
-        let refused = reply.sent.iter().zip(errors).filter(|(_, code)| **code != 0);
-        for ((key, _), _) in refused {
-            if let Some(copy) = self.copies.get_mut(key) {
-                copy.is_reporting = false;
-                copy.core.report_refused();
-            }
+        if let Err(error) = reply.outcome {
+            warn!(%error, "cannot report the states of mirrored partitions yet");
+            self.reports.waiting.extend(reply.sent);
         }
-        self.review_goals();
     }
 }

@@ -27,7 +27,9 @@ impl GroupCopier {
             let requests = names.iter().map(|name| request_group(&client, name));
             for (name, source) in names.iter().zip(join_all(requests).await) {
                 let admission = match (local.get(name), source) {
-                    (Some(local), Ok(source)) => self.judge(name, &source, local).await,
+                    (Some(local), Ok(source)) => self.judge(name, source, local).await,
+                    // It has begun here before, and must not depend on the source.
+                    (Some(local), Err(_)) if local.has_had_members => Admission::Begins,
                     (Some(local), Err(fault)) => self.judge_without_source(name, &fault, local),
                     // Another broker coordinates the group now.
                     (None, _) => Admission::Waits("its coordinator".to_owned()),
@@ -37,7 +39,7 @@ impl GroupCopier {
         }
     }
 
-    async fn judge(&mut self, group: &str, source: &SourceGroup, local: &LocalGroup) -> Admission {
+    async fn judge(&mut self, group: &str, mut source: SourceGroup, local: &LocalGroup) -> Admission {
         let image = self.broker.metadata().image();
         let name = Arc::clone(&self.mirror.settings.name);
         let lacks_topics = source
@@ -53,6 +55,12 @@ impl GroupCopier {
         }
         if source.offsets.has_unstable {
             return Admission::Waits("the end of a transaction at the source".to_owned());
+        }
+        if local.has_had_members {
+            source.offsets.offsets.retain(|key, committed| {
+                let here = local.offsets.get(key).copied();
+                self.mirror.agreed.is_newer(group, key, committed.offset, here)
+            });
         }
         match self.copy(group, &source.offsets, local, true).await {
             Ok(true) if !lacks_topics => Admission::Begins,

@@ -9,14 +9,15 @@ use strom_types::{Offset, TopicIdPartition};
 use crate::groups::Coordinators;
 
 #[derive(Debug)]
-pub(super) struct LocalGroup {
-    pub(super) has_had_members: bool,
-    pub(super) offsets: HashMap<TopicPartition, Offset>,
+pub(in crate::mirror) struct LocalGroup {
+    pub(in crate::mirror) has_had_members: bool,
+    pub(in crate::mirror) has_members: bool,
+    pub(in crate::mirror) offsets: HashMap<TopicPartition, Offset>,
 }
 
 impl LocalGroup {
     /// The groups that this broker coordinates, by name. Those of coordinators that are not loaded yet are left out.
-    pub(super) async fn read_all(
+    pub(in crate::mirror) async fn read_all(
         coordinators: &Coordinators,
         groups: impl Iterator<Item = String>,
     ) -> HashMap<String, LocalGroup> {
@@ -55,6 +56,7 @@ impl LocalGroup {
         });
         LocalGroup {
             has_had_members: core.has_had_members(group),
+            has_members: core.has_members(group),
             offsets: offsets.collect(),
         }
     }

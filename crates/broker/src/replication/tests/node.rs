@@ -29,10 +29,12 @@ use crate::broker::{self, Broker};
 use crate::broker_context::{BrokerContext, CommittedMetadata, Images, PartitionEvent, images};
 use crate::config::BrokerConfig;
 use crate::data::{BrokerData, RemoteReads};
+use crate::end_offsets::EndOffsets;
 use crate::groups::GroupMetrics;
 use crate::grpc::{Control, Transactions};
 use crate::log_events::LogEvents;
 use crate::metrics::Metrics;
+use crate::mirror::BrokerMirrors;
 use crate::partition::{Partition, TransactionCoordinators};
 use crate::partitions::Partitions;
 use crate::producer_ids::ProducerIds;
@@ -249,12 +251,20 @@ impl Node {
         let transactions =
             Transactions::new(self.broker.transactions().clone(), self.context.clock().clone());
         let images = images(self.broker.metadata());
+        let ends = EndOffsets::new(images.clone(), self.peers.clone());
+        let build = strom_runtime::admin::BuildInfo {
+            version: "test",
+            roles: "broker".into(),
+        };
+        let metrics = strom_runtime::Metrics::new(self.context.clock(), build);
+        let mirrors = BrokerMirrors::new(self.broker.clone(), ends, &metrics);
         let backup = Backup::new(self.broker.clone(), images, self.peers.clone(), None);
         let mut routes = Routes::builder();
         routes
             .add_service(BrokerControlServer::new(Control::new(
                 self.broker.clone(),
                 backup,
+                mirrors,
             )))
             .add_service(TransactionCoordinatorServer::new(transactions))
             .add_service(ShareGroupCoordinatorServer::new(self.share_coordinator.clone()))

@@ -200,7 +200,7 @@ async fn both(views: &[TopicView], source_views: &[TopicView], here: &Client, so
     starts
 }
 
-/// Records after a promotion are different in both clusters.
+/// Records that were written to the source after a promotion are not here.
 fn copied_end(partition: &MirrorPartition) -> Offset {
     (partition.source_end_offset - partition.late_records).min(partition.end_offset)
 }

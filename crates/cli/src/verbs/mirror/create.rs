@@ -10,8 +10,8 @@ use crate::output::Output;
 
 /// Begin to copy topics and groups of another cluster
 ///
-/// Clients can read the copies, but not write to them. Until a group has members here, its committed offsets follow the
-/// source cluster.
+/// Clients can read the copies. With --forward-writes, they can also write to them. Until a group has members here, its
+/// committed offsets follow the source cluster.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CreateArgs {
     /// Name of the mirror, which is also that of the file with the connection on each broker
@@ -22,20 +22,18 @@ pub(crate) struct CreateArgs {
     /// Check whether the mirror can be created, without creating it
     #[arg(long, visible_alias = "validate-only")]
     dry_run: bool,
-    #[arg(long, hide = true)]
+    /// Forward clients' writes to the source cluster, and copy new records back to it after the promotion
+    #[arg(long)]
     forward_writes: bool,
 }
 
 pub(super) async fn run(args: &CreateArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
-    if args.forward_writes {
-        return Err(Error::failed(
-            "this version of Strom cannot forward writes to the source cluster",
-            "create the mirror without --forward-writes; clients can then read the copies, and write after the promotion",
-        ));
-    }
+    let action = MirrorAction::Create {
+        forwards_writes: args.forward_writes,
+    };
     let names = args.copied.names();
     client
-        .alter_mirror(&args.mirror, MirrorAction::Create, &names, args.dry_run)
+        .alter_mirror(&args.mirror, action, &names, args.dry_run)
         .await?;
     output.note(&match args.dry_run {
         true => format!("{} can be created", args.mirror),

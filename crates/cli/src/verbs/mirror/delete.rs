@@ -25,8 +25,8 @@ pub(super) async fn run(args: &DeleteArgs, client: &Client, output: &mut Output)
         .await?;
     output.confirm(
         &format!(
-            "to delete: the mirror {}. Groups that have not begun here no longer get their offsets from the source \
-             cluster.",
+            "to delete: the mirror {}. Its topics can no longer be reverted, and groups that have not begun here no longer \
+             get their offsets from the source cluster.",
             args.mirror
         ),
         args.yes,

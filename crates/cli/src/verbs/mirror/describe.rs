@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 
-use super::status::{TopicStatus, lag_of, state_of, topics};
+use super::status::{COLUMNS, TopicStatus, is_copied, lag_of, state_name, state_of, topics};
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::mirrors::CopyState;
@@ -29,6 +29,7 @@ struct Mirrors(Vec<Mirror>);
 #[derive(Serialize)]
 struct Mirror {
     name: String,
+    forwards_writes: bool,
     topics: Vec<TopicStatus>,
     groups: Groups,
     problems: Vec<Problem>,
@@ -98,6 +99,7 @@ impl Mirror {
         });
         Mirror {
             name: mirror.name.to_string(),
+            forwards_writes: mirror.forward_writes,
             topics: topics(mirror),
             groups: Groups {
                 total: mirror.mirror_groups.len(),
@@ -110,12 +112,14 @@ impl Mirror {
     }
 
     fn blocks(&self) -> Vec<Block> {
+        let writes = if self.forwards_writes {
+            ", forwards writes"
+        } else {
+            ""
+        };
         let mut blocks = vec![
-            Block::Line(format!("mirror {}", self.name)),
-            Block::table(
-                &["TOPIC", "STATE", "PARTITIONS", "LAG", "BEHIND", "COPIED"],
-                self.topics.iter().map(TopicStatus::cells).collect(),
-            ),
+            Block::Line(format!("mirror {}{writes}", self.name)),
+            Block::table(COLUMNS, self.topics.iter().map(TopicStatus::cells).collect()),
         ];
         if let Some(partitions) = &self.partitions {
             blocks.push(Block::table(
@@ -188,21 +192,16 @@ impl Partition {
     }
 }
 
-/// The partitions that are not promoted.
+/// The partitions that are still copied, or have diverged.
 fn partitions(mirror: &DescribedMirror) -> Vec<Partition> {
     let topics = mirror.mirror_topics.iter();
     let all = topics.flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
-    let incomplete = all.filter(|(_, partition)| state_of(partition) != CopyState::Promoted);
+    let incomplete =
+        all.filter(|(_, partition)| is_copied(partition) || state_of(partition) != CopyState::Promoted);
     let described = incomplete.map(|(topic, partition)| Partition {
         topic: topic.topic.to_string(),
         partition: partition.partition_index,
-        state: match state_of(partition) {
-            CopyState::Copying => "COPYING",
-            CopyState::Promoting => "PROMOTING",
-            CopyState::FailingOver => "FAILING OVER",
-            CopyState::Promoted => "PROMOTED",
-            CopyState::Failed => "FAILED",
-        },
+        state: state_name(state_of(partition)),
         end_offset: partition.end_offset,
         source_end_offset: partition.source_end_offset,
         lag_records: lag_of(partition),

@@ -4,11 +4,14 @@ mod check;
 mod create;
 mod delete;
 mod describe;
+mod failover;
 mod names;
 mod plan;
 mod promote;
+mod revert;
 mod source;
 mod status;
+mod switch;
 
 use clap::{Args, Subcommand};
 
@@ -22,11 +25,12 @@ use crate::verbs::features::{self, STROM_VERSION};
 const EXAMPLES: &str = "\
 Examples:
   strom mirror plan old                            shows what would be copied, and what needs your attention
-  strom mirror create old                          copies all topics, and the offsets of all groups
+  strom mirror create old --forward-writes         copies all topics and groups; clients can move at any time
   strom mirror describe old
   strom mirror check old                           compares both clusters
-  strom mirror promote old --topics orders,clicks  makes copies ordinary topics, which clients can write to
-  strom mirror failover old --all                  the same without the source cluster
+  strom mirror promote old --topics orders,clicks  makes copies ordinary topics, which no longer need the source
+  strom mirror revert old --topics orders          makes promoted topics follow the source again
+  strom mirror failover old --all                  promotes without the source cluster
 
 Each broker finds the source cluster in /etc/strom/mirrors/NAME.properties: bootstrap.servers, and other client
 properties. docs/migration.md describes a whole migration.";
@@ -49,14 +53,9 @@ enum MirrorVerb {
     Describe(describe::DescribeArgs),
     Check(check::CheckArgs),
     Promote(promote::PromoteArgs),
-    Failover(promote::FailoverArgs),
+    Revert(revert::RevertArgs),
+    Failover(failover::FailoverArgs),
     Delete(delete::DeleteArgs),
-    /// Copy promoted topics back to the source cluster
-    #[command(hide = true)]
-    Revert {
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        _arguments: Vec<String>,
-    },
 }
 
 pub(crate) async fn run(args: MirrorArgs, output: &mut Output) -> Result<(), Error> {
@@ -66,20 +65,15 @@ pub(crate) async fn run(args: MirrorArgs, output: &mut Output) -> Result<(), Err
         // A plan can be made before this cluster supports mirrors.
         return plan::run(plan, &args.connect, output).await;
     }
-    if let MirrorVerb::Revert { .. } = args.verb {
-        return Err(Error::failed(
-            "this version of Strom cannot copy promoted topics back to the source cluster",
-            "to test with real clients first, promote a few topics that you can copy again",
-        ));
-    }
     require_mirrors(&client).await?;
     match &args.verb {
-        MirrorVerb::Plan(_) | MirrorVerb::Revert { .. } => Ok(()),
+        MirrorVerb::Plan(_) => Ok(()),
         MirrorVerb::Create(args) => create::run(args, &client, output).await,
         MirrorVerb::Describe(args) => describe::run(args, &client, output).await,
         MirrorVerb::Check(check) => check::run(check, &args.connect, output).await,
         MirrorVerb::Promote(args) => promote::run(args, &client, output).await,
-        MirrorVerb::Failover(args) => promote::fail_over(args, &client, output).await,
+        MirrorVerb::Revert(args) => revert::run(args, &client, output).await,
+        MirrorVerb::Failover(args) => failover::run(args, &client, output).await,
         MirrorVerb::Delete(args) => delete::run(args, &client, output).await,
     }
 }

@@ -1,4 +1,4 @@
-//! ReportMirrorPartitions: leaders have promoted partitions, or can no longer copy them.
+//! ReportMirrorPartitions: leaders have promoted or reverted partitions, or can no longer copy them.
 
 use std::collections::BTreeMap;
 
@@ -63,19 +63,22 @@ fn take(
     key: TopicIdPartition,
     report: &v1::MirrorPartitionReport,
 ) -> Result<(), ErrorCode> {
-    use MirrorPartitionState::{Copying, Failed, FailingOver, Promoted, Promoting};
+    use MirrorPartitionState::{Copying, Diverged, Failed, FailingOver, Promoted, Promoting, Reverting};
     let topic = changed.get(&key.topic_id);
     let topic = topic.or_else(|| builder.image.mirrors().topic(key.topic_id).map(AsRef::as_ref));
     let mut topic = topic.ok_or(ErrorCode::ResourceNotFound)?.clone();
+    if report.topic_epoch != topic.epoch {
+        return Err(ErrorCode::InvalidUpdateVersion);
+    }
     let reported = report.state.clone().unwrap_or_default();
+    let reason = || String::from_iter(reported.reason.chars().take(REASON_CHARS_MAX)).into();
     let next = match (reported.state(), topic.partition(key.partition)) {
         (State::Promoted, Promoting | FailingOver) => Promoted(reported.promoted_offset),
-        (State::Failed, Copying | Promoting) => {
-            let reason: String = reported.reason.chars().take(REASON_CHARS_MAX).collect();
-            Failed(reason.into())
-        }
+        (State::Failed, Copying | Promoting) => Failed(reason()),
+        (State::Copying, Reverting(_)) => Copying,
+        (State::Diverged, Promoted(offset) | Reverting(offset)) => Diverged(*offset, reason()),
         // The leader repeats its report if the reply was lost.
-        (State::Promoted, Promoted(_)) | (State::Failed, Failed(_)) => return Ok(()),
+        (state, current) if state == current.to_proto().state() => return Ok(()),
         _ => return Err(ErrorCode::InvalidUpdateVersion),
     };
     topic.set_partition(key.partition, next);

@@ -20,6 +20,29 @@ fn cluster() -> World {
     world
 }
 
+/// A cluster that forwards writes, and whose topic `orders` has two promoted partitions.
+fn promoted_cluster() -> World {
+    let mut world = World::with_active(&[1, 2, 3]).at_level(MIRRORS_LEVEL);
+    let settings = v1::MirrorRecord {
+        topics: vec!["orders".into()],
+        forwards_writes: true,
+        ..Default::default()
+    };
+    let request = v1::AlterMirrorRequest {
+        mirror: "old".into(),
+        action: Action::Create.into(),
+        settings: Some(settings),
+        ..Default::default()
+    };
+    assert_eq!(result(world.run(Command::AlterMirror(request))), ErrorCode::None);
+    follow(&mut world, "orders", [1, 91], 2, &[]);
+    alter(&mut world, Action::Promote, &[]);
+    for partition in 0..2 {
+        assert_eq!(report(&mut world, 1, partition, State::Promoted), ErrorCode::None);
+    }
+    world
+}
+
 fn result(reply: Result<Reply, v1::ServiceError>) -> ErrorCode {
     code(reply.err().as_ref())
 }
@@ -79,6 +102,12 @@ fn follow(
 }
 
 fn report(world: &mut World, topic: u128, partition: i32, state: State) -> ErrorCode {
+    let known = world.image.mirrors().topic(topic_id(topic));
+    let topic_epoch = known.map_or(0, |topic| topic.epoch);
+    report_in(world, topic_epoch, topic, partition, state)
+}
+
+fn report_in(world: &mut World, topic_epoch: i32, topic: u128, partition: i32, state: State) -> ErrorCode {
     let key = TopicIdPartition::new(topic_id(topic), partition);
     let leader = world.partition(key.topic_id, partition).leader.unwrap();
     let leader_epoch = world.partition(key.topic_id, partition).leader_epoch.get();
@@ -89,6 +118,7 @@ fn report(world: &mut World, topic: u128, partition: i32, state: State) -> Error
             topic_id: topic_id_bytes(key.topic_id),
             partition,
             leader_epoch,
+            topic_epoch,
             state: Some(v1::MirrorPartition {
                 state: state.into(),
                 promoted_offset: 70,
@@ -131,6 +161,50 @@ fn topics_follow_the_source() {
     assert_snapshot_is_complete(&world.image);
 
     assert_eq!(grow(&mut world, 6), ErrorCode::InvalidRequest);
+}
+
+#[test]
+fn a_promotion_can_be_reverted() {
+    let mut world = promoted_cluster();
+    let refused = ErrorCode::InvalidUpdateVersion;
+    assert_eq!(report(&mut world, 1, 0, State::Copying), refused);
+    assert_eq!(alter(&mut world, Action::Revert, &[]), ErrorCode::None);
+    assert_eq!(
+        state(&world.image, 1, 0),
+        Some(MirrorPartitionState::Reverting(70))
+    );
+    assert_snapshot_is_complete(&world.image);
+    assert_eq!(alter(&mut world, Action::Delete, &[]), ErrorCode::InvalidRequest);
+
+    // The leader may have appended records since the revert was cancelled.
+    let first = world.image.mirrors().topic(topic_id(1)).unwrap().epoch;
+    alter(&mut world, Action::Cancel, &[]);
+    alter(&mut world, Action::Revert, &[]);
+    assert_eq!(report_in(&mut world, first, 1, 0, State::Copying), refused);
+
+    for _ in 0..2 {
+        assert_eq!(report(&mut world, 1, 0, State::Copying), ErrorCode::None);
+    }
+    assert_eq!(state(&world.image, 1, 0), Some(MirrorPartitionState::Copying));
+}
+
+#[test]
+fn only_topics_that_are_copied_back_can_be_reverted() {
+    let changes: [fn(&mut World) -> ErrorCode; 3] = [
+        |world| report(world, 1, 1, State::Diverged),
+        |world| alter(world, Action::FailOver, &[]),
+        |world| grow(world, 3),
+    ];
+    for change in changes {
+        let mut world = promoted_cluster();
+        assert_eq!(change(&mut world), ErrorCode::None);
+        assert_snapshot_is_complete(&world.image);
+        assert_eq!(alter(&mut world, Action::Revert, &[]), ErrorCode::InvalidRequest);
+        assert_eq!(alter(&mut world, Action::Delete, &[]), ErrorCode::None);
+    }
+    let mut world = cluster();
+    follow(&mut world, "orders", [1, 91], 1, &[]);
+    assert_eq!(alter(&mut world, Action::Revert, &[]), ErrorCode::InvalidRequest);
 }
 
 /// An operator adds partitions to `orders`.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_records::{Batch, MAX_DECOMPRESSED_BYTES, Record, RecordError};
+use strom_records::{Batch, MAX_DECOMPRESSED_BYTES, Record, RecordError, TimestampType};
 use strom_types::Offset;
 
 /// Limit of offsets that are reported for one comparison.
@@ -35,9 +35,15 @@ pub(super) fn compare(
     let same_records: u64 = same_records
         .map(|batch| u64::try_from(batch.header.record_count).unwrap_or(0))
         .sum();
-    let others = |batches: &[Batch]| {
+    // A reverse copy writes them in place of records that no consumer sees.
+    let fillers = source.iter().map(|batch| batch.header);
+    let fillers = fillers.filter(|header| header.is_control() && header.producer_id.is_of_reverse_copy());
+    let filled: BTreeSet<Offset> = fillers.map(|header| header.base_offset).collect();
+    let others = |batches: &[Batch]| -> Result<_, RecordError> {
         let others = batches.iter().filter(|batch| !same.contains(&identity(batch)));
-        records(others, from, until)
+        let mut records = records(others, from, until)?;
+        records.retain(|offset, _| !filled.contains(offset));
+        Ok(records)
     };
     let (source, copy) = (others(source)?, others(copy)?);
     let offsets: BTreeSet<Offset> = source.keys().chain(copy.keys()).copied().collect();
@@ -69,7 +75,11 @@ fn records<'a>(
     let mut records = BTreeMap::new();
     for batch in batches {
         for record in batch.records(MAX_DECOMPRESSED_BYTES)? {
-            let record = record?;
+            let mut record = record?;
+            if batch.header.timestamp_type() == TimestampType::LogAppendTime {
+                // Each cluster sets its own time in records that are copied back.
+                record.timestamp = 0;
+            }
             if (from..until).contains(&record.offset) {
                 records.insert(record.offset, record);
             }

@@ -48,7 +48,7 @@ pub(super) async fn tasks(source: &Client, here: &Client) -> Result<Vec<String>,
     let ids = transactional_ids(source).await;
     if !ids.is_empty() {
         tasks.push(format!(
-            "stop these transactional producers before you promote their topics: {}",
+            "stop these transactional producers, promote their topics, and start them here: {}",
             named(&ids)
         ));
     }

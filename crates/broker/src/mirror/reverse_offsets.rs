@@ -1,0 +1,189 @@
+//! Commits the offsets of groups that have begun here to the source, so that their applications can go back.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::future::join_all;
+use strom_groups::{Coordinator, GroupFilter};
+use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::{Client, KafkaError, TopicPartition};
+use strom_locks::Mutex;
+use strom_types::{ErrorCode, Offset};
+use tokio::time::sleep;
+
+use super::groups::{LocalGroup, followed_topic};
+use super::problems::Reporter;
+use super::state::MirrorState;
+use crate::broker::Broker;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// After this many rounds, all offsets are compared again. Those of idle groups may have expired at the source.
+const ROUNDS_MAX: u32 = 3_600;
+/// Number of groups whose offsets are committed at the same time.
+const CONCURRENT_MAX: usize = 16;
+
+/// The offsets that were last the same in both clusters, by group. They show which cluster has changed an offset.
+#[derive(Default)]
+pub(super) struct AgreedOffsets(Mutex<HashMap<String, Offsets>>);
+
+impl AgreedOffsets {
+    /// Whether the group has committed the offset `source` after it went back to the source.
+    pub(super) fn is_newer(
+        &self,
+        group: &str,
+        key: &TopicPartition,
+        source: Offset,
+        here: Option<Offset>,
+    ) -> bool {
+        let agreed = self
+            .0
+            .lock()
+            .get(group)
+            .and_then(|offsets| offsets.get(key).copied());
+        match agreed {
+            Some(agreed) => source != agreed,
+            None => here.is_none_or(|here| source > here),
+        }
+    }
+
+    /// The offsets that have changed here. `None` if the group was not compared yet.
+    fn changed(&self, group: &str, here: &Offsets) -> Option<Offsets> {
+        let groups = self.0.lock();
+        let agreed = groups.get(group)?;
+        let changed = here
+            .iter()
+            .filter(|(key, offset)| agreed.get(key) != Some(offset));
+        Some(changed.map(|(key, offset)| (key.clone(), *offset)).collect())
+    }
+
+    /// Without an earlier agreement, the larger offset counts as the newer one.
+    fn compare(&self, group: &str, here: &Offsets, source: &Offsets) {
+        let smaller = here
+            .iter()
+            .filter_map(|(key, here)| Some((key.clone(), *source.get(key)?.min(here))));
+        self.agree(group, smaller.collect());
+    }
+
+    fn agree(&self, group: &str, offsets: Offsets) {
+        self.0.lock().entry(group.to_owned()).or_default().extend(offsets);
+    }
+}
+
+pub(super) struct ReverseOffsets {
+    mirror: Arc<MirrorState>,
+    broker: Broker,
+}
+
+impl ReverseOffsets {
+    pub(super) fn new(mirror: Arc<MirrorState>, broker: Broker) -> Self {
+        ReverseOffsets { mirror, broker }
+    }
+
+    /// Runs until it is dropped. Ends at once if the mirror does not forward writes.
+    pub(super) async fn run(self) {
+        while self.mirror.settings.forwards_writes {
+            for _ in 0..ROUNDS_MAX {
+                sleep(INTERVAL).await;
+                let problems = self.commit_all().await;
+                let name = &self.mirror.settings.name;
+                self.mirror.problems.set(name, Reporter::ReverseOffsets, problems);
+            }
+            self.mirror.agreed.0.lock().clear();
+        }
+    }
+
+    /// Returns the groups whose offsets cannot be committed, with the reasons.
+    async fn commit_all(&self) -> Vec<(String, String)> {
+        let groups = self.begun_groups().await;
+        self.mirror
+            .agreed
+            .0
+            .lock()
+            .retain(|group, _| groups.contains_key(group));
+        // The other tasks report a missing connection.
+        let Ok(client) = self.mirror.source.client() else {
+            return Vec::new();
+        };
+        let client = &client;
+        let commits = futures::stream::iter(groups).map(|(name, group)| async move {
+            if group.has_members {
+                // Once it is empty again, it has to be admitted again.
+                self.mirror.gate.forget(&name);
+            }
+            let problem = match self.commit(client, &name, group).await.err()? {
+                error if error.code() == Some(ErrorCode::UnknownMemberId) => {
+                    "it also has members at the source, so records may be read twice".to_owned()
+                }
+                error => format!("its offsets cannot be committed at the source: {error}"),
+            };
+            Some((name, problem))
+        });
+        let problems: Vec<_> = commits.buffer_unordered(CONCURRENT_MAX).collect().await;
+        problems.into_iter().flatten().collect()
+    }
+
+    /// The groups of the mirror that this broker coordinates, and that have had members here.
+    async fn begun_groups(&self) -> HashMap<String, LocalGroup> {
+        let coordinators = self.broker.coordinators();
+        let list = |core: &Coordinator| core.list(&GroupFilter::default());
+        let lists = coordinators
+            .led()
+            .into_iter()
+            .map(|key| coordinators.read_state(key, list));
+        let listed = join_all(lists).await.into_iter().flatten().flatten();
+        let names = listed.map(|group| group.group_id.to_string());
+        let names: Vec<String> = names
+            .filter(|name| self.mirror.group_filter.selects(name))
+            .collect();
+        let mut groups = LocalGroup::read_all(coordinators, names.into_iter()).await;
+        groups.retain(|_, group| group.has_had_members);
+        groups
+    }
+
+    async fn commit(&self, client: &Client, name: &str, group: LocalGroup) -> Result<(), KafkaError> {
+        let (image, agreed) = (self.broker.metadata().image(), &self.mirror.agreed);
+        let mut here = Offsets::from_iter(group.offsets);
+        here.retain(|key, _| followed_topic(&image, &self.mirror.settings.name, &key.topic).is_some());
+        if here.is_empty() {
+            return Ok(());
+        }
+        if agreed.changed(name, &here).is_none() {
+            let source = match client.committed(name).await {
+                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Offsets::new(),
+                source => source?,
+            };
+            agreed.compare(name, &here, &source);
+        }
+        let changed = agreed.changed(name, &here).unwrap_or_default();
+        client.commit(name, None, &changed).await?;
+        agreed.agree(name, changed);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn offsets(offsets: &[Offset]) -> Offsets {
+        let keys = (0..).map(|partition| TopicPartition::new("orders", partition));
+        keys.zip(offsets.iter().copied()).collect()
+    }
+
+    #[test]
+    fn the_cluster_that_has_changed_an_offset_wins() {
+        let (agreed, key) = (AgreedOffsets::default(), TopicPartition::new("orders", 1));
+        assert!(agreed.is_newer("g", &key, 30, Some(20)) && !agreed.is_newer("g", &key, 10, Some(20)));
+        let here = offsets(&[10, 20]);
+        agreed.compare("g", &here, &offsets(&[5, 30]));
+        assert_eq!(agreed.changed("g", &here), Some(offsets(&[10])));
+        assert!(agreed.is_newer("g", &key, 30, Some(20)));
+
+        agreed.agree("g", offsets(&[10, 30]));
+        let reset = offsets(&[0, 0]);
+        assert_eq!(agreed.changed("g", &reset), Some(reset));
+        assert!(!agreed.is_newer("g", &key, 30, Some(0)), "a reset here stays");
+    }
+}

@@ -1,0 +1,62 @@
+//! `strom mirror failover`: makes copies ordinary topics without the source cluster.
+
+use clap::Args;
+use serde::Serialize;
+
+use super::status::TopicStatus;
+use super::switch::{Switch, SwitchArgs};
+use crate::exit::Error;
+use crate::kafka::Client;
+use crate::kafka::mirrors::MirrorAction;
+use crate::output::{Block, Output, View, or_dash};
+use crate::verbs::partition_names::quantity;
+
+/// Make copies ordinary topics without the source cluster, with the records that are here
+///
+/// Open transactions are aborted, and groups begin with the offsets that were copied last. The command shows how many
+/// records may be missing.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct FailoverArgs {
+    #[command(flatten)]
+    switch: SwitchArgs,
+}
+
+/// What a failover may lose.
+#[derive(Serialize)]
+#[serde(transparent)]
+struct Failover {
+    topics: Vec<TopicStatus>,
+}
+
+impl View for Failover {
+    fn blocks(&self) -> Vec<Block> {
+        let rows = self.topics.iter().map(|topic| {
+            let seconds = topic.lag_seconds.map(|seconds| format!("{seconds} s ago"));
+            vec![
+                topic.topic.clone(),
+                topic.partitions.to_string(),
+                or_dash(topic.lag_records),
+                or_dash(seconds),
+            ]
+        });
+        vec![Block::table(
+            &["TOPIC", "PARTITIONS", "KNOWN TO BE MISSING", "LAST COMPLETE"],
+            rows.collect(),
+        )]
+    }
+}
+
+pub(super) async fn run(args: &FailoverArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
+    let switch = Switch::of(MirrorAction::FailOver, &args.switch, client).await?;
+    let copies = switch.topics().iter().map(TopicStatus::of_copy);
+    output.show(&Failover {
+        topics: copies.collect(),
+    })?;
+    if args.switch.dry_run {
+        return Ok(());
+    }
+    let count = quantity(switch.topics().len(), "topic");
+    let change = format!("to fail over: {count}, which then no longer follow the source cluster");
+    output.confirm(&change, args.switch.yes)?;
+    switch.run(output).await
+}

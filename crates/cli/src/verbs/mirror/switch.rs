@@ -1,0 +1,226 @@
+//! Promotes, reverts or fails over some topics of a mirror, and waits for their partitions.
+
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use serde::Serialize;
+use strom_kafka_codec::messages::describe_mirrors_response::{MirrorPartition, MirrorTopic};
+
+use super::names::TopicChoice;
+use super::status::{COLUMNS, TopicStatus, lag_of, state_of};
+use crate::args::TimeSpan;
+use crate::exit::Error;
+use crate::kafka::mirrors::{CopyState, MirrorAction, MirroredNames};
+use crate::kafka::{Client, KafkaError};
+use crate::output::{Block, Output, View};
+use crate::progress::Progress;
+use crate::verbs::partition_names::quantity;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Limit of partitions whose reasons are shown.
+const REASONS_MAX: usize = 10;
+
+#[derive(Args, Clone, Debug)]
+pub(super) struct SwitchArgs {
+    /// Name of the mirror
+    #[arg(value_name = "NAME")]
+    mirror: String,
+    #[command(flatten)]
+    topics: TopicChoice,
+    /// Show the topics without changing them
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// How long to wait until all partitions have switched
+    #[arg(long, value_name = "TIME", default_value = "5m")]
+    wait: TimeSpan,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub(super) yes: bool,
+}
+
+/// A change of some topics of a mirror.
+pub(super) struct Switch<'a> {
+    action: MirrorAction,
+    topics: Vec<MirrorTopic>,
+    args: &'a SwitchArgs,
+    client: &'a Client,
+}
+
+/// A partition that has not switched yet.
+struct OpenPartition {
+    has_failed: bool,
+    /// What it waits for, or why it has failed.
+    reason: String,
+}
+
+#[derive(Serialize)]
+#[serde(transparent)]
+struct SwitchedTopics(Vec<TopicStatus>);
+
+impl View for SwitchedTopics {
+    fn blocks(&self) -> Vec<Block> {
+        vec![Block::table(
+            COLUMNS,
+            self.0.iter().map(TopicStatus::cells).collect(),
+        )]
+    }
+}
+
+async fn topics_of(mirror: &str, client: &Client) -> Result<Vec<MirrorTopic>, KafkaError> {
+    let names = [mirror.to_owned()];
+    let found = client.describe_mirrors(Some(&names)).await?.into_iter().next();
+    Ok(found.unwrap_or_default().mirror_topics)
+}
+
+impl<'a> Switch<'a> {
+    pub(super) async fn of(
+        action: MirrorAction,
+        args: &'a SwitchArgs,
+        client: &'a Client,
+    ) -> Result<Self, Error> {
+        let (filter, mirror) = (args.topics.filter()?, &args.mirror);
+        let mut topics = topics_of(mirror, client).await?;
+        topics.retain(|topic| filter.selects(&topic.topic));
+        if topics.is_empty() {
+            return Err(Error::failed(
+                format!("no topic of the mirror {mirror} matches"),
+                format!("strom mirror describe {mirror}"),
+            ));
+        }
+        Ok(Switch {
+            action,
+            topics,
+            args,
+            client,
+        })
+    }
+
+    pub(super) fn topics(&self) -> &[MirrorTopic] {
+        &self.topics
+    }
+
+    /// The infinitive, the present participle and the past participle.
+    fn verb(&self) -> [&'static str; 3] {
+        match self.action {
+            MirrorAction::Revert => ["revert", "reverting", "reverted"],
+            _ => ["promote", "promoting", "promoted"],
+        }
+    }
+
+    fn is_complete(&self, partition: &MirrorPartition) -> bool {
+        match state_of(partition) {
+            CopyState::Copying | CopyState::Failed => self.action == MirrorAction::Revert,
+            CopyState::Promoted | CopyState::Diverged => self.action != MirrorAction::Revert,
+            CopyState::Promoting | CopyState::FailingOver | CopyState::Reverting => false,
+        }
+    }
+
+    pub(super) fn without_complete_topics(mut self) -> Self {
+        let mut topics = std::mem::take(&mut self.topics);
+        topics.retain(|topic| !topic.partitions.iter().all(|one| self.is_complete(one)));
+        Switch { topics, ..self }
+    }
+
+    async fn send(&self, action: MirrorAction, validate_only: bool) -> Result<(), KafkaError> {
+        let names = MirroredNames {
+            topics: self.topics.iter().map(|topic| topic.topic.to_string()).collect(),
+            ..MirroredNames::default()
+        };
+        let mirror = &self.args.mirror;
+        self.client
+            .alter_mirror(mirror, action, &names, validate_only)
+            .await
+    }
+
+    pub(super) async fn cancel(&self) -> Result<(), KafkaError> {
+        self.send(MirrorAction::Cancel, false).await
+    }
+
+    /// Shows the topics, and switches them unless this is a dry run.
+    pub(super) async fn confirm_and_run(&self, output: &mut Output) -> Result<(), Error> {
+        let [verb, _, done] = self.verb();
+        if self.topics.is_empty() {
+            output.note(&format!("all chosen topics are {done} already"));
+            return Ok(());
+        }
+        self.send(self.action, true).await?;
+        let summary = SwitchedTopics(self.topics.iter().map(TopicStatus::of).collect());
+        if self.args.dry_run {
+            return output.show(&summary);
+        }
+        output.show_as_note(&summary);
+        let count = quantity(self.topics.len(), "topic");
+        output.confirm(&format!("to {verb}: {count}"), self.args.yes)?;
+        self.run(output).await
+    }
+
+    /// Changes the topics, and waits until all partitions have switched.
+    pub(super) async fn run(&self, output: &mut Output) -> Result<(), Error> {
+        self.send(self.action, false).await?;
+        let (mirror, [_, doing, done]) = (&self.args.mirror, self.verb());
+        let total: usize = self.topics.iter().map(|topic| topic.partitions.len()).sum();
+        let count = |partitions: usize| u64::try_from(partitions).unwrap_or(u64::MAX);
+        let mut progress = Progress::new(doing, Some(count(total)), output).of("partitions");
+        let (begun, mut left) = (Instant::now(), total);
+        let open = loop {
+            let open = self.open_partitions().await?;
+            progress.add(count(left.saturating_sub(open.len())), 0, output);
+            left = left.min(open.len());
+            if open.iter().all(|one| one.has_failed) || begun.elapsed() >= self.args.wait.0 {
+                break open;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        };
+        progress.finish();
+        for partition in open.iter().take(REASONS_MAX) {
+            output.note(&partition.reason);
+        }
+        let partitions = quantity(open.len(), "partition");
+        if open.is_empty() {
+            output.note(&format!("{done} {}", quantity(self.topics.len(), "topic")));
+            return Ok(());
+        }
+        if open.iter().all(|one| one.has_failed) {
+            let advice = match self.action {
+                MirrorAction::Revert => format!(
+                    "strom mirror promote {mirror} promotes the other partitions of these topics again"
+                ),
+                _ => format!("strom mirror failover {mirror} keeps the records that are here"),
+            };
+            return Err(Error::failed(format!("{partitions} cannot be {done}"), advice));
+        }
+        Err(Error::failed(
+            format!("{partitions} of {total} are not {done} yet; the cluster continues"),
+            format!("strom mirror describe {mirror} --partitions shows what they wait for"),
+        ))
+    }
+
+    async fn open_partitions(&self) -> Result<Vec<OpenPartition>, KafkaError> {
+        let mut topics = topics_of(&self.args.mirror, self.client).await?;
+        topics.retain(|topic| self.topics.iter().any(|chosen| chosen.topic == topic.topic));
+        let open = topics.iter().flat_map(|topic| {
+            let open = topic.partitions.iter().filter(|one| !self.is_complete(one));
+            open.map(|one| OpenPartition::of(&topic.topic, one))
+        });
+        Ok(open.collect())
+    }
+}
+
+impl OpenPartition {
+    fn of(topic: &str, partition: &MirrorPartition) -> Self {
+        let MirrorPartition {
+            partition_index,
+            detail,
+            ..
+        } = partition;
+        let behind = lag_of(partition).filter(|lag| *lag > 0);
+        let behind = behind.map(|lag| format!(", {} behind", quantity(lag, "record")));
+        OpenPartition {
+            has_failed: matches!(state_of(partition), CopyState::Failed | CopyState::Diverged),
+            reason: format!(
+                "{topic}-{partition_index}: {detail}{}",
+                behind.unwrap_or_default()
+            ),
+        }
+    }
+}
