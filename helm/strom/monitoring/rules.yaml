@@ -199,6 +199,12 @@ groups:
         annotations:
           summary: "{{ $value }} partitions of the mirror {{ $labels.mirror }} can no longer be copied."
           description: "strom mirror describe --partitions shows the reasons. Delete a topic here to copy it again."
+      - alert: StromMirrorDiverged
+        expr: sum by (mirror) (strom_mirror_partitions{job="strom",state="diverged"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions of the mirror {{ $labels.mirror }} can no longer be reverted."
+          description: "strom mirror describe --partitions shows the reasons. Look for producers that still write to the source cluster."
       - alert: StromMirrorLateRecords
         expr: sum by (mirror, topic) (strom_mirror_late_records{job="strom"}) > 0
         labels: { severity: warning }
