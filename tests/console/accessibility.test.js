@@ -5,45 +5,9 @@ import { createRequire } from "node:module";
 import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { assertNoErrors, go, launch, open } from "./browser.js";
+import { PATHS } from "./mock/paths.js";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
-const PATHS = [
-  "",
-  "brokers/3",
-  "brokers/3/settings",
-  "brokers/3/move?all=true",
-  "topics",
-  "topics/orders",
-  "topics/orders/partitions",
-  "topics/orders/groups",
-  "topics/orders/settings",
-  "topics/orders?filter=total%20%3E",
-  "topics/orders?start=range&filter=total%20%3E%20100",
-  "topics/orders/messages/0/1015",
-  "topics/orders/produce",
-  "topics/orders/produce?from=0:1000",
-  "topics/orders/delete-records",
-  "topics/orders/delete",
-  "new-topic",
-  "restore",
-  "groups",
-  "groups/billing",
-  "groups/warehouse/reset",
-  "clients",
-  "moves",
-  "schemas",
-  "schemas/orders-value",
-  "schemas/orders-value/new",
-  "schemas/orders-value/delete",
-  "new-schema",
-  "connect",
-  "connect/main/orders-to-files",
-  "connect/main/orders-to-files/settings",
-  "new-connector",
-  "access",
-  "access/rights",
-  "access/quotas",
-];
 
 let page;
 before(async () => (page = await launch()));
@@ -66,8 +30,8 @@ for (const colorScheme of ["light", "dark"]) {
       await go(page, path);
       await assertAccessible(path);
     }
-    for (const scene of ["clusters", "sign-on"]) {
-      await open(t, page, scene);
+    for (const [scene, path] of [["clusters"], ["sign-on"], ["mirrors"], ["mirrors", "mirrors"]]) {
+      await open(t, page, scene, path);
       await page.evaluate(AXE);
       await assertAccessible(scene);
     }

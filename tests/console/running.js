@@ -26,6 +26,17 @@ export function run(program, args, input = "") {
   });
 }
 
+/**
+ * The nested keys of a response. For lists, the keys of the first item. Skips values that are null or empty in `other`.
+ */
+export function keys(value, other) {
+  if (Array.isArray(value)) return value.length > 0 && other?.length > 0 ? [keys(value[0], other[0])] : [];
+  if (value === null || typeof value !== "object" || other === null) return null;
+  // The keys of `limits` and `states` are data, not fields.
+  const own = Object.keys(value).filter((key) => key !== "limits" && key !== "states");
+  return Object.fromEntries(own.sort().map((key) => [key, keys(value[key], other?.[key])]));
+}
+
 /** Whether no process listens on the port. */
 function isFree(port) {
   return new Promise((resolve) => {
@@ -35,7 +46,7 @@ function isFree(port) {
 }
 
 /** Returns an unused base port for scripts/cluster, below the range of ephemeral ports. */
-async function freeBasePort() {
+export async function freeBasePort() {
   for (let base = 20000 + (process.pid % 37) * 100; base < 32000; base += 300) {
     const ports = Array.from({ length: 100 }, (_, offset) => base + offset);
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return base;

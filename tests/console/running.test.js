@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import { go, launch, waitForText, show, assertNoErrors } from "./browser.js";
 import { startMock } from "./mock/server.js";
 import { startConnect, startRegistry } from "./mock/services.js";
-import { RunningCluster } from "./running.js";
+import { keys, RunningCluster } from "./running.js";
 
 const cluster = new RunningCluster();
 let page;
@@ -35,17 +35,6 @@ after(async () => {
   await page.context().browser().close();
   await cluster.end();
 });
-
-/**
- * The nested keys of a response. For lists, the keys of the first item. Skips values that are null or empty in `other`.
- */
-function keys(value, other) {
-  if (Array.isArray(value)) return value.length > 0 && other?.length > 0 ? [keys(value[0], other[0])] : [];
-  if (value === null || typeof value !== "object" || other === null) return null;
-  // The keys of `limits` are data, not fields.
-  const own = Object.keys(value).filter((key) => key !== "limits");
-  return Object.fromEntries(own.sort().map((key) => [key, keys(value[key], other?.[key])]));
-}
 
 test("the mock server has the same response fields as the real one", async (t) => {
   await cluster.strom("user add billing --password secret");

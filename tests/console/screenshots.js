@@ -2,34 +2,13 @@
 
 import { mkdirSync } from "node:fs";
 import { go, launch } from "./browser.js";
+import { PATHS } from "./mock/paths.js";
 import { startMock } from "./mock/server.js";
 
 const SCREENSHOTS = [
-  ["healthy", ""],
-  ["healthy", "brokers/3"],
-  ["healthy", "brokers/3/move?partitions=orders:0,orders:1"],
-  ["healthy", "topics"],
-  ["healthy", "topics/orders"],
-  ["healthy", "topics/orders/partitions"],
-  ["healthy", "topics/orders/settings"],
-  ["healthy", "topics/orders?filter=total > 100"],
-  ["healthy", "topics/orders?filter=total >"],
-  ["healthy", "topics/orders/produce"],
-  ["healthy", "topics/orders/produce?from=0:1000"],
-  ["healthy", "topics/orders/delete-records"],
-  ["healthy", "groups"],
-  ["healthy", "groups/billing"],
-  ["healthy", "groups/warehouse/reset"],
-  ["healthy", "clients"],
-  ["healthy", "schemas"],
-  ["healthy", "schemas/orders-value"],
-  ["healthy", "schemas/orders-value/new"],
-  ["healthy", "connect"],
-  ["healthy", "connect/main/orders-to-files"],
-  ["healthy", "connect/main/orders-to-files/settings"],
-  ["healthy", "access"],
-  ["healthy", "access/rights"],
-  ["healthy", "access/quotas"],
+  ...PATHS.map((path) => ["healthy", path]),
+  ["mirrors", ""],
+  ["mirrors", "mirrors"],
   ["half", ""],
   ["hostile", "topics"],
   ["login", ""],
@@ -41,7 +20,8 @@ const SCREENSHOTS = [
 const SIZES = {
   light: { width: 1280, height: 800 },
   dark: { width: 1280, height: 800, dark: true },
-  phone: { width: 375, height: 740 },
+  "phone-light": { width: 390, height: 844 },
+  "phone-dark": { width: 390, height: 844, dark: true },
 };
 
 const [directory = "screenshots", scene, ...paths] = process.argv.slice(2);

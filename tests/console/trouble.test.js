@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { go, launch, open, waitForText, assertNoErrors } from "./browser.js";
+import { PATHS } from "./mock/paths.js";
 import { HOSTILE } from "./mock/cluster.js";
 
 let page;
@@ -113,36 +114,39 @@ test("a read-only console has no controls for changes", async (t) => {
 });
 
 test("no page is wider than a phone", async (t) => {
-  await open(t, page, "healthy", "", { width: 375, height: 740 });
-  for (const path of [
-    "",
-    "brokers/3",
-    "topics",
-    "topics/orders",
-    "topics/orders/partitions",
-    "topics/orders/settings",
-    "topics/orders/produce",
-    "topics/orders/produce?from=0:1000",
-    "topics/orders/delete-records",
-    "topics/orders?filter=total%20%3E%20100&start=range&message=0:1000",
-    "groups/billing",
-    "groups/warehouse/reset",
-    "moves",
-    "schemas",
-    "schemas/orders-value",
-    "schemas/orders-value/new",
-    "connect",
-    "connect/main/orders-to-files",
-    "connect/main/orders-to-files/settings",
-    "access/rights",
-    "access/quotas",
-  ]) {
+  await open(t, page, "mirrors", "", { width: 375, height: 740 });
+  for (const path of [...PATHS, "mirrors", "topics/orders?filter=total%20%3E%20100&start=range&message=0:1000"]) {
     await go(page, path);
-    await page.locator("main :is(table, form, .line, .settings, .empty)").first().waitFor();
+    await page.locator("main :is(table, form, .line, .detail, .settings, .empty, .field-filter mark)").first().waitFor();
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 375, path);
   }
   await open(t, page, "clusters", "", { width: 375, height: 740 });
   await page.getByRole("link", { name: "eu.archive" }).waitFor();
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 375, "clusters");
+  assertNoErrors();
+});
+
+test("the navigation fits on small screens, and leads to every section", async (t) => {
+  await open(t, page, "mirrors", "", { width: 320, height: 640 });
+  const navigation = page.getByRole("navigation", { name: "Console" });
+  const more = navigation.getByRole("button", { name: "More" });
+  const cutOff = () =>
+    page
+      .locator(".frame :is(a, button):visible")
+      .evaluateAll((all) => all.filter((one) => one.getBoundingClientRect().right > innerWidth).map((one) => one.outerHTML));
+  for (const section of ["Schemas", "Connect", "Moves", "Access", "Mirrors"]) {
+    await more.click();
+    assert.deepEqual(await cutOff(), []);
+    await navigation.getByRole("link", { name: section }).click();
+    await page.waitForURL(new RegExp(`#/${section.toLowerCase()}$`));
+    assert.equal(await navigation.getByRole("link").count(), 4);
+  }
+  await more.click();
+  await page.keyboard.press("Escape");
+  assert.equal(await more.getAttribute("aria-expanded"), "false");
+  for (const width of [701, 901, 1101]) {
+    await page.setViewportSize({ width, height: 640 });
+    assert.deepEqual(await cutOff(), [], `${width} pixels`);
+  }
   assertNoErrors();
 });

@@ -23,6 +23,7 @@ mod input;
 mod listing;
 mod logins;
 mod messages;
+mod mirrors;
 mod oidc;
 mod overview;
 mod query;

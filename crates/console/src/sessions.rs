@@ -14,6 +14,7 @@ use crate::cached::Cached;
 use crate::config::Config;
 use crate::error::{ApiError, ErrorKind};
 use crate::groups::Groups;
+use crate::mirrors::Mirrors;
 use crate::oidc::Account;
 use crate::overview::Overview;
 
@@ -47,12 +48,15 @@ pub(crate) struct Session {
     /// For requests about the controllers. Without an active controller, brokers respond late, and would delay other
     /// requests on the same connection.
     quorum_client: Client,
+    /// For requests about mirrors, which wait for all brokers.
+    mirror_client: Client,
     /// For the samples of the history, which must not delay the requests of the pages.
     pub(crate) sampling_client: Arc<Client>,
     /// Whether the user may describe the cluster. False until the first overview.
     may_describe: AtomicBool,
     overview: Cached<Overview>,
     groups: Cached<Groups>,
+    mirrors: Cached<Mirrors>,
     pub(crate) tails: Arc<Semaphore>,
     /// Stops tasks that outlive their request, when the session ends.
     pub(crate) end: Shutdown,
@@ -89,11 +93,13 @@ impl Session {
             account,
             needs_token: config.security.needs_token(),
             quorum_client: client.with_own_connections(QUORUM_TIMEOUT),
+            mirror_client: client.with_own_connections(TIMEOUT),
             sampling_client: Arc::new(client.with_own_connections(TIMEOUT)),
             may_describe: AtomicBool::new(false),
             client,
             overview: Cached::new(clock.clone()),
             groups: Cached::new(clock.clone()),
+            mirrors: Cached::new(clock.clone()),
             tails: Arc::new(Semaphore::new(TAILS_MAX)),
             end,
         }
@@ -144,8 +150,15 @@ impl Session {
         self.groups.get(fresh, fetch).await
     }
 
+    /// The cached mirrors, or new ones if these are too old.
+    pub(crate) async fn mirrors(&self, now_ms: i64) -> Result<Arc<Mirrors>, ApiError> {
+        let fetch = Mirrors::fetch(&self.mirror_client, now_ms);
+        self.mirrors.get(false, fetch).await
+    }
+
     pub(crate) fn drop_old_caches(&self) {
         self.overview.drop_older_than(CACHE_AGE_MAX);
         self.groups.drop_older_than(CACHE_AGE_MAX);
+        self.mirrors.drop_older_than(CACHE_AGE_MAX);
     }
 }

@@ -11,6 +11,7 @@ mod fake_registry;
 mod identity_provider;
 mod login;
 mod messages;
+mod mirrors;
 mod reading;
 mod schemas;
 mod single_sign_on;

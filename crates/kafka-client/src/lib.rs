@@ -20,6 +20,7 @@ mod leaders;
 pub mod log_dirs;
 pub mod membership;
 mod metadata_request;
+pub mod mirror_status;
 pub mod mirrors;
 pub mod offsets;
 pub mod partition_names;

@@ -48,7 +48,7 @@ export const HOSTILE = [
 
 /** `down` are the ids of failed brokers, `topics` is the number of topics, and `hostile` uses malicious names. */
 export class Cluster {
-  constructor({ brokers = 3, down = [], topics = NAMES.length, hostile = false } = {}) {
+  constructor({ brokers = 3, down = [], topics = NAMES.length, hostile = false, mirrors = false } = {}) {
     this.started = Date.now();
     this.ahead = 0;
     this.down = down;
@@ -68,6 +68,7 @@ export class Cluster {
     );
     this.registry = makeRegistry(hostile);
     this.connectors = makeConnectors(hostile);
+    this.hasMirrors = mirrors;
     this.moves = [];
     this.drains = [];
     this.users = ["alice", "billing", "warehouse", ...(hostile ? HOSTILE : [])].map((user) => ({

@@ -3,6 +3,7 @@
 import { connectorAnswer } from "./connectors.js";
 import { brokerTraffic, clusterTraffic, groupProgress, slowRequests, topicActivity } from "./history.js";
 import { message, messages } from "./messages.js";
+import { mirrorList } from "./mirrors.js";
 import { schemaAnswer } from "./schemas.js";
 
 /** A filtered, sorted and paginated list, as in the API. */
@@ -187,6 +188,7 @@ export function answer(cluster, path, query) {
     return list(cluster, slowRequests(cluster), query, (request) => request.client_id, {
       took_ms: (request) => request.took_ms,
     });
+  if (what === "mirrors") return mirrorList(cluster, query);
   if (what === "backup") return backup(cluster);
   if (what === "brokers" && !id)
     return list(

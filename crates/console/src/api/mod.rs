@@ -13,6 +13,7 @@ mod delete_records;
 mod groups;
 mod login;
 mod messages;
+mod mirrors;
 mod partitions;
 mod payload_input;
 mod produce;
@@ -65,6 +66,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         )
         .route("/api/brokers/{id}/cordon", post(brokers::set_cordoned))
         .route("/api/clients", get(clients::list))
+        .route("/api/mirrors", get(mirrors::list))
         .route("/api/topics", get(topics::list).post(topics::create))
         .route("/api/topics/{topic}", get(topics::describe))
         .route(

@@ -23,6 +23,8 @@ pub(super) struct FakeRegistry {
     pub(super) deleted: Arc<Mutex<Vec<String>>>,
     /// Whether a schema can only be compared with a single version, as in Karapace.
     pub(super) compares_one: bool,
+    /// The default compatibility level. `None` is `BACKWARD`.
+    pub(super) level: Option<&'static str>,
 }
 
 impl FakeRegistry {
@@ -96,7 +98,9 @@ async fn answer(State(registry): State<FakeRegistry>, request: Request) -> Respo
         }
         ("GET", ["subjects", subject, "versions", version]) => found(registry.version(subject, version)),
         ("GET", ["subjects", _, "versions", _, "referencedby"]) => found(Some(json!([]))),
-        ("GET", ["config"]) => found(Some(json!({"compatibilityLevel": "BACKWARD"}))),
+        ("GET", ["config"]) => found(Some(
+            json!({"compatibilityLevel": registry.level.unwrap_or("BACKWARD")}),
+        )),
         ("GET", ["config", _]) => missing(40408, "no subject-level compatibility configured"),
         ("POST", ["subjects", subject]) => {
             let subjects = registry.subjects.lock().unwrap();
@@ -118,6 +122,14 @@ async fn answer(State(registry): State<FakeRegistry>, request: Request) -> Respo
         ("DELETE", ["subjects", subject]) => {
             registry.deleted.lock().unwrap().push((*subject).to_owned());
             found(Some(json!([1])))
+        }
+        // Versions that have the field themselves are compatible.
+        ("POST", ["compatibility", "subjects", subject, "versions", version])
+            if registry
+                .version(subject, version)
+                .is_some_and(|old| old.to_string().contains("vat")) =>
+        {
+            found(Some(json!({"is_compatible": true})))
         }
         ("POST", ["compatibility", ..]) => found(Some(FakeRegistry::check(schema))),
         _ => found(Some(json!([1]))),

@@ -103,6 +103,31 @@ async fn a_schema_is_checked_before_it_is_registered() {
 }
 
 #[tokio::test]
+async fn transitive_levels_compare_with_the_oldest_of_many_versions() {
+    for (level, is_compatible) in [("BACKWARD", true), ("BACKWARD_TRANSITIVE", false)] {
+        let broker = start(Records::new()).await;
+        let registry = FakeRegistry {
+            compares_one: true,
+            level: Some(level),
+            ..FakeRegistry::default()
+        };
+        let url = registry.start().await;
+        let mut versions = vec![format!("{WITH_VAT} "); 100];
+        versions[0] = ORDER.to_owned();
+        registry
+            .subjects
+            .lock()
+            .unwrap()
+            .insert("orders-value".to_owned(), versions);
+        let mut browser = Browser::open(config_with(&broker.address, &url));
+        let (_, plan) = browser
+            .post("/api/subject/register", registration(WITH_VAT, false))
+            .await;
+        assert_eq!(plan["compatible"], is_compatible, "{level}: {plan}");
+    }
+}
+
+#[tokio::test]
 async fn levels_are_set_and_subjects_deleted() {
     let broker = start(Records::new()).await;
     let registry = FakeRegistry::default();

@@ -33,3 +33,7 @@ export function actionLink(text, path, { query = {}, permitted = true, primary =
   if (!permitted) return h("span", { class: "button disabled", title: "Your user has no permission for this" }, text);
   return h("a", { class: primary ? "button primary" : "button", href: address(path, query) }, text);
 }
+
+/** A figure with its name, for a list with the class "facts". */
+export const fact = (term, value, bad = false) =>
+  h("div", { class: bad ? "bad" : null }, h("dt", {}, term), h("dd", {}, value));

@@ -6,14 +6,16 @@
 // - Shared elements have their own modules: table.js, form.js, notice.js, message.js, …
 // - text.js makes user-provided text safe to show.
 
-import { onLoginRequired } from "./api.js";
+import { get, onLoginRequired } from "./api.js";
 import { clusterAddress, hasSeveral, isOverview, openPlace, overviewAddress } from "./clusters.js";
 import { keyHelp, listenToKeys } from "./keyboard.js";
+import { loadMirrors } from "./mirror-state.js";
+import { navigation, sectionOf } from "./navigation.js";
 import { empty, failureNotice } from "./notice.js";
 import { Page } from "./page.js";
 import { clustersPage } from "./pages/clusters.js";
 import { expiredNotice, failedLoginNotice, loggedOutNotice, loginPage } from "./pages/login.js";
-import { PAGES, SECTIONS } from "./pages.js";
+import { PAGES } from "./pages.js";
 import { address, find, parse } from "./route.js";
 import { forgetUser, loadSession, logOut, needsLogin, session } from "./session.js";
 import { completeSignOn, placeBefore, returnedParameters } from "./sign-on.js";
@@ -51,7 +53,8 @@ function showAddress() {
     return page.changeQuery(route.query);
   const first = page === null;
   open(found.page, { ...route, parameters: found.parameters });
-  if (first) return;
+  // The navigation depends on the mirrors. Pages that show them also report their errors.
+  if (first) return loadMirrors(get, { per_page: 1 }).then(render, () => {});
   window.scrollTo(0, 0);
   queueMicrotask(() => document.activeElement === document.body && document.querySelector("main h1")?.focus());
 }
@@ -108,15 +111,7 @@ function header() {
       h("img", { src: "icon.svg", alt: "", width: 20, height: 20 }),
       "Strom",
     ),
-    !needsLogin() &&
-      !isOverview() &&
-      h(
-        "nav",
-        { class: "sections", "aria-label": "Console" },
-        SECTIONS.filter(([, , , service]) => !service || session.services.includes(service)).map(([title, path, words]) =>
-          h("a", { href: address(path), "aria-current": words.includes(here) ? "true" : null }, title),
-        ),
-      ),
+    !needsLogin() && !isOverview() && navigation(here, render),
     h(
       "div",
       { class: "account" },
@@ -157,7 +152,7 @@ function header() {
 
 /** Switches to another cluster, and stays in the same section. */
 function clusterList(here) {
-  const [, section] = SECTIONS.find(([, , words]) => words.includes(here)) ?? [null, []];
+  const section = sectionOf(here)?.path ?? [];
   const open = (event) => {
     const chosen = event.target.value;
     location.assign(chosen === "" ? overviewAddress() : `${clusterAddress(chosen)}${address(section)}`);

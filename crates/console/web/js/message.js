@@ -1,6 +1,7 @@
 // Shows a message with all its parts.
 
 import { path } from "./api.js";
+import { copyButton } from "./copy.js";
 import { bytes, time, zone } from "./format.js";
 import { formatField, selectedFormats } from "./format-field.js";
 import { failureNotice } from "./notice.js";
@@ -77,18 +78,7 @@ function partActions(page, topic, message, which, content) {
   return h(
     "div",
     { class: "small-actions" },
-    copyButton(page, `${idOf(message)} ${which}`, content),
+    copyButton(page, `${idOf(message)} ${which}`, content.text),
     h("a", { href: `api/${own}/${which}`, download: "" }, "Download"),
   );
-}
-
-/** Browsers only allow access to the clipboard over HTTPS and on localhost. Otherwise, there is no button. */
-function copyButton(page, id, content) {
-  if (!navigator.clipboard) return null;
-  const copy = async () => {
-    await navigator.clipboard.writeText(content.text);
-    page.state.copied = id;
-    page.redraw();
-  };
-  return h("button", { type: "button", onclick: copy }, page.state.copied === id ? "Copied" : "Copy");
 }

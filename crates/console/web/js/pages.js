@@ -14,6 +14,7 @@ import { groupPage } from "./pages/group.js";
 import { groupsPage } from "./pages/groups.js";
 import { messagePage } from "./pages/message.js";
 import { messagesPage } from "./pages/messages.js";
+import { mirrorsPage } from "./pages/mirrors.js";
 import { movePage } from "./pages/move.js";
 import { movesPage } from "./pages/moves.js";
 import { newConnectorPage } from "./pages/new-connector.js";
@@ -53,6 +54,8 @@ export const PAGES = [
   ["groups/:group/reset", resetPage],
   ["clients", clientsPage],
   ["moves", movesPage],
+  ["mirrors", mirrorsPage],
+  ["mirrors/:mirror", mirrorsPage],
   ["schemas", schemasPage],
   ["new-schema", newSchemaPage],
   ["schemas/:subject", subjectPage],
@@ -65,19 +68,4 @@ export const PAGES = [
   ["access", usersPage],
   ["access/rights", rightsPage],
   ["access/quotas", quotasPage],
-];
-
-/**
- * The entries of the navigation: title, path, and the first path segments of the pages that belong to it. Some entries
- * only appear if the console knows a service.
- */
-export const SECTIONS = [
-  ["Cluster", [], [undefined, "brokers"]],
-  ["Topics", ["topics"], ["topics", "new-topic", "restore"]],
-  ["Groups", ["groups"], ["groups"]],
-  ["Clients", ["clients"], ["clients"]],
-  ["Schemas", ["schemas"], ["schemas", "new-schema"], "schemas"],
-  ["Connect", ["connect"], ["connect", "new-connector"], "connect"],
-  ["Moves", ["moves"], ["moves"]],
-  ["Access", ["access"], ["access"]],
 ];

@@ -3,6 +3,7 @@
 import { connectorPath, shortError } from "./connector-state.js";
 import { diskShare, fullest, NEARLY_FULL } from "./disks.js";
 import { bytes, clock, count, duration, plural } from "./format.js";
+import { mirrorProblems } from "./mirror-state.js";
 import { address } from "./route.js";
 import { name, visible } from "./text.js";
 import { h } from "./view.js";
@@ -13,7 +14,7 @@ const LISTED_MAX = 10;
  * [{ cause, next, level }], the worst first. `next` says what to do, and `level` is "bad" or "warn". `connect` are the
  * Kafka Connect clusters.
  */
-export const problemsOf = (cluster, brokers, connect = []) =>
+export const problemsOf = (cluster, brokers, connect = [], mirrors = []) =>
   [
     ...cluster.quorum_problems.map((problem) => controllers(problem, cluster.controller)),
     failedBrokers(cluster),
@@ -21,9 +22,22 @@ export const problemsOf = (cluster, brokers, connect = []) =>
     rejected(cluster),
     lagging(cluster),
     fullDisks(brokers),
+    ...mirrors.map(troubledMirror),
     failedConnectors(connect),
     ...connect.map(({ error }) => error && unreachable(error)),
-  ].filter(Boolean);
+  ]
+    .filter(Boolean)
+    .sort((a, b) => (b.level === "bad") - (a.level === "bad"));
+
+export const problemList = (problems) =>
+  problems.length > 0 &&
+  h(
+    "ul",
+    { class: "problems" },
+    problems.map(({ level, cause, next }) =>
+      h("li", { class: `cause ${level}` }, h("strong", {}, cause), next && h("p", {}, next)),
+    ),
+  );
 
 const brokerLink = (id, text = `broker ${id}`) => h("a", { href: address(["brokers", String(id)]) }, text);
 
@@ -110,6 +124,13 @@ function fullDisks(brokers) {
           ]
         : "Reduce retention.ms or retention.bytes, enlarge the disks, or add brokers.",
   };
+}
+
+/** The worst problem of a mirror. Its page lists all. */
+function troubledMirror(mirror) {
+  const [worst] = mirrorProblems(mirror);
+  const link = h("a", { href: address(["mirrors", mirror.name]) }, "Mirror ", name(mirror.name));
+  return worst && { ...worst, cause: [link, ": ", worst.cause] };
 }
 
 function failedConnectors(clusters) {

@@ -21,8 +21,6 @@ const CHANGE_LIMITS: Limits = Limits {
 };
 /// The registry has the requested route, but not the subject.
 const SUBJECT_NOT_FOUND: i64 = 40401;
-/// Versions that are compared one by one if the registry cannot do it itself.
-const COMPARED_MAX: usize = 50;
 
 /// A schema that may be registered.
 #[derive(Clone, Debug, Deserialize)]
@@ -102,11 +100,8 @@ impl SchemaRegistry {
             verdict => return verdict,
         }
         let versions = self.active_versions(subject).await?;
-        let compared = if level.ends_with("_TRANSITIVE") {
-            COMPARED_MAX
-        } else {
-            1
-        };
+        let is_transitive = level.ends_with("_TRANSITIVE");
+        let compared = if is_transitive { versions.len() } else { 1 };
         for version in versions.iter().rev().take(compared) {
             let verdict = self
                 .check_at(&format!("{path}/{version}?verbose=true"), new)

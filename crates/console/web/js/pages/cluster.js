@@ -3,9 +3,10 @@
 import { rateChart } from "../chart.js";
 import { diskMeter, fullest } from "../disks.js";
 import { ago, byteRate, bytes, clock, count, duration, plural, rate } from "../format.js";
-import { heading } from "../heading.js";
+import { fact, heading } from "../heading.js";
+import { loadMirrors } from "../mirror-state.js";
 import { empty, part } from "../notice.js";
-import { problemsOf } from "../problems.js";
+import { problemList, problemsOf } from "../problems.js";
 import { address } from "../route.js";
 import { session } from "../session.js";
 import { listQuery, pager, table } from "../table.js";
@@ -27,6 +28,7 @@ export const clusterPage = {
     behind: fetch("groups", { behind: "true", sort: "lag", order: "desc", per_page: GROUPS_SHOWN }),
     slow: fetch("slow-requests", { sort: "took_ms", order: "desc", per_page: REQUESTS_SHOWN }),
     brokers: fetch("brokers", listQuery(page, { sort: "id" })),
+    mirrors: loadMirrors(fetch, { per_page: 1 }),
     ...(session.services.includes("connect") && { connect: fetch("connect") }),
   }),
   view: (page) => [
@@ -46,7 +48,7 @@ export const clusterPage = {
 const isLoaded = (page) => ["cluster", "brokers", "behind"].every((part) => part in page.data || part in page.failures);
 
 function overview(page, cluster) {
-  const problems = problemsOf(cluster, page.data.brokers?.items ?? [], page.data.connect?.clusters);
+  const problems = problemsOf(cluster, page.data.brokers?.items ?? [], page.data.connect?.clusters, page.data.mirrors?.mirrors);
   const behind = page.data.behind?.total ?? 0;
   const title = page.late.has("cluster")
     ? `Waiting for the cluster, as of ${clock(cluster.as_of)}`
@@ -63,7 +65,7 @@ function overview(page, cluster) {
     "header",
     { class: "overview" },
     h("h1", { tabindex: "-1" }, title),
-    problems.length > 0 && h("ul", { class: "problems" }, problems.map(problemItem)),
+    problemList(problems),
     h(
       "dl",
       { class: "facts" },
@@ -78,9 +80,6 @@ function overview(page, cluster) {
     ),
   );
 }
-
-const problemItem = ({ level, cause, next }) =>
-  h("li", { class: `cause ${level}` }, h("strong", {}, cause), h("p", {}, next));
 
 /** Charts of the records and bytes of all clients. Not shown to users who may not describe the cluster. */
 function traffic(page, traffic) {
@@ -157,9 +156,6 @@ function slowRequests(list) {
     table({ label: "Slowest requests", columns, rows: list.items, key: (request) => JSON.stringify(request) }),
   );
 }
-
-const fact = (term, value, bad = false) =>
-  h("div", { class: bad ? "bad" : null }, h("dt", {}, term), h("dd", {}, value));
 
 const unwell = (partitions) => h("a", { href: address(["topics"], { unwell: "true" }) }, count(partitions));
 

@@ -52,7 +52,7 @@ function drains(drains) {
           : `The drain of broker ${drain.broker} has stopped`;
     return h(
       "section",
-      { class: "drain", key: drain.broker },
+      { class: "card", key: drain.broker },
       h("h2", {}, h("a", { href: address(["brokers", String(drain.broker)]) }, title)),
       h(
         "div",

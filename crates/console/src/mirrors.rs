@@ -1,0 +1,130 @@
+//! The mirrors of the cluster, summed up by topic.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use strom_kafka_client::mirror_status::TopicStatus;
+use strom_kafka_client::mirrors::MIRRORS_LEVEL;
+use strom_kafka_client::{Client, Deadline, KafkaError, Target};
+use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorTopic};
+use strom_kafka_codec::messages::{ApiVersionsRequest, ApiVersionsResponse};
+
+use crate::error::ApiError;
+use crate::sessions::CLIENT_ID;
+
+#[derive(Debug)]
+pub(crate) struct Mirrors {
+    /// In milliseconds.
+    pub(crate) as_of: i64,
+    pub(crate) mirrors: Vec<Mirror>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Mirror {
+    pub(crate) name: String,
+    pub(crate) topics: Vec<MirroredTopic>,
+    pub(crate) groups: Vec<MirroredGroup>,
+    pub(crate) problems: Vec<Problem>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct MirroredTopic {
+    #[serde(flatten)]
+    pub(crate) status: TopicStatus,
+    /// Why a partition has failed, or what it waits for.
+    detail: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct MirroredGroup {
+    pub(crate) group: String,
+    /// Whether it has had members here. Its offsets then no longer follow the source cluster.
+    pub(crate) is_here: bool,
+    /// Why its members cannot join here yet.
+    pub(crate) waits_for: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Problem {
+    /// A topic or group. `None` for the whole mirror.
+    subject: Option<String>,
+    message: String,
+    /// The brokers that report it.
+    brokers: Vec<i32>,
+}
+
+impl Mirrors {
+    /// Other clusters than Strom have no mirrors.
+    pub(crate) async fn fetch(client: &Client, now_ms: i64) -> Result<Self, ApiError> {
+        let described = match supports_mirrors(client).await? {
+            true => client.describe_mirrors(None).await?,
+            false => Vec::new(),
+        };
+        Ok(Mirrors {
+            as_of: now_ms,
+            mirrors: described.iter().map(Mirror::of).collect(),
+        })
+    }
+}
+
+/// Servers that do not know the request for mirrors would close the connection.
+async fn supports_mirrors(client: &Client) -> Result<bool, KafkaError> {
+    let subject = "describing features";
+    let build = |_: i16, _: Deadline| ApiVersionsRequest {
+        client_software_name: CLIENT_ID.into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+    };
+    let failure = |response: &ApiVersionsResponse| KafkaError::from_code(subject, response.error_code, None);
+    let response = client.request_ok(Target::Any, subject, build, failure).await?;
+    let mut features = response.finalized_features.iter();
+    Ok(features.any(|one| &*one.name == "strom.version" && one.max_version_level >= MIRRORS_LEVEL))
+}
+
+fn unless_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+impl Mirror {
+    fn of(mirror: &DescribedMirror) -> Self {
+        let groups = mirror.mirror_groups.iter().map(|group| MirroredGroup {
+            group: group.group_id.to_string(),
+            is_here: group.is_here,
+            waits_for: unless_empty(&group.waits_for),
+        });
+        Mirror {
+            name: mirror.name.to_string(),
+            topics: mirror.mirror_topics.iter().map(MirroredTopic::of).collect(),
+            groups: groups.collect(),
+            problems: problems(mirror),
+        }
+    }
+}
+
+impl MirroredTopic {
+    fn of(topic: &MirrorTopic) -> Self {
+        let explained = topic.partitions.iter().filter(|one| !one.detail.is_empty());
+        // Failures have the highest numbers.
+        let worst = explained.max_by_key(|partition| partition.state);
+        MirroredTopic {
+            status: TopicStatus::of(topic),
+            detail: worst.map(|partition| partition.detail.to_string()),
+        }
+    }
+}
+
+/// Each problem once, also if all brokers report it. Those of the whole mirror come first.
+fn problems(mirror: &DescribedMirror) -> Vec<Problem> {
+    let mut reporters: BTreeMap<(&str, &str), Vec<i32>> = BTreeMap::new();
+    for problem in &mirror.problems {
+        let key = (&*problem.subject, &*problem.message);
+        reporters.entry(key).or_default().push(problem.broker_id);
+    }
+    let problems = reporters
+        .into_iter()
+        .map(|((subject, message), brokers)| Problem {
+            subject: unless_empty(subject),
+            message: message.to_owned(),
+            brokers,
+        });
+    problems.collect()
+}

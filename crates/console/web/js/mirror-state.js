@@ -1,0 +1,94 @@
+// The states of mirrors, their problems, and the next step of a migration.
+
+import { count, duration, plural } from "./format.js";
+import { name, visible } from "./text.js";
+import { h } from "./view.js";
+
+/** The same limit as in the alert StromMirrorBehind. */
+const BEHIND_SECONDS = 300;
+
+let mirrorsExist = false;
+
+/** Whether the last response had mirrors. */
+export const hasMirrors = () => mirrorsExist;
+
+export async function loadMirrors(fetch, query) {
+  const list = await fetch("mirrors", query);
+  mirrorsExist = list.mirrors.length > 0;
+  return list;
+}
+
+/** "FAILING_OVER" as "failing over". */
+export const stateWords = (state) => visible(state).toLowerCase().replaceAll("_", " ");
+
+export const mirrorState = (state) =>
+  h("span", { class: `state ${visible(state).toLowerCase()}` }, capitalized(stateWords(state)));
+
+const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** [{ cause, next, level }], the worst first. */
+export const mirrorProblems = (mirror) =>
+  [failed(mirror), late(mirror), ...mirror.problems.map(reported), behind(mirror), missed(mirror)].filter(Boolean);
+
+const failed = ({ states }) =>
+  states.FAILED > 0 && {
+    level: "bad",
+    cause: `${plural(states.FAILED, "topic")} can no longer be copied`,
+    next: "If you delete a failed topic here, the mirror copies it again from the start.",
+  };
+
+const late = ({ late_records: records }) =>
+  records > 0 && {
+    level: "bad",
+    cause: `The source cluster got ${plural(records, "record")} after the promotion`,
+    next: "This cluster does not have them. Find the producers that still write there, and stop them.",
+  };
+
+const reported = ({ subject, message, brokers }) => ({
+  level: "warn",
+  cause: subject === null ? capitalized(visible(message)) : [name(subject), ": ", visible(message)],
+  next: `Reported by ${brokers.length === 1 ? "broker" : "brokers"} ${brokers.join(", ")}.`,
+});
+
+const behind = ({ lag_seconds: seconds, lag_records: records }) =>
+  seconds > BEHIND_SECONDS && {
+    level: "warn",
+    cause: `The copy is ${duration(seconds * 1000)} behind${records > 0 ? ` (${plural(records, "record")})` : ""}`,
+    next: "This is normal during the first copy. If the lag does not fall, check the source cluster, the network and mirror.replication.throttled.rate.",
+  };
+
+const missed = ({ missed_records: records }) =>
+  records > 0 && {
+    level: "warn",
+    cause: `The source cluster deleted ${plural(records, "record")} before the mirror read ${records === 1 ? "it" : "them"}`,
+    next: "Increase the retention there until the copy has caught up.",
+  };
+
+/** { text, verb, options }: what to do next, and the command of `strom mirror` that helps with it. */
+export function nextStep({ states, groups }) {
+  const present = Object.keys(states);
+  const only = (...expected) => present.length > 0 && present.every((state) => expected.includes(state));
+  if (only("PROMOTED")) {
+    const left = groups.total - groups.here;
+    const first = left > 0 ? ` Before that, move the remaining ${left === 1 ? "group" : `${count(left)} groups`}.` : "";
+    return { text: `All topics are promoted. Delete the mirror.${first} The topics stay.`, verb: "delete" };
+  }
+  if (only("MIRRORING") && groups.total > 0 && groups.here === 0)
+    return {
+      text: "The copies are up to date. Compare both clusters, then restart the consumers with the address of this cluster. A standby needs nothing more.",
+      verb: "check",
+    };
+  if (only("MIRRORING", "PROMOTED"))
+    return {
+      text: "To move the producers, promote their topics. This command only checks whether that is possible.",
+      verb: "promote",
+      options: "--all --dry-run",
+    };
+  const text =
+    present.length === 0
+      ? "No topic is copied yet. This command shows what the brokers report."
+      : only("COPYING", "MIRRORING", "PROMOTED")
+        ? "Wait until the topics are mirroring. This command shows the progress of each partition."
+        : "Find out why partitions have stopped, or what they wait for.";
+  return { text, verb: "describe", options: "--partitions" };
+}
