@@ -12,7 +12,7 @@ test("a deleted topic is restored to a moment on the time line", async (t) => {
   await open(t, page, "healthy", "topics");
   await page.getByRole("link", { name: "Restore" }).click();
   await waitForText(page, "Gaps, which cannot be restored");
-  const time = page.getByLabel("As it was at");
+  const time = page.getByLabel("Point in time");
   const newest = await time.inputValue();
   await page.locator(".timeline svg").click({ position: { x: 40, y: 10 } });
   assert.ok((await time.inputValue()) < newest, "the time line begins on the left");

@@ -111,7 +111,11 @@ for (const scene of Object.keys(SCENES).filter((scene) => !["many", "login", "si
     globalThis.fetch = (url, options) => request(server.url + url, options);
     await loadSession();
     const names = scene === "hostile" ? HOSTILE : null;
-    for (const address of addresses(names ?? ["orders", "gone"], names ?? ["billing", "warehouse", "gone"], names ?? ["orders-to-files", "gone"])) {
+    for (const address of addresses(
+      names ?? ["orders", "gone"],
+      names ?? ["billing", "warehouse", "gone"],
+      names ?? ["orders-to-files", "gone"],
+    )) {
       const text = await describe(address);
       assert.ok(text.length > 20, `${address}: ${text}`);
       assert.doesNotMatch(text, /undefined|NaN|\[object/, address);

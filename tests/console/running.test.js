@@ -21,13 +21,7 @@ before(async () => {
   await cluster.strom("produce orders", `${orders.join("\n")}\n`);
   await cluster.strom("consume orders --group billing --from-beginning -n 100");
   [registry, connect] = [await startRegistry(), await startConnect()];
-  url = await cluster.console(
-    "--allow-changes",
-    "--schema-registry",
-    registry.url,
-    "--connect",
-    `main=${connect.url}`,
-  );
+  url = await cluster.console("--allow-changes", "--schema-registry", registry.url, "--connect", `main=${connect.url}`);
 });
 after(async () => {
   registry?.close();

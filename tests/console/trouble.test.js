@@ -113,16 +113,29 @@ test("a read-only console has no controls for changes", async (t) => {
   assert.equal(await page.getByText("Drain …").count(), 0);
 });
 
+/** The tables and tabs that are cut off at the side. */
+const scrolledParts = () =>
+  page
+    .locator(".scroll, .tabs")
+    .evaluateAll((all) =>
+      all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.innerText.slice(0, 80)),
+    );
+
 test("no page is wider than a phone", async (t) => {
   await open(t, page, "mirrors", "", { width: 375, height: 740 });
   for (const path of [...PATHS, "mirrors", "topics/orders?filter=total%20%3E%20100&start=range&message=0:1000"]) {
     await go(page, path);
-    await page.locator("main :is(table, form, .line, .detail, .settings, .empty, .field-filter mark)").first().waitFor();
+    await page
+      .locator("main :is(table, form, .line, .detail, .settings, .empty, .field-filter mark)")
+      .first()
+      .waitFor();
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 375, path);
+    assert.deepEqual(await scrolledParts(), [], path);
   }
   await open(t, page, "clusters", "", { width: 375, height: 740 });
   await page.getByRole("link", { name: "eu.archive" }).waitFor();
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 375, "clusters");
+  assert.deepEqual(await scrolledParts(), [], "clusters");
   assertNoErrors();
 });
 
@@ -133,7 +146,9 @@ test("the navigation fits on small screens, and leads to every section", async (
   const cutOff = () =>
     page
       .locator(".frame :is(a, button):visible")
-      .evaluateAll((all) => all.filter((one) => one.getBoundingClientRect().right > innerWidth).map((one) => one.outerHTML));
+      .evaluateAll((all) =>
+        all.filter((one) => one.getBoundingClientRect().right > innerWidth).map((one) => one.outerHTML),
+      );
   for (const section of ["Schemas", "Connect", "Moves", "Access", "Mirrors"]) {
     await more.click();
     assert.deepEqual(await cutOff(), []);

@@ -103,8 +103,7 @@ async function serve(states, request, response) {
   if (path[3] === "tail") return tail(state.cluster, path[2], response);
   if (!body) return ask(state, path.slice(1), Object.fromEntries(url.searchParams), response);
   const isChange = path[1] !== "uploaded-schemas" && body.execute !== false;
-  if (isChange && !state.common.mayChange)
-    throw new RequestError(403, "read_only", "this console is read-only");
+  if (isChange && !state.common.mayChange) throw new RequestError(403, "read_only", "this console is read-only");
   const result = change(state.cluster, path.slice(1), body);
   return send(response, result === undefined ? 204 : 200, result);
 }

@@ -69,7 +69,7 @@ impl Call {
         }
     }
 
-    fn metadata(&self, topics: &[(&'static str, i32)]) -> MetadataResponse {
+    pub(super) fn metadata(&self, topics: &[(&'static str, i32)]) -> MetadataResponse {
         let asked = self.read::<MetadataRequest>().topics;
         let names: Vec<String> = match &asked {
             None => topics.iter().map(|(name, _)| (*name).to_owned()).collect(),

@@ -72,6 +72,23 @@ async fn only_compatible_schemas_are_registered() {
 }
 
 #[tokio::test]
+async fn an_unknown_level_does_not_reach_the_registry() {
+    let registry = FakeRegistry::default();
+    let url = registry.start().await;
+    let alter = async |level| {
+        strom(&format!(
+            "schema alter a --compatibility {level} --schema-registry {url}"
+        ))
+        .await
+    };
+    let refused = alter("backwards").await;
+    assert_eq!(refused.code, ExitCode::Usage);
+    assert!(refused.err.contains("expected BACKWARD"), "{}", refused.err);
+    assert_eq!(alter("full-transitive").await.code, ExitCode::Ok);
+    assert_eq!(*registry.changes.lock().unwrap(), ["PUT /config/a"]);
+}
+
+#[tokio::test]
 async fn deleting_a_schema_needs_confirmation() {
     let registry = FakeRegistry::default();
     let url = registry.start().await;

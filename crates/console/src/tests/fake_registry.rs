@@ -25,6 +25,8 @@ pub(super) struct FakeRegistry {
     pub(super) compares_one: bool,
     /// The default compatibility level. `None` is `BACKWARD`.
     pub(super) level: Option<&'static str>,
+    /// The level that is returned for each subject.
+    pub(super) own_level: Option<&'static str>,
 }
 
 impl FakeRegistry {
@@ -101,7 +103,10 @@ async fn answer(State(registry): State<FakeRegistry>, request: Request) -> Respo
         ("GET", ["config"]) => found(Some(
             json!({"compatibilityLevel": registry.level.unwrap_or("BACKWARD")}),
         )),
-        ("GET", ["config", _]) => missing(40408, "no subject-level compatibility configured"),
+        ("GET", ["config", _]) => match registry.own_level {
+            Some(level) => found(Some(json!({"compatibilityLevel": level}))),
+            None => missing(40408, "no subject-level compatibility configured"),
+        },
         ("POST", ["subjects", subject]) => {
             let subjects = registry.subjects.lock().unwrap();
             let known = subjects

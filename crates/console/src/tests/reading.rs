@@ -5,8 +5,12 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
 use serde_json::{Value, json};
+use strom_kafka_codec::ApiKey;
+use strom_kafka_codec::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use strom_kafka_codec::messages::{MetadataRequest, MetadataResponse};
 
-use super::fake_cluster::{Records, start};
+use super::fake_broker::{Call, FakeBroker};
+use super::fake_cluster::{Records, answer, start};
 use super::{Browser, config};
 
 const SCRIPT: &[u8] = b"<script>alert(1)</script>";
@@ -27,6 +31,47 @@ fn times(found: &Value) -> Vec<i64> {
         .iter()
         .map(|message| message["time"].as_i64().unwrap())
         .collect()
+}
+
+/// 10,000 topics with 10 partitions each.
+fn large_metadata(call: &Call) -> MetadataResponse {
+    let partition = |partition_index| MetadataResponsePartition {
+        partition_index,
+        leader_id: 1,
+        replica_nodes: vec![1],
+        isr_nodes: vec![1],
+        ..Default::default()
+    };
+    let topic = |number| MetadataResponseTopic {
+        name: Some(format!("events-{number:05}").into()),
+        partitions: (0..10).map(partition).collect(),
+        ..Default::default()
+    };
+    MetadataResponse {
+        topics: (0..10_000).map(topic).collect(),
+        ..call.metadata(&[])
+    }
+}
+
+#[tokio::test]
+async fn responses_stay_small_with_100_000_partitions() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::Metadata if call.read::<MetadataRequest>().topics.is_none() => {
+            call.reply(&large_metadata(call))
+        }
+        _ => answer(&Records::new(), call),
+    })
+    .await;
+    let mut browser = Browser::open(config(&broker.address));
+    for (path, field, expected) in [
+        ("/api/cluster", "partitions", 100_000),
+        ("/api/topics", "total", 10_000),
+        ("/api/topics?search=events-0999", "total", 10),
+    ] {
+        let (_, found) = browser.get(path).await;
+        assert_eq!(found[field], expected, "{path}");
+        assert!(found.to_string().len() < 20_000, "{path}");
+    }
 }
 
 #[tokio::test]

@@ -104,11 +104,16 @@ async fn a_schema_is_checked_before_it_is_registered() {
 
 #[tokio::test]
 async fn transitive_levels_compare_with_the_oldest_of_many_versions() {
-    for (level, is_compatible) in [("BACKWARD", true), ("BACKWARD_TRANSITIVE", false)] {
+    for (level, own_level, is_compatible) in [
+        ("BACKWARD", None, true),
+        ("BACKWARD_TRANSITIVE", None, false),
+        ("BACKWARD_TRANSITIVE", Some("NONE"), false),
+    ] {
         let broker = start(Records::new()).await;
         let registry = FakeRegistry {
             compares_one: true,
             level: Some(level),
+            own_level,
             ..FakeRegistry::default()
         };
         let url = registry.start().await;

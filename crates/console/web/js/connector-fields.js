@@ -123,7 +123,7 @@ function settingField(page, field, setting) {
   const placeholder = setting?.secret ? "unchanged" : (field.default ?? "");
   const label = [
     name(key),
-    field.title && field.title !== key && h("span", { class: "quiet" }, ` ${visible(field.title)}`),
+    field.title && letters(field.title) !== letters(key) && h("span", { class: "quiet" }, ` ${visible(field.title)}`),
   ];
   const control =
     type === "boolean"
@@ -159,6 +159,9 @@ function settingField(page, field, setting) {
       ),
   );
 }
+
+/** Titles such as "Tasks max" only repeat the key. */
+const letters = (text) => text.toLowerCase().replaceAll(/[^a-z0-9]/g, "");
 
 const HINT_MAX = 300;
 

@@ -25,7 +25,8 @@ const SECTIONS = [
 ];
 
 /** The section of the page whose path begins with `segment`. */
-export const sectionOf = (segment) => SECTIONS.find(({ path, pages }) => path[0] === segment || pages?.includes(segment));
+export const sectionOf = (segment) =>
+  SECTIONS.find(({ path, pages }) => path[0] === segment || pages?.includes(segment));
 
 let isOpen = false;
 

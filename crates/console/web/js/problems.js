@@ -140,9 +140,13 @@ function failedConnectors(clusters) {
   const link = (connector) => h("a", { href: address(connectorPath(connector)) }, name(connector.connector));
   return {
     level: "warn",
-    cause: [failed === 1 ? "Connector " : `${count(failed)} connectors have failed: `, listed(failures, link), failed === 1 && " has failed"],
+    cause: [
+      failed === 1 ? "Connector " : `${count(failed)} connectors have failed: `,
+      listed(failures, link),
+      failed === 1 && " has failed",
+    ],
     next: [
-      failures[0].error && `${shortError(failures[0].error)}. `,
+      failures[0].error && `${shortError(failures[0].error).replace(/[.!?]?$/, (mark) => mark || ".")} `,
       h("a", { href: address(["connect"], { failed: "true" }) }, failed === 1 ? "Show its state" : "Show them"),
     ],
   };

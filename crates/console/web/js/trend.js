@@ -48,13 +48,11 @@ function linePath(points, width, y) {
 }
 
 /** The columns of a table for the records that are written to topics or brokers. */
-export const writtenColumns = [
-  {
-    title: "Written",
-    sort: "records_per_second",
-    down: true,
-    number: true,
-    cell: (row) => h("span", { class: row.records_per_second > 0 ? null : "quiet" }, rate(row.records_per_second)),
-  },
-  { title: "Trend", class: "trend-cell", cell: (row) => trendLine(row.trend, rate) },
-];
+export const writtenColumn = {
+  title: "Written",
+  sort: "records_per_second",
+  down: true,
+  number: true,
+  cell: (row) => h("span", { class: row.records_per_second > 0 ? null : "quiet" }, rate(row.records_per_second)),
+};
+export const trendColumn = { title: "Trend", class: "trend-cell", cell: (row) => trendLine(row.trend, rate) };

@@ -21,6 +21,8 @@ const CHANGE_LIMITS: Limits = Limits {
 };
 /// The registry has the requested route, but not the subject.
 const SUBJECT_NOT_FOUND: i64 = 40401;
+/// The ending of levels that apply to all older versions.
+const TRANSITIVE: &str = "_TRANSITIVE";
 
 /// A schema that may be registered.
 #[derive(Clone, Debug, Deserialize)]
@@ -100,7 +102,11 @@ impl SchemaRegistry {
             verdict => return verdict,
         }
         let versions = self.active_versions(subject).await?;
-        let is_transitive = level.ends_with("_TRANSITIVE");
+        // Apicurio 2.3 returns NONE for subjects without their own level, but applies the default to them.
+        let is_transitive = match level {
+            "NONE" => self.default_compatibility().await?.ends_with(TRANSITIVE),
+            level => level.ends_with(TRANSITIVE),
+        };
         let compared = if is_transitive { versions.len() } else { 1 };
         for version in versions.iter().rev().take(compared) {
             let verdict = self

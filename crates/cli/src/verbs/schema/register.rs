@@ -147,7 +147,10 @@ async fn checked(subject: &str, new: &NewSchema, registry: &SchemaRegistry) -> R
         let reasons = reasons
             .iter()
             .map(|one| format!("\n- {} {}", one.reason, one.advice.unwrap_or_default()));
-        let reasons: String = reasons.collect();
+        let mut reasons: String = reasons.collect();
+        if reasons.is_empty() {
+            reasons.push_str("; the registry gives no reason");
+        }
         return Err(Error::Failed {
             message: format!("the schema is not compatible with {subject} ({level}){reasons}"),
             hint: None,
@@ -220,6 +223,14 @@ pub(super) async fn alter(
     output: &mut Output,
 ) -> Result<(), Error> {
     let level = args.compatibility.to_uppercase().replace('-', "_");
+    let direction = level.strip_suffix("_TRANSITIVE").unwrap_or(&level);
+    if !matches!(direction, "BACKWARD" | "FORWARD" | "FULL") && !matches!(level.as_str(), "NONE" | "DEFAULT")
+    {
+        return Err(Error::Usage(format!(
+            "--compatibility {:?}: expected BACKWARD, FORWARD or FULL, each also with _TRANSITIVE, NONE or default",
+            args.compatibility
+        )));
+    }
     let level = (level != "DEFAULT").then_some(level);
     let subject = args.subject.as_deref();
     if subject.is_none() && level.is_none() {

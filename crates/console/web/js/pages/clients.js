@@ -46,7 +46,7 @@ function clients(page, list) {
       number: true,
       cell: metric((metrics) => h("span", { class: metrics.lag > 0 ? null : "quiet" }, count(metrics.lag))),
     },
-    { title: "State", cell: metric((metrics) => visible(metrics.explanation)) },
+    { title: "State", class: "main", cell: metric((metrics) => visible(metrics.explanation)) },
     { title: "Errors", number: true, minor: true, cell: metric((metrics) => count(metrics.errors)) },
     { title: "Throttled", number: true, minor: true, cell: metric((metrics) => duration(metrics.throttled_ms)) },
     { title: "Group", minor: true, cell: metric(groupOf) },

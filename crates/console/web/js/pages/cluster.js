@@ -11,7 +11,7 @@ import { address } from "../route.js";
 import { session } from "../session.js";
 import { listQuery, pager, table } from "../table.js";
 import { name, visible } from "../text.js";
-import { writtenColumns } from "../trend.js";
+import { trendColumn, writtenColumn } from "../trend.js";
 import { h } from "../view.js";
 import { groupTable } from "./groups.js";
 
@@ -48,7 +48,12 @@ export const clusterPage = {
 const isLoaded = (page) => ["cluster", "brokers", "behind"].every((part) => part in page.data || part in page.failures);
 
 function overview(page, cluster) {
-  const problems = problemsOf(cluster, page.data.brokers?.items ?? [], page.data.connect?.clusters, page.data.mirrors?.mirrors);
+  const problems = problemsOf(
+    cluster,
+    page.data.brokers?.items ?? [],
+    page.data.connect?.clusters,
+    page.data.mirrors?.mirrors,
+  );
   const behind = page.data.behind?.total ?? 0;
   const title = page.late.has("cluster")
     ? `Waiting for the cluster, as of ${clock(cluster.as_of)}`
@@ -206,7 +211,8 @@ function brokers(page, list) {
       minor: true,
       cell: (broker) => h("span", { class: broker.out_of_sync > 0 ? "bad" : "quiet" }, count(broker.out_of_sync)),
     },
-    ...writtenColumns,
+    writtenColumn,
+    { ...trendColumn, minor: true },
   ];
   return h(
     "section",

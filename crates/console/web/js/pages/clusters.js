@@ -68,6 +68,7 @@ const columns = [
   },
   {
     title: "State",
+    class: "main",
     cell: ({ level, state }) => h("span", { class: level === "bad" ? "bad" : null }, state),
   },
   {

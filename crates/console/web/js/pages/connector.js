@@ -1,7 +1,7 @@
 // Shows a connector with its tasks, errors, topics and settings, and can restart it.
 
 import { post } from "../api.js";
-import { connectState, shortError } from "../connector-state.js";
+import { connectorState, connectState, shortError } from "../connector-state.js";
 import { confirmButton, failureOf, perform } from "../form.js";
 import { count, plural } from "../format.js";
 import { actionLink, heading, NOT_LOADED } from "../heading.js";
@@ -54,8 +54,8 @@ export const connectorPage = {
   },
 };
 
-const aboutConnector = ({ type, class: className, connect, state, worker }) => [
-  connectState(state),
+const aboutConnector = ({ type, class: className, connect, state, worker, tasks }) => [
+  connectorState({ state, tasks: tasks.length, failed_tasks: tasks.filter(({ state }) => state === "FAILED").length }),
   `, ${visible(type)} `,
   name(className.split(".").at(-1)),
   ", worker ",

@@ -56,9 +56,9 @@ const withoutConnect = () =>
   );
 
 const aboutCluster = ({ connect, version, foreign }, i) => [
-  i > 0 ? ", " : "",
+  i > 0 ? ". Cluster " : "Cluster ",
   name(connect),
-  version && ` ${visible(version)}`,
+  version && `, version ${visible(version)}`,
   foreign && " (uses another Kafka cluster)",
 ];
 
@@ -77,7 +77,12 @@ function connectors(page, list) {
     { title: "Tasks", number: true, minor: true, cell: ({ tasks }) => count(tasks) },
     { title: "Lag", number: true, minor: true, cell: ({ group }) => count(lags.get(group)) },
     list.clusters.length > 1 && { title: "Cluster", minor: true, cell: ({ connect }) => name(connect) },
-    { title: "Error", class: "main", cell: ({ error }) => error && h("span", { class: "bad" }, shortError(error)) },
+    {
+      title: "Error",
+      class: "main",
+      minor: true,
+      cell: ({ error }) => error && h("span", { class: "bad" }, shortError(error)),
+    },
   ];
   return table({
     label: "Connectors",

@@ -88,6 +88,7 @@ const consequences = ({ versions, referenced_by: users }, permanent) => [
     : notice(
         "",
         `This deletes ${plural(versions.length, "version")}. Consumers can still read messages that were written with them. `,
-        "Producers may register the schema again. Afterwards, you can delete it permanently.",
+        "Producers may register the schema again. Afterwards, you can delete it permanently. ",
+        "Old versions of Apicurio Registry delete it permanently at once.",
       ),
 ];

@@ -130,7 +130,7 @@ function partitions(page, list, group) {
   if (list.total === 0) return notice("", "The group has no committed offsets.");
   const columns = [
     {
-      title: "Topic",
+      title: "Partition",
       sort: "topic",
       class: "main",
       cell: (row) =>

@@ -62,7 +62,7 @@ export function groupTable(groups, sorting = {}) {
       cell: (group) => h("span", { class: group.lag > 0 ? null : "quiet" }, count(group.lag)),
     },
     { title: "Trend", class: "trend-cell", minor: true, cell: lagLine },
-    { title: "Progress", cell: progress },
+    { title: "Progress", class: "wraps", cell: progress },
     { title: "State", minor: true, cell: groupState },
     { title: "Topics", number: true, minor: true, cell: (group) => count(group.topics) },
   ];

@@ -76,14 +76,23 @@ const quoted = (text) => (/^[\w.,:-]+$/.test(text) ? text : `'${visible(text).re
 
 function step(page, mirror) {
   const { text, verb, options } = nextStep(mirror);
-  const words = ["strom mirror", verb, quoted(mirror.name), options, "-b", quoted(session.bootstrap)];
-  const command = words.filter(Boolean).join(" ");
+  const words = ["strom mirror", verb, quoted(mirror.name), options, `-b ${quoted(session.bootstrap)}`].filter(Boolean);
+  const command = words.join(" ");
   return h(
     "section",
     { class: "card", key: "step" },
     h("h2", {}, "Next step"),
     h("p", {}, text),
-    h("div", { class: "command" }, h("code", {}, command), copyButton(page, command, command)),
+    h(
+      "div",
+      { class: "command" },
+      h(
+        "code",
+        {},
+        words.map((word) => [h("span", {}, word), " "]),
+      ),
+      copyButton(page, command, command),
+    ),
   );
 }
 
@@ -98,7 +107,13 @@ function topics(page, list) {
     },
     { title: "State", sort: "state", down: true, cell: ({ state }) => mirrorState(state) },
     { title: "Partitions", number: true, minor: true, cell: ({ partitions }) => count(partitions) },
-    { title: "Lag", sort: "lag", down: true, number: true, cell: ({ lag_records: lag }) => quietIfNone(lag, count(lag)) },
+    {
+      title: "Lag",
+      sort: "lag",
+      down: true,
+      number: true,
+      cell: ({ lag_records: lag }) => quietIfNone(lag, count(lag)),
+    },
     {
       title: "Behind",
       number: true,

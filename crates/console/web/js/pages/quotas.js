@@ -58,7 +58,7 @@ function quotas(page, list) {
   };
   const columns = [
     { title: "Entity", class: "main", cell: entityOf },
-    { title: "Limits", cell: (quota) => Object.entries(quota.limits).map(limit) },
+    { title: "Limits", class: "wraps", cell: (quota) => Object.entries(quota.limits).map(limit) },
     session.may_change && {
       title: h("span", { class: "unseen" }, "Delete"),
       class: "pick",

@@ -2,7 +2,7 @@
 
 import { post } from "../api.js";
 import { checkbox, failureOf, form, perform, setValue, submitButton, textField, valueOf } from "../form.js";
-import { duration, fieldTime, plural, time } from "../format.js";
+import { duration, fieldTime, plural, time, zone } from "../format.js";
 import { heading } from "../heading.js";
 import { empty, notice, part } from "../notice.js";
 import { preview, showPreview } from "../preview.js";
@@ -65,7 +65,12 @@ function timeline(page, backup) {
       backup.gaps.map(gap),
       at >= 0 && at <= WIDTH && h("path", { key: "chosen", class: "chosen", d: `M${at.toFixed(1)} 0V1` }),
     ),
-    h("figcaption", {}, h("span", {}, shortTime(backup.first_ms)), h("span", {}, shortTime(backup.last_ms))),
+    h(
+      "figcaption",
+      {},
+      h("span", {}, `Oldest: ${shortTime(backup.first_ms)}`),
+      h("span", {}, `Newest: ${shortTime(backup.last_ms)}`),
+    ),
   );
 }
 
@@ -101,15 +106,15 @@ function restoreForm(page, backup) {
       hint: "It may have been deleted since",
       created: (field) => field.focus(),
     }),
-    textField(page, "time", "As it was at", {
+    textField(page, "time", "Point in time", {
       type: "datetime-local",
       step: "1",
       initial: fieldTime(backup.last_ms),
-      hint: "In your time zone. You can also click on the time line.",
+      hint: `In ${zone()}. You can also click on the time line.`,
     }),
     textField(page, "name", "Name of the new topic", {
       placeholder: topic,
-      hint: "The live topic stays as it is, so the new one needs another name",
+      hint: "If the topic still exists, it stays as it is, and the new one needs another name",
     }),
     checkbox(page, "missing", "Restore it even if the backup lacks some of its records"),
     plan &&

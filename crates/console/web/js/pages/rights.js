@@ -47,9 +47,10 @@ function rules(page, list) {
     await page.load({ fresh: true });
   };
   const columns = [
-    { title: "Principal", class: "main", cell: (rule) => name(rule.principal) },
+    { title: "Principal", class: "wraps", cell: (rule) => name(rule.principal) },
     {
       title: "Operation",
+      class: "wraps",
       cell: (rule) =>
         word(rule.permission) === "deny"
           ? h("span", { class: "bad" }, `deny ${word(rule.operation)}`)
@@ -57,6 +58,7 @@ function rules(page, list) {
     },
     {
       title: "Resource",
+      class: "wraps",
       cell: (rule) => [
         `${word(rule.resource_type)} `,
         name(rule.resource_name),
@@ -136,7 +138,7 @@ function newRule(page) {
         textField(page, "resource_name", "Resource name", { placeholder: "orders", hint: "* for all" }),
       ],
       submitButton(page, "add", "Add", {
-        refused: who && rule.resource_name ? null : "Enter a principal and a resource name",
+        refused: who && rule.resource_name ? null : `Enter a ${who ? "resource" : "principal"}`,
       }),
     ),
   );

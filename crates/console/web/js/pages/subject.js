@@ -248,9 +248,9 @@ function compatibility(page, { subject, compatibility: { level, inherited }, may
       form(
         { class: "in-line" },
         save,
-        select(page, "level", "New versions must be", [[INHERIT, "as the default says"], ...LEVELS], {
+        select(page, "level", "Level for new versions", [[INHERIT, "default of the registry"], ...LEVELS], {
           initial: current,
-          hint: wanted === INHERIT ? "The default of the registry applies." : levelMeaning(wanted),
+          hint: wanted === INHERIT ? null : levelMeaning(wanted),
         }),
         submitButton(page, "level", "Save", { refused: wanted === current ? "This is the current level" : null }),
         failureOf(page, "level"),

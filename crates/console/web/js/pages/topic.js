@@ -24,12 +24,20 @@ export function topicHeading(page) {
   const { topic } = page.parameters;
   const known = page.data.topic;
   const actions = [
-    actionLink("Delete records …", ["topics", topic, "delete-records"], { permitted: allowed(known?.rights, "delete") }),
+    actionLink("Delete records …", ["topics", topic, "delete-records"], {
+      permitted: allowed(known?.rights, "delete"),
+    }),
     actionLink("Delete topic …", ["topics", topic, "delete"], { permitted: allowed(known?.rights, "delete") }),
   ];
   const tabs = TABS.map(([text, more]) => [text, ["topics", topic, ...more]]);
   return heading(
-    { up: ["Topics", ["topics"]], title: name(topic), about: known ? [aboutTopic(known), topicServices(page)] : NOT_LOADED, tabs, actions },
+    {
+      up: ["Topics", ["topics"]],
+      title: name(topic),
+      about: known ? [aboutTopic(known), topicServices(page), trendLine(known.trend, rate)] : NOT_LOADED,
+      tabs,
+      actions,
+    },
     page,
   );
 }
@@ -40,5 +48,4 @@ const aboutTopic = (topic) => [
   topic.records_per_second > 0 ? `, ${rate(topic.records_per_second)} written` : "",
   topic.offline > 0 ? `, ${count(topic.offline)} offline` : "",
   topic.under_replicated > 0 ? `, ${count(topic.under_replicated)} under-replicated` : "",
-  trendLine(topic.trend, rate),
 ];

@@ -7,7 +7,7 @@ import { empty, part } from "../notice.js";
 import { address } from "../route.js";
 import { listQuery, pager, table } from "../table.js";
 import { name, visible } from "../text.js";
-import { writtenColumns } from "../trend.js";
+import { trendColumn, writtenColumn } from "../trend.js";
 import { h } from "../view.js";
 
 export const topicsPage = {
@@ -20,7 +20,10 @@ export const topicsPage = {
     ),
   }),
   view: (page) => [
-    heading({ title: "Topics", actions: [actionLink("Restore", ["restore"]), actionLink("New topic", ["new-topic"])] }, page),
+    heading(
+      { title: "Topics", actions: [actionLink("Restore", ["restore"]), actionLink("New topic", ["new-topic"])] },
+      page,
+    ),
     h(
       "div",
       { class: "bar-above" },
@@ -41,7 +44,8 @@ function topics(page, list) {
       class: "main",
       cell: (topic) => h("a", { class: "row", href: address(["topics", topic.name]) }, name(topic.name)),
     },
-    ...writtenColumns,
+    writtenColumn,
+    { ...trendColumn, minor: list.items.some(isUnwell) },
     {
       title: "Records",
       sort: "records",
@@ -68,7 +72,7 @@ function topics(page, list) {
     },
     { title: "Replicas", number: true, minor: true, cell: (topic) => topic.replicas },
     { title: "Size", sort: "bytes", down: true, number: true, minor: true, cell: (topic) => bytes(topic.bytes) },
-    { title: "State", minor: true, cell: topicState },
+    { title: "State", class: "wraps", minor: !list.items.some(isUnwell), cell: topicState },
   ];
   return table({
     label: "Topics",
@@ -79,6 +83,8 @@ function topics(page, list) {
     sorted: ["name", "asc"],
   });
 }
+
+const isUnwell = (topic) => topic.offline + topic.under_replicated > 0;
 
 function topicState(topic) {
   if (topic.offline > 0) return h("span", { class: "bad" }, `${count(topic.offline)} offline`);
