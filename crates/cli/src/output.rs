@@ -4,6 +4,7 @@ mod confirmation;
 mod escape;
 mod table;
 mod terminal;
+mod units;
 mod wrap;
 mod yaml;
 
@@ -15,8 +16,11 @@ use serde::Serialize;
 pub(crate) use self::escape::{lines, one_line};
 pub(crate) use self::table::Table;
 pub(crate) use self::terminal::{Terminal, Tone};
+pub(crate) use self::units::with_unit;
 use self::wrap::wrap;
 use crate::exit::Error;
+
+const ERROR_LABEL: &str = "error:";
 
 /// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -116,11 +120,11 @@ impl Output {
         self
     }
 
-    /// Behaves as if a person used a terminal.
+    /// Behaves as if a person used a terminal, which is so wide that no message is wrapped.
     #[cfg(test)]
     #[must_use]
     pub(crate) fn attended(mut self) -> Self {
-        (self.in_is_terminal, self.err_terminal) = (true, Some(Terminal::plain(80)));
+        (self.in_is_terminal, self.err_terminal) = (true, Some(Terminal::plain(1000)));
         self
     }
 
@@ -243,14 +247,27 @@ impl Output {
     /// Prints an error, and what to try next if that is known.
     pub(crate) fn error(&mut self, error: &Error) {
         let _ = self.out.flush();
-        let label = match self.err_terminal {
-            Some(terminal) => terminal.paint("error:", Tone::Bad),
-            None => "error:".to_owned(),
+        let text = self.paragraphs(&format!("{ERROR_LABEL} {error}"), "  ");
+        let text = match self.err_terminal {
+            Some(terminal) => text.replacen(ERROR_LABEL, &terminal.paint(ERROR_LABEL, Tone::Bad), 1),
+            None => text,
         };
-        let _ = writeln!(self.err, "{label} {}", lines(&error.to_string()));
+        let _ = writeln!(self.err, "{text}");
         if let Some(hint) = error.hint() {
-            let _ = writeln!(self.err, "  try: {hint}");
+            let text = self.paragraphs(&format!("  try: {hint}"), "       ");
+            let _ = writeln!(self.err, "{text}");
         }
+    }
+
+    /// The text for the error stream. On a terminal, long lines continue after `indent`.
+    fn paragraphs(&self, text: &str, indent: &str) -> String {
+        let text = lines(text);
+        let Some(terminal) = self.err_terminal else {
+            return text.into_owned();
+        };
+        let (width, separator) = (terminal.width.saturating_sub(indent.len()), format!("\n{indent}"));
+        let wrapped = text.lines().map(|line| wrap(line, width).join(&separator));
+        wrapped.collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -265,7 +282,7 @@ fn text_of(block: Block, terminal: Option<Terminal>) -> String {
             terminal.paint(state, Tone::of_state(state)) + rest
         }
         (Block::State(state, rest), None) => state.to_owned() + &one_line(&rest),
-        (Block::Table(table), Some(terminal)) => table.draw(terminal),
+        (Block::Table(table), Some(terminal)) => table.readable().draw(terminal),
         (Block::Table(table), None) => table.plain(),
     }
 }
@@ -308,6 +325,25 @@ pub(crate) fn or_dash<T: ToString>(value: Option<T>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn errors_are_only_wrapped_on_a_terminal() {
+        let shown = |terminal| {
+            let err = crate::tests::CapturedOutput::default();
+            let mut output = Output::to_writers(io::sink(), err.clone());
+            output.err_terminal = terminal;
+            output.error(&Error::failed(
+                "the topic orders does not exist",
+                "`strom topic list` shows all",
+            ));
+            err.text()
+        };
+        assert_eq!(
+            shown(Some(Terminal::plain(32))),
+            "error: the topic orders does\n  not exist\n  try: `strom topic list`\n       shows all\n"
+        );
+        assert_eq!(shown(None).lines().count(), 2);
+    }
 
     #[test]
     fn bytes_are_readable() {

@@ -26,18 +26,15 @@ fn mebibytes(bytes: &usize) -> usize {
     *bytes >> 20
 }
 
-/// The body of an error. Schema registries and Kafka Connect use the same fields.
+/// The body of an error. Schema registries and Kafka Connect use the same field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct ErrorBody {
-    /// The status, or in a registry a more specific code such as 40401.
-    #[serde(default, rename = "error_code")]
-    pub code: i64,
     #[serde(default)]
     pub message: String,
 }
 
 impl ErrorBody {
-    /// Proxies return errors in other formats. These have no code and message.
+    /// Proxies return errors in other formats. These have no message.
     pub(crate) fn parse(body: &[u8]) -> Self {
         let mut parsed: ErrorBody = serde_json::from_slice(body).unwrap_or_default();
         if let Some((end, _)) = parsed.message.char_indices().nth(MESSAGE_CHARS_MAX) {
@@ -49,14 +46,6 @@ impl ErrorBody {
 }
 
 impl RestError {
-    /// The code of a [`RestError::Refused`].
-    pub fn code(&self) -> Option<i64> {
-        match self {
-            RestError::Refused(_, body) => Some(body.code),
-            _ => None,
-        }
-    }
-
     /// The explanation of the service.
     pub fn message(&self) -> Option<&str> {
         match self {

@@ -99,8 +99,8 @@ async fn responses_are_limited_and_redirects_refused() {
     assert_eq!(fetch("/elsewhere").await.to_string(), "returned 302 Found");
     let error = fetch("/wrong").await;
     assert_eq!(
-        (error.code(), error.message()),
-        (Some(40401), Some("Subject 'a' not found."))
+        (error.status(), error.message()),
+        (Some(StatusCode::NOT_FOUND), Some("Subject 'a' not found."))
     );
 }
 

@@ -8,7 +8,7 @@ use crate::exit::Error;
 impl Output {
     /// Shows `plan` and asks for confirmation before something is deleted. Without a terminal, `--yes` is required.
     pub(crate) fn confirm(&mut self, plan: &str, yes: bool) -> Result<(), Error> {
-        self.note(plan);
+        self.show_plan(plan);
         self.ask(
             "This cannot be undone. Continue?",
             yes,
@@ -22,8 +22,13 @@ impl Output {
         if yes || !self.is_attended() {
             return Ok(());
         }
-        self.note(plan);
+        self.show_plan(plan);
         self.ask("Continue?", false, "")
+    }
+
+    fn show_plan(&mut self, plan: &str) {
+        let text = self.paragraphs(plan, "  ");
+        self.note_unescaped(&text);
     }
 
     /// Whether a person can answer a question.

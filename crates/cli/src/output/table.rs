@@ -7,6 +7,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::escape::one_line;
 use super::terminal::{Terminal, Tone};
+use super::units::with_unit;
 use super::wrap::{word_width_max, wrap};
 
 const GAP: &str = "  ";
@@ -24,6 +25,8 @@ pub(crate) struct Table {
     optional: &'static [&'static str],
     /// A column, and the tone of each of its cells.
     tones: Option<(usize, Vec<Tone>)>,
+    /// A column with the values of the keys in the column before it.
+    values: Option<usize>,
 }
 
 /// A column as it is drawn.
@@ -46,6 +49,7 @@ impl Table {
             rows,
             optional: &[],
             tones: None,
+            values: None,
         }
     }
 
@@ -63,6 +67,27 @@ impl Table {
             tones: Some((column, tones)),
             ..self
         }
+    }
+
+    /// Lets a terminal add units to the values in `column`, whose keys are in the column before it.
+    pub(crate) fn with_units(self, column: usize) -> Self {
+        Self {
+            values: Some(column),
+            ..self
+        }
+    }
+
+    /// The form for people: with units, if the table has a column for them.
+    pub(super) fn readable(mut self) -> Self {
+        let Some(column) = self.values else {
+            return self;
+        };
+        for row in &mut self.rows {
+            if let Some([.., key, value]) = row.get_mut(..=column) {
+                *value = with_unit(key, value);
+            }
+        }
+        self
     }
 
     /// The form for programs: all columns, and one line for each row.

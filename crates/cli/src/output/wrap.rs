@@ -2,9 +2,36 @@
 
 use unicode_width::UnicodeWidthStr;
 
-/// The parts of the text that stay on one line.
+/// The parts of the text that stay on one line. Commands in backticks stay whole, so that they can be copied, and a
+/// number stays with the word before it, as in "broker 2".
 fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split_inclusive([' ', ','])
+    let mut rest = text;
+    std::iter::from_fn(move || {
+        let (word, after) = rest.split_at(first_word_length(rest));
+        rest = after;
+        (!word.is_empty()).then_some(word)
+    })
+}
+
+fn first_word_length(text: &str) -> usize {
+    let (mut length, mut in_command) = (0, false);
+    let mut parts = text.split_inclusive([' ', ',']).peekable();
+    while let Some(part) = parts.next() {
+        length += part.len();
+        in_command ^= part.matches('`').count() % 2 == 1;
+        let is_name = part
+            .strip_suffix(' ')
+            .is_some_and(|word| word.ends_with(char::is_alphabetic));
+        let names_number = is_name && parts.peek().is_some_and(|next| is_number(next));
+        if !in_command && !names_number {
+            break;
+        }
+    }
+    length
+}
+
+fn is_number(word: &str) -> bool {
+    word.trim_end_matches([' ', ',']).parse::<u64>().is_ok()
 }
 
 /// The width of the longest part that cannot be broken.
@@ -45,5 +72,14 @@ mod tests {
         assert_eq!(wrap("注文 注文", 5), ["注文", "注文"]);
         assert_eq!(wrap("", 5), [""]);
         assert_eq!(word_width_max("a service-012.events"), 18);
+    }
+
+    #[test]
+    fn commands_and_named_numbers_stay_together() {
+        assert_eq!(wrap("sync at broker 2", 14), ["sync at", "broker 2"]);
+        assert_eq!(
+            wrap("run `strom broker drain 1,2` now", 20),
+            ["run", "`strom broker drain 1,2`", "now"]
+        );
     }
 }

@@ -38,6 +38,66 @@ async fn schemas_are_listed_and_printed() {
 }
 
 #[tokio::test]
+async fn the_latest_version_is_not_a_deleted_one() {
+    let url = FakeRegistry::default().start().await;
+    let schema = strom(&format!("schema describe shop.Order --schema-registry {url}")).await;
+    assert_eq!(schema.out, format!("{ORDER}\n"));
+}
+
+#[tokio::test]
+async fn similar_subjects_and_connectors_are_suggested() {
+    let (registry, connect) = (
+        FakeRegistry::default().start().await,
+        FakeConnect::default().start().await,
+    );
+    for (line, name) in [
+        (
+            format!("schema describe order-value --schema-registry {registry}"),
+            "orders-value",
+        ),
+        (
+            format!("connector describe order-sink --connect {connect}"),
+            "orders-sink",
+        ),
+    ] {
+        let ran = strom(&line).await;
+        assert!(ran.err.contains(&format!("did you mean {name}?")), "{}", ran.err);
+    }
+}
+
+#[tokio::test]
+async fn a_schema_that_was_not_compared_is_not_called_compatible() {
+    let url = FakeRegistry::default().start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let line = format!(
+        "schema check new {} --schema-registry {url}",
+        file.path().display()
+    );
+    fs::write(file.path(), ORDER).unwrap();
+    assert_eq!(strom(&line).await.out, "new has no versions to compare with\n");
+    fs::write(file.path(), "{\n\"type\": record}").unwrap();
+    let broken = strom(&line).await;
+    assert_eq!(broken.code, ExitCode::Usage);
+    assert!(broken.err.contains("line 2"), "{}", broken.err);
+}
+
+#[tokio::test]
+async fn an_unknown_plugin_is_named() {
+    let url = FakeConnect::default().start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), "name=a\nconnector.class=Unknown\n").unwrap();
+    let ran = strom(&format!(
+        "connector apply {} --connect {url}",
+        file.path().display()
+    ))
+    .await;
+    assert_eq!(
+        ran.err,
+        "error: Kafka Connect: connector.class: the workers have no plugin Unknown\n"
+    );
+}
+
+#[tokio::test]
 async fn only_compatible_schemas_are_registered() {
     let registry = FakeRegistry::default();
     let url = registry.start().await;
@@ -122,6 +182,13 @@ async fn failed_connectors_are_found_and_restarted() {
     assert_eq!(
         list[0]["error"],
         json!("java.sql.SQLException: login with *** failed")
+    );
+    let table = strom(&format!("connector list --failed --connect {url}"))
+        .await
+        .out;
+    assert!(
+        table.contains("sink  FAILED") && table.contains("  SQLException: login"),
+        "{table}"
     );
     let described = strom(&format!("connector describe orders-sink --connect {url}")).await;
     assert!(!described.out.contains("hunter2"), "{}", described.out);

@@ -7,7 +7,7 @@ use crate::args::{Confirmation, ConnectionArgs, KeyValue};
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::configs::{Alteration, ConfigChange, ConfigEntry, Resource, ResourceKind};
-use crate::output::{Block, Output, View, or_dash};
+use crate::output::{Block, Output, Table, View, or_dash};
 use crate::verbs::config_check::{self, CheckArgs};
 use crate::verbs::config_plan::config_plan;
 use crate::verbs::local_node::LocalNodeExaminer;
@@ -180,9 +180,12 @@ impl View for ConfigList {
                 access.to_owned(),
             ]
         };
-        vec![Block::table(
-            &["KEY", "VALUE", "SOURCE", "ACCESS"],
-            self.0.iter().map(row).collect(),
+        vec![Block::Table(
+            Table::new(
+                &["KEY", "VALUE", "SOURCE", "ACCESS"],
+                self.0.iter().map(row).collect(),
+            )
+            .with_units(1),
         )]
     }
 }

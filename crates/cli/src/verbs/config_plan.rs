@@ -4,6 +4,7 @@ use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::configs::{Alteration, ConfigChange, ConfigEntry, Resource};
 use crate::kafka::units::config_value;
+use crate::output::with_unit;
 
 /// The lines of a plan, such as `  retention.ms: 86400000 → 604800000`. Fails if the cluster rejects a change.
 pub(super) async fn config_plan(
@@ -29,6 +30,7 @@ fn line((change, key, value): &Alteration, current: &[ConfigEntry]) -> String {
         .as_deref()
         .map(|value| config_value(key, value))
         .unwrap_or_default();
+    let (before, after) = (with_unit(key, before), with_unit(key, &after));
     match change {
         ConfigChange::Set if entry.is_some_and(|entry| entry.sensitive) => {
             format!("  {key}: {before} → (hidden)")
@@ -66,7 +68,7 @@ mod tests {
         };
         assert_eq!(
             shown(ConfigChange::Set, "retention.ms", "7d"),
-            "  retention.ms: 5 → 604800000"
+            "  retention.ms: 5 → 604800000 (7d)"
         );
         assert_eq!(
             shown(ConfigChange::Delete, "retention.ms", ""),

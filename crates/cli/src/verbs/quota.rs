@@ -8,7 +8,7 @@ use crate::args::{Confirmation, ConnectionArgs, KeyValue, QuotaValue};
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::quotas::{CLIENT_ID, IP, QuotaEntity, USER, entity_name};
-use crate::output::{Block, Output, View, or_dash};
+use crate::output::{Block, Output, Table, View, or_dash};
 use crate::verbs::outcome::Outcomes;
 
 const OF_CLIENTS: [&str; 4] = [
@@ -140,9 +140,12 @@ impl View for Limits {
                 or_dash(limit.value.as_ref()),
             ]
         };
-        vec![Block::table(
-            &["USER", "CLIENT-ID", "IP", "LIMIT", "VALUE"],
-            self.0.iter().map(row).collect(),
+        vec![Block::Table(
+            Table::new(
+                &["USER", "CLIENT-ID", "IP", "LIMIT", "VALUE"],
+                self.0.iter().map(row).collect(),
+            )
+            .with_units(4),
         )]
     }
 }

@@ -1,5 +1,6 @@
 //! Errors of schema registries and Kafka Connect.
 
+use strom_config::nearest;
 use strom_rest_client::RestError;
 
 use crate::exit::Error;
@@ -24,5 +25,22 @@ pub(super) fn service_error(service: &str, error: RestError) -> Error {
     Error::Failed {
         message,
         hint: hint.map(str::to_owned),
+    }
+}
+
+/// Suggests the most similar name if the service has refused a request about `name`, and does not have this name.
+pub(super) async fn with_similar_name(
+    result: Result<(), Error>,
+    name: Option<&str>,
+    names: impl Future<Output = Result<Vec<String>, RestError>>,
+) -> Result<(), Error> {
+    match (result, name) {
+        (Err(Error::Failed { message, hint: None }), Some(name)) => {
+            let names = names.await.unwrap_or_default();
+            let similar = nearest(name, names.iter().map(String::as_str)).filter(|similar| *similar != name);
+            let hint = similar.map(|similar| format!("did you mean {similar}?"));
+            Err(Error::Failed { message, hint })
+        }
+        (result, _) => result,
     }
 }

@@ -270,7 +270,7 @@ async fn version(
     let registry = app.schemas()?.registry();
     let access = SubjectAccess::of(&app, &user).await?;
     access.check(subject)?;
-    let found = registry.version(subject, query.number("version")?, true).await;
+    let found = registry.any_version(subject, query.number("version")?).await;
     let found = found.map_err(|error| registry_error(&error))?;
     // Old registries do not know which schemas refer to each other.
     let referenced_by = registry.referenced_by(subject, found.version).await;

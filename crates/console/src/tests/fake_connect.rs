@@ -49,6 +49,20 @@ impl FakeConnect {
         url
     }
 
+    fn list(&self, is_expanded: bool) -> Value {
+        let names: Vec<String> = self.connectors.lock().unwrap().keys().cloned().collect();
+        let expanded = |name: &String| {
+            (
+                name.clone(),
+                json!({"info": self.info(name), "status": status(name)}),
+            )
+        };
+        match is_expanded {
+            true => Value::Object(names.iter().map(expanded).collect()),
+            false => json!(names),
+        }
+    }
+
     fn info(&self, name: &str) -> Option<Value> {
         let connectors = self.connectors.lock().unwrap();
         let config = connectors.get(name)?;
@@ -88,8 +102,16 @@ fn validate(config: &Settings) -> Value {
         "configs": [
             {"definition": definition("topics", "LIST", true), "value": value("topics", topics, &errors)},
             {"definition": definition("db.password", "PASSWORD", false), "value": value("db.password", None, &[])},
+            {"definition": null, "value": value("consumer.override.max.poll.records", None, &[])},
         ],
     })
+}
+
+fn unknown_plugin() -> Response {
+    let message = "BadRequestException: Failed to find any class that implements Connector and which name matches \
+                   Unknown, available connectors are: PluginDesc{klass=class org.apache.kafka}";
+    let body = json!({"error_code": 500, "message": message});
+    (StatusCode::INTERNAL_SERVER_ERROR, body.to_string()).into_response()
 }
 
 async fn answer(State(connect): State<FakeConnect>, request: Request) -> Response {
@@ -121,16 +143,7 @@ async fn answer(State(connect): State<FakeConnect>, request: Request) -> Respons
     };
     match (parts.method.as_str(), segments.as_slice()) {
         ("GET", [""]) => reply(json!({"version": "4.3.1", "commit": "c", "kafka_cluster_id": "fake"})),
-        ("GET", ["connectors"]) => {
-            let names: Vec<String> = connect.connectors.lock().unwrap().keys().cloned().collect();
-            let all = names.iter().map(|name| {
-                (
-                    name.clone(),
-                    json!({"info": connect.info(name), "status": status(name)}),
-                )
-            });
-            reply(Value::Object(all.collect()))
-        }
+        ("GET", ["connectors"]) => reply(connect.list(parts.uri.query().is_some())),
         ("GET", ["connectors", name]) => connect.info(name).map_or_else(missing, reply),
         ("GET", ["connectors", name, "status"]) => reply(status(name)),
         ("GET", ["connectors", name, "topics"]) => reply(json!({*name: {"topics": ["orders"]}})),
@@ -151,6 +164,7 @@ async fn answer(State(connect): State<FakeConnect>, request: Request) -> Respons
         }
         ("GET", ["connector-plugins"]) => reply(json!([{"class": SINK, "type": "sink", "version": "4.3.1"}])),
         ("GET", ["connector-plugins", _, "config"]) => reply(json!([definition("topics", "LIST", true)])),
+        ("PUT", ["connector-plugins", "Unknown", "config", "validate"]) => unknown_plugin(),
         ("PUT", ["connector-plugins", _, "config", "validate"]) => {
             reply(validate(&serde_json::from_slice(&body).unwrap()))
         }

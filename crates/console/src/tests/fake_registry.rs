@@ -98,6 +98,10 @@ async fn answer(State(registry): State<FakeRegistry>, request: Request) -> Respo
             let versions = schemas.map(|schemas| 1..=schemas.len());
             found(versions.map(|versions| json!(versions.collect::<Vec<_>>())))
         }
+        // With `deleted=true`, the latest version can be a deleted one.
+        ("GET", ["subjects", "shop.Order", "versions", "latest"]) if target.ends_with("deleted=true") => {
+            found(Some(json!({"version": 2, "id": 7, "schema": "\"string\""})))
+        }
         ("GET", ["subjects", subject, "versions", version]) => found(registry.version(subject, version)),
         ("GET", ["subjects", _, "versions", _, "referencedby"]) => found(Some(json!([]))),
         ("GET", ["config"]) => found(Some(

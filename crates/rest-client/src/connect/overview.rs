@@ -59,6 +59,10 @@ struct ServerInfo {
 }
 
 impl ConnectCluster {
+    pub async fn names(&self) -> Result<Vec<String>, RestError> {
+        self.client.get("/connectors", READ_LIMITS).await
+    }
+
     pub async fn overview(&self) -> Result<ConnectOverview, RestError> {
         let (server, connectors) = tokio::join!(
             self.client.get::<ServerInfo>("/", READ_LIMITS),

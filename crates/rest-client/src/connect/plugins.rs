@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use http::Method;
+use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -11,6 +11,7 @@ use super::details::READ_LIMITS;
 use super::secrets::{HIDDEN, Secrets, is_secret_name};
 use super::settings::ConnectCluster;
 use crate::client::segment;
+use crate::error::ErrorBody;
 use crate::{Limits, RestError};
 
 /// Plugins can connect to other systems to check the settings.
@@ -32,7 +33,7 @@ pub struct Plugin {
 }
 
 /// The definition of a setting.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 pub(super) struct ConfigKey {
     pub(super) name: String,
     #[serde(rename = "type")]
@@ -54,6 +55,7 @@ impl ConfigKey {
 
 #[derive(Deserialize)]
 struct ConfigValue {
+    name: String,
     #[serde(default)]
     recommended_values: Vec<Option<String>>,
     #[serde(default)]
@@ -68,8 +70,9 @@ fn yes() -> bool {
 
 #[derive(Deserialize)]
 struct ConfigInfo {
-    definition: ConfigKey,
-    value: ConfigValue,
+    /// `None` for settings that the plugin does not declare, such as `consumer.override.*`.
+    definition: Option<ConfigKey>,
+    value: Option<ConfigValue>,
 }
 
 #[derive(Deserialize)]
@@ -118,32 +121,50 @@ impl ConnectCluster {
         let checked = self
             .client
             .send(Method::PUT, &path, Some(&settings), VALIDATION_LIMITS);
-        let found: ConfigInfos = serde_json::from_slice(&checked.await?).map_err(|_| RestError::Malformed)?;
-        let declared = found
-            .configs
-            .iter()
-            .filter(|one| one.definition.is_password())
-            .map(|one| one.definition.name.clone());
+        let body = checked.await.map_err(without_plugin_details)?;
+        let found: ConfigInfos = serde_json::from_slice(&body).map_err(|_| RestError::Malformed)?;
+        let definitions = found.configs.iter().filter_map(|one| one.definition.as_ref());
+        let declared = definitions
+            .filter(|key| key.is_password())
+            .map(|key| key.name.clone());
         // Errors can quote the values.
         let secrets = Secrets::of(config, Some(&declared.collect()));
         let fields = found.configs.into_iter();
         Ok(Validation {
             errors: found.error_count,
-            fields: fields
-                .filter(|one| one.value.visible || !one.value.errors.is_empty())
-                .map(|one| Field::of(one, &secrets))
-                .collect(),
+            fields: fields.filter_map(|one| Field::of(one, &secrets)).collect(),
         })
     }
 }
 
+/// For an unknown class, workers return an internal error with a long description of each plugin.
+fn without_plugin_details(error: RestError) -> RestError {
+    let name = error.message().and_then(|message| {
+        let (_, rest) = message.split_once("which name matches ")?;
+        Some(rest.split_once(", available connectors are")?.0)
+    });
+    let message = name.map(|name| format!("connector.class: the workers have no plugin {name}"));
+    match message {
+        Some(message) => RestError::Refused(StatusCode::BAD_REQUEST, ErrorBody { message }),
+        None => error,
+    }
+}
+
 impl Field {
-    fn of(info: ConfigInfo, secrets: &Secrets) -> Self {
-        let ConfigInfo { definition, value } = info;
+    /// `None` for a setting that the plugin hides, unless it has errors.
+    fn of(info: ConfigInfo, secrets: &Secrets) -> Option<Self> {
+        let value = info
+            .value
+            .filter(|value| value.visible || !value.errors.is_empty())?;
+        let definition = info.definition.unwrap_or_else(|| ConfigKey {
+            name: value.name,
+            kind: "STRING".to_owned(),
+            ..ConfigKey::default()
+        });
         let secret = definition.is_password() || is_secret_name(&definition.name);
         let text = Option::<String>::unwrap_or_default;
         let recommended = value.recommended_values.into_iter().flatten();
-        Field {
+        Some(Field {
             title: text(definition.display_name),
             default: definition
                 .default_value
@@ -157,6 +178,6 @@ impl Field {
             recommended: recommended.take(RECOMMENDED_MAX).collect(),
             errors: value.errors.iter().map(|error| secrets.hide_in(error)).collect(),
             secret,
-        }
+        })
     }
 }

@@ -19,8 +19,6 @@ const CHANGE_LIMITS: Limits = Limits {
     time: Duration::from_secs(20),
     bytes: SCHEMA_LIMITS.bytes,
 };
-/// The registry has the requested route, but not the subject.
-const SUBJECT_NOT_FOUND: i64 = 40401;
 /// The ending of levels that apply to all older versions.
 const TRANSITIVE: &str = "_TRANSITIVE";
 
@@ -37,6 +35,8 @@ pub struct NewSchema {
 /// Whether a schema is compatible with the versions of a subject.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
+    /// The subject has no versions, so the registry has checked nothing.
+    FirstVersion,
     Compatible,
     Incompatible(Vec<Incompatibility>),
 }
@@ -94,14 +94,16 @@ impl SchemaRegistry {
 
     /// Compares the schema with all versions that the compatibility `level` of the subject requires.
     pub async fn check(&self, subject: &str, new: &NewSchema, level: &str) -> Result<Verdict, RestError> {
+        let versions = self.active_versions(subject).await?;
+        if versions.is_empty() {
+            return Ok(Verdict::FirstVersion);
+        }
         let path = format!("/compatibility/subjects/{}/versions", segment(subject));
         match self.check_at(&format!("{path}?verbose=true"), new).await {
-            Err(error) if error.code() == Some(SUBJECT_NOT_FOUND) => return Ok(Verdict::Compatible),
             // Karapace, Redpanda and Apicurio only compare with a single version.
             Err(error) if is_missing_route(&error) => {}
             verdict => return verdict,
         }
-        let versions = self.active_versions(subject).await?;
         // Apicurio 2.3 returns NONE for subjects without their own level, but applies the default to them.
         let is_transitive = match level {
             "NONE" => self.default_compatibility().await?.ends_with(TRANSITIVE),

@@ -36,6 +36,10 @@ pub(super) fn explain(messages: &[String], new: &str) -> Vec<Incompatibility> {
     let reasons = messages.iter().filter(|message| !is_context(message));
     let reasons = reasons.map(|message| match Difference::parse(message) {
         Some(difference) => difference.explain(&old, &new),
+        // For a field without a default value, Karapace only returns its name.
+        None if is_field_name(message) && new.is_object() => {
+            without_default(message, has_field(&new, message))
+        }
         None => Incompatibility {
             reason: shortened(message),
             advice: None,
@@ -54,6 +58,44 @@ fn is_context(message: &str) -> bool {
         "{readerSchema",
     ];
     contexts.iter().any(|context| message.starts_with(context))
+}
+
+fn is_field_name(text: &str) -> bool {
+    !text.is_empty()
+        && text
+            .chars()
+            .all(|letter| letter.is_alphanumeric() || letter == '_')
+}
+
+/// Whether an Avro schema has a field with this name and no default value, at any depth.
+fn has_field(schema: &Value, name: &str) -> bool {
+    match schema {
+        Value::Object(object) => {
+            let is_field =
+                object.get("name").is_some_and(|own| own == name) && !object.contains_key("default");
+            is_field || object.values().any(|inner| has_field(inner, name))
+        }
+        Value::Array(items) => items.iter().any(|inner| has_field(inner, name)),
+        _ => false,
+    }
+}
+
+/// A field without a default value that only the new or only the old schema has.
+fn without_default(field: &str, is_new: bool) -> Incompatibility {
+    let (reason, advice) = match is_new {
+        true => (
+            format!("The new field {field} has no default value."),
+            "Consumers with the new schema cannot read older messages, which lack this field. Add a default value.",
+        ),
+        false => (
+            format!("The field {field} is missing, and has no default value in the old schema."),
+            "Consumers with the old schema cannot read new messages. Keep the field.",
+        ),
+    };
+    Incompatibility {
+        reason: shortened(&reason),
+        advice: Some(advice),
+    }
 }
 
 fn shortened(text: &str) -> String {
@@ -89,17 +131,7 @@ impl<'a> Difference<'a> {
             name.map_or_else(|| "a field".to_owned(), |name| format!("the field {name}"))
         };
         let (reason, advice) = match (self.kind, is_new) {
-            ("READER_FIELD_MISSING_DEFAULT_VALUE", true) => (
-                format!("The new field {} has no default value.", self.info),
-                "Consumers with the new schema cannot read older messages, which lack this field. Add a default value.",
-            ),
-            ("READER_FIELD_MISSING_DEFAULT_VALUE", false) => (
-                format!(
-                    "The field {} is missing, and has no default value in the old schema.",
-                    self.info
-                ),
-                "Consumers with the old schema cannot read new messages. Keep the field.",
-            ),
+            ("READER_FIELD_MISSING_DEFAULT_VALUE", _) => return without_default(self.info, is_new),
             ("TYPE_MISMATCH", _) => {
                 let change = match types(self.info, is_new) {
                     Some((before, after)) => {
@@ -225,6 +257,18 @@ mod tests {
                     true
                 ),
             ]
+        );
+    }
+
+    #[test]
+    fn names_of_fields_from_karapace_are_explained() {
+        let texts = [
+            "The new field age has no default value.",
+            "The field vat is missing, and has no default value in the old schema.",
+        ];
+        assert_eq!(
+            explained(&["age", "vat"]),
+            texts.map(|text| (text.to_owned(), true))
         );
     }
 

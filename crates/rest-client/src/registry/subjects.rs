@@ -100,6 +100,21 @@ impl SchemaRegistry {
         self.client.get(&path, SCHEMA_LIMITS).await
     }
 
+    /// A version, which may be deleted. Without `version`, the latest one that is not deleted, if there is one.
+    pub async fn any_version(
+        &self,
+        subject: &str,
+        version: Option<u32>,
+    ) -> Result<SubjectVersion, RestError> {
+        if version.is_none() {
+            match self.version(subject, None, false).await {
+                Err(error) if error.status() == Some(StatusCode::NOT_FOUND) => {}
+                found => return found,
+            }
+        }
+        self.version(subject, version, true).await
+    }
+
     /// The subjects and versions that have the schema with this id.
     pub async fn versions_with_id(&self, id: u32) -> Result<Vec<VersionName>, RestError> {
         let path = format!("/schemas/ids/{id}/versions");

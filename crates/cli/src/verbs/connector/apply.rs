@@ -12,6 +12,7 @@ use strom_rest_client::connect::{ConnectCluster, HIDDEN, Setting};
 use super::failure;
 use crate::args::Confirmation;
 use crate::exit::Error;
+use crate::kafka::Properties;
 use crate::output::{Block, Output, View};
 use crate::text_file;
 
@@ -20,6 +21,7 @@ type Settings = BTreeMap<String, String>;
 const EXAMPLE: &str = "\
 The file contains the connector as JSON:
   {\"name\": \"orders-sink\", \"config\": {\"connector.class\": \"…\", \"topics\": \"orders\", \"tasks.max\": \"2\"}}
+It can also be a properties file with the name and the settings.
 
 Settings that the file leaves out are removed. Hidden values from `strom connector describe` (***) stay as they are.";
 
@@ -83,8 +85,23 @@ impl Plan {
     }
 }
 
-/// Reads the name and the settings. Like Kafka Connect, it accepts numbers and booleans.
+/// Reads the name and the settings.
 fn parse(text: &str) -> Result<(String, Settings), String> {
+    if text.trim_start().starts_with('{') {
+        return parse_json(text);
+    }
+    let properties = Properties::parse(text);
+    let name = properties
+        .get("name")
+        .ok_or("expected JSON, or properties with name=…")?;
+    let settings = properties
+        .iter()
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
+    Ok((name.to_owned(), settings.collect()))
+}
+
+/// Like Kafka Connect, it accepts numbers and booleans.
+fn parse_json(text: &str) -> Result<(String, Settings), String> {
     let document: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     let name = document.get("name").and_then(Value::as_str);
     let config = document.get("config").and_then(Value::as_object);

@@ -12,7 +12,7 @@ use crate::output::Output;
 pub(super) struct ConnectorName {
     /// Name of the connector
     #[arg(value_name = "CONNECTOR")]
-    connector: String,
+    pub(super) connector: String,
     #[command(flatten)]
     confirmation: Confirmation,
 }
@@ -22,7 +22,7 @@ pub(super) struct ConnectorName {
 pub(super) struct RestartArgs {
     /// Name of the connector
     #[arg(value_name = "CONNECTOR")]
-    connector: String,
+    pub(super) connector: String,
     /// Only restart what has failed
     #[arg(long)]
     failed: bool,
@@ -38,7 +38,7 @@ pub(super) struct RestartArgs {
 pub(super) struct DeleteArgs {
     /// Name of the connector
     #[arg(value_name = "CONNECTOR")]
-    connector: String,
+    pub(super) connector: String,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,

@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 use strom_rest_client::connect::{ConnectCluster, ConnectorDetails, TaskError};
 
-use super::failure;
+use super::{failure, without_package};
 use crate::exit::Error;
 use crate::output::{Block, Output, View, joined, or_dash};
 
@@ -13,7 +13,7 @@ use crate::output::{Block, Output, View, joined, or_dash};
 pub(super) struct DescribeArgs {
     /// Name of the connector
     #[arg(value_name = "CONNECTOR")]
-    connector: String,
+    pub(super) connector: String,
 }
 
 #[derive(Serialize)]
@@ -36,7 +36,8 @@ impl View for Description {
             or_dash(connector.group.as_ref()),
             topics.as_deref().map_or_else(|| "-".to_owned(), joined),
         );
-        let cause = |error: &TaskError| error.cause.clone().unwrap_or_else(|| error.summary.clone());
+        let cause =
+            |error: &TaskError| without_package(error.cause.as_ref().unwrap_or(&error.summary)).to_owned();
         let mut blocks = vec![Block::Line(headline)];
         blocks.extend(connector.error.as_ref().map(|error| Block::Line(cause(error))));
         let tasks = connector.tasks.iter().map(|task| {

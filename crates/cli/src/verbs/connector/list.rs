@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 use strom_rest_client::connect::{ConnectCluster, ConnectorSummary};
 
-use super::failure;
+use super::{failure, without_package};
 use crate::exit::Error;
 use crate::output::{Block, Output, Table, View, or_dash};
 
@@ -29,11 +29,15 @@ impl View for Connectors {
             vec![
                 one.connector.clone(),
                 one.kind.clone(),
-                one.state.clone(),
+                if one.has_failed {
+                    "FAILED".to_owned()
+                } else {
+                    one.state.clone()
+                },
                 one.tasks.to_string(),
                 one.failed_tasks.to_string(),
                 one.class.clone(),
-                or_dash(one.error.as_ref()),
+                or_dash(one.error.as_deref().map(without_package)),
             ]
         };
         let titles = &[
@@ -46,7 +50,7 @@ impl View for Connectors {
             "ERROR",
         ];
         let table = Table::new(titles, self.0.iter().map(row).collect());
-        vec![Block::Table(table.optional(&["CLASS", "TYPE"]))]
+        vec![Block::Table(table.optional(&["CLASS", "TYPE", "TASKS"]))]
     }
 }
 

@@ -13,7 +13,7 @@ use crate::args::ServiceArgs;
 use crate::exit::Error;
 use crate::kafka::Properties;
 use crate::output::Output;
-use crate::verbs::service_error::service_error;
+use crate::verbs::service_error::{service_error, with_similar_name};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +67,8 @@ pub(crate) async fn run(args: ConnectorArgs, output: &mut Output) -> Result<(), 
     let properties = args.service.properties(output)?;
     let chosen = args.connect.as_deref().filter(|text| !text.is_empty());
     let connect = cluster(chosen, &properties).map_err(Error::Usage)?;
-    match args.verb {
+    let named = args.verb.connector().map(str::to_owned);
+    let result = match args.verb {
         ConnectorVerb::List(args) => list::run(&args, &connect, output).await,
         ConnectorVerb::Describe(args) => describe::run(&args, &connect, output).await,
         ConnectorVerb::Apply(args) => apply::run(&args, &connect, output).await,
@@ -76,6 +77,20 @@ pub(crate) async fn run(args: ConnectorArgs, output: &mut Output) -> Result<(), 
         ConnectorVerb::Stop(args) => changes::set_state(&args, Action::Stop, &connect, output).await,
         ConnectorVerb::Restart(args) => changes::restart(&args, &connect, output).await,
         ConnectorVerb::Delete(args) => changes::delete(&args, &connect, output).await,
+    };
+    with_similar_name(result, named.as_deref(), connect.names()).await
+}
+
+impl ConnectorVerb {
+    /// The connector that must exist.
+    fn connector(&self) -> Option<&str> {
+        match self {
+            Self::List(_) | Self::Apply(_) => None,
+            Self::Describe(args) => Some(&args.connector),
+            Self::Pause(args) | Self::Resume(args) | Self::Stop(args) => Some(&args.connector),
+            Self::Restart(args) => Some(&args.connector),
+            Self::Delete(args) => Some(&args.connector),
+        }
     }
 }
 
@@ -100,6 +115,17 @@ fn cluster(chosen: Option<&str>, properties: &Properties) -> Result<ConnectClust
                 .to_owned(),
         ),
         _ => Err(format!("choose a Kafka Connect cluster with --connect: {}", names.join(", "))),
+    }
+}
+
+/// `java.net.ConnectException: refused` as `ConnectException: refused`.
+fn without_package(error: &str) -> &str {
+    let class = error.split([':', ' ']).next().unwrap_or_default();
+    match class.rsplit_once('.') {
+        Some((package, name)) if name.starts_with(char::is_uppercase) => {
+            error.get(package.len() + 1..).unwrap_or(error)
+        }
+        _ => error,
     }
 }
 

@@ -57,6 +57,7 @@ pub(in crate::verbs) fn confirm_moves(plan: &Plan, yes: bool, output: &mut Outpu
     if !plan.stuck.is_empty() {
         let names: Vec<String> = plan.stuck.keys().map(ToString::to_string).collect();
         text += &format!("\n{} cannot move: {}", counted(names.len()), named(&names));
+        text += "\nto move them as well, start, uncordon or add brokers first";
     }
     output.confirm_at_terminal(&text, yes)
 }

@@ -16,7 +16,7 @@ use crate::output::{Output, joined};
 pub(super) struct DeleteArgs {
     /// Name of the subject
     #[arg(value_name = "SUBJECT")]
-    subject: String,
+    pub(super) subject: String,
     /// Version to delete [default: all versions]
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,

@@ -16,7 +16,7 @@ use crate::output::{Block, Output, View, joined, lines};
 pub(super) struct DescribeArgs {
     /// Name of the subject, such as orders-value
     #[arg(value_name = "SUBJECT")]
-    subject: String,
+    pub(super) subject: String,
     /// Version [default: the latest one]
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
@@ -63,7 +63,7 @@ pub(super) async fn run(
     output: &mut Output,
 ) -> Result<(), Error> {
     let subject = &args.subject;
-    let found = registry.version(subject, args.version, true).await;
+    let found = registry.any_version(subject, args.version).await;
     let found = found.map_err(failure)?;
     let kind = found
         .text

@@ -12,7 +12,7 @@ use strom_rest_client::registry::SchemaRegistry;
 use crate::args::ServiceArgs;
 use crate::exit::Error;
 use crate::output::Output;
-use crate::verbs::service_error::service_error;
+use crate::verbs::service_error::{service_error, with_similar_name};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -65,14 +65,20 @@ pub(crate) async fn run(args: SchemaArgs, output: &mut Output) -> Result<(), Err
         let message = "no schema registry is set; use --schema-registry URL, or schema.registry.url in the file of --command-config";
         Error::Usage(message.to_owned())
     })?;
-    match args.verb {
+    let named = match &args.verb {
+        SchemaVerb::Describe(args) => Some(args.subject.clone()),
+        SchemaVerb::Delete(args) => Some(args.subject.clone()),
+        _ => None,
+    };
+    let result = match args.verb {
         SchemaVerb::List(args) => list::run(&args, &registry, output).await,
         SchemaVerb::Describe(args) => describe::run(&args, &registry, output).await,
         SchemaVerb::Check(args) => register::check(&args, &registry, output).await,
         SchemaVerb::Register(args) => register::register(&args, &registry, output).await,
         SchemaVerb::Alter(args) => register::alter(&args, &registry, output).await,
         SchemaVerb::Delete(args) => delete::run(&args, &registry, output).await,
-    }
+    };
+    with_similar_name(result, named.as_deref(), registry.subjects(true)).await
 }
 
 fn failure(error: RestError) -> Error {

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
+use serde::de::IgnoredAny;
 use strom_config::decode_text;
 use strom_rest_client::registry::{
     NewSchema, Reference, SCHEMA_BYTES_MAX, SchemaKind, SchemaRegistry, Verdict,
@@ -94,9 +95,19 @@ impl SchemaFile {
             None if self.file.extension().is_some_and(|ending| ending == "proto") => SchemaKind::Protobuf,
             None => of_latest().await.unwrap_or(SchemaKind::Avro),
         };
+        let schema = text_of(&self.file)?;
+        // Some registries do not say where the mistake is.
+        if kind != SchemaKind::Protobuf
+            && let Err(error) = serde_json::from_str::<IgnoredAny>(&schema)
+        {
+            return Err(Error::Usage(format!(
+                "{}: invalid JSON: {error}",
+                self.file.display()
+            )));
+        }
         Ok(NewSchema {
             kind,
-            schema: text_of(&self.file)?,
+            schema,
             references: self.references.iter().map(|one| one.0.clone()).collect(),
         })
     }
@@ -123,12 +134,15 @@ struct CheckedSchema {
     compatibility: String,
     /// The version that already has this schema.
     existing_version: Option<u32>,
+    /// Whether the subject has no versions to compare with.
+    is_first_version: bool,
 }
 
 impl View for CheckedSchema {
     fn blocks(&self) -> Vec<Block> {
         vec![Block::Line(match self.existing_version {
             Some(version) => format!("{} already has this schema, as version {version}", self.subject),
+            None if self.is_first_version => format!("{} has no versions to compare with", self.subject),
             None => format!(
                 "the schema is compatible with {} ({})",
                 self.subject, self.compatibility
@@ -141,9 +155,11 @@ impl View for CheckedSchema {
 async fn checked(subject: &str, new: &NewSchema, registry: &SchemaRegistry) -> Result<CheckedSchema, Error> {
     let level = registry.compatibility(subject).await.map_err(failure)?.level;
     let existing = registry.find(subject, new).await.map_err(failure)?;
-    if existing.is_none()
-        && let Verdict::Incompatible(reasons) = registry.check(subject, new, &level).await.map_err(failure)?
-    {
+    let verdict = match existing {
+        Some(_) => Verdict::Compatible,
+        None => registry.check(subject, new, &level).await.map_err(failure)?,
+    };
+    if let Verdict::Incompatible(reasons) = &verdict {
         let reasons = reasons
             .iter()
             .map(|one| format!("\n- {} {}", one.reason, one.advice.unwrap_or_default()));
@@ -160,6 +176,7 @@ async fn checked(subject: &str, new: &NewSchema, registry: &SchemaRegistry) -> R
         subject: subject.to_owned(),
         compatibility: level,
         existing_version: existing.map(|found| found.version),
+        is_first_version: verdict == Verdict::FirstVersion,
     })
 }
 

@@ -38,25 +38,26 @@ impl Terminal {
     }
 
     pub(super) fn show(&self, lines: &[Line]) -> io::Result<()> {
-        let mut frame = Vec::new();
-        queue!(frame, BeginSynchronizedUpdate)?;
-        for (row, line) in (0..).zip(lines) {
-            queue!(frame, MoveTo(0, row))?;
-            if line.is_marked {
-                queue!(frame, SetAttribute(Attribute::Reverse))?;
-            }
-            queue!(
-                frame,
-                Print(&line.text),
-                SetAttribute(Attribute::Reset),
-                Clear(ClearType::UntilNewLine)
-            )?;
-        }
-        queue!(frame, Clear(ClearType::FromCursorDown), EndSynchronizedUpdate)?;
         let mut out = io::stdout().lock();
-        out.write_all(&frame)?;
+        out.write_all(&frame(lines)?)?;
         out.flush()
     }
+}
+
+/// Each line is cleared before it is printed. After a line with the full width, the cursor stays on its last character,
+/// and clearing would erase that.
+fn frame(lines: &[Line]) -> io::Result<Vec<u8>> {
+    let mut frame = Vec::new();
+    queue!(frame, BeginSynchronizedUpdate)?;
+    for (row, line) in (0..).zip(lines) {
+        queue!(frame, MoveTo(0, row), Clear(ClearType::UntilNewLine))?;
+        if line.is_marked {
+            queue!(frame, SetAttribute(Attribute::Reverse))?;
+        }
+        queue!(frame, Print(&line.text), SetAttribute(Attribute::Reset))?;
+    }
+    queue!(frame, EndSynchronizedUpdate)?;
+    Ok(frame)
 }
 
 impl Drop for Terminal {
@@ -69,4 +70,21 @@ impl Drop for Terminal {
 fn restore() {
     let _ = execute!(io::stdout(), EnableLineWrap, Show, LeaveAlternateScreen);
     let _ = disable_raw_mode();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_digit_of_a_line_is_not_erased() {
+        let line = Line {
+            text: "orders  4901".to_owned(),
+            is_marked: false,
+        };
+        let frame = String::from_utf8(frame(&[line]).unwrap()).unwrap();
+        let (before, after) = frame.split_once("orders  4901").unwrap();
+        assert!(before.ends_with("\x1b[K"), "{frame:?}");
+        assert!(!after.contains(['K', 'J']), "{frame:?}");
+    }
 }

@@ -9,7 +9,7 @@ use crate::exit::Error;
 use crate::kafka::configs::Resource;
 use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
-use crate::output::{Block, Output, View, joined, or_dash};
+use crate::output::{Block, Output, Table, View, joined, or_dash};
 use crate::verbs::partition_names::counted;
 
 /// Show the leader, replicas and ISR of each partition, and the configs of topics that differ from their defaults
@@ -85,7 +85,9 @@ impl View for Descriptions {
                 };
                 let rows = topic.configs.iter().map(row).collect();
                 blocks.push(Block::Line(String::new()));
-                blocks.push(Block::table(&["CONFIG", "VALUE", "SOURCE"], rows));
+                blocks.push(Block::Table(
+                    Table::new(&["CONFIG", "VALUE", "SOURCE"], rows).with_units(1),
+                ));
             }
         }
         blocks

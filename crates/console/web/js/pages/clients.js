@@ -20,9 +20,11 @@ export const clientsPage = {
   ],
 };
 
+const hasMetrics = (list) => list.items.some((client) => client.metrics !== null);
+
 /** Says how to get the metrics if no client sends any. */
 function withoutMetrics(list) {
-  if (list.items.length === 0 || list.items.some((client) => client.metrics !== null)) return null;
+  if (list.items.length === 0 || hasMetrics(list)) return null;
   return notice(
     "",
     "Clients send their lag and speed if the cluster subscribes to their metrics: ",
@@ -37,8 +39,7 @@ function clients(page, list) {
       : empty("No clients", "Producers and consumers are listed while they are connected.");
   }
   const metric = (show) => (client) => (client.metrics === null ? "–" : show(client.metrics));
-  const columns = [
-    { title: "Client id", sort: "client_id", class: "main", cell: (client) => name(client.client_id) },
+  const metricColumns = [
     {
       title: "Lag",
       sort: "lag",
@@ -50,7 +51,11 @@ function clients(page, list) {
     { title: "Errors", number: true, minor: true, cell: metric((metrics) => count(metrics.errors)) },
     { title: "Throttled", number: true, minor: true, cell: metric((metrics) => duration(metrics.throttled_ms)) },
     { title: "Group", minor: true, cell: metric(groupOf) },
-    { title: "Software", sort: "software", minor: true, cell: softwareOf },
+  ];
+  const columns = [
+    { title: "Client id", sort: "client_id", class: "main", cell: (client) => name(client.client_id) },
+    ...(hasMetrics(list) ? metricColumns : []),
+    { title: "Software", sort: "software", class: "wraps", minor: hasMetrics(list), cell: softwareOf },
     { title: "Address", minor: true, cell: (client) => visible(client.address) },
     { title: "User", minor: true, cell: (client) => name(client.principal) },
   ];

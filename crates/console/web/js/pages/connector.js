@@ -45,7 +45,8 @@ export const connectorPage = {
       failureOf(page),
       part(page, "connector", (connector) => [
         connector.error && errorNotice("The connector has failed", connector.error),
-        page.data.group && lag(page.data.group),
+        // Without committed offsets, the lag is unknown.
+        page.data.group?.topics.length > 0 && lag(page.data.group),
         tasks(page, connector),
         topics(connector),
         settings(connector),

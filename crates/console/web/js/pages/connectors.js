@@ -64,7 +64,7 @@ const aboutCluster = ({ connect, version, foreign }, i) => [
 
 function connectors(page, list) {
   if (list.total === 0) return nothingFound(page, list);
-  const lags = new Map(page.data.groups?.items.map(({ group, lag }) => [group, lag]));
+  const lags = new Map(page.data.groups?.items.map(({ group, lag, topics }) => [group, topics > 0 ? lag : null]));
   const columns = [
     {
       title: "Connector",
