@@ -20,8 +20,9 @@ export const SCENES = {
   healthy: { cluster: { brokers: 5 } },
   small: { cluster: { brokers: 1, topics: 0 } },
   half: { cluster: { brokers: 6, down: [4, 5, 6] } },
-  many: { cluster: { brokers: 6, topics: 10_000 } },
-  hostile: { cluster: { hostile: true } },
+  many: { cluster: { brokers: 6, topics: 10_000, mirrors: true } },
+  hostile: { cluster: { hostile: true, mirrors: true } },
+  mirrors: { cluster: { brokers: 5, mirrors: true } },
   login: { cluster: { brokers: 5 }, login: true },
   "read-only": { cluster: { brokers: 5 }, mayChange: false },
   "no-cluster": { cluster: {}, unreachable: true },
@@ -102,8 +103,7 @@ async function serve(states, request, response) {
   if (path[3] === "tail") return tail(state.cluster, path[2], response);
   if (!body) return ask(state, path.slice(1), Object.fromEntries(url.searchParams), response);
   const isChange = path[1] !== "uploaded-schemas" && body.execute !== false;
-  if (isChange && !state.common.mayChange)
-    throw new RequestError(403, "read_only", "this console is read-only");
+  if (isChange && !state.common.mayChange) throw new RequestError(403, "read_only", "this console is read-only");
   const result = change(state.cluster, path.slice(1), body);
   return send(response, result === undefined ? 204 : 200, result);
 }

@@ -3,14 +3,15 @@
 import { rateChart } from "../chart.js";
 import { diskMeter, fullest } from "../disks.js";
 import { ago, byteRate, bytes, clock, count, duration, plural, rate } from "../format.js";
-import { heading } from "../heading.js";
+import { fact, heading } from "../heading.js";
+import { loadMirrors } from "../mirror-state.js";
 import { empty, part } from "../notice.js";
-import { problemsOf } from "../problems.js";
+import { problemList, problemsOf } from "../problems.js";
 import { address } from "../route.js";
 import { session } from "../session.js";
 import { listQuery, pager, table } from "../table.js";
 import { name, visible } from "../text.js";
-import { writtenColumns } from "../trend.js";
+import { trendColumn, writtenColumn } from "../trend.js";
 import { h } from "../view.js";
 import { groupTable } from "./groups.js";
 
@@ -27,6 +28,7 @@ export const clusterPage = {
     behind: fetch("groups", { behind: "true", sort: "lag", order: "desc", per_page: GROUPS_SHOWN }),
     slow: fetch("slow-requests", { sort: "took_ms", order: "desc", per_page: REQUESTS_SHOWN }),
     brokers: fetch("brokers", listQuery(page, { sort: "id" })),
+    mirrors: loadMirrors(fetch, { per_page: 1 }),
     ...(session.services.includes("connect") && { connect: fetch("connect") }),
   }),
   view: (page) => [
@@ -46,7 +48,12 @@ export const clusterPage = {
 const isLoaded = (page) => ["cluster", "brokers", "behind"].every((part) => part in page.data || part in page.failures);
 
 function overview(page, cluster) {
-  const problems = problemsOf(cluster, page.data.brokers?.items ?? [], page.data.connect?.clusters);
+  const problems = problemsOf(
+    cluster,
+    page.data.brokers?.items ?? [],
+    page.data.connect?.clusters,
+    page.data.mirrors?.mirrors,
+  );
   const behind = page.data.behind?.total ?? 0;
   const title = page.late.has("cluster")
     ? `Waiting for the cluster, as of ${clock(cluster.as_of)}`
@@ -63,7 +70,7 @@ function overview(page, cluster) {
     "header",
     { class: "overview" },
     h("h1", { tabindex: "-1" }, title),
-    problems.length > 0 && h("ul", { class: "problems" }, problems.map(problemItem)),
+    problemList(problems),
     h(
       "dl",
       { class: "facts" },
@@ -78,9 +85,6 @@ function overview(page, cluster) {
     ),
   );
 }
-
-const problemItem = ({ level, cause, next }) =>
-  h("li", { class: `cause ${level}` }, h("strong", {}, cause), h("p", {}, next));
 
 /** Charts of the records and bytes of all clients. Not shown to users who may not describe the cluster. */
 function traffic(page, traffic) {
@@ -158,9 +162,6 @@ function slowRequests(list) {
   );
 }
 
-const fact = (term, value, bad = false) =>
-  h("div", { class: bad ? "bad" : null }, h("dt", {}, term), h("dd", {}, value));
-
 const unwell = (partitions) => h("a", { href: address(["topics"], { unwell: "true" }) }, count(partitions));
 
 const STATES = { up: "Up", fenced: "Down", missing: "Missing" };
@@ -210,7 +211,8 @@ function brokers(page, list) {
       minor: true,
       cell: (broker) => h("span", { class: broker.out_of_sync > 0 ? "bad" : "quiet" }, count(broker.out_of_sync)),
     },
-    ...writtenColumns,
+    writtenColumn,
+    { ...trendColumn, minor: true },
   ];
   return h(
     "section",

@@ -1,7 +1,7 @@
 // Shows a connector with its tasks, errors, topics and settings, and can restart it.
 
 import { post } from "../api.js";
-import { connectState, shortError } from "../connector-state.js";
+import { connectorState, connectState, shortError } from "../connector-state.js";
 import { confirmButton, failureOf, perform } from "../form.js";
 import { count, plural } from "../format.js";
 import { actionLink, heading, NOT_LOADED } from "../heading.js";
@@ -45,7 +45,8 @@ export const connectorPage = {
       failureOf(page),
       part(page, "connector", (connector) => [
         connector.error && errorNotice("The connector has failed", connector.error),
-        page.data.group && lag(page.data.group),
+        // Without committed offsets, the lag is unknown.
+        page.data.group?.topics.length > 0 && lag(page.data.group),
         tasks(page, connector),
         topics(connector),
         settings(connector),
@@ -54,8 +55,8 @@ export const connectorPage = {
   },
 };
 
-const aboutConnector = ({ type, class: className, connect, state, worker }) => [
-  connectState(state),
+const aboutConnector = ({ type, class: className, connect, state, worker, tasks }) => [
+  connectorState({ state, tasks: tasks.length, failed_tasks: tasks.filter(({ state }) => state === "FAILED").length }),
   `, ${visible(type)} `,
   name(className.split(".").at(-1)),
   ", worker ",
