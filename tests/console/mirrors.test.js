@@ -19,6 +19,8 @@ test("the next step follows the states of the topics and groups", () => {
   assert.equal(verb({ MIRRORING: 2 }, 1), "promote");
   assert.equal(verb({ MIRRORING: 1, PROMOTED: 1 }), "promote");
   assert.equal(verb({ PROMOTED: 2 }, 2), "delete");
+  assert.equal(verb({ PROMOTED: 1, DIVERGED: 1 }, 2), "delete");
+  assert.equal(verb({ PROMOTED: 1, REVERTING: 1 }, 2), "describe");
   assert.equal(verb({ PROMOTED: 1, FAILED: 1 }, 2), "describe");
   assert.equal(verb({ PROMOTED: 1, UNKNOWN: 1 }, 2), "describe");
 });

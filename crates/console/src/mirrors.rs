@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use strom_kafka_client::Client;
 use strom_kafka_client::mirror_status::TopicStatus;
-use strom_kafka_client::mirrors::MIRRORS_LEVEL;
-use strom_kafka_client::{Client, Deadline, KafkaError, Target};
 use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorTopic};
-use strom_kafka_codec::messages::{ApiVersionsRequest, ApiVersionsResponse};
 
 use crate::error::ApiError;
-use crate::sessions::CLIENT_ID;
 
 #[derive(Debug)]
 pub(crate) struct Mirrors {
@@ -22,6 +19,7 @@ pub(crate) struct Mirrors {
 #[derive(Debug)]
 pub(crate) struct Mirror {
     pub(crate) name: String,
+    pub(crate) forwards_writes: bool,
     pub(crate) topics: Vec<MirroredTopic>,
     pub(crate) groups: Vec<MirroredGroup>,
     pub(crate) problems: Vec<Problem>,
@@ -56,28 +54,12 @@ pub(crate) struct Problem {
 impl Mirrors {
     /// Other clusters than Strom have no mirrors.
     pub(crate) async fn fetch(client: &Client, now_ms: i64) -> Result<Self, ApiError> {
-        let described = match supports_mirrors(client).await? {
-            true => client.describe_mirrors(None).await?,
-            false => Vec::new(),
-        };
+        let described = client.all_mirrors().await?;
         Ok(Mirrors {
             as_of: now_ms,
             mirrors: described.iter().map(Mirror::of).collect(),
         })
     }
-}
-
-/// Servers that do not know the request for mirrors would close the connection.
-async fn supports_mirrors(client: &Client) -> Result<bool, KafkaError> {
-    let subject = "describing features";
-    let build = |_: i16, _: Deadline| ApiVersionsRequest {
-        client_software_name: CLIENT_ID.into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
-    };
-    let failure = |response: &ApiVersionsResponse| KafkaError::from_code(subject, response.error_code, None);
-    let response = client.request_ok(Target::Any, subject, build, failure).await?;
-    let mut features = response.finalized_features.iter();
-    Ok(features.any(|one| &*one.name == "strom.version" && one.max_version_level >= MIRRORS_LEVEL))
 }
 
 fn unless_empty(text: &str) -> Option<String> {
@@ -93,6 +75,7 @@ impl Mirror {
         });
         Mirror {
             name: mirror.name.to_string(),
+            forwards_writes: mirror.forward_writes,
             topics: mirror.mirror_topics.iter().map(MirroredTopic::of).collect(),
             groups: groups.collect(),
             problems: problems(mirror),

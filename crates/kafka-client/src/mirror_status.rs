@@ -12,10 +12,10 @@ const COMPLETE_WITHIN_MS: i64 = 10_000;
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TopicStatus {
     pub topic: String,
-    /// COPYING, MIRRORING, PROMOTING, PROMOTED or FAILED.
+    /// COPYING, MIRRORING, PROMOTING, PROMOTED, REVERTING, DIVERGED or FAILED.
     pub state: &'static str,
     pub partitions: usize,
-    /// Records of the source that are not here yet; null if its end is unknown.
+    /// Records that are not copied yet, or after the promotion, not copied back; null if the source's end is unknown.
     pub lag_records: Option<i64>,
     /// Seconds since the copy last had everything that the source had; null if no broker reports it.
     pub lag_seconds: Option<i64>,
@@ -32,8 +32,16 @@ pub fn state_of(partition: &MirrorPartition) -> CopyState {
     CopyState::from_i8(partition.state).unwrap_or(CopyState::Copying)
 }
 
-/// The number of records that a partition still needs.
+/// Whether records are copied, from the source or back to it.
+pub fn is_copied(partition: &MirrorPartition) -> bool {
+    !state_of(partition).is_writable() || partition.reverse_lag >= 0
+}
+
+/// The number of records that are not copied yet, in either direction.
 pub fn lag_of(partition: &MirrorPartition) -> Option<i64> {
+    if partition.reverse_lag >= 0 {
+        return Some(partition.reverse_lag);
+    }
     let known = partition.source_end_offset >= 0 && partition.end_offset >= 0;
     let begin = partition.end_offset.max(partition.source_start_offset);
     known.then(|| (partition.source_end_offset - begin).max(0))
@@ -46,18 +54,24 @@ pub fn topics(mirror: &DescribedMirror) -> Vec<TopicStatus> {
 
 impl TopicStatus {
     pub fn of(topic: &MirrorTopic) -> Self {
+        Self::with_lag_of(topic, is_copied)
+    }
+
+    /// The same without records that are copied back.
+    pub fn of_copy(topic: &MirrorTopic) -> Self {
+        Self::with_lag_of(topic, |one| !state_of(one).is_writable())
+    }
+
+    fn with_lag_of(topic: &MirrorTopic, counts: fn(&MirrorPartition) -> bool) -> Self {
         let partitions = &topic.partitions;
-        let copying = || {
-            partitions
-                .iter()
-                .filter(|one| state_of(one) != CopyState::Promoted)
-        };
+        let copying = || partitions.iter().filter(|one| counts(one));
         let lag_ms: Option<Vec<i64>> = copying()
             .map(|one| Some(one.lag_ms).filter(|ms| *ms >= 0))
             .collect();
         let lag_ms = lag_ms.map(|lags| lags.into_iter().max().unwrap_or(0));
         let lag_records: Option<i64> = copying().map(lag_of).sum();
-        let size = |one: &MirrorPartition| one.source_end_offset - one.source_start_offset;
+        let size =
+            |one: &MirrorPartition| one.source_end_offset + one.reverse_lag.max(0) - one.source_start_offset;
         let total: i64 = copying().map(size).sum();
         TopicStatus {
             topic: topic.topic.to_string(),
@@ -76,18 +90,28 @@ impl TopicStatus {
     }
 }
 
-/// The state of the partition that has come least far.
+/// A failure or a switch of any partition, or else the state of the partition that has come least far.
 fn state(partitions: &[MirrorPartition], lag_ms: Option<i64>) -> &'static str {
-    let states = || partitions.iter().map(state_of);
-    if states().any(|state| state == CopyState::Failed) {
-        return "FAILED";
-    }
-    match states().min() {
+    let has = |state| partitions.iter().any(|one| state_of(one) == state);
+    let urgent = [CopyState::Failed, CopyState::Diverged, CopyState::Reverting];
+    let state = urgent.into_iter().find(|state| has(*state));
+    match state.or_else(|| partitions.iter().map(state_of).min()) {
         Some(CopyState::Copying) if lag_ms.is_some_and(|ms| ms <= COMPLETE_WITHIN_MS) => "MIRRORING",
-        Some(CopyState::Copying) | None => "COPYING",
-        Some(CopyState::Promoting | CopyState::FailingOver) => "PROMOTING",
-        Some(CopyState::Promoted) => "PROMOTED",
-        Some(CopyState::Failed) => "FAILED",
+        Some(CopyState::FailingOver) => state_name(CopyState::Promoting),
+        state => state_name(state.unwrap_or(CopyState::Copying)),
+    }
+}
+
+/// The name that operators see.
+pub fn state_name(state: CopyState) -> &'static str {
+    match state {
+        CopyState::Copying => "COPYING",
+        CopyState::Promoting => "PROMOTING",
+        CopyState::FailingOver => "FAILING OVER",
+        CopyState::Promoted => "PROMOTED",
+        CopyState::Failed => "FAILED",
+        CopyState::Reverting => "REVERTING",
+        CopyState::Diverged => "DIVERGED",
     }
 }
 
@@ -108,7 +132,7 @@ mod tests {
 
     #[test]
     fn the_slowest_partition_determines_the_state() {
-        use CopyState::{Copying, Failed, Promoted, Promoting};
+        use CopyState::{Copying, Diverged, Failed, Promoted, Promoting, Reverting};
         let status = |partitions: Vec<MirrorPartition>| {
             let topic = MirrorTopic {
                 topic: "orders".into(),
@@ -138,6 +162,19 @@ mod tests {
         assert_eq!(status(vec![promoted.clone()]).0, "PROMOTED");
         let promoting = partition(Promoting, 300, 0);
         assert_eq!(status(vec![promoted.clone(), promoting]).0, "PROMOTING");
+        let reverting = MirrorPartition {
+            reverse_lag: 50,
+            ..partition(Reverting, 350, 2_000)
+        };
+        let reverted = partition(Copying, 300, 0);
+        assert_eq!(
+            status(vec![reverted, reverting]),
+            ("REVERTING", Some(50), Some(2), Some(88))
+        );
+        assert_eq!(
+            status(vec![promoted.clone(), partition(Diverged, 300, 0)]).0,
+            "DIVERGED"
+        );
         let failed = partition(Failed, 300, 0);
         assert_eq!(status(vec![promoted, failed]).0, "FAILED");
     }

@@ -3,7 +3,8 @@
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 use strom_kafka_codec::messages::{
-    AlterMirrorRequest, AlterMirrorResponse, DescribeMirrorsRequest, DescribeMirrorsResponse,
+    AlterMirrorRequest, AlterMirrorResponse, ApiVersionsRequest, ApiVersionsResponse, DescribeMirrorsRequest,
+    DescribeMirrorsResponse,
 };
 
 use super::{Client, Deadline, KafkaError, Target};
@@ -118,6 +119,23 @@ impl Client {
         };
         self.request_ok(Target::Any, &subject, build, failure).await?;
         Ok(())
+    }
+
+    /// All mirrors. Other clusters than Strom have none, and would close the connection if they were asked.
+    pub async fn all_mirrors(&self) -> Result<Vec<DescribedMirror>, KafkaError> {
+        let subject = "describing features";
+        let build = |_: i16, _: Deadline| ApiVersionsRequest {
+            client_software_name: "strom".into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+        };
+        let failure =
+            |response: &ApiVersionsResponse| KafkaError::from_code(subject, response.error_code, None);
+        let response = self.request_ok(Target::Any, subject, build, failure).await?;
+        let mut features = response.finalized_features.iter();
+        match features.any(|one| &*one.name == "strom.version" && one.max_version_level >= MIRRORS_LEVEL) {
+            true => self.describe_mirrors(None).await,
+            false => Ok(Vec::new()),
+        }
     }
 
     /// The named mirrors, or all.

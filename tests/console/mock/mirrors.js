@@ -29,6 +29,7 @@ function summary(cluster, query, name, topics, groups, problems) {
   const matching = groups.filter(({ group }) => group.includes(query.search ?? ""));
   return {
     name,
+    forwards_writes: name === "old",
     states,
     lag_records: sum("lag_records"),
     lag_seconds: Math.max(...topics.map((topic) => topic.lag_seconds)),

@@ -29,6 +29,7 @@ pub(super) struct MirrorList {
 #[derive(Serialize)]
 struct MirrorSummary {
     name: String,
+    forwards_writes: bool,
     /// Number of topics in each state.
     states: BTreeMap<&'static str, usize>,
     lag_records: Option<i64>,
@@ -77,7 +78,7 @@ pub(super) async fn list(
 /// would change places all the time.
 fn urgency(topic: &MirroredTopic) -> u8 {
     match topic.status.state {
-        "FAILED" => 4,
+        "FAILED" | "DIVERGED" => 4,
         _ if topic.status.late_records > 0 || topic.status.missed_records > 0 => 3,
         "PROMOTED" => 0,
         "MIRRORING" => 1,
@@ -96,6 +97,7 @@ impl MirrorSummary {
         let topics = topics.filter(|topic| listing.matches(&topic.status.topic));
         MirrorSummary {
             name: mirror.name.clone(),
+            forwards_writes: mirror.forwards_writes,
             states,
             lag_records: statuses()
                 .filter_map(|one| one.lag_records)

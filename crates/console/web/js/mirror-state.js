@@ -28,13 +28,30 @@ const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** [{ cause, next, level }], the worst first. */
 export const mirrorProblems = (mirror) =>
-  [failed(mirror), late(mirror), ...mirror.problems.map(reported), behind(mirror), missed(mirror)].filter(Boolean);
+  [
+    failed(mirror),
+    diverged(mirror),
+    late(mirror),
+    ...mirror.problems.map(reported),
+    behind(mirror),
+    missed(mirror),
+  ].filter(Boolean);
+
+/** Whether topics in this state need an operator. */
+export const isBroken = (state) => state === "FAILED" || state === "DIVERGED";
 
 const failed = ({ states }) =>
   states.FAILED > 0 && {
     level: "bad",
     cause: `${plural(states.FAILED, "topic")} can no longer be copied`,
     next: "If you delete a failed topic here, the mirror copies it again from the start.",
+  };
+
+const diverged = ({ states }) =>
+  states.DIVERGED > 0 && {
+    level: "bad",
+    cause: `${plural(states.DIVERGED, "topic")} can no longer be reverted`,
+    next: "The source cluster does not get their new records. Move all producers and consumers that still use it.",
   };
 
 const late = ({ late_records: records }) =>
@@ -65,22 +82,25 @@ const missed = ({ missed_records: records }) =>
   };
 
 /** { text, verb, options }: what to do next, and the command of `strom mirror` that helps with it. */
-export function nextStep({ states, groups }) {
+export function nextStep({ states, groups, forwards_writes: forwards }) {
   const present = Object.keys(states);
   const only = (...expected) => present.length > 0 && present.every((state) => expected.includes(state));
-  if (only("PROMOTED")) {
+  if (only("PROMOTED", "DIVERGED")) {
     const left = groups.total - groups.here;
     const first = left > 0 ? ` Before that, move the remaining ${left === 1 ? "group" : `${count(left)} groups`}.` : "";
-    return { text: `All topics are promoted. Delete the mirror.${first} The topics stay.`, verb: "delete" };
+    const when = forwards ? " when you no longer want to go back" : "";
+    return { text: `All topics are promoted. Delete the mirror${when}.${first} The topics stay.`, verb: "delete" };
   }
   if (only("MIRRORING") && groups.total > 0 && groups.here === 0)
     return {
-      text: "The copies are up to date. Compare both clusters, then restart the consumers with the address of this cluster. A standby needs nothing more.",
+      text: forwards
+        ? "The copies are up to date. Compare both clusters, then restart one application after the other with the address of this cluster."
+        : "The copies are up to date. Compare both clusters, then restart the consumers with the address of this cluster. A standby needs nothing more.",
       verb: "check",
     };
   if (only("MIRRORING", "PROMOTED"))
     return {
-      text: "To move the producers, promote their topics. This command only checks whether that is possible.",
+      text: `${forwards ? "When the producers use this cluster" : "To move the producers"}, promote their topics. This command only checks whether that is possible.`,
       verb: "promote",
       options: "--all --dry-run",
     };

@@ -4,9 +4,10 @@ use clap::Args;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 
-use super::status::{COLUMNS, TopicStatus, is_copied, lag_of, state_name, state_of, topics};
+use super::topic_table::topic_table;
 use crate::exit::Error;
 use crate::kafka::Client;
+use crate::kafka::mirror_status::{TopicStatus, is_copied, lag_of, state_name, state_of, topics};
 use crate::kafka::mirrors::CopyState;
 use crate::output::{Block, Output, View, or_dash};
 use crate::verbs::partition_names::quantity;
@@ -119,7 +120,7 @@ impl Mirror {
         };
         let mut blocks = vec![
             Block::Line(format!("mirror {}{writes}", self.name)),
-            Block::table(COLUMNS, self.topics.iter().map(TopicStatus::cells).collect()),
+            topic_table(&self.topics),
         ];
         if let Some(partitions) = &self.partitions {
             blocks.push(Block::table(

@@ -3,10 +3,10 @@
 use clap::Args;
 use serde::Serialize;
 
-use super::status::TopicStatus;
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
 use crate::kafka::Client;
+use crate::kafka::mirror_status::TopicStatus;
 use crate::kafka::mirrors::MirrorAction;
 use crate::output::{Block, Output, View, or_dash};
 use crate::verbs::partition_names::quantity;

@@ -10,8 +10,8 @@ mod plan;
 mod promote;
 mod revert;
 mod source;
-mod status;
 mod switch;
+mod topic_table;
 
 use clap::{Args, Subcommand};
 

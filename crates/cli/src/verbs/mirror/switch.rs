@@ -7,9 +7,10 @@ use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::{MirrorPartition, MirrorTopic};
 
 use super::names::TopicChoice;
-use super::status::{COLUMNS, TopicStatus, lag_of, state_of};
+use super::topic_table::topic_table;
 use crate::args::TimeSpan;
 use crate::exit::Error;
+use crate::kafka::mirror_status::{TopicStatus, lag_of, state_of};
 use crate::kafka::mirrors::{CopyState, MirrorAction, MirroredNames};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
@@ -59,10 +60,7 @@ struct SwitchedTopics(Vec<TopicStatus>);
 
 impl View for SwitchedTopics {
     fn blocks(&self) -> Vec<Block> {
-        vec![Block::table(
-            COLUMNS,
-            self.0.iter().map(TopicStatus::cells).collect(),
-        )]
+        vec![topic_table(&self.0)]
     }
 }
 

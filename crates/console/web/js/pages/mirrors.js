@@ -5,7 +5,7 @@ import { bar } from "../disks.js";
 import { searchField } from "../filter.js";
 import { count, duration, plural } from "../format.js";
 import { fact, heading } from "../heading.js";
-import { loadMirrors, mirrorProblems, mirrorState, nextStep, stateWords } from "../mirror-state.js";
+import { isBroken, loadMirrors, mirrorProblems, mirrorState, nextStep, stateWords } from "../mirror-state.js";
 import { empty, part } from "../notice.js";
 import { problemList } from "../problems.js";
 import { address } from "../route.js";
@@ -60,15 +60,16 @@ function details(page, mirror) {
   ];
 }
 
-const facts = ({ states, lag_records: lag, groups }) =>
+const facts = ({ states, lag_records: lag, groups, forwards_writes: forwards }) =>
   h(
     "dl",
     { class: "facts" },
     Object.entries(states).map(([state, topics]) =>
-      fact(`Topics ${stateWords(state)}`, count(topics), state === "FAILED"),
+      fact(`Topics ${stateWords(state)}`, count(topics), isBroken(state)),
     ),
     fact("Records to copy", count(lag)),
     fact("Groups moved", `${count(groups.here)} of ${count(groups.total)}`),
+    fact("Forwards writes", forwards ? "Yes" : "No"),
   );
 
 /** A word for a shell. */
@@ -137,7 +138,7 @@ const progress = ({ copied_percent: percent }) =>
   percent === null ? quietIfNone(0, "–") : h("span", { class: "metered" }, bar(percent / 100), `${percent}%`);
 
 const remarks = ({ state, detail, missed_records: missed, late_records: late }) => [
-  detail && h("div", { class: state === "FAILED" ? "bad" : "quiet" }, visible(detail)),
+  detail && h("div", { class: isBroken(state) ? "bad" : "quiet" }, visible(detail)),
   late > 0 && h("div", { class: "bad" }, `${plural(late, "record")} only at the source`),
   missed > 0 && h("div", { class: "warn" }, `${plural(missed, "record")} deleted before the copy`),
 ];
