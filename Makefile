@@ -70,9 +70,9 @@ chaos: setup ## Inject faults into a cluster under load (30 minutes)
 upgrade: setup ## Test a rolling upgrade from the released version, and the downgrade
 	@scripts/upgrade-test
 
-containers: setup ## Run the chaos tests in containers, and test the Helm chart
+containers: setup ## Run the chaos tests in containers, and test the Helm chart and its operator
 	@cargo build --release --locked --bin strom
-	@scripts/setup-docker && tests/containers/run && tests/helm/run
+	@scripts/setup-docker && tests/containers/run && tests/helm/run && STROM_BIN=target/release/strom tests/operator/run
 
 clean: ## Remove build output and the data of `make run` and `make cluster`
 	cargo clean

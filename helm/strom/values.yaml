@@ -47,6 +47,10 @@ restore:
   # Restore partitions although the backup lacks some of their records.
   allowMissing: false
 
+# Connections to clusters that mirrors copy (docs/migration.md), by the name of the mirror. The Secret has the key NAME.properties.
+# Its other keys, such as certificates, are in /etc/strom-mirrors/NAME. Example: { old: { existingSecret: old-kafka } }
+mirrors: {}
+
 # The pod settings (resources to sidecars) are the same for all three tiers.
 controller:
   # Number of controllers: 1, 3, 5 or 7.
@@ -193,6 +197,31 @@ console:
   tolerations: []
   affinity: {}
   topologySpreadConstraints: []
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
+  extraEnv: []
+
+# An operator that applies Strimzi's KafkaTopic and KafkaUser resources (docs/kubernetes-resources.md).
+resources:
+  enabled: false
+  # Install definitions of the two kinds. Leave it off if Strimzi or another release has installed them.
+  installCrds: false
+  # Value of the label strimzi.io/cluster that selects the resources. Empty: the name of the gateways' Service.
+  cluster: ""
+  # Namespace of the resources. Empty: that of the release.
+  namespace: ""
+  # topics or users: apply only this kind. Empty: both.
+  only: ""
+  # Delete a topic and its records when its KafkaTopic is deleted.
+  deleteTopics: false
+  # Time between two comparisons of all resources with the cluster.
+  resyncInterval: 2m
+  resources:
+    requests: { cpu: 10m, memory: 32Mi }
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}

@@ -35,6 +35,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- printf "%s.svc.%s" .Release.Namespace .Values.clusterDomain -}}
 {{- end -}}
 
+{{/* The value of the label strimzi.io/cluster on the resources of this cluster. */}}
+{{- define "strom.resources.cluster" -}}
+{{- .Values.resources.cluster | default (include "strom.fullname" .) -}}
+{{- end -}}
+
 {{/* Number of controllers at the first install. */}}
 {{- define "strom.founders" -}}
 {{- $kept := lookup "v1" "Secret" .Release.Namespace (printf "%s-cluster" (include "strom.fullname" .)) -}}

@@ -99,6 +99,9 @@ spec:
             - { name: config, mountPath: /etc/strom, readOnly: true }
             - { name: tmp, mountPath: /tmp }
             {{- with include "strom.internal.mounts" . | trim }}{{ . | nindent 12 }}{{ end }}
+            {{- if eq .tier "broker" }}
+            {{- with include "strom.mirrors.mounts" .root | trim }}{{ . | nindent 12 }}{{ end }}
+            {{- end }}
             {{- with .values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -111,6 +114,9 @@ spec:
         - name: tmp
           emptyDir: {}
         {{- with include "strom.internal.volumes" . | trim }}{{ . | nindent 8 }}{{ end }}
+        {{- if eq .tier "broker" }}
+        {{- with include "strom.mirrors.volumes" .root | trim }}{{ . | nindent 8 }}{{ end }}
+        {{- end }}
         {{- with .values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -102,7 +102,7 @@ readinessProbe:
   httpGet: { path: /, port: http }
   periodSeconds: 3
   timeoutSeconds: 3
-{{- else }}
+{{- else if ne .tier "operator" }}
 # Log recovery after a crash can take long.
 startupProbe:
   httpGet: { path: /startupz, port: admin }

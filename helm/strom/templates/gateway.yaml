@@ -114,6 +114,7 @@ spec:
             - { name: tmp, mountPath: /tmp }
             {{- with include "strom.login.mounts" $login | trim }}{{ . | nindent 12 }}{{ end }}
             {{- with include "strom.internal.mounts" $tier | trim }}{{ . | nindent 12 }}{{ end }}
+            {{- with include "strom.mirrors.mounts" . | trim }}{{ . | nindent 12 }}{{ end }}
             {{- with .Values.gateway.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -127,6 +128,7 @@ spec:
           emptyDir: {}
         {{- with include "strom.login.volumes" $login | trim }}{{ . | nindent 8 }}{{ end }}
         {{- with include "strom.internal.volumes" $tier | trim }}{{ . | nindent 8 }}{{ end }}
+        {{- with include "strom.mirrors.volumes" . | trim }}{{ . | nindent 8 }}{{ end }}
         {{- with .Values.gateway.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

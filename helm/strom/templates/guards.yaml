@@ -38,6 +38,9 @@
 {{- if and $restore.time (not $restore.from) -}}
 {{- fail "restore.time needs restore.from, the address of the backup" -}}
 {{- end -}}
+{{- if and .Values.mirrors (ne (get $config "strom.mirror.config.dir" | default "/etc/strom/mirrors") "/etc/strom/mirrors") -}}
+{{- fail "mirrors mounts its files in /etc/strom/mirrors; remove strom.mirror.config.dir from the configuration" -}}
+{{- end -}}
 {{- $known := .Files.Get "keys.txt" | splitList "\n" -}}
 {{- range $tier := list "controller" "broker" "gateway" -}}
 {{- range $key, $_ := merge (dict) (index $.Values $tier).config $.Values.config -}}

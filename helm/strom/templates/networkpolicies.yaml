@@ -1,3 +1,4 @@
+{{- /* Only incoming connections are restricted. Pods can reach object stores, the sources of mirrors and the API server. */ -}}
 {{- if .Values.networkPolicy.enabled }}
 {{- $brokers := include "strom.replicas" (dict "root" . "tier" "broker") | int }}
 {{- range $tier := list "controller" "broker" "gateway" }}
@@ -42,6 +43,23 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
+{{- end }}
+{{- if dig "enabled" false (.Values.resources | default dict) }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "strom.fullname" . }}-operator
+  labels:
+    {{- include "strom.labels" . | nindent 4 }}
+    app.kubernetes.io/component: operator
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "strom.selector" . | nindent 6 }}
+      app.kubernetes.io/component: operator
+  # The operator has no listener.
+  policyTypes: [Ingress]
 {{- end }}
 {{- if dig "enabled" false (.Values.console | default dict) }}
 ---

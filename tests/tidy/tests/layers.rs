@@ -94,6 +94,7 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("rest-client", &["locks", "kafka-client"]),
+    ("kubernetes-client", &["certificates"]),
     // log, backup: only to read stored files and objects.
     (
         "cli",
@@ -107,6 +108,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "security",
             "kafka-client",
             "rest-client",
+            "kubernetes-client",
         ],
     ),
     (
@@ -182,6 +184,8 @@ const OWNED: &[(&str, &str)] = &[
     ("rocksdb", "raft-node"),
     ("crc32c", "records raft-node log remote-log"),
     ("object_store", "object-store"),
+    ("kube", "kubernetes-client"),
+    ("k8s-openapi", "kubernetes-client"),
     ("axum", "runtime console"),
 ];
 

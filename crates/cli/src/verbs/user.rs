@@ -298,7 +298,7 @@ fn password_from(file: &Path, output: &mut Output) -> Result<String, Error> {
 }
 
 /// Generates 24 characters that need no quotes in a shell.
-fn generate_password() -> String {
+pub(super) fn generate_password() -> String {
     let bytes: [u8; 25] = random();
     URL_SAFE_NO_PAD.encode(bytes.first_chunk::<18>().unwrap_or(&[0; 18]))
 }

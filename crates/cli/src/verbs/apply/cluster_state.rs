@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::ValueEnum;
 use strom_security::acl::{AclBinding, AclFilter};
 use strom_types::ErrorCode;
+use uuid::Uuid;
 
 use super::declarations::{Declarations, Limits};
 use crate::kafka::quotas::QuotaEntity;
@@ -32,8 +33,9 @@ pub(super) struct ClusterState {
     pub(super) quotas: BTreeMap<QuotaEntity, Limits>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Topic {
+    pub(super) id: Uuid,
     /// Kafka's internal topics, and topics whose names start with two underscores, where tools store their state.
     pub(super) is_internal: bool,
     pub(super) partitions: usize,
@@ -47,6 +49,7 @@ impl Topic {
     fn of(view: &TopicView, configs: BTreeMap<String, String>) -> Self {
         let replicas = view.partitions.values().map(|partition| partition.replicas.len());
         Topic {
+            id: view.id,
             is_internal: view.internal || view.name.starts_with("__"),
             partitions: view.partitions.len(),
             replicas: replicas.max().unwrap_or(0),
@@ -100,7 +103,7 @@ impl ClusterState {
 }
 
 /// Fetches all topics, and the configs of some.
-async fn topics(
+pub(super) async fn topics(
     client: &Client,
     with_configs: impl Fn(&str) -> bool,
 ) -> Result<BTreeMap<String, Topic>, KafkaError> {

@@ -31,6 +31,9 @@ pub(super) struct Declarations {
     pub(super) users: BTreeMap<String, WithLocation<Login>>,
     pub(super) acls: BTreeMap<AclBinding, Location>,
     pub(super) quotas: BTreeMap<QuotaEntity, WithLocation<Limits>>,
+    /// Whether ACLs are accepted that Strimzi accepts, although they look like mistakes: with an operation that does
+    /// not apply to the resource, or with a name for the cluster.
+    pub(super) accepts_any_acl: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -52,6 +55,8 @@ pub(super) struct Login {
 pub(super) enum Secret {
     Variable(String),
     File(PathBuf),
+    /// The password itself, from a Secret of Kubernetes.
+    Text(String),
 }
 
 pub(super) type Limits = BTreeMap<String, f64>;
@@ -140,6 +145,16 @@ impl Declarations {
         };
         let before = self.quotas.insert(entity, limits);
         once(&name, before.map(|limits| limits.location), location)
+    }
+
+    /// Gives the login of a user its password.
+    pub(super) fn set_password(&mut self, user: &str, password: &str) {
+        if let Some(login) = self.users.get_mut(user) {
+            login.value.password = Some(WithLocation {
+                location: login.location.clone(),
+                value: Secret::Text(password.to_owned()),
+            });
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {

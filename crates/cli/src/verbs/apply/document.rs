@@ -1,15 +1,24 @@
-//! Parses YAML and JSON into a tree whose nodes have line numbers.
+//! Parses YAML and JSON into a tree whose nodes know their position.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
 
 const DEPTH_MAX: usize = 32;
 
+/// Where a node is in its document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Position {
+    /// Starts at 1.
+    Line(usize),
+    /// The field of a Kubernetes resource, which has no lines: `spec.acls[0]`. Empty for the whole resource.
+    Path(Arc<str>),
+}
+
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Node {
-    /// Starts at 1.
-    pub(super) line: usize,
+    pub(super) position: Position,
     pub(super) value: Value,
 }
 
@@ -27,7 +36,7 @@ pub(super) enum Value {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) key: String,
-    pub(super) line: usize,
+    pub(super) position: Position,
     pub(super) value: Node,
 }
 
@@ -39,6 +48,48 @@ pub(super) struct SyntaxError {
 }
 
 impl Node {
+    /// The tree of the value at `path`, without entries whose value is null.
+    pub(super) fn from_json(json: &serde_json::Value, path: &str) -> Self {
+        use serde_json::Value as Json;
+        let scalar = |text: String| Value::Scalar {
+            text,
+            is_quoted: json.is_string(),
+        };
+        let value = match json {
+            Json::Array(items) => {
+                let item = |(index, item)| Node::from_json(item, &format!("{path}[{index}]"));
+                Value::List(items.iter().enumerate().map(item).collect())
+            }
+            Json::Object(entries) => {
+                let entry = |(key, value): (&String, &Json)| {
+                    let value = Node::from_json(value, format!("{path}.{key}").trim_start_matches('.'));
+                    Entry {
+                        key: key.clone(),
+                        position: value.position.clone(),
+                        value,
+                    }
+                };
+                Value::Map(
+                    entries
+                        .iter()
+                        .filter(|(_, value)| !value.is_null())
+                        .map(entry)
+                        .collect(),
+                )
+            }
+            Json::String(text) => scalar(text.clone()),
+            // Rust formats 1e9 without an exponent or a fraction, which integer configs do not accept.
+            Json::Number(number) if number.is_f64() => {
+                scalar(number.as_f64().unwrap_or_default().to_string())
+            }
+            Json::Number(_) | Json::Bool(_) | Json::Null => scalar(json.to_string()),
+        };
+        Node {
+            position: Position::Path(path.into()),
+            value,
+        }
+    }
+
     /// Whether the value is `null`, `~` or empty.
     pub(super) fn is_null(&self) -> bool {
         let Value::Scalar { text, is_quoted } = &self.value else {
@@ -56,14 +107,12 @@ pub(super) fn documents(text: &str) -> Result<Vec<Node>, SyntaxError> {
         let (event, span) =
             event.map_err(|error| syntax_error_at(text, error.marker().line(), error.info()))?;
         let line = span.start.line();
-        let done = match event {
-            Event::Scalar(text, style, ..) => Node {
-                line,
-                value: Value::Scalar {
-                    text: text.into_owned(),
-                    is_quoted: style != ScalarStyle::Plain,
-                },
-            },
+        let (line, value) = match event {
+            Event::Scalar(text, style, ..) => {
+                let is_quoted = style != ScalarStyle::Plain;
+                let text = text.into_owned();
+                (line, Value::Scalar { text, is_quoted })
+            }
             Event::SequenceStart(..) | Event::MappingStart(..) if open.len() == DEPTH_MAX => {
                 return Err(syntax_error(line, format!("more than {DEPTH_MAX} nested levels")));
             }
@@ -76,7 +125,7 @@ pub(super) fn documents(text: &str) -> Result<Vec<Node>, SyntaxError> {
                 continue;
             }
             Event::SequenceEnd | Event::MappingEnd => match open.pop() {
-                Some(done) => done.node,
+                Some(done) => (done.line, done.value),
                 None => continue,
             },
             // Aliases can expand a small file to a huge one.
@@ -88,8 +137,10 @@ pub(super) fn documents(text: &str) -> Result<Vec<Node>, SyntaxError> {
             }
             _ => continue,
         };
+        let position = Position::Line(line);
+        let done = Node { position, value };
         match open.last_mut() {
-            Some(parent) => parent.add(done)?,
+            Some(parent) => parent.add(done, line)?,
             None if done.is_null() => {}
             None => documents.push(done),
         }
@@ -119,23 +170,25 @@ fn syntax_error_at(text: &str, line: usize, message: &str) -> SyntaxError {
 
 /// A list or a map that is not complete yet.
 struct OpenNode {
-    node: Node,
+    line: usize,
+    value: Value,
     /// The key whose value comes next.
-    key: Option<(String, usize)>,
+    key: Option<(String, Position)>,
     keys: HashSet<String>,
 }
 
 impl OpenNode {
     fn new(line: usize, value: Value) -> Self {
         OpenNode {
-            node: Node { line, value },
+            line,
+            value,
             key: None,
             keys: HashSet::new(),
         }
     }
 
-    fn add(&mut self, node: Node) -> Result<(), SyntaxError> {
-        let entries = match &mut self.node.value {
+    fn add(&mut self, node: Node, line: usize) -> Result<(), SyntaxError> {
+        let entries = match &mut self.value {
             Value::List(items) => {
                 items.push(node);
                 return Ok(());
@@ -143,21 +196,21 @@ impl OpenNode {
             Value::Map(entries) => entries,
             Value::Scalar { .. } => return Ok(()),
         };
-        if let Some((key, line)) = self.key.take() {
+        if let Some((key, position)) = self.key.take() {
             entries.push(Entry {
                 key,
-                line,
+                position,
                 value: node,
             });
             return Ok(());
         }
         let Value::Scalar { text, .. } = node.value else {
-            return Err(syntax_error(node.line, "a key must be a string"));
+            return Err(syntax_error(line, "a key must be a string"));
         };
         if !self.keys.insert(text.clone()) {
-            return Err(syntax_error(node.line, format!("{text} is set twice")));
+            return Err(syntax_error(line, format!("{text} is set twice")));
         }
-        self.key = Some((text, node.line));
+        self.key = Some((text, node.position));
         Ok(())
     }
 }
@@ -172,7 +225,10 @@ mod tests {
             Value::Scalar { text, .. } => text.clone(),
             Value::List(items) => format!("[{}]", items.iter().map(brief).collect::<Vec<_>>().join(" ")),
             Value::Map(entries) => {
-                let entry = |entry: &Entry| format!("{}@{}:{}", entry.key, entry.line, brief(&entry.value));
+                let entry = |entry: &Entry| match &entry.position {
+                    Position::Line(line) => format!("{}@{line}:{}", entry.key, brief(&entry.value)),
+                    Position::Path(path) => panic!("{path}"),
+                };
                 format!("{{{}}}", entries.iter().map(entry).collect::<Vec<_>>().join(" "))
             }
         }

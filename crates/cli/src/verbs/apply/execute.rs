@@ -14,6 +14,9 @@ use crate::text_file;
 use crate::verbs::acl::exactly;
 use crate::verbs::user::random;
 
+/// The result of a change that has succeeded.
+pub(super) const DONE: &str = "done";
+
 /// Finds the steps that would fail, without changing anything.
 pub(super) async fn check(plan: &mut Plan, declared: &Declarations, client: &Client) {
     for step in plan.changes.iter().flat_map(|change| &change.steps) {
@@ -55,7 +58,7 @@ fn with_location(step: &Step, error: &Error, declared: &Declarations) -> Error {
 pub(super) async fn execute(plan: &mut Plan, client: &Client) -> Vec<Error> {
     let mut failures = Vec::new();
     for change in &mut plan.changes {
-        change.result = Some("done");
+        change.result = Some(DONE);
         for step in &change.steps {
             if let Err(error) = run(&step.call, false, client).await {
                 change.result = Some("failed");
@@ -121,6 +124,7 @@ impl Secret {
                 ))
             })?,
             Secret::File(path) => text_file::first_line(path, "the password")?,
+            Secret::Text(password) => password.clone(),
         };
         if password.is_empty() {
             return Err(Error::Usage("the password is empty".to_owned()));

@@ -6,19 +6,23 @@ use std::sync::Arc;
 
 use strom_config::suggest;
 
-use super::document::{Entry, Node, Value};
+use super::document::{Entry, Node, Position, Value};
 use crate::exit::Error;
 
-/// The file and line of a declaration.
+/// The file and position of a declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Location {
     pub(super) file: Arc<str>,
-    pub(super) line: usize,
+    pub(super) position: Position,
 }
 
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.file, self.line)
+        match &self.position {
+            Position::Line(line) => write!(f, "{}:{line}", self.file),
+            Position::Path(path) if path.is_empty() => f.write_str(&self.file),
+            Position::Path(path) => f.write_str(path),
+        }
     }
 }
 
@@ -50,7 +54,7 @@ impl<'a> Field<'a> {
     pub(super) fn location(&self) -> Location {
         Location {
             file: Arc::clone(self.file),
-            line: self.node.line,
+            position: self.node.position.clone(),
         }
     }
 
@@ -98,7 +102,7 @@ impl<'a> Field<'a> {
         for (entry, field) in self.entries()? {
             let name = known.iter().find(|name| same_word(name, &entry.key));
             let location = Location {
-                line: entry.line,
+                position: entry.position.clone(),
                 ..self.location()
             };
             let name = name.ok_or_else(|| location.wrong(unknown(&entry.key, known)))?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use strom_config::decode_text;
 
 use super::declarations::Declarations;
-use super::document::documents;
+use super::document::{Position, documents};
 use super::fields::Location;
 use crate::exit::Error;
 use crate::output::Output;
@@ -89,7 +89,7 @@ fn add(
     let wrong = |line: usize, what: &str| {
         let location = Location {
             file: Arc::clone(&file),
-            line,
+            position: Position::Line(line),
         };
         location.wrong(what)
     };

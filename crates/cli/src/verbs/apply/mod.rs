@@ -8,6 +8,7 @@ mod execute;
 mod export;
 mod fields;
 mod files;
+pub(crate) mod operator;
 mod plan;
 mod prune;
 mod quotas;

@@ -113,12 +113,7 @@ impl View for Plan {
     fn blocks(&self) -> Vec<Block> {
         let mut lines = Vec::new();
         for change in &self.changes {
-            let sign = match change.action {
-                Action::Create => '+',
-                Action::Change => '~',
-                Action::Delete => '-',
-            };
-            lines.push(format!("{sign} {} {}", change.kind, change.name));
+            lines.push(change.heading());
             lines.extend(
                 change
                     .fields
@@ -128,6 +123,24 @@ impl View for Plan {
         }
         lines.push(self.summary());
         lines.into_iter().map(Block::Line).collect()
+    }
+}
+
+impl Change {
+    fn heading(&self) -> String {
+        let sign = match self.action {
+            Action::Create => '+',
+            Action::Change => '~',
+            Action::Delete => '-',
+        };
+        format!("{sign} {} {}", self.kind, self.name)
+    }
+
+    /// The change in one line.
+    pub(super) fn summary(&self) -> String {
+        let fields = self.fields.iter().map(FieldChange::summary);
+        let parts: Vec<String> = [self.heading()].into_iter().chain(fields).collect();
+        parts.join(", ")
     }
 }
 

@@ -81,7 +81,7 @@ fn login(kind: Field<'_>, fields: &Fields<'_>) -> Result<Login, Error> {
                 .wrong("set either password or passwordFile, not both"));
         }
         (None, Some(file)) => Some((file, Secret::File(beside(file)?))),
-        // A reference to a Kubernetes secret, which only Strimzi can read.
+        // A reference to a Kubernetes secret, which only an operator can read.
         (Some(password), None) if password.is_map() => None,
         (Some(password), None) => Some((password, variable(password)?)),
         (None, None) => None,
@@ -125,6 +125,7 @@ fn add_rules(declared: &mut Declarations, principal: &Principal, field: Field<'_
         .fields(&["type", "name", "patternType"])?;
     let resource_type: ResourceType = resource.require("type")?.parsed()?;
     let resource_name = match (resource_type, resource.text("name")?) {
+        (ResourceType::Cluster, _) if declared.accepts_any_acl => CLUSTER_NAME,
         (_, Some(name)) => name,
         (ResourceType::Cluster, None) => CLUSTER_NAME,
         (_, None) => return Err(resource.location.wrong("name is missing; '*' selects all")),
@@ -142,7 +143,7 @@ fn add_rules(declared: &mut Declarations, principal: &Principal, field: Field<'_
     for field in operations {
         let operation: Operation = field.parsed()?;
         let fitting = resource_type.operations();
-        if operation != Operation::All && !fitting.contains(&operation) {
+        if !declared.accepts_any_acl && operation != Operation::All && !fitting.contains(&operation) {
             let names: Vec<&str> = fitting.iter().map(|operation| operation.name()).collect();
             let known = names.join(", ");
             let what =

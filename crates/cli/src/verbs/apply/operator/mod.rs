@@ -1,0 +1,150 @@
+//! `strom operator`: applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace continuously.
+//!
+//! `watch` lists the resources of a kind whenever one changes. `task` decides what each one needs, `spec` translates it
+//! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. These four do no I/O.
+//! `reconcile` carries the tasks out.
+
+mod kind;
+mod reconcile;
+mod secret;
+mod spec;
+mod status;
+mod task;
+mod watch;
+
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::path::PathBuf;
+
+use clap::Args;
+use futures::future::join_all;
+use strom_kubernetes_client::KubernetesClient;
+
+use self::kind::ResourceKind;
+use self::reconcile::Reconciler;
+use self::task::Policy;
+use crate::args::{ConnectionArgs, TimeSpan};
+use crate::exit::Error;
+use crate::interrupt::Interrupts;
+use crate::output::Output;
+
+const EXAMPLES: &str = "\
+Examples:
+  strom operator --cluster my-cluster                  resources with the label strimzi.io/cluster=my-cluster
+  strom operator --cluster my-cluster --only users     leaves KafkaTopic resources to another operator
+
+The Helm chart runs this command with resources.enabled. docs/kubernetes-resources.md describes the resources.";
+
+/// Apply the KafkaTopic and KafkaUser resources of a Kubernetes namespace continuously
+///
+/// The resources have the format of Strimzi. The command reports the result in the status of each resource, and runs
+/// until a signal stops it.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct OperatorArgs {
+    /// Value of the label strimzi.io/cluster that selects the resources
+    #[arg(long, value_name = "LABEL", value_parser = kubernetes_name)]
+    cluster: String,
+    /// Namespace of the resources [default: the one of the service account]
+    #[arg(long, value_parser = kubernetes_name)]
+    namespace: Option<String>,
+    /// Kind of resources to apply [default: both]
+    #[arg(long, value_enum, value_name = "KIND")]
+    only: Option<ResourceKind>,
+    /// Delete a topic and its records when its KafkaTopic is deleted
+    #[arg(long)]
+    delete_topics: bool,
+    /// User that no KafkaUser may change, in addition to the user of this command; may be repeated
+    #[arg(long = "reserved-user", value_name = "PRINCIPAL_NAME")]
+    reserved_users: Vec<String>,
+    /// Time between two comparisons of all resources with the cluster
+    #[arg(long, value_name = "TIME", default_value = "2m")]
+    resync_interval: TimeSpan,
+    /// Host of the API server
+    #[arg(
+        long,
+        value_name = "HOST",
+        env = "KUBERNETES_SERVICE_HOST",
+        hide_env_values = true
+    )]
+    kubernetes_host: String,
+    /// Port of the API server
+    #[arg(
+        long,
+        value_name = "PORT",
+        env = "KUBERNETES_SERVICE_PORT",
+        hide_env_values = true,
+        default_value_t = 443
+    )]
+    kubernetes_port: u16,
+    /// Directory with the files token, ca.crt and namespace
+    #[arg(
+        long,
+        value_name = "DIR",
+        default_value = "/var/run/secrets/kubernetes.io/serviceaccount"
+    )]
+    service_account: PathBuf,
+    #[command(flatten)]
+    connect: ConnectionArgs,
+}
+
+/// Accepts the values of labels, which include all names of namespaces.
+fn kubernetes_name(text: &str) -> Result<String, &'static str> {
+    let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
+    let is_valid = text.len() <= 63
+        && text.starts_with(is_alphanumeric)
+        && text.ends_with(is_alphanumeric)
+        && text.chars().all(|c| is_alphanumeric(c) || "-_.".contains(c));
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected up to 63 letters and digits, with -, _ or . between them")
+}
+
+pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), Error> {
+    args.connect.apply(output);
+    let mut interrupts = Interrupts::listen()?;
+    let (host, port) = (&args.kubernetes_host, args.kubernetes_port);
+    let kubernetes =
+        KubernetesClient::new(host, port, &args.service_account, args.namespace).map_err(|error| {
+            Error::failed(
+                error.to_string(),
+                "run this command in a pod, or set --service-account",
+            )
+        })?;
+    let mut reserved_users = args.reserved_users;
+    reserved_users.extend(
+        args.connect
+            .security()
+            .credentials()
+            .map(|(user, _)| user.to_owned()),
+    );
+    let policy = Policy {
+        cluster: args.cluster,
+        deletes_topics: args.delete_topics,
+        reserved_users,
+    };
+    let output = RefCell::new(output);
+    // Each kind has its own loop and connections, so that one does not delay the other.
+    let kinds = [ResourceKind::Topics, ResourceKind::Users].into_iter();
+    let loops = kinds
+        .filter(|kind| args.only.is_none_or(|only| only == *kind))
+        .map(|kind| {
+            let reconciler = Reconciler {
+                kind,
+                policy: &policy,
+                kubernetes: &kubernetes,
+                kafka: args.connect.client(),
+                passwords: RefCell::default(),
+                output: &output,
+            };
+            Box::pin(watch::run(reconciler, args.resync_interval.0))
+        });
+    // Every step can be repeated, so stopping in the middle is safe.
+    tokio::select! {
+        _ = join_all(loops) => {}
+        () = interrupts.recv() => {}
+    }
+    Ok(())
+}

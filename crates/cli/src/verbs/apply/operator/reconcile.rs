@@ -1,0 +1,302 @@
+//! Carries out the task of one resource in the cluster and in Kubernetes.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use strom_kubernetes_client::{KubernetesClient, KubernetesError, Object, Secret};
+use strom_types::kafka_uuid;
+
+use super::kind::ResourceKind;
+use super::secret;
+use super::spec::{self, SecretSpec};
+use super::status::{Failure, Outcome, Reason};
+use super::task::{Policy, Task};
+use crate::datetime::{Timestamp, rfc3339};
+use crate::exit::Error;
+use crate::kafka::Client;
+use crate::kafka::mirrors::{CopyState, MIRRORS_LEVEL};
+use crate::output::Output;
+use crate::verbs::apply::cluster_state::{self, ClusterState, ExportedKind};
+use crate::verbs::apply::declarations::Declarations;
+use crate::verbs::apply::execute;
+use crate::verbs::apply::plan::Plan;
+use crate::verbs::features::{self, STROM_VERSION};
+use crate::verbs::user::generate_password;
+
+/// Without Strimzi's operator, nothing else would remove this finalizer.
+const STRIMZI_FINALIZER: &str = "strimzi.io/topic-operator";
+
+/// Applies the resources of one kind.
+pub(super) struct Reconciler<'a, 'o> {
+    pub(super) kind: ResourceKind,
+    pub(super) policy: &'a Policy,
+    pub(super) kubernetes: &'a KubernetesClient,
+    pub(super) kafka: Client,
+    /// The passwords that were set, by user. The cluster does not return them.
+    pub(super) passwords: RefCell<HashMap<String, String>>,
+    pub(super) output: &'a RefCell<&'o mut Output>,
+}
+
+/// What the cluster has, fetched once for many tasks.
+#[derive(Debug, Default)]
+pub(super) struct ClusterSnapshot {
+    state: ClusterState,
+    /// The mirror of each topic that is not promoted yet.
+    mirrors: BTreeMap<String, String>,
+}
+
+impl ClusterSnapshot {
+    /// The mirror sets the partitions and configs of its topics.
+    fn check_not_mirrored(&self, topic: &str) -> Result<(), Failure> {
+        self.mirrors.get(topic).map_or(Ok(()), |mirror| {
+            Err(Reason::Mirrored.because(format!(
+                "the mirror {mirror} copies topic {topic}; the operator waits for its promotion"
+            )))
+        })
+    }
+}
+
+impl Reconciler<'_, '_> {
+    pub(super) fn log(&self, subject: &str, text: &str) {
+        let (now, kind) = (rfc3339(Timestamp::now().0), self.kind.name());
+        self.output
+            .borrow_mut()
+            .note(&format!("{now} {kind} {subject}: {text}"));
+    }
+
+    /// Fetches what the tasks for these topics or users need.
+    pub(super) async fn snapshot(&self, names: &BTreeSet<&str>) -> Result<ClusterSnapshot, Error> {
+        let mut snapshot = ClusterSnapshot::default();
+        match self.kind {
+            _ if names.is_empty() => {}
+            ResourceKind::Topics => {
+                snapshot.state.topics =
+                    cluster_state::topics(&self.kafka, |name| names.contains(name)).await?;
+                snapshot.mirrors = self.mirrored_topics().await?;
+            }
+            ResourceKind::Users => {
+                snapshot.state =
+                    ClusterState::fetch_all(&self.kafka, |kind| kind != ExportedKind::Topics).await?;
+            }
+        }
+        Ok(snapshot)
+    }
+
+    async fn mirrored_topics(&self) -> Result<BTreeMap<String, String>, Error> {
+        let mut topics = BTreeMap::new();
+        let features = features::describe(&self.kafka).await?.features;
+        if features
+            .iter()
+            .any(|has| has.name == STROM_VERSION && has.supported_max >= MIRRORS_LEVEL)
+        {
+            for mirror in self.kafka.describe_mirrors(None).await? {
+                for topic in &mirror.mirror_topics {
+                    let mut states = topic.partitions.iter().map(|one| CopyState::from_i8(one.state));
+                    if states.any(|state| state != Some(CopyState::Promoted)) {
+                        topics.insert(topic.topic.to_string(), mirror.name.to_string());
+                    }
+                }
+            }
+        }
+        Ok(topics)
+    }
+
+    /// Carries out the task and reports the result. Updates `resource`. Returns whether to try again soon.
+    pub(super) async fn reconcile(
+        &self,
+        resource: &mut Object,
+        task: &Task,
+        snapshot: Result<&ClusterSnapshot, &Failure>,
+    ) -> bool {
+        let outcome = match Box::pin(self.run(resource, task, snapshot)).await {
+            Ok(Some(outcome)) => outcome,
+            Ok(None) => return false,
+            // The status is that of another cluster.
+            Err(failure) if *task == Task::Release => {
+                self.log(resource.name(), &failure.message);
+                return true;
+            }
+            Err(failure) => Outcome::Failed(failure),
+        };
+        if let Some(status) = outcome.status_change(resource, &rfc3339(Timestamp::now().0)) {
+            match self
+                .kubernetes
+                .merge_status(self.kind.in_kubernetes(), resource, &status)
+                .await
+            {
+                Ok(()) => self.log(resource.name(), &outcome.to_string()),
+                // The next listing has the change.
+                Err(KubernetesError::Conflict) => return true,
+                Err(error) => {
+                    self.log(
+                        resource.name(),
+                        &format!("{outcome}; cannot write the status: {error}"),
+                    );
+                    return true;
+                }
+            }
+        }
+        matches!(outcome, Outcome::Failed(failure) if failure.reason.is_retriable())
+    }
+
+    /// Returns `None` if there is no status to write.
+    async fn run(
+        &self,
+        resource: &mut Object,
+        task: &Task,
+        snapshot: Result<&ClusterSnapshot, &Failure>,
+    ) -> Result<Option<Outcome>, Failure> {
+        let snapshot = snapshot.map_err(Failure::clone);
+        match task {
+            Task::Apply(name) => match self.kind {
+                ResourceKind::Topics => self.apply_topic(resource, name, snapshot?).await.map(Some),
+                ResourceKind::Users => self.apply_user(resource, snapshot?).await.map(Some),
+            },
+            Task::Delete(name) if !self.kubernetes.is_deleting_all(self.kind.in_kubernetes()).await? => {
+                self.delete(resource, name, snapshot?).await?;
+                self.set_finalizer(resource, false).await.map(|()| None)
+            }
+            Task::Delete(_) | Task::Abandon => self.abandon(resource).await.map(|()| None),
+            Task::Release => self.set_finalizer(resource, false).await.map(|()| None),
+            Task::ReportPaused => Ok(Some(Outcome::Paused)),
+            Task::ReportUnmanaged => Ok(Some(Outcome::Unmanaged)),
+            Task::Refuse(failure) => Err(failure.clone()),
+        }
+    }
+
+    async fn apply_topic(
+        &self,
+        resource: &mut Object,
+        name: &str,
+        cluster: &ClusterSnapshot,
+    ) -> Result<Outcome, Failure> {
+        let declared = spec::topic(resource)?;
+        cluster.check_not_mirrored(name)?;
+        let mut plan = spec::topic_plan(name, &declared, &cluster.state);
+        self.prepare(resource, &mut plan, &declared).await?;
+        self.execute(resource, plan).await?;
+        let id = match cluster.state.topics.get(name) {
+            Some(topic) => topic.id,
+            None => {
+                self.kafka
+                    .topic(name)
+                    .await
+                    .map_err(|error| Reason::KafkaError.because(error))?
+                    .id
+            }
+        };
+        Ok(Outcome::Topic {
+            name: name.to_owned(),
+            id: kafka_uuid(id),
+        })
+    }
+
+    async fn apply_user(&self, resource: &mut Object, cluster: &ClusterSnapshot) -> Result<Outcome, Failure> {
+        let mut user = spec::user(resource)?;
+        let (mut password, mut changed_secret) = (None, None);
+        if let Some(spec) = &user.secret {
+            let (text, secret) = self.password(resource, spec).await?;
+            user.declarations.set_password(&user.name, &text);
+            (password, changed_secret) = (Some(text), secret);
+        }
+        // If a step fails, it is unknown which password the cluster has.
+        let is_set = self.passwords.borrow_mut().remove(resource.name()) == password;
+        let mut plan = spec::user_plan(resource.name(), &user.declarations, &cluster.state, !is_set);
+        self.prepare(resource, &mut plan, &user.declarations).await?;
+        // The Secret comes first, so that the cluster never has a password that is stored nowhere.
+        if let Some(secret) = changed_secret {
+            self.kubernetes.write_secret(&secret).await?;
+        }
+        self.execute(resource, plan).await?;
+        let name = || resource.name().to_owned();
+        self.passwords
+            .borrow_mut()
+            .extend(password.map(|password| (name(), password)));
+        Ok(Outcome::User {
+            name: user.name,
+            secret: user.secret.map(|_| name()),
+        })
+    }
+
+    /// The password of a user, and its Secret if that needs to be written.
+    async fn password(&self, user: &Object, spec: &SecretSpec) -> Result<(String, Option<Secret>), Failure> {
+        let existing = self.kubernetes.secret(user.name()).await?;
+        let password = match &spec.source {
+            Some(source) => {
+                secret::given_password(source, self.kubernetes.secret(&source.name).await?.as_ref())?
+            }
+            None => secret::stored_password(existing.as_ref()).unwrap_or_else(generate_password),
+        };
+        let wanted = secret::with_password(user, spec, existing.as_ref(), &password)?;
+        Ok((
+            password,
+            Some(wanted).filter(|wanted| Some(wanted) != existing.as_ref()),
+        ))
+    }
+
+    /// Validates the plan. Only then does the resource get the finalizer, so that the deletion of a resource that was
+    /// never applied deletes nothing.
+    async fn prepare(
+        &self,
+        resource: &mut Object,
+        plan: &mut Plan,
+        declared: &Declarations,
+    ) -> Result<(), Failure> {
+        Reason::NotSupported.unless_empty(&plan.refusals)?;
+        execute::check(plan, declared, &self.kafka).await;
+        Reason::KafkaError.unless_empty(&plan.refusals)?;
+        self.set_finalizer(resource, self.policy.deletes(self.kind)).await
+    }
+
+    async fn execute(&self, resource: &Object, mut plan: Plan) -> Result<(), Failure> {
+        let failures = execute::execute(&mut plan, &self.kafka).await;
+        for change in plan
+            .changes
+            .iter()
+            .filter(|change| change.result == Some(execute::DONE))
+        {
+            self.log(resource.name(), &change.summary());
+        }
+        Reason::KafkaError.unless_empty(&failures)
+    }
+
+    async fn delete(&self, resource: &Object, name: &str, cluster: &ClusterSnapshot) -> Result<(), Failure> {
+        cluster.check_not_mirrored(name)?;
+        let nothing = Declarations::default();
+        let plan = match self.kind {
+            ResourceKind::Topics => spec::topic_plan(name, &nothing, &cluster.state),
+            ResourceKind::Users => spec::user_plan(name, &nothing, &cluster.state, false),
+        };
+        self.execute(resource, plan).await
+    }
+
+    /// Lets Kubernetes delete the resource. A user that stays keeps its Secret, too.
+    async fn abandon(&self, resource: &mut Object) -> Result<(), Failure> {
+        if resource.finalizers().contains(&self.policy.finalizer()) {
+            if self.kind == ResourceKind::Users
+                && let Some(secret) = self.kubernetes.secret(resource.name()).await?
+                && let Some(secret) = secret::detached(resource, secret)
+            {
+                self.kubernetes.write_secret(&secret).await?;
+            }
+            self.log(resource.name(), "deleted without a change in the cluster");
+        }
+        self.set_finalizer(resource, false).await
+    }
+
+    async fn set_finalizer(&self, resource: &mut Object, is_wanted: bool) -> Result<(), Failure> {
+        let own = self.policy.finalizer();
+        let is_ending = resource.is_terminating() && self.policy.selects(resource);
+        let mut finalizers = resource.finalizers().to_vec();
+        finalizers.retain(|name| (is_wanted || *name != own) && !(is_ending && name == STRIMZI_FINALIZER));
+        if is_wanted && !finalizers.contains(&own) {
+            finalizers.push(own);
+        }
+        if finalizers != resource.finalizers() {
+            self.kubernetes
+                .set_finalizers(self.kind.in_kubernetes(), resource, &finalizers)
+                .await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,124 @@
+//! The Secret of a `KafkaUser`, which has the name of the resource and the keys that Strimzi writes.
+
+use std::collections::BTreeMap;
+
+use strom_kubernetes_client::{ByteString, Object, OwnerReference, Secret};
+
+use super::kind::CLUSTER_LABEL;
+use super::spec::{SecretKey, SecretSpec};
+use super::status::{Failure, Reason};
+use crate::verbs::apply::declarations::USER;
+
+const PASSWORD: &str = "password";
+const JAAS_CONFIG: &str = "sasl.jaas.config";
+/// Marks the Secrets that this operator or Strimzi has created.
+const KIND_LABEL: &str = "strimzi.io/kind";
+
+fn text<'a>(secret: Option<&'a Secret>, key: &str) -> Option<&'a str> {
+    let ByteString(bytes) = secret?.data.as_ref()?.get(key)?;
+    str::from_utf8(bytes).ok().filter(|text| !text.is_empty())
+}
+
+/// The password in the Secret of the user.
+pub(super) fn stored_password(secret: Option<&Secret>) -> Option<String> {
+    text(secret, PASSWORD).map(str::to_owned)
+}
+
+/// The password in the Secret that `valueFrom` names.
+pub(super) fn given_password(source: &SecretKey, secret: Option<&Secret>) -> Result<String, Failure> {
+    let SecretKey { name, key } = source;
+    text(secret, key).map(str::to_owned).ok_or_else(|| {
+        Reason::PasswordMissing.because(match secret {
+            Some(_) => format!("the Secret {name} has no password in the key {key}"),
+            None => format!("the Secret {name} with the password does not exist"),
+        })
+    })
+}
+
+/// The Secret as it should be. A Secret that somebody else has created gets additional keys, but it keeps its password
+/// and is not deleted with the user.
+pub(super) fn with_password(
+    user: &Object,
+    spec: &SecretSpec,
+    existing: Option<&Secret>,
+    password: &str,
+) -> Result<Secret, Failure> {
+    let name = user.name();
+    let mut secret = existing.cloned().unwrap_or_default();
+    let mut labels = spec.metadata.labels.clone();
+    let is_source = spec.source.as_ref().is_some_and(|source| source.name == name);
+    if existing.is_none_or(is_created_for_user) {
+        labels.insert(KIND_LABEL.to_owned(), USER.to_owned());
+        labels.extend(
+            user.label(CLUSTER_LABEL)
+                .map(|cluster| (CLUSTER_LABEL.to_owned(), cluster.to_owned())),
+        );
+        secret.metadata.name = Some(name.to_owned());
+        let owners = secret.metadata.owner_references.get_or_insert_default();
+        let is_owned = owners.iter().any(|owner| owner.uid == user.uid());
+        // An earlier resource with the same name may still be the owner.
+        if !is_owned && owners.iter().all(|owner| owner.kind == USER) {
+            *owners = vec![owner(user)];
+        }
+    } else if !text(existing, PASSWORD).map_or(is_source, |stored| stored == password) {
+        return Err(Reason::ResourceConflict.because(format!(
+            "the Secret {name} exists and has another purpose or password; delete it, or rename the KafkaUser"
+        )));
+    }
+    add(&mut secret.metadata.labels, labels);
+    add(
+        &mut secret.metadata.annotations,
+        spec.metadata.annotations.clone(),
+    );
+    let data = secret.data.get_or_insert_default();
+    data.insert(PASSWORD.to_owned(), ByteString(password.into()));
+    data.insert(
+        JAAS_CONFIG.to_owned(),
+        ByteString(jaas_config(name, password).into()),
+    );
+    Ok(secret)
+}
+
+/// The Secret without the reference that makes Kubernetes delete it with the user. `None` if it has no such reference.
+pub(super) fn detached(user: &Object, mut secret: Secret) -> Option<Secret> {
+    let owners = secret.metadata.owner_references.as_mut()?;
+    owners.remove(owners.iter().position(|owner| owner.uid == user.uid())?);
+    Some(secret)
+}
+
+fn is_created_for_user(secret: &Secret) -> bool {
+    let kind = secret
+        .metadata
+        .labels
+        .as_ref()
+        .and_then(|labels| labels.get(KIND_LABEL));
+    kind.is_some_and(|kind| kind == USER)
+}
+
+fn owner(user: &Object) -> OwnerReference {
+    OwnerReference {
+        api_version: user.api_version.clone(),
+        kind: USER.to_owned(),
+        name: user.name().to_owned(),
+        uid: user.uid().to_owned(),
+        ..OwnerReference::default()
+    }
+}
+
+/// Leaves a missing map missing if there is nothing to add, as Kubernetes does.
+fn add(map: &mut Option<BTreeMap<String, String>>, entries: BTreeMap<String, String>) {
+    if !entries.is_empty() {
+        map.get_or_insert_default().extend(entries);
+    }
+}
+
+fn jaas_config(user: &str, password: &str) -> String {
+    let escapes = [('\\', r"\\"), ('"', "\\\""), ('\n', r"\n"), ('\r', r"\r")];
+    let password = escapes
+        .iter()
+        .fold(password.to_owned(), |text, (plain, escaped)| {
+            text.replace(*plain, escaped)
+        });
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
+    format!("{module} required username=\"{user}\" password=\"{password}\";")
+}

@@ -1,0 +1,233 @@
+//! Translates a resource to the declarations of `strom apply`, and compares them with its part of the cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use strom_kubernetes_client::Object;
+use strom_security::Principal;
+
+use super::kind::ResourceKind;
+use super::status::{Failure, Reason};
+use super::task::user_names;
+use crate::kafka::quotas::USER;
+use crate::verbs::apply::cluster_state::ClusterState;
+use crate::verbs::apply::declarations::Declarations;
+use crate::verbs::apply::difference::Comparison;
+use crate::verbs::apply::document::Node;
+use crate::verbs::apply::plan::Plan;
+use crate::verbs::apply::prune::Kind;
+
+/// Reassignments set these configs while they run.
+const THROTTLES: [&str; 2] = [
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
+
+/// The fields of a `KafkaUser`. Files of `strom apply` have more, with which a resource could read files and
+/// environment variables of the operator, or change another user.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct UserSpec {
+    authentication: Option<Authentication>,
+    authorization: Option<Authorization>,
+    #[serde(rename = "quotas")]
+    _quotas: Value,
+    template: Template,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Authentication {
+    r#type: String,
+    password: Option<Password>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase", expecting = "valueFrom")]
+struct Password {
+    value_from: PasswordSource,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase", expecting = "secretKeyRef")]
+struct PasswordSource {
+    secret_key_ref: SecretKey,
+}
+
+#[derive(Debug, Deserialize)]
+struct Authorization {
+    r#type: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Template {
+    secret: SecretTemplate,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct SecretTemplate {
+    metadata: SecretMetadata,
+}
+
+/// A value in a Secret.
+#[derive(Debug, Deserialize, PartialEq, Eq)]
+pub(super) struct SecretKey {
+    pub(super) name: String,
+    pub(super) key: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct SecretMetadata {
+    pub(super) labels: BTreeMap<String, String>,
+    pub(super) annotations: BTreeMap<String, String>,
+}
+
+/// The Secret of a user with a password.
+#[derive(Debug)]
+pub(super) struct SecretSpec {
+    /// Without a source, the password is generated.
+    pub(super) source: Option<SecretKey>,
+    pub(super) metadata: SecretMetadata,
+}
+
+/// What a `KafkaUser` declares.
+#[derive(Debug)]
+pub(super) struct DeclaredUser {
+    /// The name in Kafka.
+    pub(super) name: String,
+    /// The login has no password yet.
+    pub(super) declarations: Declarations,
+    pub(super) secret: Option<SecretSpec>,
+}
+
+pub(super) fn topic(resource: &Object) -> Result<Declarations, Failure> {
+    if resource
+        .spec
+        .get("topicName")
+        .is_some_and(|name| !name.is_string() && !name.is_null())
+    {
+        return Err(Reason::InvalidResource.because("spec.topicName: expected a string"));
+    }
+    declarations(ResourceKind::Topics, resource)
+}
+
+pub(super) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
+    if resource
+        .spec
+        .pointer("/authentication/type")
+        .and_then(Value::as_str)
+        == Some("tls")
+    {
+        return Err(Reason::NotSupported.because(
+            "spec.authentication.type: the operator issues no certificates; use tls-external, and issue the \
+             certificate with another tool, such as cert-manager",
+        ));
+    }
+    let spec: Option<UserSpec> = serde_path_to_error::deserialize(&resource.spec).map_err(|error| {
+        let path = error.path().iter().map(ToString::to_string);
+        let path: Vec<String> = ["spec".to_owned()].into_iter().chain(path).collect();
+        Reason::InvalidResource.because(format!("{}: {}", path.join("."), error.inner()))
+    })?;
+    let spec = spec.unwrap_or_default();
+    let unsupported = |field: &str, kind: &str, known: &str| {
+        Reason::NotSupported.because(format!(
+            "spec.{field}.type: {kind:?} is not supported; expected {known}"
+        ))
+    };
+    if let Some(other) = spec
+        .authorization
+        .filter(|authorization| authorization.r#type != "simple")
+    {
+        return Err(unsupported("authorization", &other.r#type, "simple"));
+    }
+    let [plain, with_certificate] = user_names(resource.name());
+    let (name, secret) = match spec.authentication {
+        None => (plain, None),
+        Some(login) if login.r#type == "tls-external" => (with_certificate, None),
+        Some(login) if login.r#type == "scram-sha-512" => {
+            let source = login.password.map(|password| password.value_from.secret_key_ref);
+            let metadata = spec.template.secret.metadata;
+            (plain, Some(SecretSpec { source, metadata }))
+        }
+        Some(login) => {
+            return Err(unsupported(
+                "authentication",
+                &login.r#type,
+                "scram-sha-512 or tls-external",
+            ));
+        }
+    };
+    Ok(DeclaredUser {
+        name,
+        declarations: declarations(ResourceKind::Users, resource)?,
+        secret,
+    })
+}
+
+fn declarations(kind: ResourceKind, resource: &Object) -> Result<Declarations, Failure> {
+    let document = json!({"kind": kind.name(), "metadata": {"name": resource.name()}, "spec": resource.spec});
+    let mut declared = Declarations {
+        accepts_any_acl: true,
+        ..Declarations::default()
+    };
+    let added = declared.add(&Arc::from(kind.name()), &Node::from_json(&document, ""));
+    added.map_err(|error| Reason::InvalidResource.because(error))?;
+    Ok(declared)
+}
+
+/// The changes after which the topic `name` has exactly what is declared. Without a declaration, it is deleted.
+pub(super) fn topic_plan(name: &str, declared: &Declarations, cluster: &ClusterState) -> Plan {
+    let mut current = ClusterState::default();
+    if let Some(mut topic) = cluster.topics.get(name).cloned() {
+        let is_declared = |key: &str| {
+            declared
+                .topics
+                .values()
+                .any(|topic| topic.value.configs.contains_key(key))
+        };
+        topic
+            .configs
+            .retain(|key, _| !THROTTLES.contains(&key.as_str()) || is_declared(key));
+        current.topics.insert(name.to_owned(), topic);
+    }
+    let comparison = Comparison {
+        declared,
+        current: &current,
+        prune: &[Kind::Topics, Kind::Configs],
+        set_passwords: false,
+    };
+    comparison.plan()
+}
+
+/// The changes after which the user of the resource `name` has exactly what is declared, under both of its names.
+pub(super) fn user_plan(
+    name: &str,
+    declared: &Declarations,
+    cluster: &ClusterState,
+    set_passwords: bool,
+) -> Plan {
+    let mut current = ClusterState::default();
+    for user in user_names(name) {
+        let credentials = cluster.credentials.iter().filter(|has| has.user == user);
+        current.credentials.extend(credentials.cloned());
+        let principal = Principal::user(&user);
+        let acls = cluster.acls.iter().filter(|acl| acl.principal == principal);
+        current.acls.extend(acls.cloned());
+        let entity = vec![(USER.to_owned(), Some(user))];
+        if let Some(limits) = cluster.quotas.get(&entity) {
+            current.quotas.insert(entity, limits.clone());
+        }
+    }
+    let comparison = Comparison {
+        declared,
+        current: &current,
+        prune: &[Kind::Users, Kind::Acls, Kind::Quotas],
+        set_passwords,
+    };
+    comparison.plan()
+}

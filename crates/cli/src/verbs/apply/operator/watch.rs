@@ -1,0 +1,140 @@
+//! The loop that lists the resources of a kind, and reconciles those that are due.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use strom_kubernetes_client::{Listing, Object};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use super::reconcile::Reconciler;
+use super::status::Reason;
+use super::task::Task;
+
+/// Number of resources that are reconciled at the same time.
+const RESOURCES_AT_ONCE: usize = 8;
+/// Changes within this time are handled together.
+const BATCH_DELAY: Duration = Duration::from_millis(250);
+const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Passwords cannot be compared, and setting one is a write to the metadata. So only some resyncs set them again.
+const RESYNCS_PER_PASSWORD_RESET: u64 = 30;
+
+/// The last reconciliation of a resource.
+struct Attempt {
+    /// The version after the operator's own changes, which therefore cause no further work.
+    resource_version: Option<String>,
+    /// It also depends on other resources.
+    task: Task,
+    needs_retry: bool,
+}
+
+/// The attempts, by the uid of the resource. A resource without an attempt is due.
+type Attempts = HashMap<String, Attempt>;
+
+/// Never returns. Errors are logged and retried.
+pub(super) async fn run(reconciler: Reconciler<'_, '_>, resync_interval: Duration) {
+    let (kubernetes, kind) = (reconciler.kubernetes, reconciler.kind.in_kubernetes());
+    let subject = format!("resources in namespace {}", kubernetes.namespace());
+    reconciler.log(
+        &subject,
+        &format!("watching those of cluster {}", reconciler.policy.cluster),
+    );
+    let mut attempts = Attempts::new();
+    let (mut resyncs, mut resync_at) = (0, Instant::now() + resync_interval);
+    let (mut retry, mut list_retry) = (Backoff::default(), Backoff::default());
+    loop {
+        let now = Instant::now();
+        if now >= resync_at {
+            attempts.clear();
+            (resyncs, resync_at) = (resyncs + 1, now + resync_interval);
+            if resyncs % RESYNCS_PER_PASSWORD_RESET == 0 {
+                reconciler.passwords.borrow_mut().clear();
+            }
+        }
+        if retry.at.take_if(|at| now >= *at).is_some() {
+            attempts.retain(|_, attempt| !attempt.needs_retry);
+        }
+        let watched = match kubernetes.list(kind).await {
+            Ok(Some(mut listing)) => {
+                reconcile_due(&reconciler, &mut listing, &mut attempts).await;
+                let wake_at = if attempts.values().any(|attempt| attempt.needs_retry) {
+                    retry.schedule().min(resync_at)
+                } else {
+                    retry = Backoff::default();
+                    resync_at
+                };
+                let changed = timeout_at(wake_at, kubernetes.wait_for_change(&listing)).await;
+                changed.unwrap_or(Ok(())).map_err(|error| error.to_string())
+            }
+            Ok(None) => Err(
+                "their CustomResourceDefinition is missing; install it (resources.installCrds)".to_owned(),
+            ),
+            Err(error) => Err(error.to_string()),
+        };
+        match watched {
+            Ok(()) => list_retry = Backoff::default(),
+            Err(message) => {
+                reconciler.log(&subject, &message);
+                sleep_until(list_retry.schedule()).await;
+                list_retry.at = None;
+            }
+        }
+        sleep(BATCH_DELAY).await;
+    }
+}
+
+/// Reconciles the resources that have changed since their last attempt, or have none.
+async fn reconcile_due(reconciler: &Reconciler<'_, '_>, listing: &mut Listing, attempts: &mut Attempts) {
+    let tasks = reconciler.policy.tasks(reconciler.kind, &listing.objects);
+    let mut earlier = std::mem::take(attempts);
+    let mut due: Vec<(&mut Object, &Task)> = Vec::new();
+    for (resource, task) in listing.objects.iter_mut().zip(&tasks) {
+        match earlier.remove_entry(resource.uid()) {
+            Some((uid, last))
+                if last.resource_version == resource.metadata.resource_version && last.task == *task =>
+            {
+                attempts.insert(uid, last);
+            }
+            _ => due.push((resource, task)),
+        }
+    }
+    let names = due.iter().filter_map(|&(_, task)| match task {
+        Task::Apply(name) | Task::Delete(name) => Some(name.as_str()),
+        _ => None,
+    });
+    let snapshot = reconciler.snapshot(&names.collect::<BTreeSet<_>>()).await;
+    let snapshot = &snapshot.map_err(|error| Reason::KafkaError.because(error));
+    let reconciled = stream::iter(due).map(|(resource, task)| async move {
+        let needs_retry = reconciler.reconcile(resource, task, snapshot.as_ref()).await;
+        let attempt = Attempt {
+            resource_version: resource.metadata.resource_version.clone(),
+            task: task.clone(),
+            needs_retry,
+        };
+        (resource.uid().to_owned(), attempt)
+    });
+    attempts.extend(
+        reconciled
+            .buffer_unordered(RESOURCES_AT_ONCE)
+            .collect::<Vec<_>>()
+            .await,
+    );
+}
+
+/// Pauses between retries that double each time.
+#[derive(Default)]
+struct Backoff {
+    pause: Duration,
+    /// The time of the next retry, if one is scheduled.
+    at: Option<Instant>,
+}
+
+impl Backoff {
+    fn schedule(&mut self) -> Instant {
+        *self.at.get_or_insert_with(|| {
+            self.pause = (self.pause * 2).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+            Instant::now() + self.pause
+        })
+    }
+}

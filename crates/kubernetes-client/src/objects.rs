@@ -1,0 +1,170 @@
+//! Lists, watches and changes custom resources.
+
+use std::time::Duration;
+
+use kube::core::params::{GetParams, ListParams, Patch, WatchParams};
+use kube::core::{ListMeta, ObjectMeta, Request};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::client::{KubernetesClient, patch_params};
+use crate::error::{KubernetesError, if_found};
+
+const OBJECTS_PER_PAGE: u32 = 150;
+/// The server ends a watch after this time. A connection that broke silently is noticed a little later.
+const WATCH_S: u32 = 240;
+const WATCH_TIMEOUT: Duration = Duration::from_secs(270);
+
+/// A kind of custom resources.
+#[derive(Clone, Copy, Debug)]
+pub struct CustomKind {
+    pub group: &'static str,
+    /// The first one that the server has is used.
+    pub versions: &'static [&'static str],
+    pub plural: &'static str,
+}
+
+/// An object whose `spec` and `status` may have any content. They are null if they are missing.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Object {
+    pub api_version: String,
+    pub kind: String,
+    pub metadata: ObjectMeta,
+    pub spec: Value,
+    pub status: Value,
+}
+
+/// All objects of a kind at one moment.
+#[derive(Debug)]
+pub struct Listing {
+    pub objects: Vec<Object>,
+    collection: Request,
+    resource_version: String,
+}
+
+#[derive(Deserialize)]
+struct Page {
+    metadata: ListMeta,
+    items: Vec<Object>,
+}
+
+impl Object {
+    pub fn name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    pub fn uid(&self) -> &str {
+        self.metadata.uid.as_deref().unwrap_or_default()
+    }
+
+    pub fn label(&self, key: &str) -> Option<&str> {
+        self.metadata.labels.as_ref()?.get(key).map(String::as_str)
+    }
+
+    pub fn annotation(&self, key: &str) -> Option<&str> {
+        self.metadata.annotations.as_ref()?.get(key).map(String::as_str)
+    }
+
+    pub fn finalizers(&self) -> &[String] {
+        self.metadata.finalizers.as_deref().unwrap_or_default()
+    }
+
+    /// Whether the object is deleted, and only waits for its finalizers.
+    pub fn is_terminating(&self) -> bool {
+        self.metadata.deletion_timestamp.is_some()
+    }
+}
+
+impl KubernetesClient {
+    fn collection(&self, api_version: &str, kind: CustomKind) -> Request {
+        let namespace = &self.namespace;
+        Request::new(format!(
+            "/apis/{api_version}/namespaces/{namespace}/{}",
+            kind.plural
+        ))
+    }
+
+    /// Returns `None` if the kind is not defined.
+    pub async fn list(&self, kind: CustomKind) -> Result<Option<Listing>, KubernetesError> {
+        for version in kind.versions {
+            let collection = self.collection(&format!("{}/{version}", kind.group), kind);
+            if let Some(listing) = if_found(self.list_pages(collection).await)? {
+                return Ok(Some(listing));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn list_pages(&self, collection: Request) -> Result<Listing, KubernetesError> {
+        let mut params = ListParams::default().limit(OBJECTS_PER_PAGE);
+        let mut objects = Vec::new();
+        loop {
+            let page: Page = self.call(collection.list(&params)?).await?;
+            objects.extend(page.items);
+            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if params.continue_token.is_none() {
+                return Ok(Listing {
+                    objects,
+                    collection,
+                    resource_version: page.metadata.resource_version.unwrap_or_default(),
+                });
+            }
+        }
+    }
+
+    /// Waits until the listing may be outdated: an object has changed, or the server has ended the watch.
+    pub async fn wait_for_change(&self, listing: &Listing) -> Result<(), KubernetesError> {
+        let params = WatchParams::default().timeout(WATCH_S).disable_bookmarks();
+        let request = listing.collection.watch(&params, &listing.resource_version)?;
+        self.send(request, WATCH_TIMEOUT).await?.chunk().await?;
+        Ok(())
+    }
+
+    /// Replaces the finalizers of an object, and updates `object`.
+    pub async fn set_finalizers(
+        &self,
+        kind: CustomKind,
+        object: &mut Object,
+        finalizers: &[String],
+    ) -> Result<(), KubernetesError> {
+        let version = &object.metadata.resource_version;
+        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version, "finalizers": finalizers}}));
+        let collection = self.collection(&object.api_version, kind);
+        let request = collection.patch(object.name(), &patch_params(), &patch)?;
+        *object = self.call(request).await?;
+        Ok(())
+    }
+
+    /// Merges fields into the status of an object, and updates `object`. Null removes a field.
+    pub async fn merge_status(
+        &self,
+        kind: CustomKind,
+        object: &mut Object,
+        status: &Value,
+    ) -> Result<(), KubernetesError> {
+        let version = &object.metadata.resource_version;
+        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version}, "status": status}));
+        let collection = self.collection(&object.api_version, kind);
+        let request = collection.patch_subresource("status", object.name(), &patch_params(), &patch)?;
+        *object = self.call(request).await?;
+        Ok(())
+    }
+
+    /// Whether Kubernetes is deleting all objects of a kind, because their namespace or their definition is deleted.
+    pub async fn is_deleting_all(&self, kind: CustomKind) -> Result<bool, KubernetesError> {
+        let definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+        let definition = format!("{}.{}", kind.plural, kind.group);
+        for (collection, name) in [
+            ("/api/v1/namespaces", &self.namespace),
+            (definitions, &definition),
+        ] {
+            let request = Request::new(collection).get(name, &GetParams::default())?;
+            let found: Option<Object> = if_found(self.call(request).await)?;
+            if found.is_none_or(|object| object.is_terminating()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,203 @@
+"""A Kubernetes control plane without nodes, Strom nodes, and the operator, as processes on 127.0.0.1."""
+
+import base64
+import contextlib
+import json
+import os
+import pathlib
+import secrets
+import socket
+import ssl
+import subprocess
+import time
+import urllib.error
+import urllib.request
+
+DEADLINE_S = 120
+
+
+def wait_for(what, probe):
+    """Returns the first result of `probe` that is true."""
+    deadline = time.monotonic() + DEADLINE_S
+    while not (result := probe()):
+        assert time.monotonic() < deadline, f"gave up waiting for {what}"
+        time.sleep(0.15)
+    return result
+
+
+def free_ports(count):
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
+        for each in sockets:
+            each.bind(("127.0.0.1", 0))
+        return [each.getsockname()[1] for each in sockets]
+
+
+class Processes:
+    """Runs programs in a folder, without the user's settings for other clusters. Stops them at the end of the block."""
+
+    def __init__(self, folder, path):
+        self.folder = folder
+        self.environment = {"PATH": path, "HOME": str(folder), "KUBECONFIG": str(folder / "kubeconfig")}
+        self.running = {}
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for name in list(self.running):
+            self.kill(name)
+
+    def run(self, *command, check=True, text=None):
+        ran = subprocess.run(command, input=text, text=True, capture_output=True, env=self.environment, cwd=self.folder)
+        assert not check or ran.returncode == 0, f"{command}: {ran.stderr}"
+        return ran
+
+    def start(self, name, command, variables=None):
+        with (self.folder / f"{name}.log").open("a") as log:
+            self.running[name] = subprocess.Popen(command, stdout=log, stderr=log, cwd=self.folder,
+                                                  env=self.environment | (variables or {}))
+
+    def stop(self, name):
+        """Returns the exit code."""
+        process = self.running.pop(name)
+        process.terminate()
+        return process.wait(DEADLINE_S)
+
+    def kill(self, name):
+        process = self.running.pop(name)
+        process.kill()
+        process.wait()
+
+    def log(self, name):
+        return (self.folder / f"{name}.log").read_text()
+
+    def wait_until_ready(self, name, probe):
+        def is_ready():
+            assert self.running[name].poll() is None, f"{name} has ended:\n{self.log(name)[-2000:]}"
+            return probe()
+
+        wait_for(name, is_ready)
+
+
+class Kubernetes:
+    """etcd, the API server with RBAC, and the garbage collector, which deletes dependent objects."""
+
+    def __init__(self, processes):
+        self.processes = processes
+        self.token = secrets.token_hex()
+        etcd, peers, self.port = free_ports(3)
+        self.server = f"https://127.0.0.1:{self.port}"
+        self.certificate = processes.folder / "kubernetes.crt"
+        processes.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=kubernetes", "-keyout", "kubernetes.key",
+                      "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE", "-out", self.certificate)
+        (processes.folder / "tokens.csv").write_text(f"{self.token},test,test,system:masters\n")
+        (processes.folder / "kubeconfig").write_text(json.dumps({
+            "apiVersion": "v1", "kind": "Config", "current-context": "test",
+            "clusters": [{"name": "test", "cluster": {"server": self.server, "certificate-authority": str(self.certificate)}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "users": [{"name": "test", "user": {"token": self.token}}]}))
+        context = ssl.create_default_context(cafile=self.certificate)
+        self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
+        etcd, peers = f"http://127.0.0.1:{etcd}", f"http://127.0.0.1:{peers}"
+        processes.start("etcd", ["etcd", f"--listen-client-urls={etcd}", f"--advertise-client-urls={etcd}", f"--listen-peer-urls={peers}",
+                                 f"--initial-advertise-peer-urls={peers}", f"--initial-cluster=default={peers}"])
+        self.api_server = [
+            "kube-apiserver", f"--etcd-servers={etcd}", "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
+            f"--secure-port={self.port}", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
+            f"--tls-cert-file={self.certificate}", "--tls-private-key-file=kubernetes.key", "--token-auth-file=tokens.csv",
+            "--authorization-mode=RBAC", "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
+            f"--service-account-issuer={self.server}", "--service-account-key-file=kubernetes.key",
+            "--service-account-signing-key-file=kubernetes.key"]
+        self.start_api_server()
+
+    def start_api_server(self):
+        def is_ready():
+            with contextlib.suppress(OSError):
+                return self.send("GET", "/readyz")[0] == 200
+
+        self.processes.start("kube-apiserver", self.api_server)
+        self.processes.wait_until_ready("kube-apiserver", is_ready)
+
+    def start_garbage_collector(self):
+        """Start it after the definitions exist, because it looks for new kinds only twice a minute."""
+        self.processes.start("kube-controller-manager", ["kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0",
+                                                         "--leader-elect=false", "--controllers=garbagecollector"])
+
+    def send(self, method, path, body=None, token=None):
+        """Returns the status code and the body."""
+        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        request = urllib.request.Request(self.server + path, body and json.dumps(body).encode(), method=method,
+                                         headers={"Authorization": f"Bearer {token or self.token}", "Content-Type": kind})
+        try:
+            with self.opener.open(request, timeout=DEADLINE_S) as response:
+                return response.status, response.read()
+        except urllib.error.HTTPError as error:
+            return error.code, error.read()
+
+    def call(self, method, path, body=None):
+        """Returns the object, or None if a GET request does not find it."""
+        code, answer = self.send(method, path, body)
+        if (method, code) == ("GET", 404):
+            return None
+        assert code < 300, f"{method} {path}: {answer}"
+        return json.loads(answer)
+
+    def secret(self, namespace, name):
+        """Returns the decoded data, or None."""
+        found = self.call("GET", f"/api/v1/namespaces/{namespace}/secrets/{name}")
+        return found and {key: base64.b64decode(value).decode() for key, value in found["data"].items()}
+
+
+class Node:
+    """A standalone Strom node. `client` is the file with the properties of its administrator."""
+
+    def __init__(self, processes, name, protocol="PLAINTEXT", properties="", client=""):
+        self.processes, self.name = processes, name
+        self.address = f"127.0.0.1:{free_ports(1)[0]}"
+        self.client = processes.folder / f"{name}-client.properties"
+        self.client.write_text(client)
+        (processes.folder / f"{name}.properties").write_text(f"{properties}\nlisteners={protocol}://{self.address}\n")
+        self.start()
+
+    def start(self):
+        self.processes.start(self.name, ["strom", "standalone", f"--data-dir={self.name}", f"--properties={self.name}.properties",
+                                         "--admin=127.0.0.1:0", "--console=none"])
+        self.processes.wait_until_ready(self.name, lambda: self.run("broker", "list", check=False).returncode == 0)
+
+    def run(self, *words, client=None, **options):
+        return self.processes.run("strom", *words, "-b", self.address, f"--command-config={client or self.client}", **options)
+
+    def json(self, *words):
+        return json.loads(self.run(*words, "-o", "json").stdout)
+
+
+def start_operator(kubernetes, node, namespace, deployment, *more):
+    """Runs the container of the Deployment with the token of its service account. Only paths and addresses differ."""
+    processes, folder = kubernetes.processes, kubernetes.processes.folder
+    pod = kubernetes.call("GET", f"/apis/apps/v1/namespaces/{namespace}/deployments/{deployment}")["spec"]["template"]["spec"]
+    request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
+    token = kubernetes.call("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts/{pod['serviceAccountName']}/token", request)
+    account = folder / "service-account"
+    account.mkdir(exist_ok=True)
+    (account / "token").write_text(token["status"]["token"])
+    (account / "ca.crt").write_text(kubernetes.certificate.read_text())
+
+    def local(text):
+        return text.replace("/etc/strom-clients", str(folder)).replace("/run/strom", str(folder))
+
+    def value(variable):
+        source = variable.get("valueFrom", {}).get("secretKeyRef")
+        return kubernetes.secret(namespace, source["name"])[source["key"]] if source else local(variable["value"])
+
+    container = pod["containers"][0]
+    variables = {variable["name"]: value(variable) for variable in container["env"]} | {
+        "STROM_BOOTSTRAP_SERVERS": node.address, "KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(kubernetes.port)}
+    replaced = {word.partition("=")[0] for word in more}
+    given = [word for word in container["args"] if word.partition("=")[0] not in replaced]
+    processes.start("operator", [*map(local, container["command"]), *given, *more, f"--service-account={account}"], variables)
+    return token["status"]["token"]
+
+
+def search_path(strom: pathlib.Path, tools: pathlib.Path) -> str:
+    return os.pathsep.join([str(strom.parent), os.environ["PATH"], str(tools / "bin")])
