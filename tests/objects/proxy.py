@@ -1,6 +1,7 @@
-"""An HTTP proxy in front of an S3 server that disturbs the first attempt at each request."""
+"""An HTTP proxy in front of an S3 server that counts requests, and disturbs the first attempt at each of them."""
 
 import asyncio
+import collections
 import enum
 import threading
 
@@ -20,10 +21,12 @@ class Fault(enum.Enum):
 class Proxy:
     """Listens on `port`, which the kernel chooses, on 127.0.0.1. It ends with the process."""
 
-    def __init__(self, server_port: int, fault: Fault) -> None:
+    def __init__(self, server_port: int, fault: Fault | None = None) -> None:
         self.server_port = server_port
         self.fault = fault
         self.port = 0
+        # By HTTP method.
+        self.requests: collections.Counter[str] = collections.Counter()
         self.disturbed: set[str] = set()
         started = threading.Event()
         threading.Thread(target=lambda: asyncio.run(self.serve(started)), daemon=True).start()
@@ -48,6 +51,7 @@ class Proxy:
         """Serves one request of a connection."""
         head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
         request, *headers = head.rstrip().split("\r\n")
+        self.requests[request.split()[0]] += 1
         lengths = [header.split(":")[1] for header in headers if header.lower().startswith("content-length:")]
         length = int(lengths[0]) if lengths else 0
         fault = self.fault if request not in self.disturbed else None

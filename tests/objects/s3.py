@@ -1,0 +1,126 @@
+"""Installs and runs S3 servers on 127.0.0.1: SeaweedFS and moto."""
+
+import contextlib
+import json
+import os
+import pathlib
+import socket
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Iterator
+from typing import Any
+
+HERE = pathlib.Path(__file__).resolve().parent
+VENV = HERE / ".venv"
+READY_S = 60
+BUCKET = "strom-test"
+KEYS = ("access", "secret")
+
+
+def install() -> str | None:
+    """Installs the servers. Returns an error message."""
+    requirements = HERE / "requirements.txt"
+    installed = VENV / "installed.txt"
+    if installed.exists() and installed.read_text() == requirements.read_text():
+        return None
+    print("objects: installing SeaweedFS and moto into tests/objects/.venv", flush=True)
+    for command in ([sys.executable, "-m", "venv", VENV], [VENV / "bin/pip", "install", "--quiet", "-r", requirements]):
+        made = subprocess.run(command, capture_output=True, text=True, check=False)
+        if made.returncode:
+            return (made.stderr or made.stdout).strip().splitlines()[-1]
+    installed.write_text(requirements.read_text())
+    return None
+
+
+def enter_venv() -> None:
+    """Restarts this program with the Python of the servers, which has boto3."""
+    if pathlib.Path(sys.prefix) != VENV:
+        os.execv(VENV / "bin/python", [str(VENV / "bin/python"), *sys.argv])
+
+
+def free_ports(count: int) -> list[int]:
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
+        for each in sockets:
+            each.bind(("127.0.0.1", 0))
+        return [each.getsockname()[1] for each in sockets]
+
+
+@contextlib.contextmanager
+def server(command: list[str], port: int, log: pathlib.Path, **variables: str) -> Iterator[None]:
+    """Runs a server until the end of the block."""
+    with log.open("w") as output:
+        process = subprocess.Popen(command, stdout=output, stderr=output, env=environment(**variables), cwd=log.parent)
+    try:
+        deadline = time.monotonic() + READY_S
+        while not answers(port):
+            if process.poll() is not None or time.monotonic() > deadline:
+                raise RuntimeError(f"{command[0]} did not start:\n{log.read_text()[-2000:]}")
+            time.sleep(0.1)
+        yield
+    finally:
+        # Its data is not needed any more, and SeaweedFS takes 15 s for a clean stop.
+        process.kill()
+        process.wait()
+
+
+def answers(port: int) -> bool:
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        direct.open(f"http://127.0.0.1:{port}/", timeout=5).close()
+    except urllib.error.HTTPError as error:
+        return error.code < 500
+    except OSError:
+        return False
+    return True
+
+
+def environment(**variables: str) -> dict[str, str]:
+    """The environment without settings for other object stores or for proxies."""
+    foreign = ("AWS_", "GOOGLE_", "AZURE_")
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(foreign)}
+    return {name: value for name, value in kept.items() if not name.lower().endswith("_proxy")} | variables
+
+
+@contextlib.contextmanager
+def seaweedfs(scratch: pathlib.Path, volume_mb: int = 64, volumes: int = 50) -> Iterator[int]:
+    """Yields the port. The server is full once it has this number of volumes."""
+    ports = free_ports(8)
+    access, secret = KEYS
+    identity = {"name": "test", "credentials": [{"accessKey": access, "secretKey": secret}], "actions": ["Admin"]}
+    (scratch / "s3.json").write_text(json.dumps({"identities": [identity]}))
+    names = ["master.port", "master.port.grpc", "volume.port", "volume.port.grpc"]
+    names += ["filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"]
+    command = [str(VENV / "bin/weed"), "server", f"-dir={scratch}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]
+    command += [f"-{name}={port}" for name, port in zip(names, ports, strict=True)]
+    command += ["-s3", f"-s3.config={scratch / 's3.json'}", "-s3.autoCreateBucket=false"]
+    command += ["-s3.port.iceberg=0", "-s3.port.lance=0"]
+    # By default, it reports statistics to its authors.
+    command += ["-master.telemetry=false", f"-master.telemetry.url=http://127.0.0.1:{ports[0]}/"]
+    command += [f"-master.volumeSizeLimitMB={volume_mb}", f"-volume.max={volumes}"]
+    with server(command, ports[-1], scratch / "weed.log"):
+        yield ports[-1]
+
+
+@contextlib.contextmanager
+def moto(scratch: pathlib.Path) -> Iterator[int]:
+    [port] = free_ports(1)
+    command = [str(VENV / "bin/moto_server"), "-H", "127.0.0.1", "-p", str(port)]
+    with server(command, port, scratch / "moto.log"):
+        yield port
+
+
+def client(service: str, port: int) -> Any:
+    import boto3
+
+    access, secret = KEYS
+    return boto3.client(
+        service,
+        endpoint_url=f"http://127.0.0.1:{port}",
+        region_name="us-east-1",
+        aws_access_key_id=access,
+        aws_secret_access_key=secret,
+    )
