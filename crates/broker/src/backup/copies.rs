@@ -3,7 +3,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use strom_config::TieredStorageConfig;
 use strom_locks::Mutex;
@@ -12,19 +11,15 @@ use strom_remote_log::backup::{FinishedCopy, LogCopy, LogCopyId};
 use strom_runtime::random_id;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
 use tokio::sync::Semaphore;
-use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::error::BackupError;
 use super::increments::{IncrementsObject, RecordRange};
 use super::{Backup, BackupStore};
 use crate::partition::{CompactionHold, Partition, led_high_watermark};
-use crate::throttle::Throttle;
 
 /// Logs that are copied at the same time.
 const COPIES_MAX: usize = 2;
-/// A throttled copy checks at this interval for a new rate.
-const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// A compacted log that is to be copied as it was at a restore point.
 pub(super) struct CopyJob {
@@ -45,7 +40,6 @@ enum CopyState {
 pub(super) struct LogCopies {
     states: Mutex<HashMap<TopicIdPartition, CopyState>>,
     permits: Semaphore,
-    throttle: Throttle,
 }
 
 impl Default for LogCopies {
@@ -53,7 +47,6 @@ impl Default for LogCopies {
         LogCopies {
             states: Mutex::default(),
             permits: Semaphore::new(COPIES_MAX),
-            throttle: Throttle::default(),
         }
     }
 }
@@ -150,22 +143,16 @@ impl Backup {
         })
     }
 
-    /// Waits until the copies of all logs together may continue.
-    pub(super) async fn wait_for_rate(&self, mut bytes: u64) {
+    /// Waits as `remote.log.manager.copy.max.bytes.per.second` demands.
+    pub(super) async fn wait_for_rate(&self, bytes: u64) {
         let broker = &self.inner.broker;
-        loop {
+        let rate = || {
             let image = (self.inner.images)();
-            let settings = broker
-                .partitions()
-                .with_layers(&image, TieredStorageConfig::resolve);
-            let rate = settings.upload_bytes_per_second as f64;
-            let now = broker.clock().mono();
-            let left = self.inner.copies.throttle.take(now, bytes, rate).since(now);
-            if left.is_zero() {
-                return;
-            }
-            sleep(left.min(SLEEP_MAX)).await;
-            bytes = 0;
+            let settings = broker.partitions().with_layers(&image, TieredStorageConfig::resolve);
+            settings.upload_bytes_per_second as f64
+        };
+        if let Some(store) = &self.inner.store {
+            store.storage.wait_for_rate(bytes, broker.clock(), rate).await;
         }
     }
 }

@@ -9,11 +9,9 @@ use strom_remote_log::{AbortedTransaction, Event, FOOTER_BYTES_MAX, SegmentIndex
 use strom_runtime::{join, memory_limit};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 
 use super::requests::{RequestError, RequestSender};
 use crate::partition::{Partition, read_for_upload};
-use crate::throttle::Throttle;
 
 /// Memory of one upload: the part that is being sent, and the next one.
 const UPLOAD_BYTES: u64 = 64 << 20;
@@ -22,15 +20,12 @@ const READS_MAX: usize = 2;
 /// An upload ends if the controllers have not confirmed the leadership for this long. The objects of removed topics are
 /// deleted at last after a longer time.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(600);
-/// A throttled upload checks at this interval for a new rate.
-const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// The limits for all uploads of the broker together.
 pub(super) struct UploadLimits {
     uploads: Semaphore,
     uploads_max: Mutex<usize>,
     reads: Semaphore,
-    throttle: Throttle,
 }
 
 impl Default for UploadLimits {
@@ -39,7 +34,6 @@ impl Default for UploadLimits {
             uploads: Semaphore::new(0),
             uploads_max: Mutex::new(0),
             reads: Semaphore::new(READS_MAX),
-            throttle: Throttle::default(),
         }
     }
 }
@@ -120,18 +114,10 @@ impl RequestSender {
     }
 
     /// Waits as `remote.log.manager.copy.max.bytes.per.second` demands.
-    async fn wait_for_rate(&self, mut bytes: u64) {
-        loop {
-            let now = self.partition.clock().mono();
-            let rate = self.logs.settings().upload_bytes_per_second as f64;
-            let until = self.logs.inner.uploads.throttle.take(now, bytes, rate);
-            let left = until.since(now);
-            if left.is_zero() {
-                return;
-            }
-            sleep(left.min(SLEEP_MAX)).await;
-            bytes = 0;
-        }
+    async fn wait_for_rate(&self, bytes: u64) {
+        let rate = || self.logs.settings().upload_bytes_per_second as f64;
+        let storage = &self.logs.inner.storage;
+        storage.wait_for_rate(bytes, self.partition.clock(), rate).await;
     }
 }
 

@@ -5,16 +5,23 @@ use std::time::Duration;
 
 use strom_locks::Mutex;
 use strom_object_store::{Error, ErrorKind, ObjectStore};
+use strom_runtime::Clock;
 use strom_types::Mono;
+use tokio::time::sleep;
 use tracing::{info, warn};
+
+use crate::throttle::Throttle;
 
 /// A store that fails now and then is logged this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// A throttled upload checks at this interval for a new rate.
+const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct RemoteStorage {
     pub(crate) store: ObjectStore,
     pub(crate) cluster_id: Arc<str>,
     failure: Mutex<Failure>,
+    uploads: Throttle,
 }
 
 #[derive(Default)]
@@ -30,6 +37,20 @@ impl RemoteStorage {
             store,
             cluster_id: cluster_id.into(),
             failure: Mutex::default(),
+            uploads: Throttle::default(),
+        }
+    }
+
+    /// Waits until these bytes may be uploaded. Segments and copies of compacted logs share the rate.
+    pub(crate) async fn wait_for_rate(&self, mut bytes: u64, clock: &Clock, bytes_per_second: impl Fn() -> f64) {
+        loop {
+            let now = clock.mono();
+            let left = self.uploads.take(now, bytes, bytes_per_second()).since(now);
+            if left.is_zero() {
+                return;
+            }
+            sleep(left.min(SLEEP_MAX)).await;
+            bytes = 0;
         }
     }
 
