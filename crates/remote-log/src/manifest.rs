@@ -12,7 +12,7 @@ use crate::frame::{FormatError, MANIFEST};
 use crate::names::ManifestId;
 use crate::segment::{RemoteSegment, RetiredSegment};
 
-/// With this many segments in the manifest, uploads wait until retention has removed some.
+/// With this many segments in the manifest, including retired ones, uploads wait until some have expired.
 pub const SEGMENTS_MAX: usize = 1_000_000;
 
 /// The remote part of a partition's log.
@@ -78,6 +78,11 @@ impl Manifest {
     pub fn end(&self) -> Offset {
         let last = self.segments.last().map_or(0, |segment| segment.end_offset);
         last.max(self.log_start)
+    }
+
+    /// Whether another segment could make the manifest too large to be read.
+    pub(crate) fn is_full(&self) -> bool {
+        self.segments.len() + self.retired.len() >= SEGMENTS_MAX
     }
 
     /// The offsets of consecutive segments without gaps between them. Almost always one range.

@@ -8,7 +8,6 @@ use uuid::Uuid;
 use crate::config::RemoteMode;
 use crate::effect::Effect;
 use crate::event::LeaderTime;
-use crate::manifest::SEGMENTS_MAX;
 use crate::names::SegmentId;
 use crate::remote_log::RemoteLog;
 use crate::segment::{RemoteSegment, Upload, UploadedSegment};
@@ -19,7 +18,7 @@ pub(crate) const OPEN_UPLOAD_INTERVAL: Duration = Duration::from_secs(3_600);
 impl RemoteLog {
     pub(crate) fn begin_upload(&mut self, at: LeaderTime, effects: &mut Vec<Effect>) {
         let uploads = matches!(self.config.mode, RemoteMode::Enabled | RemoteMode::BackedUp);
-        if !uploads || self.part.manifest().segments.len() >= SEGMENTS_MAX || !self.upload.may_begin(at.now) {
+        if !uploads || self.part.manifest().is_full() || !self.upload.may_begin(at.now) {
             return;
         }
         let Some((base_offset, end_offset)) = self.next_upload(at.now) else {

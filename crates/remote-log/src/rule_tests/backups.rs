@@ -92,3 +92,21 @@ fn what_an_unclean_election_replaces_is_kept_for_restore_points() {
     let [shared, replaced] = [(10, 20), (20, 30)].map(|(base, end)| ObjectId::from(segment(base, end).id));
     assert!(deleted.contains(&replaced) && !deleted.contains(&shared));
 }
+
+#[test]
+fn retired_segments_count_towards_the_limit_of_a_manifest() {
+    let retired = RetiredSegment {
+        segment: segment(0, 10),
+        removed_at: WallMs(NOW_MS),
+        leader_epochs: Vec::new(),
+    };
+    for (count, expected) in [(SEGMENTS_MAX - 2, vec![(20, 30)]), (SEGMENTS_MAX - 1, vec![])] {
+        let manifest = Manifest {
+            log_start: 10,
+            retired: vec![retired.clone(); count],
+            ..manifest(&[(10, 20)])
+        };
+        let (_, effects) = led(RemoteMode::BackedUp, local(10, 30), Some(manifest));
+        assert_eq!(upload_ranges(&effects), expected, "{count}");
+    }
+}
