@@ -59,6 +59,16 @@ impl RemoteLog {
         stored.or(has_none.then_some(0))
     }
 
+    /// Restore points need no increments for the records below this offset.
+    pub fn uploaded_end(&self) -> Offset {
+        match self.stored() {
+            Some(stored) => stored.remote_end,
+            // Tiered records leave the disks only when every later leader will find them.
+            None if self.config.mode == RemoteMode::Enabled => self.local.start.min(self.part.manifest().end()),
+            None => 0,
+        }
+    }
+
     /// Local records may be deleted below this offset. `Offset::MAX`: there is no limit, as if the topic were not
     /// tiered. A topic that is only backed up need not wait for long.
     pub fn local_deletion_end(&self) -> Offset {

@@ -99,8 +99,7 @@ struct WrittenSegments<'a>(Option<&'a RemoteLog>);
 
 impl UploadedRecords for WrittenSegments<'_> {
     fn end(&self) -> Offset {
-        let stored = self.0.and_then(RemoteLog::stored);
-        stored.map_or(0, |stored| stored.remote_end)
+        self.0.map_or(0, RemoteLog::uploaded_end)
     }
 
     fn has_all(&self, offsets: &Range<Offset>) -> bool {

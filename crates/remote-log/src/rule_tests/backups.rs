@@ -110,3 +110,14 @@ fn retired_segments_count_towards_the_limit_of_a_manifest() {
         assert_eq!(upload_ranges(&effects), expected, "{count}");
     }
 }
+
+#[test]
+fn a_new_leader_needs_no_increments_for_records_that_have_left_its_disk() {
+    let (mut bench, _) = led(RemoteMode::Enabled, local(20, 30), Some(manifest(&[(0, 30)])));
+    assert_eq!((bench.log.stored(), bench.log.uploaded_end()), (None, 20));
+    bench.finish_write();
+    bench.pass_second();
+    assert_eq!(bench.log.uploaded_end(), 30);
+    let (bench, _) = led(RemoteMode::BackedUp, local(20, 30), Some(manifest(&[(0, 30)])));
+    assert_eq!(bench.log.uploaded_end(), 0, "local retention does not wait for uploads");
+}
