@@ -4,6 +4,7 @@
 
 mod backup;
 mod error;
+mod footer;
 mod location;
 mod partition_log;
 mod partition_logs;
@@ -14,6 +15,7 @@ mod timeline;
 
 pub use backup::Backup;
 pub use error::BackupError;
+pub use footer::read_footer;
 pub use partition_log::PartitionLog;
 pub use partition_logs::PartitionLogs;
 pub use record_reader::{RecordReader, StoredRecords};

@@ -59,8 +59,7 @@ impl SegmentFooter {
         })
     }
 
-    /// Reads the bytes `records_len..object_len` of a segment's object. Do not read footers of more than
-    /// [`FOOTER_BYTES_MAX`](crate::FOOTER_BYTES_MAX).
+    /// Reads the bytes of a segment's [`footer_range`](crate::RemoteSegment::footer_range).
     pub fn decode(bytes: &Bytes) -> Result<SegmentFooter, FormatError> {
         let message: v1::RemoteSegmentFooter = FOOTER.decode(bytes)?;
         let index = message.index.iter().map(|entry| IndexEntry {
@@ -89,6 +88,13 @@ impl SegmentFooter {
             true => Ok(footer),
             false => Err(FormatError::Damaged("the index is out of order")),
         }
+    }
+
+    /// The producers at the end of the segment. After an unclean leader election, a segment may end earlier than its
+    /// object, and then they are unknown.
+    pub fn producers_at(self, end_offset: Offset) -> Option<Bytes> {
+        let is_whole = self.index.last().is_none_or(|last| last.base_offset < end_offset);
+        self.producers.filter(|_| is_whole)
     }
 
     /// Where to begin to read in order to find `offset`: at a batch that contains it or an earlier one.

@@ -1,10 +1,13 @@
 //! A segment in the object store.
 
+use std::ops::Range;
+
 use strom_proto::v1;
 use strom_types::{LeaderEpoch, Offset, WallMs};
 use uuid::Uuid;
 
 use crate::epochs;
+use crate::frame::{FOOTER_BYTES_MAX, FormatError};
 use crate::names::SegmentId;
 
 /// A segment that a manifest names. Its object contains record batches as they are on the disks, and then the
@@ -24,6 +27,15 @@ pub struct RemoteSegment {
 }
 
 impl RemoteSegment {
+    /// The bytes of the object that have its footer. Fails if they are too many to read.
+    pub fn footer_range(&self) -> Result<Range<u64>, FormatError> {
+        let (bytes, max) = (self.object_len.saturating_sub(self.records_len), FOOTER_BYTES_MAX);
+        match bytes <= max {
+            true => Ok(self.records_len..self.object_len),
+            false => Err(FormatError::TooLarge { bytes, max }),
+        }
+    }
+
     pub(crate) fn to_proto(self) -> v1::RemoteSegment {
         let (uuid_high, uuid_low) = self.id.uuid.as_u64_pair();
         v1::RemoteSegment {

@@ -5,7 +5,8 @@ use std::mem::take;
 use std::time::Duration;
 
 use bytes::Bytes;
-use strom_remote_log::{FOOTER_BYTES_MAX, PartitionFolder, SegmentFooter};
+use strom_backup::read_footer;
+use strom_remote_log::PartitionFolder;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tokio::time::timeout;
 use tracing::{debug, info};
@@ -62,19 +63,8 @@ impl RemoteLogs {
             return Ok(None);
         };
         for segment in manifest.segments.iter().rev().take(SEGMENTS_MAX) {
-            let name = folder.name(segment.id.into());
-            let range = segment.records_len..segment.object_len;
-            if range.end - range.start > FOOTER_BYTES_MAX {
-                return Ok(None);
-            }
-            let footer = SegmentFooter::decode(&store.get_range(&name, range).await?);
-            let footer = footer.map_err(|error| RequestError::Manifest { name, error })?;
-            // After an unclean leader election, a segment may end earlier than its producers.
-            let is_whole = footer
-                .index
-                .last()
-                .is_none_or(|last| last.base_offset < segment.end_offset);
-            if let Some(producers) = footer.producers.filter(|_| is_whole) {
+            let footer = read_footer(&store, &folder.name(segment.id.into()), segment).await?;
+            if let Some(producers) = footer.producers_at(segment.end_offset) {
                 return Ok(Some((segment.end_offset, producers)));
             }
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use strom_backup::BackupError;
 use strom_log::{LogError, ReadError};
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_remote_log::{
@@ -26,6 +27,8 @@ pub(super) enum RequestError {
     Store(#[from] StoreError),
     #[error("cannot read {name}: {error}")]
     Manifest { name: String, error: FormatError },
+    #[error(transparent)]
+    Footer(#[from] BackupError),
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
-use strom_backup::{PartitionLog, PartitionLogs};
+use futures::future::{join_all, try_join_all};
+use strom_backup::{PartitionLog, PartitionLogs, read_footer};
 use strom_object_store::ObjectStore;
 use strom_remote_log::{
-    FOOTER_BYTES_MAX, Manifest, ManifestId, PartitionFolder, RemoteSegment, SegmentFooter,
+    Manifest, ManifestId, PartitionFolder, RemoteSegment, SegmentFooter,
 };
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tracing::info;
@@ -101,15 +101,19 @@ async fn last_segment(
     segments: &[(&str, RemoteSegment)],
 ) -> Result<Option<LastSegment>, RestoreError> {
     let (mut history, mut last, mut count) = (Vec::new(), None, 0);
-    for some in segments.chunks(REQUESTS_MAX) {
+    'segments: for some in segments.chunks(REQUESTS_MAX) {
         let footers = some
             .iter()
             .map(|(name, segment)| read_footer(store, name, segment));
-        for ((_, segment), footer) in some.iter().zip(try_join_all(footers).await?) {
+        for ((_, segment), footer) in some.iter().zip(join_all(footers).await) {
+            let footer = match footer {
+                // The local log gets the records from here on, which needs no footers.
+                Err(error) if error.is_damage() => break 'segments,
+                footer => footer?,
+            };
             count += 1;
             add_epochs(&mut history, &footer);
-            let is_whole = is_whole(&footer, segment);
-            if let Some(producers) = footer.producers.filter(|_| is_whole) {
+            if let Some(producers) = footer.producers_at(segment.end_offset) {
                 let end = RemoteEnd {
                     offset: segment.end_offset,
                     producers,
@@ -126,27 +130,6 @@ async fn last_segment(
             leader_epochs: history,
         }
     }))
-}
-
-/// After an unclean leader election, a segment may end earlier than its producers.
-fn is_whole(footer: &SegmentFooter, segment: &RemoteSegment) -> bool {
-    let last = footer.index.last();
-    last.is_none_or(|last| last.base_offset < segment.end_offset)
-}
-
-async fn read_footer(
-    store: &ObjectStore,
-    name: &str,
-    segment: &RemoteSegment,
-) -> Result<SegmentFooter, RestoreError> {
-    let range = segment.records_len..segment.object_len;
-    if range.end.saturating_sub(range.start) > FOOTER_BYTES_MAX {
-        return Err(RestoreError::Waiting(format!(
-            "the footer of {name} is too large"
-        )));
-    }
-    let footer = SegmentFooter::decode(&store.get_range(name, range).await?);
-    footer.map_err(|error| RestoreError::Waiting(format!("the footer of {name} cannot be read: {error}")))
 }
 
 /// The objects that an earlier attempt has copied.

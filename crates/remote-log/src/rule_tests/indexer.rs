@@ -128,3 +128,22 @@ fn damaged_or_misplaced_records_are_not_uploaded() {
     damaged[16] = 1;
     assert!(matches!(error(&damaged), IndexError::Header { .. }));
 }
+
+#[test]
+fn a_footer_is_used_only_if_it_is_small_and_describes_the_whole_segment() {
+    let mut segment = segment(0, 10);
+    assert_eq!(segment.footer_range(), Ok(100..110));
+    segment.object_len = segment.records_len + FOOTER_BYTES_MAX + 1;
+    assert!(matches!(segment.footer_range(), Err(FormatError::TooLarge { .. })));
+    let footer = SegmentFooter {
+        index: vec![IndexEntry {
+            base_offset: 8,
+            position: 0,
+            newest_before_ms: -1,
+        }],
+        producers: Some(bytes::Bytes::from_static(b"producers")),
+        ..Default::default()
+    };
+    assert_eq!(footer.clone().producers_at(10), footer.producers);
+    assert_eq!(footer.producers_at(8), None);
+}
