@@ -1,5 +1,5 @@
 //! Metrics of tiered storage: those of Kafka (KIP-405, KIP-963) for each topic in the object store and for all together,
-//! and the errors of the object store.
+//! and the requests and errors of the object store.
 
 use std::fmt;
 
@@ -116,7 +116,7 @@ pub(super) fn write(at: &BrokerSnapshot, out: &mut SeriesWriter<'_>) -> fmt::Res
     let Some(storage) = &at.remote_storage else {
         return Ok(());
     };
-    write_store_errors(storage.store.metrics(), out)?;
+    write_store_requests(storage.store.metrics(), out)?;
     let is_uploaded = |replica: &Replica| replica.partition.remote().is_uploaded();
     let uploaded = at.topics().filter(|replicas| replicas.iter().any(is_uploaded));
     let uploaded: Vec<&[Replica]> = uploaded.collect();
@@ -150,7 +150,14 @@ pub(super) fn write(at: &BrokerSnapshot, out: &mut SeriesWriter<'_>) -> fmt::Res
     Ok(())
 }
 
-fn write_store_errors(metrics: &StoreMetrics, out: &mut SeriesWriter<'_>) -> fmt::Result {
+fn write_store_requests(metrics: &StoreMetrics, out: &mut SeriesWriter<'_>) -> fmt::Result {
+    let requests = RequestKind::ALL.map(|request| ([("operation", request.name())], metrics.requests(request)));
+    out.counters(
+        "strom_broker_object_store_requests",
+        "Requests to the object store, retries included",
+        None,
+        requests.into_iter(),
+    )?;
     let kinds = RequestKind::ALL
         .into_iter()
         .flat_map(|request| ErrorKind::ALL.map(|error| (request, error)));

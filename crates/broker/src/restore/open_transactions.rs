@@ -1,17 +1,17 @@
 //! Ends the transactions that were open at the restore point of a restored topic. Their coordinators do not know the new
 //! topic. In a restored cluster, they end the transactions themselves.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use strom_backup::{Backup, PartitionLogs};
+use strom_backup::PartitionLogs;
 use strom_log::ProducerState;
 use strom_metadata::{Image, TopicRestore};
 use strom_records::{ControlMarker, MarkerKind, original_producer_id};
-use strom_remote_log::backup::RestorePoint;
 use strom_runtime::join;
 use strom_transactions::TopicPartition;
-use strom_types::{LeaderEpoch, TRANSACTION_STATE_TOPIC, TopicIdPartition};
+use strom_types::{LeaderEpoch, TRANSACTION_STATE_TOPIC, TopicId, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
@@ -21,7 +21,29 @@ use crate::partition::{Ack, Partition, TxnMarker};
 use crate::transactions::DecidedTransactions;
 
 /// The leader epoch in which each restored partition was checked.
-pub(super) type CheckedEpochs = BTreeMap<TopicIdPartition, LeaderEpoch>;
+type CheckedEpochs = BTreeMap<TopicIdPartition, LeaderEpoch>;
+
+/// What this broker has done and read so far.
+#[derive(Default)]
+pub(super) struct OpenTransactions {
+    checked: CheckedEpochs,
+    /// By restored topic. They are read once for all of its partitions.
+    decisions: BTreeMap<TopicId, Decisions>,
+}
+
+impl OpenTransactions {
+    /// Frees memory. Call this when no partition is being restored.
+    pub(super) fn forget_decisions(&mut self) {
+        self.decisions.clear();
+    }
+}
+
+/// What the coordinators had decided at a restore point.
+struct Decisions {
+    /// The name by which they know the topic.
+    topic: String,
+    transactions: DecidedTransactions,
+}
 
 /// A partition of a topic that was restored beside others.
 struct LedCopy {
@@ -33,19 +55,19 @@ struct LedCopy {
 impl Restores {
     /// Checks the restored partitions that this broker leads, once in each leader epoch. Returns whether some have to be
     /// tried again.
-    pub(super) async fn end_open_transactions(&self, image: &Image, checked: &mut CheckedEpochs) -> bool {
+    pub(super) async fn end_open_transactions(&self, image: &Image, known: &mut OpenTransactions) -> bool {
         let mut has_failed = false;
         for LedCopy {
             partition,
             epoch,
             restore,
-        } in self.led_copies(image, checked)
+        } in self.led_copies(image, &known.checked)
         {
             let key = partition.key();
-            match self.end_transactions_of(&partition, epoch, &restore).await {
+            match self.end_transactions_of(&partition, epoch, &restore, known).await {
                 Ok(()) => {
                     self.progress().solved(&self.name_of(key));
-                    checked.insert(key, epoch);
+                    known.checked.insert(key, epoch);
                 }
                 Err(error) => {
                     has_failed = true;
@@ -91,6 +113,7 @@ impl Restores {
         partition: &Arc<Partition>,
         epoch: LeaderEpoch,
         restore: &TopicRestore,
+        known: &mut OpenTransactions,
     ) -> Result<(), RestoreError> {
         let log = partition.log();
         let mut open = join(spawn_blocking(move || log.producer_states())).await?;
@@ -100,38 +123,33 @@ impl Restores {
         if open.is_empty() {
             return Ok(());
         }
-        let (backup, point) = self.sources.find(&restore.origin).await?;
-        let (_, metadata) = backup.metadata(point.metadata).await?;
-        let topic = metadata.topic(restore.topic).map_or("", |topic| &*topic.name);
+        let decisions = match known.decisions.entry(partition.key().topic_id) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(self.read_decisions(restore).await?),
+        };
         let named = TopicPartition {
-            topic: topic.to_owned(),
+            topic: decisions.topic.clone(),
             partition: partition.key().partition,
         };
-        let coordinators = metadata.topic_by_name(TRANSACTION_STATE_TOPIC);
-        let coordinators = coordinators.into_iter().flat_map(|topic| {
-            let partitions = topic.partitions.keys();
-            partitions.map(|partition| TopicIdPartition::new(topic.id, *partition))
-        });
-        let coordinators: BTreeSet<TopicIdPartition> = coordinators.collect();
-        let decided = self
-            .decided_transactions(backup, point, coordinators, restore)
-            .await?;
         for producer in open {
             let original = original_producer_id(producer.producer_id);
-            let commits = original.is_some_and(|id| decided.is_committed(id, &named));
+            let commits = original.is_some_and(|id| decisions.transactions.is_committed(id, &named));
             self.write_marker(partition, epoch, &producer, commits).await?;
         }
         Ok(())
     }
 
-    /// Reads what the coordinators had decided.
-    async fn decided_transactions(
-        &self,
-        backup: Backup,
-        point: RestorePoint,
-        mut coordinators: BTreeSet<TopicIdPartition>,
-        restore: &TopicRestore,
-    ) -> Result<DecidedTransactions, RestoreError> {
+    /// Reads all of `__transaction_state` in the backup.
+    async fn read_decisions(&self, restore: &TopicRestore) -> Result<Decisions, RestoreError> {
+        let (backup, point) = self.sources.find(&restore.origin).await?;
+        let (_, metadata) = backup.metadata(point.metadata).await?;
+        let topic = metadata.topic(restore.topic).map_or("", |topic| &*topic.name);
+        let coordinators = metadata.topic_by_name(TRANSACTION_STATE_TOPIC);
+        let coordinators = coordinators.into_iter().flat_map(|topic| {
+            let partitions = topic.partitions.keys();
+            partitions.map(|partition| TopicIdPartition::new(topic.id, *partition))
+        });
+        let mut coordinators: BTreeSet<TopicIdPartition> = coordinators.collect();
         let may_miss = self.may_miss(restore);
         let mut decided = DecidedTransactions::default();
         while !coordinators.is_empty() {
@@ -156,7 +174,10 @@ impl Restores {
                 }
             }
         }
-        Ok(decided)
+        Ok(Decisions {
+            topic: topic.to_owned(),
+            transactions: decided,
+        })
     }
 
     async fn write_marker(

@@ -1,11 +1,13 @@
 //! Restores the partitions for which this broker is responsible, and reports them to the controllers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use std::vec;
 
+use futures::FutureExt;
 use futures::future::join_all;
 use strom_backup::PartitionLogs;
 use strom_client::RetrySafety;
@@ -21,7 +23,7 @@ use tracing::{info, warn};
 
 use super::cluster::CLUSTER;
 use super::filling::LogFilling;
-use super::open_transactions::CheckedEpochs;
+use super::open_transactions::OpenTransactions;
 use super::sources::RestoreError;
 use super::{CALL_TIMEOUT, RETRY_PAUSE, Restores};
 use crate::append_backpressure::AppendBackpressure;
@@ -69,7 +71,7 @@ impl Restores {
         let mut applied = self.broker.applied().subscribe();
         let attempts = Arc::new(Mutex::new(Attempts::default()));
         let mut jobs = JoinSet::new();
-        let mut checked = CheckedEpochs::default();
+        let mut transactions = OpenTransactions::default();
         loop {
             let image = self.broker.metadata().image();
             let mut has_failed = false;
@@ -78,7 +80,7 @@ impl Restores {
                     let (this, attempts) = (self.clone(), attempts.clone());
                     jobs.spawn(async move { this.restore_all(job, &attempts).await });
                 }
-                has_failed = self.end_open_transactions(&image, &mut checked).await;
+                has_failed = self.end_open_transactions(&image, &mut transactions).await;
             }
             // One look for many changes.
             sleep(LOOK_INTERVAL).await;
@@ -86,6 +88,7 @@ impl Restores {
             if !has_more {
                 // The topics were deleted, or other brokers have restored them.
                 self.progress().keep_only(CLUSTER);
+                transactions.forget_decisions();
             }
             tokio::select! {
                 changed = applied.changed() => if changed.is_err() { return },
@@ -129,7 +132,7 @@ impl Restores {
     /// Restores partitions from the same restore point.
     async fn restore_all(&self, mut job: Vec<PendingPartition>, attempts: &Mutex<Attempts>) {
         while !job.is_empty() {
-            let logs = match self.open_logs(&job).await {
+            let logs = match catch_panic(self.open_logs(&job)).await {
                 Ok(logs) => logs,
                 Err(error) => {
                     let problem = error.to_string();
@@ -180,7 +183,7 @@ impl Restores {
         logged: &AtomicUsize,
     ) -> bool {
         let name = self.name_of(pending.key);
-        let Err(error) = self.try_restore_partition(pending, logs).await else {
+        let Err(error) = catch_panic(self.try_restore_partition(pending, logs)).await else {
             self.progress().solved(&name);
             return true;
         };
@@ -287,9 +290,26 @@ impl PendingPartition {
     }
 }
 
+/// A panic is a failure like any other. Otherwise, the job would end, and its partitions would count as running forever.
+async fn catch_panic<T>(attempt: impl Future<Output = Result<T, RestoreError>>) -> Result<T, RestoreError> {
+    let outcome = AssertUnwindSafe(attempt).catch_unwind().await;
+    outcome.unwrap_or(Err(RestoreError::Panicked))
+}
+
 /// Whether more topics of the same restore point follow. They are restored together.
 fn is_incomplete(image: &Image) -> bool {
     image
         .restored_cluster()
         .is_some_and(|restored| !restored.is_complete)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_on_a_blocking_thread_is_a_failed_attempt() {
+        let attempt = join(spawn_blocking(|| -> Result<(), RestoreError> { panic!("a bug") }));
+        assert!(matches!(catch_panic(attempt).await, Err(RestoreError::Panicked)));
+    }
 }

@@ -37,6 +37,8 @@ pub(super) enum RestoreError {
     Store(#[from] strom_object_store::Error),
     #[error(transparent)]
     Time(#[from] InvalidRestoreTime),
+    #[error("an internal error occurred, which the log shows")]
+    Panicked,
     #[error("{0}")]
     Waiting(String),
     #[error(transparent)]
@@ -47,7 +49,8 @@ pub(super) enum RestoreError {
     Controller(#[from] CallError),
 }
 
-fn ranges(missing: &[std::ops::Range<Offset>]) -> String {
+/// Names ranges of offsets, such as `0 to 4, 10 to 19`.
+pub(super) fn ranges(missing: &[std::ops::Range<Offset>]) -> String {
     let ranges = missing
         .iter()
         .map(|offsets| format!("{} to {}", offsets.start, offsets.end - 1));
