@@ -1,6 +1,7 @@
 //! The backup of one cluster.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use strom_metadata::Image;
 use strom_object_store::ObjectStore;
@@ -47,12 +48,32 @@ impl Backup {
                 });
             points.extend(ids);
         }
-        let newest = points.iter().max().copied();
-        let interval = match newest {
-            Some(newest) => self.restore_point(newest).await?.interval,
-            None => Default::default(),
-        };
+        points.sort_unstable();
+        let interval = self.interval(&points).await?;
         Ok(Timeline::new(points, interval))
+    }
+
+    /// The interval at the newest restore point that can be read. A damaged one must not hide all others.
+    async fn interval(&self, points: &[RestorePointId]) -> Result<Duration, BackupError> {
+        let mut outcome = Ok(Duration::ZERO);
+        for id in points.iter().rev() {
+            outcome = self.restore_point(*id).await.map(|point| point.interval);
+            if !outcome.as_ref().is_err_and(BackupError::is_damage) {
+                break;
+            }
+        }
+        outcome
+    }
+
+    /// Whether there are restore points. Reads none of them.
+    pub async fn has_restore_points(&self) -> Result<bool, BackupError> {
+        let mut listing = self.store.list(&self.folder.points());
+        while let Some(page) = listing.next_page().await? {
+            if !page.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The restore point that holds at this time. `None` = the newest one.

@@ -297,3 +297,19 @@ async fn a_backup_is_found_with_and_without_the_id_of_its_cluster() {
         .unwrap_err();
     assert!(matches!(error, BackupError::NoBackup { .. }), "{error}");
 }
+
+#[tokio::test]
+async fn a_damaged_restore_point_does_not_hide_the_others() {
+    let TestBackup { backup, .. } = TestBackup::write(10).await;
+    let intact = backup.find(None).await.unwrap();
+    let damaged = RestorePointId {
+        index: MetadataOffset(POINT.get() + 1),
+        time: WallMs(intact.id.time.0 + 1_000),
+        previous_until: None,
+    };
+    let name = backup.folder.name(damaged.into());
+    backup.store.put(&name, Bytes::from_static(b"x")).await.unwrap();
+    assert_eq!(backup.find(Some(intact.id.time)).await.unwrap(), intact);
+    let error = backup.find(None).await.unwrap_err();
+    assert!(error.to_string().contains(&name), "{error}");
+}

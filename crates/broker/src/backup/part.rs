@@ -7,6 +7,7 @@ use std::time::Duration;
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_proto::v1;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
+use strom_remote_log::FormatError;
 use strom_remote_log::backup::{IncrementsId, RestorePoint, RestorePointId, encode_report};
 use strom_runtime::{join, random_id};
 use strom_types::{BrokerId, MetadataOffset, TopicIdPartition, WallMs};
@@ -186,8 +187,15 @@ impl Backup {
             }
             content => content?,
         };
-        let point = RestorePoint::decode(&content).map_err(|error| BackupError::Format { name, error })?;
-        let point = Arc::new(point);
+        let point = match RestorePoint::decode(&content) {
+            Ok(point) => Arc::new(point),
+            Err(error @ FormatError::NewerVersion { .. }) => return Err(BackupError::Format { name, error }),
+            // Otherwise, there would never be a next one.
+            Err(error) => {
+                warn!(%name, %error, "the last restore point in the object store is damaged");
+                return Ok(None);
+            }
+        };
         self.inner.state.lock().last = Some(point.clone());
         Ok(Some(point))
     }
