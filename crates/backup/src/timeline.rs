@@ -179,4 +179,14 @@ mod tests {
         let error = Timeline::default().find(None).unwrap_err();
         assert_eq!(error.to_string(), "the backup has no restore points yet");
     }
+
+    #[test]
+    fn the_newest_restore_point_is_found_after_the_clock_was_corrected() {
+        let timeline = timeline(&[(100, 0), (90_000, 100), (120, 90_000), (130, 120)]);
+        let index = |second: Option<i64>| {
+            let found = timeline.find(second.map(|second| WallMs(second * SECOND)));
+            found.unwrap().index.get()
+        };
+        assert_eq!([None, Some(110), Some(125), Some(90_000)].map(index), [4, 1, 3, 2]);
+    }
 }

@@ -8,7 +8,7 @@ use strom_remote_log::PartitionFolder;
 use strom_remote_log::backup::{
     BackupFolder, BackupObjectId, LogCopy, NeededObjects, RestorePoint, RestorePointId, is_expired,
 };
-use strom_types::TopicIdPartition;
+use strom_types::{TopicIdPartition, WallMs};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -54,18 +54,9 @@ impl Backup {
             return Ok(0);
         };
         let (requests, folder) = (store.requests(), store.folder());
-        let (now, retention) = (self.inner.broker.clock().wall(), self.retention());
-        let mut points: Vec<RestorePointId> = Vec::new();
-        for object in list(&requests, &folder, &folder.points()).await? {
-            if let BackupObjectId::RestorePoint(id) = object {
-                points.push(id);
-            }
-        }
-        points.sort_unstable();
-        points.retain(|id| id.index < newest.id.index);
-        let (expired, kept): (Vec<_>, Vec<_>) = points
-            .into_iter()
-            .partition(|id| is_expired(id.time, retention, now));
+        let now = self.inner.broker.context().expiry_clock().now();
+        let points = list(&requests, &folder, &folder.points()).await?;
+        let (expired, kept) = divide(&points, newest.id, self.retention(), now);
         let oldest = match kept.first() {
             Some(id) => read(&requests, &folder, *id).await?,
             None => newest.as_ref().clone(),
@@ -83,8 +74,8 @@ impl Backup {
             folder.increments(true),
         ] {
             let objects = list(&requests, &folder, &kind).await?;
-            let unneeded = objects.iter().filter(|object| !needed.contain(object));
-            names.extend(unneeded.map(|object| folder.name(*object)));
+            let unneeded = objects.iter().filter(|(object, _)| !needed.contain(object));
+            names.extend(unneeded.map(|(object, _)| folder.name(*object)));
         }
         deleted += names.len() + expired.len();
         requests.delete(names).await?;
@@ -97,15 +88,35 @@ impl Backup {
     }
 }
 
+/// Divides the restore points before the newest one into expired and kept ones, oldest first. The clock of the object
+/// store must agree with `now`, so that one wrong clock cannot delete the whole backup.
+fn divide(
+    listed: &[(BackupObjectId, WallMs)],
+    newest: RestorePointId,
+    retention: Duration,
+    now: WallMs,
+) -> (Vec<RestorePointId>, Vec<RestorePointId>) {
+    let store_time = listed.iter().map(|(_, modified)| *modified).max();
+    let now = store_time.map_or(now, |time| time.min(now));
+    let points = listed.iter().filter_map(|(object, _)| match object {
+        BackupObjectId::RestorePoint(id) if id.index < newest.index => Some(*id),
+        _ => None,
+    });
+    let mut points: Vec<RestorePointId> = points.collect();
+    points.sort_unstable();
+    points.into_iter().partition(|id| is_expired(id.time, retention, now))
+}
+
+/// The objects, and when the store received them.
 async fn list(
     store: &ObjectStore,
     folder: &BackupFolder,
     kind: &str,
-) -> Result<Vec<BackupObjectId>, BackupError> {
+) -> Result<Vec<(BackupObjectId, WallMs)>, BackupError> {
     let mut found = Vec::new();
     let mut objects = store.list(kind);
     while let Some(page) = objects.next_page().await? {
-        found.extend(page.iter().filter_map(|object| folder.parse(&object.name)));
+        found.extend(page.iter().filter_map(|object| Some((folder.parse(&object.name)?, object.modified))));
     }
     Ok(found)
 }
@@ -163,4 +174,28 @@ async fn delete_copies_before(
     let count = old.len();
     requests.delete(old.into_iter().collect()).await?;
     Ok(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_types::MetadataOffset;
+
+    use super::*;
+
+    #[test]
+    fn a_clock_that_jumps_ahead_deletes_no_restore_points() {
+        let day = |day: u64| WallMs(i64::try_from(day).unwrap() * 86_400_000);
+        let points = [1, 5, 10].map(|number| RestorePointId {
+            index: MetadataOffset(number),
+            time: day(number),
+            previous_until: None,
+        });
+        let week = Duration::from_secs(7 * 86_400);
+        let expected = (vec![points[0]], vec![points[1]]);
+        let mut listed = points.map(|id| (id.into(), id.time));
+        assert_eq!(divide(&listed, points[2], week, day(10)), expected);
+        assert_eq!(divide(&listed, points[2], week, day(400)), expected, "the broker's");
+        listed[2].1 = day(400);
+        assert_eq!(divide(&listed, points[2], week, day(10)), expected, "the store's");
+    }
 }

@@ -91,6 +91,7 @@ impl Backup {
             metadata: MetadataOffset(taken.metadata_index),
             interval: Duration::from_millis(u64::try_from(taken.interval_ms).unwrap_or(0)),
             retention: self.retention(),
+            now: self.inner.broker.context().expiry_clock().now(),
         };
         let existing = image
             .partitions()

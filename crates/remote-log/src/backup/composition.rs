@@ -35,6 +35,8 @@ pub struct RestorePointHead {
     pub interval: Duration,
     /// `strom.backup.retention.ms`.
     pub retention: Duration,
+    /// The writer's time by which data expires. The time of `id` is the controller's, whose clock may have jumped.
+    pub now: WallMs,
 }
 
 /// What a broker reports to the writer.
@@ -130,17 +132,20 @@ struct KeptByLoss<'a> {
     previous: Option<&'a RestorePoint>,
     /// The oldest one needed from now on.
     first: Option<MetadataOffset>,
+    /// The earlier one of the two clocks.
     now: WallMs,
-    retention_ms: i64,
+    /// How long to keep increments from now on, by the later one.
+    until: WallMs,
 }
 
 impl<'a> KeptByLoss<'a> {
     fn new(head: &RestorePointHead, previous: Option<&'a RestorePoint>) -> Self {
+        let retention_ms = i64::try_from(head.retention.as_millis()).unwrap_or(i64::MAX);
         KeptByLoss {
             previous,
             first: None,
-            now: head.id.time,
-            retention_ms: i64::try_from(head.retention.as_millis()).unwrap_or(i64::MAX),
+            now: head.id.time.min(head.now),
+            until: WallMs(head.id.time.max(head.now).0.saturating_add(retention_ms)),
         }
     }
 
@@ -164,7 +169,7 @@ impl<'a> KeptByLoss<'a> {
             let new = KeptIncrements {
                 first,
                 last: previous.id.index,
-                until: WallMs(self.now.0.saturating_add(self.retention_ms)),
+                until: self.until,
             };
             // The new one lasts longer than all others.
             kept.retain(|kept| kept.first < new.first || kept.last > new.last);
@@ -209,15 +214,17 @@ mod tests {
     }
 
     fn head(index: u64) -> RestorePointHead {
+        let time = WallMs(i64::try_from(index).unwrap() * 1_000);
         RestorePointHead {
             id: RestorePointId {
                 index: MetadataOffset(index),
-                time: WallMs(i64::try_from(index).unwrap() * 1_000),
+                time,
                 previous_until: None,
             },
             metadata: MetadataOffset(1),
             interval: Duration::from_secs(1),
             retention: Duration::from_secs(100),
+            now: time,
         }
     }
 
@@ -270,5 +277,19 @@ mod tests {
         let later =
             RestorePoint::compose(&head(120), existing(&[1]).into_iter(), later, Some(&third)).unwrap();
         assert_eq!(later.kept_increments, [replaced]);
+    }
+
+    #[test]
+    fn a_controller_whose_clock_jumps_does_not_give_up_increments() {
+        let first = BTreeMap::from([reported(1, end(5, 10), false)]);
+        let first = RestorePoint::compose(&head(10), [(key(1), true)].into_iter(), first, None).unwrap();
+        let next = |index, time, previous: &RestorePoint| {
+            let mut head = head(index);
+            head.id.time = WallMs(time);
+            RestorePoint::compose(&head, std::iter::empty(), BTreeMap::new(), Some(previous)).unwrap()
+        };
+        let behind = next(20, 0, &first);
+        assert_eq!(behind.kept_increments[0].until, WallMs(120_000));
+        assert_eq!(next(30, 9_000_000, &behind).kept_increments, behind.kept_increments);
     }
 }

@@ -336,6 +336,7 @@ impl BackupParticipant<'_> {
             metadata,
             interval: Duration::from_secs(1),
             retention: RETENTION,
+            now: upload.id.time,
         };
         let existing = image
             .partitions()
