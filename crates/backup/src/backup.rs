@@ -65,15 +65,16 @@ impl Backup {
         outcome
     }
 
-    /// Whether there are restore points. Reads none of them.
-    pub async fn has_restore_points(&self) -> Result<bool, BackupError> {
+    /// Fails with [`BackupError::InUse`] if there are restore points. For a cluster that has not written any.
+    pub async fn check_unused(&self) -> Result<(), BackupError> {
         let mut listing = self.store.list(&self.folder.points());
         while let Some(page) = listing.next_page().await? {
             if !page.is_empty() {
-                return Ok(true);
+                let cluster_id = self.cluster_id.to_string();
+                return Err(BackupError::InUse { cluster_id });
             }
         }
-        Ok(false)
+        Ok(())
     }
 
     /// The restore point that holds at this time. `None` = the newest one.

@@ -20,6 +20,11 @@ pub enum BackupError {
         .cluster_ids.join(", "), .cluster_ids.first().map_or("", String::as_str)
     )]
     SeveralClusters { url: String, cluster_ids: Vec<String> },
+    #[error(
+        "the object store has the backup of another cluster with the id {cluster_id}, which this cluster would overwrite. \
+         Change the prefix in strom.object.store.url, or start again with another strom.cluster.id"
+    )]
+    InUse { cluster_id: String },
     #[error(transparent)]
     NoRestorePoint(#[from] NoRestorePoint),
     #[error("the object {name} cannot be read: {error}")]
@@ -46,6 +51,7 @@ impl BackupError {
             BackupError::Settings(_)
             | BackupError::NoBackup { .. }
             | BackupError::SeveralClusters { .. }
+            | BackupError::InUse { .. }
             | BackupError::NoRestorePoint(_) => false,
         }
     }

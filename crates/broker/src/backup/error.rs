@@ -10,6 +10,8 @@ use thiserror::Error;
 pub(crate) enum BackupError {
     #[error("it has no strom.object.store.url")]
     NoStore,
+    #[error("{0}")]
+    FirstPoint(String),
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("cannot read {name}: {error}")]

@@ -33,9 +33,8 @@ pub(super) struct HeldPartitions {
 impl Backup {
     /// Stops the high watermarks. Returns whether a partition has changed since the last restore point.
     pub(super) async fn hold(&self, hold: u64, begin: v1::BeginHold) -> Result<bool, BackupError> {
-        if self.inner.store.is_none() {
-            return Err(BackupError::NoStore);
-        }
+        let store = self.inner.store.as_ref().ok_or(BackupError::NoStore)?;
+        self.check_first_point(store)?;
         self.follow_stored(begin.stored);
         let index = MetadataOffset(begin.metadata_index);
         let mut applied = self.inner.broker.applied().subscribe();

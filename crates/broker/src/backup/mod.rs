@@ -6,6 +6,7 @@ mod cleanup;
 mod controller_stream;
 mod copies;
 mod error;
+mod first_point;
 mod hold;
 mod increments;
 mod part;
@@ -29,6 +30,7 @@ use crate::broker::Broker;
 use crate::broker_context::Images;
 use crate::remote_log::RemoteStorage;
 use copies::LogCopies;
+use first_point::FolderCheck;
 use hold::HeldPartitions;
 use part::StoredPart;
 use writer::CollectedParts;
@@ -69,6 +71,7 @@ struct State {
     last: Option<Arc<RestorePoint>>,
     /// When this broker looked for expired objects last.
     cleaned_at: Option<Instant>,
+    folder: FolderCheck,
 }
 
 /// What a leader remembers of its partition. It is valid in one leader epoch.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use prost::Message;
-use strom_backup::Backup;
+use strom_backup::{Backup, BackupError};
 use strom_client::RetrySafety;
 use strom_metadata::{Image, RestoreOrigin};
 use strom_proto::v1;
@@ -57,7 +57,10 @@ impl Restores {
         let point = match image.restored_cluster() {
             // Another broker has begun.
             Some(restored) => self.sources.find(&restored.origin).await?.1,
-            None => backup.find(restore_time(settings)?).await?,
+            None => {
+                self.check_own_folder(backup, &image).await?;
+                backup.find(restore_time(settings)?).await?
+            }
         };
         let (copy, metadata) = backup.metadata(point.metadata).await?;
         let replicas = metadata
@@ -71,6 +74,21 @@ impl Restores {
             )));
         }
         self.create_all(backup, &point, copy.records).await
+    }
+
+    /// An earlier restore may have used this cluster id. Its objects have the same topic ids and leader epochs, so they
+    /// would be taken for this cluster's own.
+    async fn check_own_folder(&self, source: &Backup, image: &Image) -> Result<(), RestoreError> {
+        // The controllers explain why the cluster of the backup, or one with topics, cannot be restored.
+        let is_new = |own: &&Backup| own.cluster_id() != source.cluster_id() && image.topic_count() == 0;
+        let Some(own) = self.sources.own.as_ref().filter(is_new) else {
+            return Ok(());
+        };
+        match own.check_unused().await {
+            Err(error @ BackupError::InUse { .. }) if image.restore_point().is_none() => Err(error.into()),
+            // A restore does not need the cluster's own object store.
+            _ => Ok(()),
+        }
     }
 
     /// Waits until this broker has to create the topics, and returns the brokers in service. `None`: the cluster has them.
