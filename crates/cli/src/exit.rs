@@ -52,6 +52,9 @@ pub(crate) enum Error {
     Profile(#[from] ProfileError),
     #[error("{message}")]
     Failed { message: String, hint: Option<String> },
+    /// The command has stopped waiting. The operation may still complete.
+    #[error("{message}")]
+    Stalled { message: String, hint: String },
     #[error("{0}")]
     Unhealthy(String),
     #[error("{what}: {source}")]
@@ -92,6 +95,7 @@ impl Error {
                 other => other,
             },
             Self::Usage(_) | Self::Profile(_) => ExitCode::Usage,
+            Self::Stalled { .. } => ExitCode::Timeout,
             Self::Unhealthy(_) => ExitCode::Unhealthy,
             Self::Partly { code, .. } => *code,
         }
@@ -102,6 +106,7 @@ impl Error {
         match self {
             Self::Kafka(error) => error.hint(),
             Self::Failed { hint, .. } => hint.as_deref(),
+            Self::Stalled { hint, .. } => Some(hint),
             Self::Unknown(error) => error.hint(),
             _ => None,
         }

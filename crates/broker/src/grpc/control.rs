@@ -203,9 +203,7 @@ impl BrokerControl for Control {
     ) -> Reply<v1::DescribeLogDirsReply> {
         let request = request.into_inner();
         self.blocking(move |this| {
-            let is_requested = |partition: &Partition| {
-                request.all || request.partitions.contains(&partition_key(partition.key()))
-            };
+            let is_requested = |key| request.all || request.partitions.contains(&partition_key(key));
             v1::DescribeLogDirsReply {
                 directories: log_dirs::describe(&this.broker, &is_requested),
             }

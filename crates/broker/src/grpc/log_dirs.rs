@@ -5,7 +5,7 @@ use std::path::Path;
 use strom_log::LogDir;
 use strom_proto::convert::{partition_key, topic_id_partition};
 use strom_proto::v1;
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, TopicIdPartition};
 
 use crate::broker::Broker;
 use crate::disk_space::DiskSpace;
@@ -14,10 +14,10 @@ use crate::partition::Partition;
 /// Describes the log directories with the requested partitions. As in Kafka, an offline directory has only an error.
 pub(super) fn describe(
     broker: &Broker,
-    is_requested: &dyn Fn(&Partition) -> bool,
+    is_requested: &dyn Fn(TopicIdPartition) -> bool,
 ) -> Vec<v1::LogDirDescription> {
     let mut hosted = broker.partitions().all();
-    hosted.retain(|partition| is_requested(partition));
+    hosted.retain(|partition| is_requested(partition.key()));
     let image = broker.metadata().image();
     let online = broker.dirs().online().map(|dir| {
         let here = hosted
@@ -53,22 +53,25 @@ fn partition_of(partition: &Partition) -> v1::LogDirPartition {
     }
 }
 
-/// Logs that are being copied to the directory.
+/// Logs that are being copied to the directory, from another one or from a backup.
 fn copies<'a>(
     broker: &'a Broker,
     dir: &'a LogDir,
-    is_requested: &'a dyn Fn(&Partition) -> bool,
+    is_requested: &'a dyn Fn(TopicIdPartition) -> bool,
 ) -> impl Iterator<Item = v1::LogDirPartition> + 'a {
-    dir.future_logs().into_iter().filter_map(move |key| {
-        let partition = broker
-            .partitions()
-            .get(key)
-            .filter(|partition| is_requested(partition))?;
+    let restoring = broker.partitions().restoring();
+    let requested = dir.future_logs().into_iter().filter(move |key| is_requested(*key));
+    requested.filter_map(move |key| {
         let copy = dir.get(key).map(|log| log.extent()).unwrap_or_default();
+        let end = match broker.partitions().get(key) {
+            Some(partition) => partition.log().log_end_offset(),
+            None if restoring.binary_search(&key).is_ok() => copy.end,
+            None => return None,
+        };
         Some(v1::LogDirPartition {
             key: Some(partition_key(key)),
             size_bytes: i64::try_from(copy.size_bytes).unwrap_or(i64::MAX),
-            offset_lag: (partition.log().log_end_offset() - copy.end).max(0),
+            offset_lag: (end - copy.end).max(0),
             future: true,
         })
     })

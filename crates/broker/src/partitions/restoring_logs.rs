@@ -57,7 +57,7 @@ impl Partitions {
         self.delete_logs(&gone);
     }
 
-    /// The partitions of this broker that are being restored, here or on another broker.
+    /// The partitions of this broker that are being restored, here or on another broker, in ascending order.
     pub(crate) fn restoring(&self) -> Vec<TopicIdPartition> {
         self.restoring.0.lock().iter().copied().collect()
     }

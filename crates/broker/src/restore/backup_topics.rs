@@ -1,21 +1,32 @@
 //! Looks up topics and times in the cluster's own backup, for gateways and their clients.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_backup::{Backup, Timeline};
-use strom_metadata::{ConfigResource, RestoreOrigin};
+use futures::{StreamExt, stream};
+use strom_backup::{Backup, BackupError, PartitionLog, PartitionLogs, Timeline};
+use strom_metadata::{ConfigResource, RestoreOrigin, TopicImage};
 use strom_proto::convert::{service_error, topic_id_bytes};
 use strom_proto::v1;
+use strom_remote_log::backup::RestorePoint;
+use strom_runtime::Clock;
 use strom_types::datetime::rfc3339;
-use strom_types::{ErrorCode, WallMs};
+use strom_types::{ErrorCode, TopicIdPartition, WallMs};
 use tokio::sync::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
+use super::sources::ranges;
 use crate::broker::Broker;
 
 /// How long the description of the backup is kept. A large backup has many objects to list.
 const DESCRIBED_FOR: Duration = Duration::from_secs(30);
+/// How long to look for missing records before a topic is created. Later, its partitions wait for them instead.
+const CHECK_MAX: Duration = Duration::from_secs(10);
+/// Partitions that are checked at the same time.
+const PARTITIONS_AT_ONCE: usize = 16;
+/// The clock of a client may be ahead by this much.
+const CLOCK_LEAD_MAX_MS: i64 = 60_000;
 /// Limit of gaps in a reply.
 const GAPS_MAX: usize = 1_000;
 /// Topic config: the topic is not in the backup.
@@ -26,6 +37,9 @@ const BACKUP_DISABLE: &str = "strom.backup.disable";
 pub(crate) struct BackupTopics {
     /// `None` without an object store.
     backup: Option<Backup>,
+    clock: Clock,
+    /// `strom.restore.allow.missing` of the broker.
+    allows_missing: bool,
     described: Arc<Mutex<Option<(Instant, v1::DescribeBackupReply)>>>,
 }
 
@@ -35,11 +49,17 @@ fn refuse(message: impl Into<String>) -> v1::ServiceError {
     service_error(ErrorCode::InvalidConfig, message)
 }
 
+fn unreadable(error: &BackupError) -> v1::ServiceError {
+    refuse(format!("Cannot restore the topic: {error}."))
+}
+
 impl BackupTopics {
     pub(crate) fn of(broker: &Broker) -> Self {
         let storage = broker.context().remote_storage();
         BackupTopics {
             backup: storage.map(|storage| Backup::new(storage.store.clone(), &storage.cluster_id)),
+            clock: broker.clock().clone(),
+            allows_missing: broker.config().settings.bool("strom.restore.allow.missing"),
             described: Arc::default(),
         }
     }
@@ -53,13 +73,8 @@ impl BackupTopics {
     /// Finds a topic at the time of the request.
     pub(crate) async fn find(&self, request: &v1::FindBackupTopicRequest) -> Reply<v1::BackupTopic> {
         let backup = self.backup()?;
-        let unreadable =
-            |error: strom_backup::BackupError| refuse(format!("Cannot restore the topic: {error}."));
-        let point = backup
-            .find(request.time_ms.map(WallMs))
-            .await
-            .map_err(unreadable)?;
-        let (_, metadata) = backup.metadata(point.metadata).await.map_err(unreadable)?;
+        let point = self.restore_point(request.time_ms.map(WallMs)).await?;
+        let (_, metadata) = backup.metadata(point.metadata).await.map_err(|error| unreadable(&error))?;
         let time = rfc3339(point.id.time.0);
         let topic = metadata
             .topic_by_name(&request.topic)
@@ -79,6 +94,10 @@ impl BackupTopics {
                 "'{}' had {BACKUP_DISABLE}=true at {time}, so its records are not in the backup.",
                 topic.name
             )));
+        }
+        if !request.allow_missing && !self.allows_missing {
+            let checked = timeout(CHECK_MAX, check_records(backup, point.clone(), topic)).await;
+            checked.unwrap_or(Ok(()))?;
         }
         let replicas = topic
             .partitions
@@ -103,6 +122,20 @@ impl BackupTopics {
         })
     }
 
+    /// A time in the future usually has the wrong time zone. It would restore the mistake that is to be undone.
+    async fn restore_point(&self, time: Option<WallMs>) -> Reply<RestorePoint> {
+        let point = self.backup()?.find(time).await.map_err(|error| unreadable(&error))?;
+        let now = self.clock.wall();
+        match time.filter(|time| time.0 > now.max(point.id.time).0.saturating_add(CLOCK_LEAD_MAX_MS)) {
+            Some(time) => Err(refuse(format!(
+                "{} is in the future: it is {} now. Check the time zone.",
+                rfc3339(time.0),
+                rfc3339(now.0)
+            ))),
+            None => Ok(point),
+        }
+    }
+
     /// The times that can be restored.
     pub(crate) async fn describe(&self) -> Reply<v1::DescribeBackupReply> {
         let backup = self.backup()?;
@@ -119,6 +152,29 @@ impl BackupTopics {
         *described = Some((Instant::now(), reply.clone()));
         Ok(reply)
     }
+}
+
+/// Fails if objects with records of the topic are missing. It reads no records, so it does not find all damage.
+async fn check_records(backup: &Backup, point: RestorePoint, topic: &TopicImage) -> Reply<()> {
+    let keys = topic.partitions.keys().map(|number| TopicIdPartition::new(topic.id, *number));
+    let mut keys: BTreeSet<TopicIdPartition> = keys.collect();
+    let logs = PartitionLogs::open(backup.clone(), point, keys.clone()).await;
+    let logs = logs.map_err(|error| unreadable(&error))?;
+    keys.retain(|key| logs.covers(*key));
+    let mut found = stream::iter(keys).map(|key| logs.partition(key)).buffered(PARTITIONS_AT_ONCE);
+    while let Some(log) = found.next().await {
+        let PartitionLog { partition, missing, .. } = log.map_err(|error| unreadable(&error))?;
+        if !missing.is_empty() {
+            return Err(refuse(format!(
+                "Cannot restore the topic: records are missing in the backup, such as the offsets {} of {}-{}. Try an \
+                 earlier time, or restore the other records with --allow-missing (strom.restore.allow.missing=true).",
+                ranges(&missing),
+                topic.name,
+                partition.partition
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn description(timeline: &Timeline) -> v1::DescribeBackupReply {

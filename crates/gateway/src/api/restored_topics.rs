@@ -4,7 +4,7 @@ use strom_client::RetrySafety;
 use strom_proto::v1;
 use strom_security::acl::Operation;
 use strom_types::ErrorCode;
-use strom_types::datetime::parse;
+use strom_types::datetime::{parse, rfc3339};
 
 use super::Call;
 use super::admin::{ApiError, CommittedChange, Deadline, change};
@@ -61,8 +61,15 @@ async fn restore_request(
             return Err(ApiError::refused(ErrorCode::InvalidConfig, message));
         }
     };
+    let wanted = v1::FindBackupTopicRequest { allow_missing, ..wanted };
+    let source = find(call, deadline, wanted).await?;
+    // The restore point may be much older than the time that the client has named.
+    if let Some(origin) = &source.origin {
+        let found = format!("{}@{}", source.name, rfc3339(origin.time_ms));
+        topic.configs.insert(RESTORE_TOPIC.to_owned(), found);
+    }
     Ok(v1::RestoreTopicRequest {
-        source: Some(find(call, deadline, wanted).await?),
+        source: Some(source),
         topic: Some(topic),
         validate_only: request.validate_only,
         allow_missing,
@@ -84,6 +91,7 @@ fn wanted_topic(value: &str) -> Result<v1::FindBackupTopicRequest, ApiError> {
     Ok(v1::FindBackupTopicRequest {
         topic: topic.to_owned(),
         time_ms: time_ms.flatten(),
+        allow_missing: false,
     })
 }
 
@@ -122,6 +130,7 @@ mod tests {
         let wanted = |topic: &str, time_ms| v1::FindBackupTopicRequest {
             topic: topic.to_owned(),
             time_ms,
+            allow_missing: false,
         };
         assert_eq!(wanted_topic("orders"), Ok(wanted("orders", None)));
         let at = wanted_topic(" orders@1970-01-01T00:00:02Z ");

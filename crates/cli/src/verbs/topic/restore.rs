@@ -1,21 +1,28 @@
 //! `strom topic restore`: creates a topic with the records of a backup.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
+use futures::future::join_all;
 use serde::Serialize;
+use strom_kafka_codec::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use strom_types::ErrorCode;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::args::KeyValue;
+use crate::args::{KeyValue, TimeSpan};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
 use crate::kafka::topic_changes::{NewTopic, create_topic};
-use crate::kafka::{Client, KafkaError};
+use crate::kafka::{Client, KafkaError, TopicView};
+use crate::kafka::partition_names::quantity;
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const RESTORE_TOPIC: &str = "strom.restore.topic";
+const STALLED: &str = "the brokers keep trying, and `strom cluster doctor --admin HOST:PORT,…` with their admin ports names the \
+                       cause; if records are damaged, delete the new topic, and restore another time or with --allow-missing";
 
 /// Restore a topic from the cluster's backup, beside the live topic or after its deletion
 #[derive(Args, Clone, Debug)]
@@ -38,6 +45,9 @@ pub(crate) struct RestoreArgs {
     /// Return before the records are restored
     #[arg(long)]
     no_wait: bool,
+    /// Time without progress after which to stop waiting; the brokers continue
+    #[arg(long, value_name = "TIME", default_value = "2m")]
+    stall_timeout: TimeSpan,
     /// Check the restore point without creating the topic
     #[arg(long, visible_alias = "validate-only")]
     dry_run: bool,
@@ -55,8 +65,8 @@ struct RestoredTopic {
 impl View for RestoredTopic {
     fn blocks(&self) -> Vec<Block> {
         vec![Block::Line(format!(
-            "{}: {} from {} ({} partitions)",
-            self.name, self.result, self.source, self.partitions
+            "{}: {} from {} ({})",
+            self.name, self.result, self.source, quantity(self.partitions, "partition")
         ))]
     }
 }
@@ -67,7 +77,7 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         Some(time) => format!("{}@{}", args.topic, rfc3339(time.0)),
         None => args.topic.clone(),
     };
-    let mut configs = vec![("strom.restore.topic", source.as_str())];
+    let mut configs = vec![(RESTORE_TOPIC, source.as_str())];
     if args.allow_missing {
         configs.push(("strom.restore.allow.missing", "true"));
     }
@@ -83,12 +93,16 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         .await
         .map_err(|error| explain(error, args))?;
     let partitions = created.num_partitions;
+    // The cluster returns the time of the restore point that it has chosen.
+    let found = created.configs.iter().flatten().find(|config| config.name.as_str() == RESTORE_TOPIC);
+    let found = found.and_then(|config| config.value.as_deref());
+    let source = found.map_or(source, str::to_owned);
     let result = if args.dry_run {
         "can be restored"
     } else if args.no_wait {
         "is being restored"
     } else {
-        wait(name, partitions, client, output).await?;
+        wait(name, partitions, args.stall_timeout.0, client, output).await?;
         "restored"
     };
     output.show(&RestoredTopic {
@@ -110,23 +124,44 @@ fn explain(error: KafkaError, args: &RestoreArgs) -> Error {
 }
 
 /// Waits until all partitions have a leader, which they get together with their records.
-async fn wait(name: &str, partitions: i32, client: &Client, output: &mut Output) -> Result<(), Error> {
+async fn wait(name: &str, partitions: i32, stall: Duration, client: &Client, output: &mut Output) -> Result<(), Error> {
     let total = u64::try_from(partitions).unwrap_or(0);
     let mut progress = Progress::new("restored", Some(total), output).of("partitions");
-    let mut restored = 0;
-    while restored < total {
+    let (mut restored, mut bytes, mut advanced_at) = (0, 0, Instant::now());
+    loop {
         let topic = client.topic(name).await?;
-        let led = topic
-            .partitions
-            .values()
-            .filter(|partition| partition.leader >= 0);
-        let now = u64::try_from(led.count()).unwrap_or(0);
-        progress.add(now.saturating_sub(restored), 0, output);
-        restored = restored.max(now);
-        if restored < total {
-            sleep(CHECK_INTERVAL).await;
+        let led = topic.partitions.values().filter(|partition| partition.leader >= 0);
+        let led = u64::try_from(led.count()).unwrap_or(0);
+        if led >= total {
+            progress.finish();
+            return Ok(());
         }
+        let more = (led.saturating_sub(restored), size(&topic, client).await.saturating_sub(bytes));
+        progress.add(more.0, more.1, output);
+        (restored, bytes) = (restored + more.0, bytes + more.1);
+        if more != (0, 0) {
+            advanced_at = Instant::now();
+        } else if advanced_at.elapsed() >= stall {
+            progress.finish();
+            return Err(Error::Stalled {
+                message: format!("the restore of {name} has made no progress for {stall:?}: {restored} of {total} partitions have their records"),
+                hint: STALLED.to_owned(),
+            });
+        }
+        sleep(CHECK_INTERVAL).await;
     }
-    progress.finish();
-    Ok(())
+}
+
+/// The bytes of all replicas, as far as their brokers answer.
+async fn size(topic: &TopicView, client: &Client) -> u64 {
+    let replicas = topic.partitions.values().flat_map(|partition| &partition.replicas);
+    let brokers: BTreeSet<i32> = replicas.copied().collect();
+    let wanted = vec![DescribableLogDirTopic {
+        topic: topic.name.clone().into(),
+        partitions: topic.partitions.keys().copied().collect(),
+    }];
+    let answers = brokers.iter().map(|broker| client.log_dirs_with(*broker, Some(wanted.clone())));
+    let dirs = join_all(answers).await.into_iter().flatten().flatten();
+    let replicas = dirs.flat_map(|dir| dir.topics).flat_map(|topic| topic.partitions);
+    replicas.filter_map(|replica| u64::try_from(replica.partition_size).ok()).sum()
 }

@@ -57,7 +57,7 @@ async fn a_topic_gets_the_partitions_and_configs_of_the_backup() {
     let configs = image.config_map(&ConfigResource::Topic(topic.id));
     assert_eq!(configs["segment.bytes"], "1048576");
     assert_eq!(configs["retention.ms"], "-1");
-    assert_eq!(configs["strom.restore.topic"], "old@1970-01-01T00:00:05Z");
+    assert_eq!(configs["strom.restore.topic"], "old@1970-01-01T00:00:05.000Z");
     assert!(!configs.contains_key("strom.restore.allow.missing"));
 }
 
