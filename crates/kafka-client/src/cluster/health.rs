@@ -8,13 +8,15 @@ use strom_kafka_codec::messages::DescribeClusterResponse;
 use strom_kafka_codec::messages::describe_quorum_response::PartitionData as QuorumState;
 
 use super::{
-    MIN_ISR, UnhealthyPartitions, describe_cluster, describe_quorum, is_under_replicated, silent_voters,
+    MIN_ISR, UnhealthyPartitions, active_brokers, describe_cluster, describe_quorum, is_under_replicated, silent_voters,
 };
+use crate::configs::Resource;
 use crate::partition_names::{counted, named};
 use crate::{Client, KafkaError, TopicView};
 
 /// Timeout for DescribeQuorum. Without a controller, servers answer it only after their own timeout.
 pub const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
+const RESTORE_FROM: &str = "strom.restore.from";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Health {
@@ -29,6 +31,16 @@ pub struct Health {
     pub partitions: usize,
     #[serde(flatten)]
     pub unhealthy: UnhealthyPartitions,
+}
+
+/// Whether the cluster was started from a backup. `false` if the caller may not know that.
+async fn is_restored(client: &Client, cluster: &DescribeClusterResponse) -> bool {
+    let Some(broker) = active_brokers(cluster).first().copied() else {
+        return false;
+    };
+    let entries = client.describe_configs(&Resource::broker(broker)).await;
+    let mut entries = entries.into_iter().flatten();
+    entries.any(|entry| entry.key == RESTORE_FROM && entry.value.is_some_and(|value| !value.is_empty()))
 }
 
 impl Health {
@@ -58,6 +70,12 @@ impl Health {
             }
         };
         self.add_partitions(&topics, &min_isr);
+        if topics.is_empty() && is_restored(client, &cluster).await {
+            self.reasons.push(format!(
+                "the cluster is waiting for the topics of a backup ({RESTORE_FROM}); /status on the admin ports of the \
+                 brokers names any problem"
+            ));
+        }
         Ok(())
     }
 
