@@ -5,7 +5,7 @@ import collections
 import enum
 import threading
 
-BUSY = b"<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>"
+BUSY = (503, "SlowDown")
 SLICES = 10
 SLICE_PAUSE_S = 0.02
 
@@ -25,6 +25,8 @@ class Proxy:
         self.server_port = server_port
         self.fault = fault
         self.port = 0
+        # The status and the error code with which all requests are answered, if any.
+        self.refusal: tuple[int, str] | None = None
         # By HTTP method.
         self.requests: collections.Counter[str] = collections.Counter()
         self.disturbed: set[str] = set()
@@ -60,9 +62,10 @@ class Proxy:
             await reader.readexactly(length // 2)
             return
         body = await reader.readexactly(length)
-        if fault is Fault.BUSY:
-            head = f"HTTP/1.1 503 Service Unavailable\r\ncontent-length: {len(BUSY)}\r\nconnection: close\r\n\r\n"
-            writer.write(head.encode() + BUSY)
+        if refusal := BUSY if fault is Fault.BUSY else self.refusal:
+            status, code = refusal
+            error = f"<Error><Code>{code}</Code><Message>The proxy refuses this request.</Message></Error>"
+            writer.write(f"HTTP/1.1 {status} Error\r\ncontent-length: {len(error)}\r\nconnection: close\r\n\r\n{error}".encode())
             await writer.drain()
             return
         answer = await self.forward("\r\n".join([request, "connection: close", *headers, "", ""]).encode("latin-1") + body)

@@ -85,6 +85,13 @@ def environment(**variables: str) -> dict[str, str]:
     return {name: value for name, value in kept.items() if not name.lower().endswith("_proxy")} | variables
 
 
+def export_keys() -> None:
+    """Gives all child processes the credentials of these servers, and no others."""
+    variables = environment(AWS_ACCESS_KEY_ID=KEYS[0], AWS_SECRET_ACCESS_KEY=KEYS[1])
+    os.environ.clear()
+    os.environ.update(variables)
+
+
 @contextlib.contextmanager
 def seaweedfs(scratch: pathlib.Path, volume_mb: int = 64, volumes: int = 50) -> Iterator[int]:
     """Yields the port. The server is full once it has this number of volumes."""

@@ -187,6 +187,9 @@ mod tests {
             let found = timeline.find(second.map(|second| WallMs(second * SECOND)));
             found.unwrap().index.get()
         };
-        assert_eq!([None, Some(110), Some(125), Some(90_000)].map(index), [4, 1, 3, 2]);
+        assert_eq!(
+            [None, Some(110), Some(125), Some(90_000)].map(index),
+            [4, 1, 3, 2]
+        );
     }
 }

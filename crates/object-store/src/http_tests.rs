@@ -134,6 +134,33 @@ async fn errors_have_a_kind_and_a_remedy() {
     }
 }
 
+#[tokio::test]
+async fn credentials_of_a_workload_identity_are_renewed_when_they_expire() {
+    let token = tempfile::NamedTempFile::new().unwrap();
+    let identity = [
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", token.path().to_str().unwrap()),
+        ("AWS_ROLE_ARN", "arn:aws:iam::1:role/strom"),
+    ];
+    for (year, is_renewed) in [(2000, true), (2200, false)] {
+        // This is also the content of the object.
+        let script = Script::new([ok(&format!(
+            "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+             <AccessKeyId>a</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>\
+             <Expiration>{year}-01-01T00:00:00Z</Expiration>\
+             </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
+        ))]);
+        let store = open("s3://logs/strom", &identity, &script).unwrap();
+        store.get("a", 1_000).await.unwrap();
+        let before = script.requests().len();
+        store.get("a", 1_000).await.unwrap();
+        let later = script.requests().split_off(before);
+        let renewed = later
+            .iter()
+            .any(|request| request.contains("AssumeRoleWithWebIdentity"));
+        assert_eq!(renewed, is_renewed, "{later:?}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_right_region_is_named() {
     let mut answer = error(400, "AuthorizationHeaderMalformed");

@@ -64,7 +64,9 @@ impl RemoteLog {
         match self.stored() {
             Some(stored) => stored.remote_end,
             // Tiered records leave the disks only when every later leader will find them.
-            None if self.config.mode == RemoteMode::Enabled => self.local.start.min(self.part.manifest().end()),
+            None if self.config.mode == RemoteMode::Enabled => {
+                self.local.start.min(self.part.manifest().end())
+            }
             None => 0,
         }
     }

@@ -99,8 +99,7 @@ class Testbed:
         node.settings = list(settings)
         try:
             node.start()
-            admin = node.command[node.command.index("--admin") + 1]
-            yield Running(Clients(self.strom, "", 1), Target("node", node.bootstrap, [node.process.pid]), admin)
+            yield Running(Clients(self.strom, "", 1), Target("node", node.bootstrap, [node.process.pid]), node.admin)
         finally:
             node.kill()
             shutil.rmtree(directory)

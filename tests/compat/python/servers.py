@@ -92,8 +92,8 @@ class Standalone:
 
     def __init__(self, binary, directory):
         base = free_base_port()
-        self.bootstrap = f"127.0.0.1:{base}"
-        self.command = [binary, "standalone", "--data-dir", f"{directory}/data", "--kafka", self.bootstrap, "--admin", f"127.0.0.1:{base + 1}"]
+        self.bootstrap, self.admin = f"127.0.0.1:{base}", f"127.0.0.1:{base + 1}"
+        self.command = [binary, "standalone", "--data-dir", f"{directory}/data", "--kafka", self.bootstrap, "--admin", self.admin]
         pathlib.Path(directory).mkdir(parents=True, exist_ok=True)
         self.log = pathlib.Path(directory) / f"{self.name}.log"
         self.settings = []  # key=value, applied at the next start

@@ -104,7 +104,9 @@ fn divide(
     });
     let mut points: Vec<RestorePointId> = points.collect();
     points.sort_unstable();
-    points.into_iter().partition(|id| is_expired(id.time, retention, now))
+    points
+        .into_iter()
+        .partition(|id| is_expired(id.time, retention, now))
 }
 
 /// The objects, and when the store received them.
@@ -116,7 +118,10 @@ async fn list(
     let mut found = Vec::new();
     let mut objects = store.list(kind);
     while let Some(page) = objects.next_page().await? {
-        found.extend(page.iter().filter_map(|object| Some((folder.parse(&object.name)?, object.modified))));
+        found.extend(
+            page.iter()
+                .filter_map(|object| Some((folder.parse(&object.name)?, object.modified))),
+        );
     }
     Ok(found)
 }
@@ -194,7 +199,11 @@ mod tests {
         let expected = (vec![points[0]], vec![points[1]]);
         let mut listed = points.map(|id| (id.into(), id.time));
         assert_eq!(divide(&listed, points[2], week, day(10)), expected);
-        assert_eq!(divide(&listed, points[2], week, day(400)), expected, "the broker's");
+        assert_eq!(
+            divide(&listed, points[2], week, day(400)),
+            expected,
+            "the broker's"
+        );
         listed[2].1 = day(400);
         assert_eq!(divide(&listed, points[2], week, day(10)), expected, "the store's");
     }

@@ -148,7 +148,9 @@ impl Backup {
         let broker = &self.inner.broker;
         let rate = || {
             let image = (self.inner.images)();
-            let settings = broker.partitions().with_layers(&image, TieredStorageConfig::resolve);
+            let settings = broker
+                .partitions()
+                .with_layers(&image, TieredStorageConfig::resolve);
             settings.upload_bytes_per_second as f64
         };
         if let Some(store) = &self.inner.store {

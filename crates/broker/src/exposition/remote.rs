@@ -151,12 +151,13 @@ pub(super) fn write(at: &BrokerSnapshot, out: &mut SeriesWriter<'_>) -> fmt::Res
 }
 
 fn write_store_requests(metrics: &StoreMetrics, out: &mut SeriesWriter<'_>) -> fmt::Result {
-    let requests = RequestKind::ALL.map(|request| ([("operation", request.name())], metrics.requests(request)));
+    let requests =
+        RequestKind::ALL.map(|request| ([("operation", request.name())], metrics.requests(request)));
     out.counters(
         "strom_broker_object_store_requests",
         "Requests to the object store, retries included",
         None,
-        requests.into_iter(),
+        requests,
     )?;
     let kinds = RequestKind::ALL
         .into_iter()

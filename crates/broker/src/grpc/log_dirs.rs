@@ -60,7 +60,10 @@ fn copies<'a>(
     is_requested: &'a dyn Fn(TopicIdPartition) -> bool,
 ) -> impl Iterator<Item = v1::LogDirPartition> + 'a {
     let restoring = broker.partitions().restoring();
-    let requested = dir.future_logs().into_iter().filter(move |key| is_requested(*key));
+    let requested = dir
+        .future_logs()
+        .into_iter()
+        .filter(move |key| is_requested(*key));
     requested.filter_map(move |key| {
         let copy = dir.get(key).map(|log| log.extent()).unwrap_or_default();
         let end = match broker.partitions().get(key) {

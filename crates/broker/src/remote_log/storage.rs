@@ -42,7 +42,12 @@ impl RemoteStorage {
     }
 
     /// Waits until these bytes may be uploaded. Segments and copies of compacted logs share the rate.
-    pub(crate) async fn wait_for_rate(&self, mut bytes: u64, clock: &Clock, bytes_per_second: impl Fn() -> f64) {
+    pub(crate) async fn wait_for_rate(
+        &self,
+        mut bytes: u64,
+        clock: &Clock,
+        bytes_per_second: impl Fn() -> f64,
+    ) {
         loop {
             let now = clock.mono();
             let left = self.uploads.take(now, bytes, bytes_per_second()).since(now);

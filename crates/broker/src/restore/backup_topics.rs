@@ -74,7 +74,10 @@ impl BackupTopics {
     pub(crate) async fn find(&self, request: &v1::FindBackupTopicRequest) -> Reply<v1::BackupTopic> {
         let backup = self.backup()?;
         let point = self.restore_point(request.time_ms.map(WallMs)).await?;
-        let (_, metadata) = backup.metadata(point.metadata).await.map_err(|error| unreadable(&error))?;
+        let (_, metadata) = backup
+            .metadata(point.metadata)
+            .await
+            .map_err(|error| unreadable(&error))?;
         let time = rfc3339(point.id.time.0);
         let topic = metadata
             .topic_by_name(&request.topic)
@@ -124,7 +127,11 @@ impl BackupTopics {
 
     /// A time in the future usually has the wrong time zone. It would restore the mistake that is to be undone.
     async fn restore_point(&self, time: Option<WallMs>) -> Reply<RestorePoint> {
-        let point = self.backup()?.find(time).await.map_err(|error| unreadable(&error))?;
+        let point = self
+            .backup()?
+            .find(time)
+            .await
+            .map_err(|error| unreadable(&error))?;
         let now = self.clock.wall();
         match time.filter(|time| time.0 > now.max(point.id.time).0.saturating_add(CLOCK_LEAD_MAX_MS)) {
             Some(time) => Err(refuse(format!(
@@ -156,14 +163,21 @@ impl BackupTopics {
 
 /// Fails if objects with records of the topic are missing. It reads no records, so it does not find all damage.
 async fn check_records(backup: &Backup, point: RestorePoint, topic: &TopicImage) -> Reply<()> {
-    let keys = topic.partitions.keys().map(|number| TopicIdPartition::new(topic.id, *number));
+    let keys = topic
+        .partitions
+        .keys()
+        .map(|number| TopicIdPartition::new(topic.id, *number));
     let mut keys: BTreeSet<TopicIdPartition> = keys.collect();
     let logs = PartitionLogs::open(backup.clone(), point, keys.clone()).await;
     let logs = logs.map_err(|error| unreadable(&error))?;
     keys.retain(|key| logs.covers(*key));
-    let mut found = stream::iter(keys).map(|key| logs.partition(key)).buffered(PARTITIONS_AT_ONCE);
+    let mut found = stream::iter(keys)
+        .map(|key| logs.partition(key))
+        .buffered(PARTITIONS_AT_ONCE);
     while let Some(log) = found.next().await {
-        let PartitionLog { partition, missing, .. } = log.map_err(|error| unreadable(&error))?;
+        let PartitionLog {
+            partition, missing, ..
+        } = log.map_err(|error| unreadable(&error))?;
         if !missing.is_empty() {
             return Err(refuse(format!(
                 "Cannot restore the topic: records are missing in the backup, such as the offsets {} of {}-{}. Try an \

@@ -7,9 +7,7 @@ use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use strom_backup::{PartitionLog, PartitionLogs, read_footer};
 use strom_object_store::ObjectStore;
-use strom_remote_log::{
-    Manifest, ManifestId, PartitionFolder, RemoteSegment, SegmentFooter,
-};
+use strom_remote_log::{Manifest, ManifestId, PartitionFolder, RemoteSegment, SegmentFooter};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tracing::info;
 

@@ -61,7 +61,10 @@ async fn restore_request(
             return Err(ApiError::refused(ErrorCode::InvalidConfig, message));
         }
     };
-    let wanted = v1::FindBackupTopicRequest { allow_missing, ..wanted };
+    let wanted = v1::FindBackupTopicRequest {
+        allow_missing,
+        ..wanted
+    };
     let source = find(call, deadline, wanted).await?;
     // The restore point may be much older than the time that the client has named.
     if let Some(origin) = &source.origin {

@@ -8,7 +8,8 @@ use strom_kafka_codec::messages::DescribeClusterResponse;
 use strom_kafka_codec::messages::describe_quorum_response::PartitionData as QuorumState;
 
 use super::{
-    MIN_ISR, UnhealthyPartitions, active_brokers, describe_cluster, describe_quorum, is_under_replicated, silent_voters,
+    MIN_ISR, UnhealthyPartitions, active_brokers, describe_cluster, describe_quorum, is_under_replicated,
+    silent_voters,
 };
 use crate::configs::Resource;
 use crate::partition_names::{counted, named};

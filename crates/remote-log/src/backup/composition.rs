@@ -290,6 +290,9 @@ mod tests {
         };
         let behind = next(20, 0, &first);
         assert_eq!(behind.kept_increments[0].until, WallMs(120_000));
-        assert_eq!(next(30, 9_000_000, &behind).kept_increments, behind.kept_increments);
+        assert_eq!(
+            next(30, 9_000_000, &behind).kept_increments,
+            behind.kept_increments
+        );
     }
 }

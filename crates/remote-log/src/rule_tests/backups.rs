@@ -119,5 +119,9 @@ fn a_new_leader_needs_no_increments_for_records_that_have_left_its_disk() {
     bench.pass_second();
     assert_eq!(bench.log.uploaded_end(), 30);
     let (bench, _) = led(RemoteMode::BackedUp, local(20, 30), Some(manifest(&[(0, 30)])));
-    assert_eq!(bench.log.uploaded_end(), 0, "local retention does not wait for uploads");
+    assert_eq!(
+        bench.log.uploaded_end(),
+        0,
+        "local retention does not wait for uploads"
+    );
 }

@@ -134,7 +134,10 @@ fn a_footer_is_used_only_if_it_is_small_and_describes_the_whole_segment() {
     let mut segment = segment(0, 10);
     assert_eq!(segment.footer_range(), Ok(100..110));
     segment.object_len = segment.records_len + FOOTER_BYTES_MAX + 1;
-    assert!(matches!(segment.footer_range(), Err(FormatError::TooLarge { .. })));
+    assert!(matches!(
+        segment.footer_range(),
+        Err(FormatError::TooLarge { .. })
+    ));
     let footer = SegmentFooter {
         index: vec![IndexEntry {
             base_offset: 8,

@@ -1,10 +1,13 @@
 //! End-to-end tests of backups. A folder serves as the object store.
 #![allow(clippy::unwrap_used)]
 
+mod costs;
 mod history;
 mod refusals;
 mod restores;
 mod tiered;
+
+use std::path::PathBuf;
 
 use strom_backup::Backup;
 use strom_cluster::raw::RawClient;
@@ -21,9 +24,46 @@ fn url(store: &TempDir) -> String {
     format!("file://{}", store.path().display())
 }
 
+/// One node with a restore point each second.
+fn single(store: &TempDir) -> ClusterBuilder {
+    Cluster::builder()
+        .setting("strom.object.store.url", &url(store))
+        .setting("strom.backup.enable", "true")
+        .setting("strom.backup.interval.ms", "1000")
+}
+
+/// All files in folders of this name.
+fn files(store: &TempDir, name: &str) -> Vec<PathBuf> {
+    let (mut folders, mut files) = (vec![store.path().to_owned()], Vec::new());
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
+            let path = entry.path();
+            if path.is_dir() {
+                folders.push(path);
+            // An upload has `#` in its name until it is complete.
+            } else if folder.ends_with(name) && !path.to_string_lossy().contains('#') {
+                files.push(path);
+            }
+        }
+    }
+    files
+}
+
+/// Waits for a warning with this text.
+async fn logged(cluster: &Cluster, text: &str) {
+    let is_logged = || async {
+        cluster
+            .logs()
+            .iter()
+            .any(|line| line.text.contains(text))
+            .then_some(())
+    };
+    until(text, is_logged).await;
+}
+
 /// Three brokers with a restore point each second.
 fn backed_up(store: &TempDir) -> ClusterBuilder {
-    Cluster::builder()
+    single(store)
         .wiring(Wiring::Grpc)
         .brokers(3)
         .setting("default.replication.factor", "3")
@@ -32,9 +72,6 @@ fn backed_up(store: &TempDir) -> ClusterBuilder {
             "transaction.abort.timed.out.transaction.cleanup.interval.ms",
             "500",
         )
-        .setting("strom.object.store.url", &url(store))
-        .setting("strom.backup.enable", "true")
-        .setting("strom.backup.interval.ms", "1000")
 }
 
 /// Waits for a restore point that has everything so far, and returns its time.

@@ -1,14 +1,14 @@
 //! Restores that are not possible.
 
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{CREATE_TOPICS, create_topic, produce_values, try_create_topic};
-use strom_cluster::until;
+use strom_cluster::requests::{CREATE_TOPICS, create_topic, now_ms, produce_values, try_create_topic};
 use strom_kafka_codec::messages::CreateTopicsRequest;
 use strom_kafka_codec::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use strom_testkit::{Cluster, Member};
+use strom_types::datetime::rfc3339;
 use tempfile::TempDir;
 
-use super::{next_restore_point, url};
+use super::{files, logged, next_restore_point, single, url};
 
 const POLICY_VIOLATION: i16 = 44;
 const INVALID_CONFIG: i16 = 40;
@@ -40,17 +40,14 @@ async fn refusal(raw: &mut RawClient, name: &str, source: &str) -> (i16, String)
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_topics_times_and_lost_objects_are_explained() {
     let store = TempDir::new().unwrap();
-    let mut cluster = Cluster::builder()
-        .setting("strom.object.store.url", &url(&store))
-        .setting("strom.backup.enable", "true")
-        .setting("strom.backup.interval.ms", "1000")
-        .start()
-        .await;
+    let cluster = single(&store).start().await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     create_topic(&mut raw, "orders", 1, &[]).await;
     produce_values(&mut raw, "orders", 0, &["a", "b"]).await;
     let time = next_restore_point(&cluster, &store).await;
+    let future = format!("orders@{}", rfc3339(now_ms() + 1_800_000));
     for (source, hint) in [
+        (&*future, "is in the future"),
         ("gone", "The backup has no topic 'gone'"),
         (
             "orders@1999-12-31T00:00:00Z",
@@ -70,23 +67,15 @@ async fn wrong_topics_times_and_lost_objects_are_explained() {
     }
 
     // Nobody gets a topic with missing records, unless they ask for it.
-    cluster.allow_log("cannot restore a partition yet");
-    delete_files(&store, "increments");
-    delete_files(&store, "segments");
+    for file in [files(&store, "increments"), files(&store, "segments")].concat() {
+        std::fs::remove_file(file).unwrap();
+    }
     let source = format!("orders@{time}");
-    let id = try_create_topic(&mut raw, "incomplete", -1, &[("strom.restore.topic", &source)]).await;
-    assert!(id.is_ok(), "{id:?}");
-    until("the missing records are reported", || async {
-        let reported = cluster
-            .logs()
-            .iter()
-            .any(|line| line.text.contains("records are missing in the backup"));
-        reported.then_some(())
-    })
-    .await;
-    assert_eq!(
-        cluster.metric(Member::Broker(0), "strom_broker_restoring_partitions", &[]),
-        1.0
+    let (code, message) = refusal(&mut raw, "incomplete", &source).await;
+    let hint = "records are missing in the backup, such as the offsets 0 to 1 of orders-0";
+    assert!(
+        code == INVALID_CONFIG && message.contains(hint),
+        "{code} {message}"
     );
     let missing = [
         ("strom.restore.topic", &*source),
@@ -97,23 +86,50 @@ async fn wrong_topics_times_and_lost_objects_are_explained() {
     assert_eq!(offset, 2, "offsets are not used twice");
 }
 
-/// Deletes all files in folders of this name.
-fn delete_files(store: &TempDir, name: &str) {
-    let mut folders = vec![store.path().to_owned()];
-    while let Some(folder) = folders.pop() {
-        for path in std::fs::read_dir(&folder)
-            .unwrap()
-            .map(|entry| entry.unwrap().path())
-        {
-            if !path.is_dir() {
-                continue;
-            }
-            match path.ends_with(name) {
-                true => std::fs::remove_dir_all(&path).unwrap(),
-                false => folders.push(path),
-            }
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_with_damaged_records_gets_no_leader() {
+    let store = TempDir::new().unwrap();
+    let cluster = single(&store)
+        .allow_log("cannot restore a partition yet")
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "orders", 1, &[]).await;
+    produce_values(&mut raw, "orders", 0, &["precious"]).await;
+    let source = format!("orders@{}", next_restore_point(&cluster, &store).await);
+    for file in [files(&store, "increments"), files(&store, "segments")].concat() {
+        let mut content = std::fs::read(&file).unwrap();
+        if let Some(at) = content.windows(8).position(|bytes| bytes == b"precious") {
+            content[at] ^= 1;
+            std::fs::write(file, content).unwrap();
         }
     }
+    let id = try_create_topic(&mut raw, "copy", -1, &[("strom.restore.topic", &source)]).await;
+    assert!(id.is_ok(), "{id:?}");
+    logged(&cluster, "is damaged at byte").await;
+    let waiting = cluster.metric(Member::Broker(0), "strom_broker_restoring_partitions", &[]);
+    assert_eq!(waiting, 1.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_points_continue_after_damaged_ones() {
+    let store = TempDir::new().unwrap();
+    let damaged = "the last restore point in the object store is damaged";
+    let mut cluster = single(&store)
+        .allow_log(damaged)
+        .allow_log("cannot delete expired")
+        .start()
+        .await;
+    next_restore_point(&cluster, &store).await;
+    // The metadata names a restore point only with the next one.
+    next_restore_point(&cluster, &store).await;
+    cluster.stop_all().await;
+    for file in files(&store, "points") {
+        std::fs::write(file, "damaged").unwrap();
+    }
+    cluster.restart_all().await;
+    next_restore_point(&cluster, &store).await;
+    logged(&cluster, damaged).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,12 +145,5 @@ async fn a_new_cluster_waits_for_its_backup() {
         try_create_topic(&mut raw, "new", 1, &[]).await,
         Err(POLICY_VIOLATION)
     );
-    until("the problem is reported", || async {
-        let found = cluster
-            .logs()
-            .iter()
-            .any(|line| line.text.contains("there is no backup in file://"));
-        found.then_some(())
-    })
-    .await;
+    logged(&cluster, "there is no backup in file://").await;
 }

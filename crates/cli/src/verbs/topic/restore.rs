@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep};
 use crate::args::{KeyValue, TimeSpan};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
+use crate::kafka::partition_names::quantity;
 use crate::kafka::topic_changes::{NewTopic, create_topic};
 use crate::kafka::{Client, KafkaError, TopicView};
-use crate::kafka::partition_names::quantity;
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;
 
@@ -66,7 +66,10 @@ impl View for RestoredTopic {
     fn blocks(&self) -> Vec<Block> {
         vec![Block::Line(format!(
             "{}: {} from {} ({})",
-            self.name, self.result, self.source, quantity(self.partitions, "partition")
+            self.name,
+            self.result,
+            self.source,
+            quantity(self.partitions, "partition")
         ))]
     }
 }
@@ -94,7 +97,11 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         .map_err(|error| explain(error, args))?;
     let partitions = created.num_partitions;
     // The cluster returns the time of the restore point that it has chosen.
-    let found = created.configs.iter().flatten().find(|config| config.name.as_str() == RESTORE_TOPIC);
+    let found = created
+        .configs
+        .iter()
+        .flatten()
+        .find(|config| config.name.as_str() == RESTORE_TOPIC);
     let found = found.and_then(|config| config.value.as_deref());
     let source = found.map_or(source, str::to_owned);
     let result = if args.dry_run {
@@ -124,19 +131,31 @@ fn explain(error: KafkaError, args: &RestoreArgs) -> Error {
 }
 
 /// Waits until all partitions have a leader, which they get together with their records.
-async fn wait(name: &str, partitions: i32, stall: Duration, client: &Client, output: &mut Output) -> Result<(), Error> {
+async fn wait(
+    name: &str,
+    partitions: i32,
+    stall: Duration,
+    client: &Client,
+    output: &mut Output,
+) -> Result<(), Error> {
     let total = u64::try_from(partitions).unwrap_or(0);
     let mut progress = Progress::new("restored", Some(total), output).of("partitions");
     let (mut restored, mut bytes, mut advanced_at) = (0, 0, Instant::now());
     loop {
         let topic = client.topic(name).await?;
-        let led = topic.partitions.values().filter(|partition| partition.leader >= 0);
+        let led = topic
+            .partitions
+            .values()
+            .filter(|partition| partition.leader >= 0);
         let led = u64::try_from(led.count()).unwrap_or(0);
         if led >= total {
             progress.finish();
             return Ok(());
         }
-        let more = (led.saturating_sub(restored), size(&topic, client).await.saturating_sub(bytes));
+        let more = (
+            led.saturating_sub(restored),
+            size(&topic, client).await.saturating_sub(bytes),
+        );
         progress.add(more.0, more.1, output);
         (restored, bytes) = (restored + more.0, bytes + more.1);
         if more != (0, 0) {
@@ -144,7 +163,9 @@ async fn wait(name: &str, partitions: i32, stall: Duration, client: &Client, out
         } else if advanced_at.elapsed() >= stall {
             progress.finish();
             return Err(Error::Stalled {
-                message: format!("the restore of {name} has made no progress for {stall:?}: {restored} of {total} partitions have their records"),
+                message: format!(
+                    "the restore of {name} has made no progress for {stall:?}: {restored} of {total} partitions have their records"
+                ),
                 hint: STALLED.to_owned(),
             });
         }
@@ -154,14 +175,21 @@ async fn wait(name: &str, partitions: i32, stall: Duration, client: &Client, out
 
 /// The bytes of all replicas, as far as their brokers answer.
 async fn size(topic: &TopicView, client: &Client) -> u64 {
-    let replicas = topic.partitions.values().flat_map(|partition| &partition.replicas);
+    let replicas = topic
+        .partitions
+        .values()
+        .flat_map(|partition| &partition.replicas);
     let brokers: BTreeSet<i32> = replicas.copied().collect();
     let wanted = vec![DescribableLogDirTopic {
         topic: topic.name.clone().into(),
         partitions: topic.partitions.keys().copied().collect(),
     }];
-    let answers = brokers.iter().map(|broker| client.log_dirs_with(*broker, Some(wanted.clone())));
+    let answers = brokers
+        .iter()
+        .map(|broker| client.log_dirs_with(*broker, Some(wanted.clone())));
     let dirs = join_all(answers).await.into_iter().flatten().flatten();
     let replicas = dirs.flat_map(|dir| dir.topics).flat_map(|topic| topic.partitions);
-    replicas.filter_map(|replica| u64::try_from(replica.partition_size).ok()).sum()
+    replicas
+        .filter_map(|replica| u64::try_from(replica.partition_size).ok())
+        .sum()
 }
