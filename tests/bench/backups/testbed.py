@@ -78,6 +78,7 @@ class Testbed:
 
     def __init__(self, strom: str, directory: pathlib.Path, port: int) -> None:
         self.strom, self.directory, self.port = strom, directory, port
+        self.bucket = s3.client("s3", port)
 
     def store(self, prefix: str, port: int | None = None) -> list[str]:
         """The settings for a prefix of the bucket."""
@@ -86,7 +87,7 @@ class Testbed:
 
     def restore_points(self, prefix: str) -> int:
         """The number of restore points under this prefix."""
-        pages = s3.client("s3", self.port).get_paginator("list_objects_v2")
+        pages = self.bucket.get_paginator("list_objects_v2")
         clusters = pages.paginate(Bucket=s3.BUCKET, Prefix=f"{prefix}/", Delimiter="/").search("CommonPrefixes[].Prefix")
         folders = [f"{cluster}restore/points/" for cluster in clusters if cluster]
         return sum(page["KeyCount"] for folder in folders for page in pages.paginate(Bucket=s3.BUCKET, Prefix=folder))
