@@ -166,6 +166,8 @@ def a_cluster_with_the_same_id_leaves_the_backup_alone(site: Site) -> None:
 def a_wrong_time_or_a_cluster_with_topics_is_refused(site: Site) -> None:
     with site.node(FIRST) as old:
         old.back_up("a")
+        refusal = old.strom("topic", "restore", TOPIC, "--time", "1h", "--to", "copy", code=1)
+        assert "The nearest one is" in refusal and "`strom backup list`" in refusal, refusal
     with site.node(SECOND, f"strom.restore.from={site.url}", "strom.restore.time=2001-01-01T00:00:00Z") as new:
         new.wait_for_status("there is no restore point for 2001-01-01T00:00:00.000Z. The nearest one is")
         assert "waiting for the topics of a backup" in new.strom("cluster", "health", code=3)

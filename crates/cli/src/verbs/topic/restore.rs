@@ -121,12 +121,21 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
 }
 
 fn explain(error: KafkaError, args: &RestoreArgs) -> Error {
-    match error.code() {
-        Some(ErrorCode::TopicAlreadyExists) if args.to.is_none() => Error::failed(
+    match error {
+        error if error.code() == Some(ErrorCode::TopicAlreadyExists) && args.to.is_none() => Error::failed(
             format!("the topic {} exists", args.topic),
             "choose another name for the restored topic with --to",
         ),
-        _ => error.into(),
+        // Without configs, this code concerns the backup.
+        KafkaError::Server {
+            code: ErrorCode::InvalidConfig,
+            message: Some(message),
+            ..
+        } if args.configs.is_empty() => Error::failed(
+            message,
+            "`strom backup list` shows the times that can be restored, and `strom backup verify` checks one",
+        ),
+        error => error.into(),
     }
 }
 
