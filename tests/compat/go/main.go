@@ -2,6 +2,7 @@
 // `compat BOOTSTRAP [PREFIX-OF-A-CHECK...]`.
 // `compat login LOGIN-AS-JSON TOPIC GROUP` authenticates with franz-go, and writes and reads records.
 // `compat old …` writes or reads with an old version of the protocol.
+// `compat load …` writes at a steady rate, and prints what is acknowledged.
 package main
 
 import (
@@ -39,16 +40,11 @@ var checks = []check{
 	{"sarama_offsets_in_a_transaction", saramaOffsets},
 }
 
+var commands = map[string]func(arguments []string) error{"login": logIn, "old": oldClient, "load": load}
+
 func main() {
-	if os.Args[1] == "login" {
-		if err := logIn(os.Args[2:]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		return
-	}
-	if os.Args[1] == "old" {
-		if err := oldClient(os.Args[2:]); err != nil {
+	if command, found := commands[os.Args[1]]; found {
+		if err := command(os.Args[2:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

@@ -47,6 +47,10 @@
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.13.0</version>
         <configuration>
+          <compileSourceRoots>
+            <root>${project.basedir}/src/main/java</root>
+            <root>${project.basedir}/../../chaos/java</root>
+          </compileSourceRoots>
           <compilerArgs>
             <arg>-Xlint:all,-processing,-serial</arg>
           </compilerArgs>

@@ -1,40 +1,48 @@
-"""Starts Apache Kafka as a single process, and changes its stored files while it is stopped."""
+"""Starts Apache Kafka with a single broker, and changes its stored files while it is stopped."""
 
 import pathlib
-import socket
 import struct
+import subprocess
 
 import java
 import servers
 
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
 START_SECONDS = 120
-
-
-def _free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+# The jars of the current version are in java/, and those of the older versions in older_kafka/.
+CURRENT, OLDER = "4.3.1", ("3.9.1", "2.8.2")
+OLDER_PROJECT = java.COMPAT / "older_kafka"
+USER, PASSWORD, MECHANISM = "mirror", "mirror-secret", "SCRAM-SHA-512"
+SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 
 
 class KafkaServer:
-    """Kafka 4.3.1, with the jars of java/."""
+    """Kafka in KRaft mode, or with ZooKeeper before version 3.
 
-    def __init__(self, directory, **settings):
-        self.directory = pathlib.Path(directory)
-        self.data = self.directory / "data"
+    Clients of `bootstrap` need no login and may do everything. With `secured`, a second listener requires SCRAM, and
+    the authorizer checks its users.
+    """
+
+    def __init__(self, directory, version=CURRENT, secured=False, **settings):
+        self.directory, self.version, self.secured = pathlib.Path(directory), version, secured
+        self.data, self.log = self.directory / "data", self.directory / "kafka.log"
         self.directory.mkdir(parents=True, exist_ok=True)
-        broker, controller = _free_port(), _free_port()
-        self.bootstrap = f"127.0.0.1:{broker}"
+        base = servers.free_base_port()
+        self.bootstrap, self.sasl_address, self.metadata_address = (f"127.0.0.1:{base + n}" for n in range(3))
+        self.has_zookeeper = version.startswith("2.")
+        self.process = self.zookeeper = None
         self.properties = self.directory / "server.properties"
-        properties = {
-            "process.roles": "broker,controller",
-            "node.id": 1,
-            "controller.quorum.voters": f"1@127.0.0.1:{controller}",
-            "listeners": f"PLAINTEXT://{self.bootstrap},CONTROLLER://127.0.0.1:{controller}",
-            "advertised.listeners": f"PLAINTEXT://{self.bootstrap}",
-            "controller.listener.names": "CONTROLLER",
-            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        _write(self.properties, self._settings() | {name.replace("_", "."): value for name, value in settings.items()})
+        if not self.has_zookeeper:
+            storage = self._spawn("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", self.properties)
+            if storage.wait(START_SECONDS):
+                raise RuntimeError(f"Kafka's storage cannot be formatted:\n{servers.tail(self.log)}")
+
+    def _settings(self):
+        listeners = f"PLAINTEXT://{self.bootstrap}" + (f",SASL_PLAINTEXT://{self.sasl_address}" if self.secured else "")
+        settings = {
+            "listeners": listeners,
+            "advertised.listeners": listeners,
             "log.dirs": self.data,
             "offsets.topic.replication.factor": 1,
             "offsets.topic.num.partitions": 5,
@@ -42,19 +50,82 @@ class KafkaServer:
             "transaction.state.log.min.isr": 1,
             "transaction.state.log.num.partitions": 5,
             "group.initial.rebalance.delay.ms": 0,
-        } | {name.replace("_", "."): value for name, value in settings.items()}
-        self.properties.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
-        java.run("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", self.properties)
-        self.program = None
+        }
+        if self.has_zookeeper:
+            settings |= {"broker.id": 1, "zookeeper.connect": self.metadata_address}
+        else:
+            settings |= {
+                "process.roles": "broker,controller",
+                "node.id": 1,
+                "controller.quorum.voters": f"1@{self.metadata_address}",
+                "listeners": f"{listeners},CONTROLLER://{self.metadata_address}",
+                "controller.listener.names": "CONTROLLER",
+                "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+            }
+        if self.secured:
+            kraft_authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+            settings |= {
+                "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer" if self.has_zookeeper else kraft_authorizer,
+                "super.users": "User:ANONYMOUS",
+                "sasl.enabled.mechanisms": MECHANISM,
+                f"listener.name.sasl_plaintext.{MECHANISM.lower()}.sasl.jaas.config": f"{SCRAM_MODULE};",
+            }
+        return settings
+
+    def _spawn(self, main_class, *arguments):
+        if self.version == CURRENT:
+            command = java.command(main_class, *arguments)
+        else:
+            options = [f"-Dlog4j.configuration=file:{OLDER_PROJECT}/log4j.properties", "-Dzookeeper.admin.enableServer=false"]
+            command = ["java", *java.OPTIONS, *options, "-cp", f"{OLDER_PROJECT}/target/{self.version}/*", main_class, *arguments]
+        with open(self.log, "ab") as log:
+            return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def start(self):
-        self.program = java.Program("kafka.Kafka", self.properties)
-        alive = lambda: self.program.process.poll() is None  # noqa: E731
-        servers.wait_ready(self.bootstrap, alive, self.properties, START_SECONDS)
+        if self.has_zookeeper and not self.zookeeper:
+            host, port = self.metadata_address.split(":")
+            properties = self.directory / "zookeeper.properties"
+            _write(properties, {"dataDir": self.directory / "zookeeper", "clientPortAddress": host, "clientPort": port})
+            self.zookeeper = self._spawn("org.apache.zookeeper.server.ZooKeeperServerMain", properties)
+        self.process = self._spawn("kafka.Kafka", self.properties)
+        servers.wait_ready(self.bootstrap, lambda: self.process.poll() is None, self.log, START_SECONDS)
 
     def stop(self):
-        if self.program and self.program.process.poll() is None:
-            self.program.stop(60)
+        """Stops the broker with SIGTERM."""
+        self.process.terminate()
+        self.process.wait(servers.STOP_SECONDS)
+
+    def kill(self):
+        """Kills all processes. What they have written remains in the page cache."""
+        for process in filter(None, (self.process, self.zookeeper)):
+            process.kill()
+            process.wait()
+        self.process = self.zookeeper = None
+
+    def client_properties(self):
+        """Returns the properties for a client, which logs in as USER if the server is secured."""
+        if not self.secured:
+            return f"bootstrap.servers={self.bootstrap}\n"
+        return (
+            f"bootstrap.servers={self.sasl_address}\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism={MECHANISM}\n"
+            f'sasl.jaas.config={SCRAM_MODULE} username="{USER}" password="{PASSWORD}";\n'
+        )
+
+    def create_user(self, permissions):
+        """Creates USER. `permissions` maps the type and name of resources to the allowed operations."""
+        # tests/compat/run imports this module without confluent-kafka.
+        from confluent_kafka import admin
+
+        client = admin.AdminClient({"bootstrap.servers": self.bootstrap})
+        credential = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_512, 4096)
+        user = client.alter_user_scram_credentials([admin.UserScramCredentialUpsertion(USER, credential, PASSWORD.encode())])
+        acls = client.create_acls([
+            admin.AclBinding(*resource, admin.ResourcePatternType.LITERAL, f"User:{USER}", "*", operation, admin.AclPermissionType.ALLOW)
+            for resource, operations in permissions.items()
+            for operation in operations
+        ])
+        for done in (*user.values(), *acls.values()):
+            done.result(START_SECONDS)
 
     def shift_offsets(self, topic, by):
         """Adds `by` to all offsets of the first partition, as if earlier records had been deleted. Kafka must be
@@ -75,6 +146,10 @@ class KafkaServer:
         _add_to_last_column(epochs, lambda words: len(words) == 2, by)
         for checkpoint in self.data.glob("*-offset-checkpoint"):
             _add_to_last_column(checkpoint, lambda words: words[:2] == [topic, "0"], by)
+
+
+def _write(file, properties):
+    file.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
 
 
 def _add_to_last_column(file, is_changed, by):

@@ -87,8 +87,11 @@ class Member(threading.Thread):
             if message.error():
                 self.errors.append(message.error())
                 continue
-            self.messages.append(message)
+            self._received(message)
         self.consumer.close()
+
+    def _received(self, message):
+        self.messages.append(message)
 
     def _run_calls(self):
         while not self._calls.empty():

@@ -4,50 +4,40 @@ epoch.
   mirror.py --form standalone|cluster|cluster3 [--dir DIR]
 """
 
-import argparse
 import json
-import os
-import pathlib
-import shutil
-import subprocess
-import sys
-import tempfile
 import time
 
-import servers
 import wire
-from checks import Results, equal, expect, wait_for
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from checks import equal, expect, wait_for
+from confluent_kafka import Consumer, KafkaError, Producer
 from kafka_server import KafkaServer
+from migration import (
+    CODECS,
+    COMPACTION,
+    DIRECT_WRITES,
+    MIRROR,
+    SECONDS,
+    Migration,
+    create_topics,
+    main,
+    messages,
+    numbered,
+    open_transaction,
+    send,
+    transaction,
+)
 
-SECONDS = 60
-MIRROR, GROUP = "old", "readers"
+GROUP = "readers"
 PLAIN, COMPACTED, TRANSACTIONAL, APPEND_TIME, FAR, EXISTING = "plain", "compacted", "transactional", "append-time", "far", "existing"
-CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 FAR_START = 5_000_000_000
 TOPICS = {
     PLAIN: (len(CODECS), {"retention.ms": "-1"}),
-    COMPACTED: (1, {
-        "cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01", "delete.retention.ms": "86400000",
-    }),
+    COMPACTED: (1, COMPACTION),
     TRANSACTIONAL: (1, {}),
     APPEND_TIME: (1, {"message.timestamp.type": "LogAppendTime"}),
     FAR: (1, {}),
     EXISTING: (1, {}),
 }
-
-
-def send(bootstrap, topic, values, partition=0, key=None, **settings):
-    producer, errors = Producer({"bootstrap.servers": bootstrap, **settings}), []
-    for value in values:
-        producer.produce(
-            topic, value, key and key(value), partition, headers=[("h", b"1"), ("h", None)],
-            on_delivery=lambda error, _: errors.append(error) if error else None,
-        )
-        producer.poll(0)
-    left = producer.flush(SECONDS)
-    expect(not left and not errors, f"writing to {topic} failed: {left} left, {errors[:2]}")
 
 
 def batches(bootstrap, topic, partition, start):
@@ -74,69 +64,23 @@ def batches(bootstrap, topic, partition, start):
     return end, found
 
 
-def messages(bootstrap, topic, partition=0):
-    """Returns what a consumer with read_committed reads from a partition."""
-    consumer = Consumer({
-        "bootstrap.servers": bootstrap, "group.id": "checks", "enable.auto.commit": False, "enable.partition.eof": True,
-        "isolation.level": "read_committed", "auto.offset.reset": "earliest",
-    })
-    place = TopicPartition(topic, partition, consumer.get_watermark_offsets(TopicPartition(topic, partition), SECONDS)[0])
-    consumer.assign([place])
-    found, deadline = [], time.monotonic() + SECONDS
-    while True:
-        expect(time.monotonic() < deadline, f"{topic} was not read to its end")
-        message = consumer.poll(0.2)
-        if message is None:
-            continue
-        if message.error():
-            expect(message.error().code() == KafkaError._PARTITION_EOF, f"reading {topic}: {message.error()}")
-            consumer.close()
-            return found
-        found.append((message.offset(), message.key(), message.value(), message.timestamp(), message.headers()))
-
-
-class Migration:
-    """A Kafka server with data, and a Strom cluster that copies it. The steps run in their order."""
+class Copy(Migration):
+    """A Kafka server with data, and a Strom cluster that copies it without forwarding writes."""
 
     def __init__(self, binary, form, directory):
-        self.binary = binary
-        self.source = KafkaServer(directory / "kafka", log_cleaner_backoff_ms=100, log_initial_task_delay_ms=100)
-        self.target = servers.FORMS[form](binary, directory / "strom")
-        connections = directory / "mirrors"
-        connections.mkdir(parents=True, exist_ok=True)
-        self.connection = connections / f"{MIRROR}.properties"
-        self.connection.write_text(f"bootstrap.servers={self.source.bootstrap}\n")
-        self.target.settings = [f"strom.mirror.config.dir={connections}"]
-
-    def strom(self, *arguments, good=True):
-        command = [self.binary, *map(str, arguments), "-b", self.target.bootstrap]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=150, check=False)
-        expect((done.returncode == 0) == good, f"{' '.join(command)} exited with {done.returncode}: {done.stdout}{done.stderr}")
-        return done.stdout if good else done.stdout + done.stderr
-
-    def described(self):
-        mirrors = json.loads(self.strom("mirror", "describe", MIRROR, "--partitions", "-o", "json"))
-        return mirrors[0], {topic["topic"]: topic for topic in mirrors[0]["topics"]}
+        source = KafkaServer(directory / "kafka", log_cleaner_backoff_ms=100, log_initial_task_delay_ms=100)
+        super().__init__(binary, form, directory, source)
 
     def the_source_has_all_kinds_of_records(self):
         self.source.start()
-        admin = AdminClient({"bootstrap.servers": self.source.bootstrap})
-        new = [NewTopic(name, partitions, 1, config=config) for name, (partitions, config) in TOPICS.items()]
-        for created in admin.create_topics(new).values():
-            created.result(SECONDS)
+        create_topics(self.source.bootstrap, TOPICS)
         for partition, codec in enumerate(CODECS):
             settings = {"compression.type": codec, "enable.idempotence": partition % 2 == 0}
             send(self.source.bootstrap, PLAIN, [b"%d" % n * 20 for n in range(3000)], partition, **settings)
         send(self.source.bootstrap, APPEND_TIME, [b"%d" % n for n in range(100)])
         send(self.source.bootstrap, FAR, [b"%d" % n for n in range(500)])
         for commits in (True, False, True):
-            producer = Producer({"bootstrap.servers": self.source.bootstrap, "transactional.id": "t"})
-            producer.init_transactions(SECONDS)
-            producer.begin_transaction()
-            for n in range(200):
-                producer.produce(TRANSACTIONAL, b"%s %d" % (str(commits).encode(), n))
-            producer.flush(SECONDS)
-            producer.commit_transaction(SECONDS) if commits else producer.abort_transaction(SECONDS)
+            transaction(self.source.bootstrap, TRANSACTIONAL, numbered(commits, 200), commits)
         self.compact()
         self.source.stop()
         self.source.shift_offsets(FAR, FAR_START)
@@ -154,8 +98,7 @@ class Migration:
 
     def the_plan_lists_the_topics(self):
         self.target.start()
-        admin = AdminClient({"bootstrap.servers": self.target.bootstrap})
-        admin.create_topics([NewTopic(EXISTING, 1, 1)])[EXISTING].result(SECONDS)
+        create_topics(self.target.bootstrap, {EXISTING: TOPICS[EXISTING]})
         plan = json.loads(self.strom("mirror", "plan", MIRROR, "--source-config", self.connection, "-o", "json"))
         equal({topic["topic"] for topic in plan["topics"]}, set(TOPICS), "the planned topics")
         problems = {topic["topic"] for topic in plan["topics"] if topic["problem"]}
@@ -174,7 +117,7 @@ class Migration:
                 continue
             for partition in range(partitions):
                 self.compare(topic, partition)
-        self.strom("mirror", "check", MIRROR, "--source-config", self.connection, "--full")
+        self.check()
         problems = self.described()[0]["problems"]
         equal([problem["subject"] for problem in problems], [EXISTING], "the subjects of problems")
 
@@ -242,16 +185,13 @@ class Migration:
         send(self.source.bootstrap, PLAIN, [b"last"])
         self.wait_until_copied(PLAIN)
         refused = self.strom("mirror", "promote", MIRROR, "--topics", PLAIN, "--yes", good=False)
-        expect("in the last minute" in refused, refused)
+        expect(DIRECT_WRITES in refused, refused)
         self.strom("mirror", "promote", MIRROR, "--topics", PLAIN, "--yes", "--force")
         send(self.target.bootstrap, PLAIN, [b"new"], **{"enable.idempotence": True})
         equal([value for _, _, value, *_ in messages(self.target.bootstrap, PLAIN)][-2:], [b"last", b"new"], "the last records")
 
     def a_failover_needs_no_source(self):
-        producer = Producer({"bootstrap.servers": self.source.bootstrap, "transactional.id": "open"})
-        producer.init_transactions(SECONDS)
-        producer.begin_transaction()
-        producer.produce(TRANSACTIONAL, b"open")
+        producer = open_transaction(self.source.bootstrap, "open", TRANSACTIONAL, [b"open"])
         producer.flush(SECONDS)
         self.wait_until_copied(TRANSACTIONAL)
         before = messages(self.target.bootstrap, TRANSACTIONAL)
@@ -270,39 +210,5 @@ class Migration:
     )
 
 
-def run(form, directory, results):
-    binary = os.environ.get("STROM_BIN") or servers.find_binary(True)
-    migration = Migration(binary, form, directory)
-    try:
-        for step in Migration.STEPS:
-            started = time.monotonic()
-            try:
-                step(migration)
-            except Exception as error:  # noqa: BLE001
-                results.add("FAIL", step.__name__, time.monotonic() - started, f"{type(error).__name__}: {error}")
-                return
-            results.add("ok", step.__name__, time.monotonic() - started)
-        found = servers.faults(migration.target.logs())
-        if found:
-            results.add("FAIL", "server_log", 0, found[0])
-    finally:
-        migration.source.stop()
-        migration.target.stop()
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--form", choices=list(servers.FORMS), required=True)
-    parser.add_argument("--dir", help="directory for the servers' data, which is kept")
-    args = parser.parse_args()
-    directory, results = pathlib.Path(args.dir or tempfile.mkdtemp(prefix="strom-mirror-")), Results()
-    directory.mkdir(parents=True, exist_ok=True)
-    run(args.form, directory, results)
-    if not args.dir and not results.counts["FAIL"]:
-        shutil.rmtree(directory, ignore_errors=True)
-    print(results.closing_line(), flush=True)
-    sys.exit(1 if results.counts["FAIL"] else 0)
-
-
 if __name__ == "__main__":
-    main()
+    main(__doc__, Copy)
