@@ -4,6 +4,7 @@
   mirror_sources.py --form standalone|cluster|cluster3 [--dir DIR]
 """
 
+import contextlib
 import functools
 import json
 
@@ -71,6 +72,9 @@ class Move(Migration):
             self.ledger += values if commits else []
 
     def expect_no_problems(self):
+        """Some problems end by themselves, such as a missing topic for offsets in a new cluster."""
+        with contextlib.suppress(AssertionError):
+            wait_for("the end of all problems", lambda: not self.described()[0]["problems"], SECONDS)
         equal(self.described()[0]["problems"], [], "the problems")
 
     def clients_run_at_the_source(self):
