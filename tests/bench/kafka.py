@@ -1,6 +1,7 @@
 """Runs Apache Kafka from the jars that tests/compat downloads. Has the same interface as the servers in
 tests/compat/python."""
 
+import contextlib
 import pathlib
 import subprocess
 import uuid
@@ -9,10 +10,10 @@ from collections.abc import Sequence
 import java
 import servers
 
-# The same options as in Kafka's scripts.
+# The same options as in Kafka's scripts. The last one keeps compiler threads alive, so that their CPU time can be read.
 OPTIONS = [
     "-Xms1g", "-Xmx1g", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
-    "-XX:+ExplicitGCInvokesConcurrent",
+    "-XX:+ExplicitGCInvokesConcurrent", "-XX:-UseDynamicNumberOfCompilerThreads",
 ]
 PROPERTIES = """process.roles={roles}
 node.id={node}
@@ -79,12 +80,22 @@ class Kafka:
                 subprocess.run(self._command("kafka.tools.StorageTool", *form), stdout=log, stderr=log, check=True)
             for settings in self.settings:
                 command = self._command("kafka.Kafka", str(settings))
-                self.processes.append(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
+                # As with Strom, each process has its own session, because the kernel divides the CPUs between sessions.
+                self.processes.append(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True))
         for address in self.bootstrap.split(","):
             servers.wait_ready(address, lambda: all(process.poll() is None for process in self.processes), self.log, seconds=180)
 
     def pids(self) -> list[int]:
         return [process.pid for process in self.processes]
+
+    def compilers(self) -> list[pathlib.Path]:
+        """The threads of the just-in-time compiler, as directories in /proc."""
+        found = []
+        for name in (name for pid in self.pids() for name in pathlib.Path(f"/proc/{pid}/task").glob("*/comm")):
+            with contextlib.suppress(OSError):  # other threads can end meanwhile
+                if "CompilerThre" in name.read_text():
+                    found.append(name.parent)
+        return found
 
     def live_bytes(self) -> int:
         """The size of all objects in use. The heap has a fixed size, so the resident memory does not show it."""
@@ -96,12 +107,8 @@ class Kafka:
         return total
 
     def stop(self) -> None:
-        # Brokers first, since they need the controllers to stop cleanly.
-        for process in reversed(self.processes):
-            process.terminate()
-            try:
-                process.wait(60)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+        """Kills the processes. A clean shutdown with many partitions takes minutes, and the data is not used again."""
+        for process in self.processes:
+            process.kill()
+            process.wait()
         self.processes.clear()

@@ -1,18 +1,22 @@
 """Cases that show what each connection, producer, consumer group, share consumer and partition costs."""
 
+import contextlib
 import json
 import time
 
-from measurement import Case, Clients, Figures, Target
+from measurement import REQUEST_PARTITIONS_MAX, Case, Clients, Figures, Target
 from throughput import CPU, PARTITIONS, RECORD_BYTES, SMALL
 
+LOADS = {
+    "connections": "connections with 1 request/s each",
+    "producers": "producers with 2 records/s each",
+    "groups": "consumer groups with 1 commit/s each",
+}
 SIZES = [10, 100, 1000]
 PARTITION_SIZES = [100, 10_000]
 RECORDS_PER_SECOND = 5_000
-SETTLE_SECONDS, WATCHED_SECONDS = 2, 4
-SHARE_CONSUMERS, SHARE_PARTITIONS, SHARE_GROUP = 1000, 10, "bench-share"
-# Kafka's largest CreateTopics request.
-TOPIC_PARTITIONS_MAX = 10_000
+WARM_UP_SECONDS, SETTLE_SECONDS, WATCHED_SECONDS = 8, 2, 5
+SHARE_CONSUMERS, SHARE_PARTITIONS = 1000, 10
 IDLE_SETTLE_SECONDS, IDLE_WATCHED_SECONDS = 15, 10
 KIB = 1024
 
@@ -31,35 +35,45 @@ class Growth:
         self.clients, self.megabytes = clients, megabytes
 
     def sizes(self, target: Target, load: str) -> Figures:
-        """Measures 10, 100 and 1,000 clients."""
-        topic, figures = self.clients.create(target, PARTITIONS), Figures()
-        before = target.memory()
-        for size in SIZES:
+        """Measures the CPU time for 1,000, 100 and 10 clients. The largest number comes first, and warms the server up."""
+        figures = Figures()
+        for size in reversed(SIZES):
+            topic = self.clients.create(target, PARTITIONS)
             with self.clients.many(target, load, topic, size):
-                time.sleep(SETTLE_SECONDS)
+                time.sleep(SETTLE_SECONDS if figures else WARM_UP_SECONDS)
                 figures[str(size)] = busy(target, WATCHED_SECONDS)
-                figures["memory"] = (target.memory() - before) / size / KIB
-        self.clients.delete(target, topic)
+            self.clients.delete(target, topic)
         return figures
 
     def partitions(self, target: Target) -> Figures:
-        """Writes at the same rate to 100 and to 10,000 partitions. The topics remain, because deleting them would take time
-        during the next cases."""
+        """Writes at the same rate to 100 and to 10,000 partitions. The topics remain, because deleting them takes long."""
         figures = Figures()
         for size in PARTITION_SIZES:
-            before = target.memory()
-            topic = self.clients.create(target, size)
-            with self.clients.many(target, "partitions", topic, RECORDS_PER_SECOND):
-                time.sleep(SETTLE_SECONDS)
+            with self.clients.many(target, "partitions", self.clients.create(target, size), RECORDS_PER_SECOND):
+                time.sleep(WARM_UP_SECONDS)
                 figures[str(size)] = busy(target, WATCHED_SECONDS)
-                figures["memory"] = (target.memory() - before) / size / KIB
+        return figures
+
+    def footprint(self, target: Target) -> Figures:
+        """Measures the memory for each client. All of them stay connected, so that none reuses the memory of another."""
+        figures, count = Figures(), max(SIZES)
+        with contextlib.ExitStack() as running:
+
+            def add(load: str, clients: int) -> int:
+                running.enter_context(self.clients.many(target, load, self.clients.create(target, PARTITIONS), clients))
+                time.sleep(SETTLE_SECONDS)
+                return target.memory()
+
+            for load in LOADS:
+                before = add(load, 1)  # the first client causes allocations that the others share
+                figures[load] = (add(load, count) - before) / count / KIB
         return figures
 
     def idle(self, target: Target) -> Figures:
         """Creates many partitions without records."""
         before, topic = target.memory(), ""
-        for _ in range(0, target.idle_partitions, TOPIC_PARTITIONS_MAX):
-            topic = self.clients.create(target, min(target.idle_partitions, TOPIC_PARTITIONS_MAX))
+        for _ in range(0, target.idle_partitions, REQUEST_PARTITIONS_MAX):
+            topic = self.clients.create(target, REQUEST_PARTITIONS_MAX)
         with self.clients.many(target, "connections", topic, 1):
             pass  # all partitions have leaders now
         time.sleep(IDLE_SETTLE_SECONDS)
@@ -67,10 +81,10 @@ class Growth:
         return {"cpu": cpu, "memory": (target.memory() - before) / target.idle_partitions / KIB}
 
     def share(self, target: Target) -> Figures:
-        """Reads a topic with many consumers of one share group."""
+        """Reads a topic with many consumers of one share group, which has the name of the topic."""
         topic, records = self.clients.create(target, SHARE_PARTITIONS), self.megabytes * 1_000_000 // RECORD_BYTES
         begin = ["--set", "share.auto.offset.reset=earliest"]
-        self.clients.strom(target, "config", "alter", "--group", SHARE_GROUP, *begin)
+        self.clients.strom(target, "config", "alter", "--group", topic, *begin)
         amount = ["--topic", topic, "--records", str(records), "--record-size", str(RECORD_BYTES)]
         self.clients.strom(target, "bench", "produce", *amount, *SMALL)
         with self.clients.many(target, "share", topic, SHARE_CONSUMERS, "--records", str(records)) as consumers:
@@ -85,36 +99,22 @@ class Growth:
         return {"MB/s": gigabytes * 1000 / seconds, "cpu": used / gigabytes}
 
     def cases(self) -> list[Case]:
-        def rows(what: str, unit: str) -> dict[str, list[str]]:
-            return {f"10 / 100 / 1,000 {what}, server CPU, ms/s": [str(size) for size in SIZES], f"Memory per {unit}, KiB": ["memory"]}
+        def sizes(load: str, what: str) -> Case:
+            rows = {f"10 / 100 / 1,000 {what}, server CPU, ms/s": [str(size) for size in SIZES]}
+            return Case(load, lambda target: self.sizes(target, load), rows, once=True)
 
         return [
-            Case(
-                "share", self.share, {"1,000 share consumers of one topic with 10 partitions, MB/s": ["MB/s"], CPU: ["cpu"]}
-            ),
-            Case(
-                "connections", lambda target: self.sizes(target, "connections"),
-                rows("connections with 1 request/s each", "connection"), once=True,
-            ),
-            Case(
-                "producers", lambda target: self.sizes(target, "producers"),
-                rows("producers with 2 records/s each", "producer"), once=True,
-            ),
-            Case(
-                "groups", lambda target: self.sizes(target, "groups"),
-                rows("consumer groups with 1 commit/s each", "group"), once=True,
-            ),
+            *(sizes(load, what) for load, what in LOADS.items()),
+            Case("share", self.share, {"1,000 share consumers of one topic with 10 partitions, MB/s": ["MB/s"], CPU: ["cpu"]}),
             Case(
                 "partitions", self.partitions,
-                {
-                    "5,000 records/s to 100 / 10,000 partitions, server CPU, ms/s": [str(size) for size in PARTITION_SIZES],
-                    "Memory per partition, KiB": ["memory"],
-                },
+                {"5,000 records/s to 100 / 10,000 partitions, server CPU, ms/s": [str(size) for size in PARTITION_SIZES]},
                 once=True,
             ),
+            Case("footprint", self.footprint, {"Memory per connection / producer / group, KiB": list(LOADS)}, once=True, alone=True),
             Case(
                 "idle", self.idle,
-                {"100,000 idle partitions (Kafka: 5,000), server CPU, ms/s": ["cpu"], "Memory per idle partition, KiB": ["memory"]},
-                once=True,
+                {"100,000 empty partitions (Kafka: 10,000), server CPU, ms/s": ["cpu"], "Memory per empty partition, KiB": ["memory"]},
+                once=True, alone=True,
             ),
         ]

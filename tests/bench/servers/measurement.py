@@ -13,8 +13,16 @@ from typing import Any
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 MIB = 1 << 20
 CREATE_TIMEOUT = "3m"
+# Kafka rejects a request that causes more than 10,000 metadata records.
+REQUEST_PARTITIONS_MAX = 5_000
 
 Figures = dict[str, float]
+
+
+def cpu_seconds(task: pathlib.Path) -> float:
+    """`task` is the directory of a process or thread in /proc."""
+    fields = (task / "stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / CLOCK_TICKS
 
 
 class Target:
@@ -29,17 +37,16 @@ class Target:
         self.secured: tuple[str, pathlib.Path] | None = None
         # Bytes in use, to compare before and after a change.
         self.memory: Callable[[], int] = self.resident
+        # The threads of Java's just-in-time compiler, in /proc.
+        self.compilers: list[pathlib.Path] = []
         self.idle_partitions = 0
         self.topics = 0
         self.resident_at_start = self.resident()
 
     def cpu(self) -> float:
-        """The CPU seconds that the server has used."""
-        ticks = 0
-        for pid in self.pids:
-            fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-            ticks += int(fields[11]) + int(fields[12])
-        return ticks / CLOCK_TICKS
+        """The CPU seconds that the server has used, without Java's compiler, which is idle in a server that runs for long."""
+        total = sum(cpu_seconds(pathlib.Path(f"/proc/{pid}")) for pid in self.pids)
+        return total - sum(map(cpu_seconds, self.compilers))
 
     def _status(self, field: str) -> int:
         lines = (line for pid in self.pids for line in pathlib.Path(f"/proc/{pid}/status").read_text().splitlines())
@@ -72,12 +79,14 @@ class Clients:
         return ["-b", address, "--command-config", str(properties)]
 
     def create(self, target: Target, partitions: int, synced: bool = False) -> str:
-        """Creates a topic and returns its name."""
+        """Creates a topic and returns its name. A large number of partitions must be a multiple of REQUEST_PARTITIONS_MAX."""
         target.topics += 1
         topic = f"bench-{target.topics}"
         settings = sum((["--config", setting] for setting in (target.synced if synced else target.cached)), [])
-        counts = ["--partitions", str(partitions), "--replication-factor", str(self.replicas)]
+        counts = ["--partitions", str(min(partitions, REQUEST_PARTITIONS_MAX)), "--replication-factor", str(self.replicas)]
         self.strom(target, "topic", "create", topic, *counts, *settings, "--timeout", CREATE_TIMEOUT)
+        for count in range(2 * REQUEST_PARTITIONS_MAX, partitions + 1, REQUEST_PARTITIONS_MAX):
+            self.strom(target, "topic", "alter", topic, "--partitions", str(count), "--timeout", CREATE_TIMEOUT)
         time.sleep(1)
         return topic
 
@@ -107,3 +116,5 @@ class Case:
     rows: dict[str, list[str]]
     # Cases that compare sizes run once.
     once: bool = False
+    # The case gets new servers, because memory that other cases have freed would hide what it allocates.
+    alone: bool = False

@@ -25,6 +25,14 @@ class Throughput:
         report = self.clients.strom(target, "bench", "produce", *amount, *options, secured=more.get("secured", False))
         return topic, report
 
+    def warm_up(self, target: Target) -> None:
+        """Lets Java compile the code that the cases use."""
+        self.produce(target, 0.25, SMALL)
+        self.consume(target, 1)
+        if target.secured:
+            self.produce(target, 0.5, LARGE, secured=True)
+            self.consume(target, 1, True)
+
     def produce(self, target: Target, share: float, options: list[str], **more: bool) -> Figures:
         """Writes this share of a topic's usual size."""
         records = int(self.megabytes * share * 1_000_000 / RECORD_BYTES)

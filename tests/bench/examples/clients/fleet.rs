@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use strom_kafka_client::{Address, ClientSecurity, Connection, Deadline, KafkaError};
 use strom_kafka_codec::ByteStr;
-use strom_kafka_codec::messages::MetadataRequest;
 use strom_kafka_codec::messages::metadata_request::MetadataRequestTopic;
+use strom_kafka_codec::messages::{FindCoordinatorRequest, MetadataRequest};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
@@ -13,9 +13,12 @@ use uuid::Uuid;
 use crate::Error;
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const REQUEST_MAX: Duration = Duration::from_secs(60);
 /// Kafka needs a while until 10,000 new partitions have leaders.
-const CREATION_MAX: Duration = Duration::from_secs(180);
+pub(crate) const CREATION_MAX: Duration = Duration::from_secs(180);
+/// Less than the default of `socket.listen.backlog.size`, above which the kernel drops connection attempts.
+const CONNECTING_MAX: usize = 32;
 
 pub(crate) struct Fleet {
     address: Address,
@@ -24,6 +27,7 @@ pub(crate) struct Fleet {
     pub(crate) partitions: i32,
     /// One permit for each client that works.
     ready: Semaphore,
+    connecting: Semaphore,
 }
 
 impl Fleet {
@@ -34,6 +38,7 @@ impl Fleet {
             topic_id: Uuid::nil(),
             partitions: 0,
             ready: Semaphore::new(0),
+            connecting: Semaphore::new(CONNECTING_MAX),
         };
         let connection = fleet.connect().await?;
         let limit = Deadline::after(CREATION_MAX);
@@ -50,6 +55,7 @@ impl Fleet {
     }
 
     pub(crate) async fn connect(&self) -> Result<Connection, Error> {
+        let _permit = self.connecting.acquire().await?;
         let security = ClientSecurity::default();
         Ok(Connection::open(&self.address, "bench", &security, deadline()).await?)
     }
@@ -70,6 +76,17 @@ impl Fleet {
             KafkaError::check("the topic", error_code, None)?;
         }
         Ok((topic.topic_id, i32::try_from(topic.partitions.len())?))
+    }
+
+    /// Servers create `__consumer_offsets` when a client first looks for a coordinator. The response does not matter,
+    /// because there is only one node, and members repeat their first heartbeat until it succeeds.
+    pub(crate) async fn find_coordinator(&self) -> Result<(), Error> {
+        let request = |_| FindCoordinatorRequest {
+            key: self.topic.clone(),
+            ..Default::default()
+        };
+        self.connect().await?.call(deadline(), request).await?;
+        Ok(())
     }
 
     /// A client works.

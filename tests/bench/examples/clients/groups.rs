@@ -16,13 +16,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 use uuid::Uuid;
 
 use crate::Error;
-use crate::fleet::{Fleet, SECOND, deadline, first_turn};
+use crate::fleet::{Fleet, RETRY_PAUSE, SECOND, deadline, first_turn};
 
 const REBALANCE_TIMEOUT_MS: i32 = 300_000;
 /// The default of `fetch.max.wait.ms`.
 const FETCH_WAIT_MS: i32 = 500;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
-pub(crate) const JOIN_PAUSE: Duration = Duration::from_millis(500);
 
 struct Member {
     fleet: Arc<Fleet>,
@@ -38,7 +37,7 @@ struct Member {
 pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<Infallible, Error> {
     let mut member = Member {
         coordinator: fleet.connect().await?,
-        group: format!("bench-{number}").into(),
+        group: format!("{}-{number}", fleet.topic).into(),
         id: Uuid::new_v4().to_string().into(),
         epoch: 0,
         heartbeat_interval: SECOND,
@@ -90,7 +89,7 @@ impl Member {
                 joined?;
             }
             if self.owned.is_empty() {
-                sleep(JOIN_PAUSE).await;
+                sleep(RETRY_PAUSE).await;
             }
         }
         self.heartbeat(true).await

@@ -57,6 +57,7 @@ enum Load {
 async fn main() -> Result<(), Error> {
     let arguments = Arguments::parse();
     let fleet = Arc::new(Fleet::new(&arguments.bootstrap, &arguments.topic).await?);
+    fleet.find_coordinator().await?;
     let count = arguments.count;
     match arguments.load {
         Load::Connections => run(&fleet, count, connections::run).await,

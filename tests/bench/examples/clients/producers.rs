@@ -9,30 +9,21 @@ use strom_kafka_codec::messages::produce_request::{PartitionProduceData, TopicPr
 use strom_kafka_codec::messages::{InitProducerIdRequest, ProduceRequest};
 use strom_records::{BatchBuilder, NewRecord};
 use strom_types::{ProducerEpoch, ProducerId};
-use tokio::time::sleep_until;
+use tokio::time::{sleep, sleep_until};
 
 use crate::Error;
-use crate::fleet::{Fleet, SECOND, deadline, first_turn};
+use crate::fleet::{Fleet, RETRY_PAUSE, SECOND, deadline, first_turn};
 
 const RECORD_BYTES: usize = 1024;
 
 pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<Infallible, Error> {
     let connection = fleet.connect().await?;
-    let request = |_| InitProducerIdRequest {
-        transaction_timeout_ms: i32::MAX,
-        ..Default::default()
-    };
-    let identity = connection.call(deadline(), request).await?;
-    KafkaError::check("the producer's id", identity.error_code, None)?;
+    let (id, epoch) = register(&connection).await?;
     let partition = i32::try_from(number)? % fleet.partitions;
     let mut due = first_turn(number, SECOND / 2);
     for sequence in 0.. {
         sleep_until(due).await;
         due += SECOND / 2;
-        let (id, epoch) = (
-            ProducerId(identity.producer_id),
-            ProducerEpoch(identity.producer_epoch),
-        );
         let batch = record(BatchBuilder::new().producer(id, epoch, sequence))?;
         write(&fleet, &connection, vec![(partition, batch)]).await?;
         if sequence == 0 {
@@ -40,6 +31,24 @@ pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<Infallible, 
         }
     }
     Err("the sequence numbers are used up".into())
+}
+
+/// Requests a producer id. A new server may not have any yet.
+async fn register(connection: &Connection) -> Result<(ProducerId, ProducerEpoch), Error> {
+    let limit = deadline();
+    loop {
+        let request = |_| InitProducerIdRequest {
+            transactional_id: None,
+            transaction_timeout_ms: i32::MAX,
+            ..Default::default()
+        };
+        let reply = connection.call(deadline(), request).await?;
+        match KafkaError::check("the producer's id", reply.error_code, None) {
+            Ok(()) => return Ok((ProducerId(reply.producer_id), ProducerEpoch(reply.producer_epoch))),
+            Err(error) if limit.has_passed() => return Err(error.into()),
+            Err(_) => sleep(RETRY_PAUSE).await,
+        }
+    }
 }
 
 /// Completes a batch with one record.

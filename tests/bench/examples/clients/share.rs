@@ -1,4 +1,4 @@
-//! Consumers of one share group (KIP-932), which together read a topic as fast as possible.
+//! Consumers of a share group (KIP-932) with the name of the topic, which together read it as fast as possible.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,11 +15,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::fleet::{Fleet, SECOND, deadline};
-use crate::groups::JOIN_PAUSE;
+use crate::fleet::{Fleet, RETRY_PAUSE, SECOND, deadline};
 use crate::{Error, wait_for_line};
 
-const GROUP: &str = "bench-share";
 const ACCEPT: i8 = 1;
 /// The defaults of the Java client.
 const FETCH_WAIT_MS: i32 = 500;
@@ -81,7 +79,7 @@ async fn consume(
             joined?;
         }
         if consumer.partitions.is_empty() {
-            sleep(JOIN_PAUSE).await;
+            sleep(RETRY_PAUSE).await;
         }
     }
     fleet.add_ready();
@@ -105,7 +103,7 @@ impl Consumer {
     async fn heartbeat(&mut self) -> Result<(), Error> {
         let is_new = self.member_epoch == 0;
         let request = |_| ShareGroupHeartbeatRequest {
-            group_id: GROUP.into(),
+            group_id: self.fleet.topic.clone(),
             member_id: self.id.clone(),
             member_epoch: self.member_epoch,
             subscribed_topic_names: is_new.then(|| vec![self.fleet.topic.clone()]),
@@ -141,7 +139,7 @@ impl Consumer {
             partitions: partitions.collect(),
         }];
         let request = |_| ShareFetchRequest {
-            group_id: Some(GROUP.into()),
+            group_id: Some(self.fleet.topic.clone()),
             member_id: Some(self.id.clone()),
             share_session_epoch: self.session_epoch,
             max_wait_ms: FETCH_WAIT_MS,
