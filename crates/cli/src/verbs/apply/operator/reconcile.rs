@@ -14,13 +14,13 @@ use super::task::{Policy, Task};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::{CopyState, MIRRORS_LEVEL};
+use crate::kafka::mirror_status::state_of;
+use crate::kafka::mirrors::CopyState;
 use crate::output::Output;
 use crate::verbs::apply::cluster_state::{self, ClusterState, ExportedKind};
 use crate::verbs::apply::declarations::Declarations;
 use crate::verbs::apply::execute;
 use crate::verbs::apply::plan::Plan;
-use crate::verbs::features::{self, STROM_VERSION};
 use crate::verbs::user::generate_password;
 
 /// Without Strimzi's operator, nothing else would remove this finalizer.
@@ -84,17 +84,11 @@ impl Reconciler<'_, '_> {
 
     async fn mirrored_topics(&self) -> Result<BTreeMap<String, String>, Error> {
         let mut topics = BTreeMap::new();
-        let features = features::describe(&self.kafka).await?.features;
-        if features
-            .iter()
-            .any(|has| has.name == STROM_VERSION && has.supported_max >= MIRRORS_LEVEL)
-        {
-            for mirror in self.kafka.describe_mirrors(None).await? {
-                for topic in &mirror.mirror_topics {
-                    let mut states = topic.partitions.iter().map(|one| CopyState::from_i8(one.state));
-                    if states.any(|state| state != Some(CopyState::Promoted)) {
-                        topics.insert(topic.topic.to_string(), mirror.name.to_string());
-                    }
+        for mirror in self.kafka.all_mirrors().await? {
+            for topic in &mirror.mirror_topics {
+                let mut states = topic.partitions.iter().map(state_of);
+                if states.any(|state| !matches!(state, CopyState::Promoted | CopyState::Diverged)) {
+                    topics.insert(topic.topic.to_string(), mirror.name.to_string());
                 }
             }
         }
