@@ -8,6 +8,9 @@ use crate::mirrors::CopyState;
 /// Copies that had everything this recently count as complete.
 const COMPLETE_WITHIN_MS: i64 = 10_000;
 
+/// Producers that wrote this recently are probably still running.
+const WRITTEN_WITHIN_MS: i64 = 60_000;
+
 /// A topic of a mirror.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TopicStatus {
@@ -50,6 +53,15 @@ pub fn lag_of(partition: &MirrorPartition) -> Option<i64> {
 /// The topics of a mirror, in the order of their names.
 pub fn topics(mirror: &DescribedMirror) -> Vec<TopicStatus> {
     mirror.mirror_topics.iter().map(TopicStatus::of).collect()
+}
+
+/// The copied topics to which producers wrote at the source in the last minute, and not through the mirror.
+pub fn written_directly(topics: &[MirrorTopic]) -> Vec<String> {
+    let is_recent = |one: &MirrorPartition| (0..WRITTEN_WITHIN_MS).contains(&one.written_ms);
+    let written = topics
+        .iter()
+        .filter(|topic| topic.partitions.iter().any(is_recent));
+    written.map(|topic| topic.topic.to_string()).collect()
 }
 
 impl TopicStatus {

@@ -26,6 +26,10 @@ pub const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 const MAX_TIMESTAMP_SINCE: i16 = 7;
 
+/// Replica ids in ListOffsets. For the second one, the latest offset is the log end instead of the high watermark.
+const CONSUMER: i32 = -1;
+const DEBUGGING_REPLICA: i32 = -2;
+
 /// What to look for, per partition: a timestamp in milliseconds, [`LATEST`] or [`EARLIEST`].
 pub type OffsetSpecs = BTreeMap<TopicPartition, i64>;
 /// What the leaders return for each partition.
@@ -59,7 +63,7 @@ fn list_request(
     });
     let topics = topics.into_iter();
     ListOffsetsRequest {
-        replica_id: -1,
+        replica_id: CONSUMER,
         isolation_level: if version >= 2 {
             isolation_level(read_committed)
         } else {
@@ -96,18 +100,26 @@ impl Client {
         Ok(found)
     }
 
-    /// The first and the next offset of a partition, without retries.
-    pub async fn extent_at(&self, leader: i32, key: &TopicPartition) -> Result<(Offset, Offset), KafkaError> {
+    /// The log start offset, the high watermark and the log end offset of a partition, without retries.
+    pub async fn extent_at(&self, leader: i32, key: &TopicPartition) -> Result<[Offset; 3], KafkaError> {
         let deadline = self.deadline();
         let connection = self.broker(leader, deadline).await?;
-        let list = async |timestamp| {
+        let list = async |timestamp, replica_id| {
             let wanted = OffsetSpecs::from([(key.clone(), timestamp)]);
-            let request = |version| list_request(&wanted, false, version, deadline);
+            let request = |version| ListOffsetsRequest {
+                replica_id,
+                ..list_request(&wanted, false, version, deadline)
+            };
             let response = connection.call(deadline, request).await?;
             let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
             listed(key, answers.next().ok_or_else(|| no_leader("offsets", &wanted))?)
         };
-        tokio::try_join!(list(EARLIEST), list(LATEST))
+        let listed = tokio::try_join!(
+            list(EARLIEST, CONSUMER),
+            list(LATEST, CONSUMER),
+            list(LATEST, DEBUGGING_REPLICA)
+        );
+        listed.map(Into::into)
     }
 
     /// The end offsets of these topics' partitions, without retries. Partitions whose leader does not answer are left

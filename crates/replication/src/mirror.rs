@@ -42,6 +42,9 @@ const TRANSACTION_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the source of a promoted partition is checked for late records.
 const WATCH_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Limit of batches that are sent to the source without waiting for its answers.
+const PIPELINE_MAX: usize = 64;
+
 /// What the operator wants of the copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MirrorGoal {

@@ -58,7 +58,7 @@ enum Reply {
     Fetched(FetchReply),
     Offsets(OffsetsReply),
     Reported(ReportReply),
-    Forwarded(Box<ForwardReply>),
+    Forwarded(ForwardReply),
     Reversed(ReverseOutcome),
 }
 
@@ -241,7 +241,7 @@ impl Copier {
             Reply::Fetched(reply) => self.take_records(reply).await,
             Reply::Offsets(reply) => self.take_offsets(&reply),
             Reply::Reported(reply) => self.take_report(reply),
-            Reply::Forwarded(reply) => self.take_forwarded(*reply),
+            Reply::Forwarded(reply) => self.take_forwarded(reply),
             Reply::Reversed(outcome) => self.take_reversed(outcome),
         }
     }

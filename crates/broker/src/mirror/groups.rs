@@ -16,7 +16,7 @@ use strom_groups::{Event, OffsetCommit, OffsetCommitPartition, Reply};
 use strom_kafka_client::groups::{ListedGroup, list_groups};
 use strom_kafka_client::stable_offsets::{CommittedOffset, StableOffsets};
 use strom_kafka_client::{Client, TopicPartition};
-use strom_metadata::{Image, MirrorTopicImage};
+use strom_metadata::{Image, MirrorPartitionState, MirrorTopicImage};
 use strom_types::{ErrorCode, GROUP_METADATA_TOPIC, LeaderEpoch, Mono, Offset, TopicId};
 use tokio::time::{sleep, timeout};
 
@@ -217,7 +217,11 @@ impl GroupCopier {
         let candidates = source.offsets.iter().filter_map(|(key, committed)| {
             let mirrored = followed_topic(image, &self.mirror.settings.name, &key.topic)?;
             let pair = OffsetPair {
-                source: committed.offset,
+                source: match mirrored.partition(key.partition) {
+                    // The source has other records from there on.
+                    MirrorPartitionState::Diverged(offset, _) => committed.offset.min(*offset),
+                    _ => committed.offset,
+                },
                 here: local.offsets.get(key).copied(),
                 copied: copied.and_then(|copied| copied.get(key).copied()),
             };

@@ -26,6 +26,7 @@ use strom_kafka_client::TopicPartition;
 use strom_kafka_client::offsets::Offsets;
 use strom_locks::RwLock;
 use strom_metadata::MirrorImage;
+use strom_metadata::MirrorPartitionState::{Copying, Promoting};
 use strom_proto::v1;
 use strom_runtime::Shutdown;
 use strom_types::{ErrorCode, Offset};
@@ -140,6 +141,13 @@ impl BrokerMirrors {
     ) -> Result<Offset, ErrorCode> {
         partition.admit_read(None, None)?;
         let image = self.broker.metadata().image();
+        if !matches!(
+            image.mirrors().partition(partition.key()),
+            Some(Copying | Promoting)
+        ) {
+            // The source may have another topic with this name.
+            return Err(ErrorCode::PolicyViolation);
+        }
         let topic = image.mirrors().topic(partition.key().topic_id);
         let mirror = topic.and_then(|topic| Some(Arc::clone(&self.running.read().get(&topic.mirror)?.state)));
         let client = mirror.and_then(|mirror| mirror.source.client().ok());

@@ -104,21 +104,10 @@ impl SourceProducer {
         &self.client
     }
 
-    /// Writes a batch with acks=all. Batches that are in flight together are written in any order.
-    pub(super) async fn write(&self, broker: i32, key: TopicPartition, batch: Bytes) -> Written {
-        let written = self.write_all(broker, key, vec![batch]).await.pop();
-        written.unwrap_or_else(|| Err(stopped()))
-    }
-
-    /// Pipelines batches on one connection. Only the last one waits for the source's followers, so the others are
-    /// replicated only if all outcomes are successes.
-    pub(super) async fn write_all(
-        &self,
-        broker: i32,
-        key: TopicPartition,
-        batches: Vec<Bytes>,
-    ) -> Vec<Written> {
-        let (written, outcomes) = oneshot::channel();
+    /// Pipelines batches on one connection, and returns an outcome for each one. A success means that the source's
+    /// followers have the batch. Pipelines that are in flight together are written in any order.
+    pub(super) async fn write(&self, broker: i32, key: TopicPartition, batches: Vec<Bytes>) -> Vec<Written> {
+        let ((written, outcomes), count) = (oneshot::channel(), batches.len());
         let write = QueuedWrite {
             key,
             batches,
@@ -132,7 +121,8 @@ impl SourceProducer {
                 tokio::spawn(self.clone().send_queued(broker));
             }
         });
-        outcomes.await.unwrap_or_else(|_| vec![Err(stopped())])
+        let stopped = |_| vec![Err(SourceWriteError::Indeterminate("the broker stops".to_owned())); count];
+        confirmed(outcomes.await.unwrap_or_else(stopped))
     }
 
     fn with_queue<T>(&self, broker: i32, change: impl FnOnce(&mut BrokerQueue) -> T) -> T {
@@ -161,8 +151,14 @@ impl SourceProducer {
     }
 }
 
-fn stopped() -> SourceWriteError {
-    SourceWriteError::Indeterminate("the broker stops".to_owned())
+/// Only the last batch of a pipeline waits for the source's followers.
+fn confirmed(mut outcomes: Vec<Written>) -> Vec<Written> {
+    if let Some(Err(last)) = outcomes.last().cloned() {
+        for outcome in outcomes.iter_mut().filter(|outcome| outcome.is_ok()) {
+            *outcome = Err(SourceWriteError::Indeterminate(last.to_string()));
+        }
+    }
+    outcomes
 }
 
 impl BrokerQueue {
@@ -195,9 +191,10 @@ impl BrokerQueue {
 
 impl QueuedWrite {
     fn refuse(self, reason: &str) {
-        let _ = self
-            .written
-            .send(vec![Err(SourceWriteError::Unavailable(reason.to_owned()))]);
+        let _ = self.written.send(vec![
+            Err(SourceWriteError::Unavailable(reason.to_owned()));
+            self.batches.len()
+        ]);
     }
 
     /// The batch for a request that this many others follow. All writes end in the last request.
@@ -329,6 +326,19 @@ mod tests {
                 "{code}"
             );
         }
+    }
+
+    #[test]
+    fn a_pipeline_is_confirmed_only_by_its_last_batch() {
+        let written = outcome(&PartitionProduceResponse::default());
+        let refused = Err(SourceWriteError::Invalid(ErrorCode::MessageTooLarge));
+        let outcomes = confirmed(vec![written.clone(), refused.clone(), written.clone()]);
+        assert!(matches!(
+            outcomes[..],
+            [Ok(_), Err(SourceWriteError::Invalid(_)), Ok(_)]
+        ));
+        let outcomes = confirmed(vec![written, refused]);
+        assert!(matches!(outcomes[0], Err(SourceWriteError::Indeterminate(_))));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use strom_groups::{Coordinator, GroupFilter};
 use strom_kafka_client::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_locks::Mutex;
+use strom_metadata::MirrorPartitionState::Diverged;
 use strom_types::{ErrorCode, Offset};
 use tokio::time::sleep;
 
@@ -26,10 +27,19 @@ const CONCURRENT_MAX: usize = 16;
 
 /// The offsets that were last the same in both clusters, by group. They show which cluster has changed an offset.
 #[derive(Default)]
-pub(super) struct AgreedOffsets(Mutex<HashMap<String, Offsets>>);
+pub(super) struct AgreedOffsets(Mutex<HashMap<String, Agreement>>);
+
+#[derive(Default)]
+struct Agreement {
+    offsets: Offsets,
+    /// The offsets before those. An answer of the source may be older than the last commit.
+    earlier: Offsets,
+    /// Whether the source is known to have offsets for the same partitions.
+    is_compared: bool,
+}
 
 impl AgreedOffsets {
-    /// Whether the group has committed the offset `source` after it went back to the source.
+    /// Whether the group has read on to the offset `source` after it went back to the source.
     pub(super) fn is_newer(
         &self,
         group: &str,
@@ -37,37 +47,44 @@ impl AgreedOffsets {
         source: Offset,
         here: Option<Offset>,
     ) -> bool {
-        let agreed = self
-            .0
-            .lock()
-            .get(group)
-            .and_then(|offsets| offsets.get(key).copied());
-        match agreed {
-            Some(agreed) => source != agreed,
-            None => here.is_none_or(|here| source > here),
-        }
+        let is_own = self.0.lock().get(group).is_some_and(|agreed| {
+            [&agreed.offsets, &agreed.earlier]
+                .iter()
+                .any(|offsets| offsets.get(key) == Some(&source))
+        });
+        !is_own && here.is_none_or(|here| source > here)
     }
 
-    /// The offsets that have changed here. `None` if the group was not compared yet.
+    /// The offsets that have changed here. `None` if the group has to be compared first.
     fn changed(&self, group: &str, here: &Offsets) -> Option<Offsets> {
         let groups = self.0.lock();
-        let agreed = groups.get(group)?;
+        let agreed = groups.get(group).filter(|agreed| agreed.is_compared)?;
         let changed = here
             .iter()
-            .filter(|(key, offset)| agreed.get(key) != Some(offset));
+            .filter(|(key, offset)| agreed.offsets.get(key) != Some(offset));
         Some(changed.map(|(key, offset)| (key.clone(), *offset)).collect())
     }
 
     /// Without an earlier agreement, the larger offset counts as the newer one.
     fn compare(&self, group: &str, here: &Offsets, source: &Offsets) {
-        let smaller = here
-            .iter()
-            .filter_map(|(key, here)| Some((key.clone(), *source.get(key)?.min(here))));
-        self.agree(group, smaller.collect());
+        let mut groups = self.0.lock();
+        let agreed = groups.entry(group.to_owned()).or_default();
+        agreed.is_compared = true;
+        let known = std::mem::take(&mut agreed.offsets);
+        let offsets = here.iter().filter_map(|(key, here)| {
+            let smaller = source.get(key)?.min(here);
+            Some((key.clone(), *known.get(key).unwrap_or(smaller)))
+        });
+        agreed.offsets = offsets.collect();
     }
 
     fn agree(&self, group: &str, offsets: Offsets) {
-        self.0.lock().entry(group.to_owned()).or_default().extend(offsets);
+        let mut groups = self.0.lock();
+        let agreed = groups.entry(group.to_owned()).or_default();
+        for (key, offset) in offsets {
+            let earlier = agreed.offsets.insert(key.clone(), offset);
+            agreed.earlier.extend(earlier.map(|earlier| (key, earlier)));
+        }
     }
 }
 
@@ -90,7 +107,9 @@ impl ReverseOffsets {
                 let name = &self.mirror.settings.name;
                 self.mirror.problems.set(name, Reporter::ReverseOffsets, problems);
             }
-            self.mirror.agreed.0.lock().clear();
+            for agreed in self.mirror.agreed.0.lock().values_mut() {
+                agreed.is_compared = false;
+            }
         }
     }
 
@@ -145,7 +164,10 @@ impl ReverseOffsets {
     async fn commit(&self, client: &Client, name: &str, group: LocalGroup) -> Result<(), KafkaError> {
         let (image, agreed) = (self.broker.metadata().image(), &self.mirror.agreed);
         let mut here = Offsets::from_iter(group.offsets);
-        here.retain(|key, _| followed_topic(&image, &self.mirror.settings.name, &key.topic).is_some());
+        here.retain(|key, _| {
+            let topic = followed_topic(&image, &self.mirror.settings.name, &key.topic);
+            topic.is_some_and(|topic| !matches!(topic.partition(key.partition), Diverged(..)))
+        });
         if here.is_empty() {
             return Ok(());
         }
@@ -157,7 +179,11 @@ impl ReverseOffsets {
             agreed.compare(name, &here, &source);
         }
         let changed = agreed.changed(name, &here).unwrap_or_default();
-        client.commit(name, None, &changed).await?;
+        match client.commit(name, None, &changed).await {
+            // The group has gone back already. These offsets would later replace its newer ones.
+            Err(error) if error.code() == Some(ErrorCode::UnknownMemberId) && !group.has_members => {}
+            committed => committed?,
+        }
         agreed.agree(name, changed);
         Ok(())
     }
@@ -185,5 +211,21 @@ mod tests {
         let reset = offsets(&[0, 0]);
         assert_eq!(agreed.changed("g", &reset), Some(reset));
         assert!(!agreed.is_newer("g", &key, 30, Some(0)), "a reset here stays");
+        agreed.agree("g", offsets(&[0, 0]));
+        assert!(
+            !agreed.is_newer("g", &key, 30, Some(0)),
+            "also if the source's answer is old"
+        );
+        assert!(
+            !agreed.is_newer("g", &key, 100, Some(200)),
+            "a group is never set back"
+        );
+
+        // Only offsets that have expired at the source are committed again.
+        agreed.compare("g", &offsets(&[0, 0]), &offsets(&[7]));
+        assert_eq!(
+            agreed.changed("g", &offsets(&[0, 0])),
+            Some(Offsets::from([(key, 0)]))
+        );
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use strom_kafka_client::TopicPartition;
 use strom_kafka_client::transactions::MarkedProducer;
 use strom_locks::Mutex;
-use strom_records::{BatchHeader, Resend, resend_at};
+use strom_records::{Batch, BatchHeader, MAX_DECOMPRESSED_BYTES, RecordError, Resend, resend_at};
 use strom_replication::{MirrorFailure, ReverseReply, ReverseRequest, SourceExtent, SourceSequences};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, ProducerBatch};
 use tokio::task::spawn_blocking;
@@ -23,7 +23,7 @@ const DELETED_MAX: i64 = 10_000_000;
 
 /// Limit of the batches in one pipeline. A larger first batch is sent anyway.
 const PIPELINE_BYTES_MAX: usize = 512 << 10;
-/// A larger batch ends its pipeline, because the source may have a lower `max.message.bytes`.
+/// A larger batch is sent alone, because the source may have a lower `max.message.bytes`.
 const PIPELINED_BATCH_BYTES_MAX: usize = 64 << 10;
 const SEQUENCE_ERRORS: [ErrorCode; 3] = [
     ErrorCode::OutOfOrderSequenceNumber,
@@ -77,7 +77,7 @@ impl ReversePartition {
         };
         let reply = reply.unwrap_or_else(|failure| failure);
         if let ReverseReply::Failed { .. } | ReverseReply::OutOfSequence = reply {
-            *self.sequences.lock() = SourceSequences::default();
+            self.sequences.lock().forget_sent();
         }
         reply
     }
@@ -99,31 +99,26 @@ impl ReversePartition {
 
     async fn locate(&self, known_end: Offset) -> Result<ReverseReply, ReverseReply> {
         let (client, leader) = (self.producer.client(), self.source_leader);
-        let (start, end) = client.extent_at(leader, &self.source).await.map_err(failed)?;
+        let [start, end, log_end] = client.extent_at(leader, &self.source).await.map_err(failed)?;
+        if log_end > end {
+            // The last records may be those of an earlier request, and must not be sent again.
+            return Err(failed("the source has not replicated its last records yet"));
+        }
         let extent = SourceExtent { start, end };
         if end <= known_end.max(start) {
             return Ok(ReverseReply::Located { extent, is_own: true });
         }
         let batches = client.stored_batches(&self.source, leader, end - 1).await;
-        let last = batches
-            .map_err(failed)?
-            .first()
-            .map(|batch| batch_identity(&batch.header));
+        let last = batches.map_err(failed)?.into_iter().next();
         let last = last.ok_or_else(|| failed("the source does not return its last batch"))?;
-        let here = self.read(move |log| match log.committed_batches(last.base_offset, 1) {
-            Ok(here) => Ok(here.first().map(|(batch, _)| batch_identity(&batch.header))),
-            Err(ErrorCode::OffsetOutOfRange | ErrorCode::OffsetNotAvailable) => Ok(None),
-            Err(code) => Err(unreadable(code)),
-        });
-        let here = here.await?.filter(|here| here.base_offset <= last.last_offset);
-        let is_own = last.is_copied_back(here.as_ref());
+        let is_own = self.read(move |log| is_copied_back(log, &last)).await?;
         Ok(ReverseReply::Located { extent, is_own })
     }
 
     async fn append(&self, batches: Vec<(Range<Offset>, Bytes)>) -> ReverseReply {
         let (offsets, batches): (Vec<_>, Vec<_>) = batches.into_iter().unzip();
         let (leader, source) = (self.source_leader, self.source.clone());
-        let outcomes = self.producer.write_all(leader, source, batches).await;
+        let outcomes = self.producer.write(leader, source, batches).await;
         let mut written = outcomes.iter().zip(&offsets);
         if written.any(|(outcome, at)| {
             outcome
@@ -173,6 +168,38 @@ fn unreadable(cause: impl Display) -> ReverseReply {
     failed(format!("cannot read the log here: {cause}"))
 }
 
+/// Whether the source's last batch is a copy of this log. May read from the disk.
+fn is_copied_back(log: MirrorLog<'_>, last: &Batch) -> Result<bool, ReverseReply> {
+    let offset = last.header.last_offset();
+    let here = match log.committed_batches(offset, 1) {
+        Ok(here) => here
+            .into_iter()
+            .find(|(batch, _)| batch.header.base_offset <= offset),
+        Err(ErrorCode::OffsetOutOfRange | ErrorCode::OffsetNotAvailable) => None,
+        Err(code) => return Err(unreadable(code)),
+    };
+    // After an unclean leader election here, an earlier leader may have copied other records.
+    if let Some((here, true)) = &here
+        && let Some(record) = record_at(here, offset).map_err(unreadable)?
+        && record_at(last, offset).map_err(failed)? != Some(record)
+    {
+        return Ok(false);
+    }
+    let here = here.map(|(batch, _)| batch_identity(&batch.header));
+    Ok(batch_identity(&last.header).is_copied_back(here.as_ref()))
+}
+
+/// The key and the value of a record.
+fn record_at(batch: &Batch, offset: Offset) -> Result<Option<[Option<Bytes>; 2]>, RecordError> {
+    for record in batch.records(MAX_DECOMPRESSED_BYTES)? {
+        let record = record?;
+        if record.offset == offset {
+            return Ok(Some([record.key, record.value]));
+        }
+    }
+    Ok(None)
+}
+
 /// What the source needs at `offset`. May read from the disk.
 fn next_write(
     log: MirrorLog<'_>,
@@ -194,6 +221,7 @@ fn next_write(
         .map_err(unreadable)?;
     let (mut batches, mut at) = (Vec::new(), offset);
     for (batch, is_visible) in stored.into_iter().take(batches_max) {
+        let keeps_producer = sequences.keeps_producer(batch.header.producer_batch(), keeps_producer);
         let resend = match is_visible || batch.header.base_offset > at {
             true => resend_at(&batch, at, keeps_producer).map_err(unreadable)?,
             false => Resend::Gap {
@@ -207,8 +235,14 @@ fn next_write(
         };
         let header = BatchHeader::parse(&sent).map_err(unreadable)?;
         let producer = header.producer_batch();
-        let has_sequence = producer.is_some_and(|producer| sequences.advance(producer, header.record_count));
-        let is_certain = has_sequence && sent.len() <= PIPELINED_BATCH_BYTES_MAX;
+        let producer = header
+            .producer_batch()
+            .ok_or_else(|| unreadable("a batch has no producer"))?;
+        let is_certain = sequences.is_expected(producer) && sent.len() <= PIPELINED_BATCH_BYTES_MAX;
+        if !is_certain && !batches.is_empty() {
+            break;
+        }
+        sequences.advance(producer, header.record_count);
         batches.push((at..end, sent));
         if !is_certain || end < batch.header.next_offset() {
             break;

@@ -157,6 +157,7 @@ impl MirrorLog<'_> {
         let appended = append(&partition.log.load(), by);
         if appended.is_ok() {
             partition.step_locked(&mut inner, Event::LogAdvanced);
+            self.await_copied_writes(&mut inner);
         }
         drop(inner);
         appended.map(drop).map_err(|error| {

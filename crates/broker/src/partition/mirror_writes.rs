@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use strom_locks::MutexGuard;
-use strom_log::AppendInfo;
+use strom_log::{AppendInfo, offset_of_batch};
 use strom_records::{BatchHeader, as_produced};
 use strom_replication::{AckWait, Acks, OUTCOME_UNKNOWN, WriteQueue};
 use strom_types::{ErrorCode, LeaderEpoch, ProducerBatch};
@@ -22,6 +22,8 @@ const COUNTED_BYTES_MAX: u32 = 16 << 20;
 pub(super) struct MirrorWrites {
     leader_epoch: LeaderEpoch,
     queue: WriteQueue<WaitingWrite>,
+    /// Writes that the source has, and this log not yet.
+    uncopied: Vec<(WaitingWrite, AppendInfo)>,
     /// The log of a promoted partition must not grow, because a revert is under way.
     is_held: bool,
     /// One permit is one byte.
@@ -51,18 +53,25 @@ impl WaitingWrite {
         self.ack.complete(Err(OUTCOME_UNKNOWN));
     }
 
-    fn producer(&self) -> Option<ProducerBatch> {
+    pub(crate) fn producer(&self) -> Option<ProducerBatch> {
         self.batch.batch.header.producer_batch()
     }
 }
 
 impl MirrorWrites {
     fn fail(&mut self, write: WaitingWrite, code: ErrorCode) {
-        self.queue.complete(write.producer(), code);
+        self.queue.fail(write.producer(), code);
         write.ack.complete(Err(code));
     }
 
+    fn fail_uncopied(&mut self) {
+        for (write, _) in std::mem::take(&mut self.uncopied) {
+            self.fail(write, OUTCOME_UNKNOWN);
+        }
+    }
+
     fn fail_all(&mut self, code: ErrorCode) {
+        self.fail_uncopied();
         for write in self.queue.take_all() {
             self.fail(write, code);
         }
@@ -111,13 +120,15 @@ impl Partition {
             // Its records, markers and offsets must all be in one cluster.
             return Err(ErrorCode::ConcurrentTransactions);
         }
-        if header.producer_id.may_collide() && inner.mirror.is_copy() {
-            // The source could take the batch for a duplicate of another producer's.
-            return Err(ErrorCode::InvalidProducerIdMapping);
+        if inner.mirror.is_copy() {
+            check_producer_id(&header)?;
         }
-        let writes = inner.writes_in(leader_epoch).ok_or(TRY_AGAIN)?;
-        let bytes =
-            u32::try_from(header.total_len()).map_or(COUNTED_BYTES_MAX, |len| len.min(COUNTED_BYTES_MAX));
+        let writes = inner
+            .writes_in(leader_epoch)
+            .filter(|writes| !writes.queue.is_full());
+        let writes = writes.ok_or(TRY_AGAIN)?;
+        let bytes = u32::try_from(header.total_len() + size_of::<WaitingWrite>());
+        let bytes = bytes.map_or(COUNTED_BYTES_MAX, |len| len.min(COUNTED_BYTES_MAX));
         let memory = Arc::clone(&writes.memory).try_acquire_many_owned(bytes);
         let write = WaitingWrite {
             batch,
@@ -147,7 +158,7 @@ impl Partition {
                 false => self.append_waiting(&mut inner, write),
             };
             if let (Err(code), Some(writes)) = (appended, &mut inner.mirror_writes) {
-                writes.queue.complete(producer, code);
+                writes.queue.fail(producer, code);
                 ack.complete(Err(code));
             }
         }
@@ -176,6 +187,7 @@ impl MirrorLog<'_> {
         let writes = MirrorWrites {
             leader_epoch: self.leader_epoch,
             queue: WriteQueue::default(),
+            uncopied: Vec::new(),
             is_held: false,
             memory: Arc::clone(memory),
             wake,
@@ -205,61 +217,113 @@ impl MirrorLog<'_> {
         }
     }
 
-    /// The writes to forward now. Pass each one to [`complete_write`](Self::complete_write).
-    pub(crate) fn take_writes(&self) -> Vec<WaitingWrite> {
+    /// The pipelines to forward now. Pass each write to [`complete_write`](Self::complete_write).
+    pub(crate) fn take_writes(&self) -> Vec<Vec<WaitingWrite>> {
         let mut inner = self.partition.inner.lock();
-        let forwards = inner.mirror == MirrorRole::Forwarding;
-        let Some(writes) = inner.writes_in(self.leader_epoch).filter(|_| forwards) else {
+        if inner.mirror != MirrorRole::Forwarding {
+            return Vec::new();
+        }
+        let at = self.partition.now_with_lease();
+        let admitted = inner
+            .replica
+            .admit_produce(at, Acks::All, Some(self.leader_epoch));
+        let Some(writes) = inner.writes_in(self.leader_epoch) else {
             return Vec::new();
         };
-        let (ready, refused) = writes.queue.take_ready();
+        let (mut ready, refused) = writes.queue.take_ready();
         for write in refused {
             write.ack.complete(Err(TRY_AGAIN));
         }
+        for pipeline in &mut ready {
+            for write in std::mem::take(pipeline) {
+                // The write may have waited since before a revert, or for longer than the lease.
+                match admitted.and_then(|_| check_producer_id(&write.batch.batch.header)) {
+                    Ok(()) => pipeline.push(write),
+                    Err(code) => {
+                        writes.queue.complete(write.producer(), code);
+                        write.ack.complete(Err(code));
+                    }
+                }
+            }
+        }
+        ready.retain(|pipeline| !pipeline.is_empty());
         ready
     }
 
     /// Makes the producers of the writes that wait try again.
     pub(crate) fn refuse_writes(&self) {
-        for write in self.take_writes() {
+        for write in self.take_writes().into_iter().flatten() {
             self.complete_write(write, Err(TRY_AGAIN));
         }
     }
 
-    /// Takes the source's answer to a forwarded write. A written batch is acknowledged like any other: when all in-sync
-    /// replicas here have it. So it survives the loss of the source, and a deposed leader cannot acknowledge it.
+    /// Takes the source's answer to a forwarded write.
     pub(crate) fn complete_write(&self, write: WaitingWrite, written: Result<AppendInfo, ErrorCode>) {
-        let partition = self.partition;
-        let mut inner = partition.inner.lock();
-        if let Some(writes) = inner.writes_in(self.leader_epoch) {
-            writes
-                .queue
-                .complete(write.producer(), written.err().unwrap_or(ErrorCode::None));
+        let mut inner = self.partition.inner.lock();
+        let Some(writes) = inner.writes_in(self.leader_epoch) else {
+            return write.abandon();
+        };
+        writes
+            .queue
+            .complete(write.producer(), written.err().unwrap_or(ErrorCode::None));
+        match written {
+            Ok(info) => {
+                writes.uncopied.push((write, info));
+                self.await_copied_writes(&mut inner);
+            }
+            Err(code) => write.ack.complete(Err(code)),
         }
-        let info = match written {
-            Ok(info) => info,
-            Err(code) => return write.ack.complete(Err(code)),
+    }
+
+    /// Call this when the copy has grown. A copied write is acknowledged like any other: when all in-sync replicas have
+    /// it. So it survives the loss of the source, and a deposed leader cannot acknowledge it.
+    pub(super) fn await_copied_writes(&self, inner: &mut MutexGuard<'_, Inner>) {
+        let (partition, log) = (self.partition, self.partition.log.load());
+        let Some(writes) = inner.writes_in(self.leader_epoch) else {
+            return;
         };
-        let wait = AckWait {
-            acks: Acks::All,
-            leader_epoch: self.leader_epoch,
-            last_offset: info.last_offset,
-        };
-        inner.acks.push(wait, info, write.ack, partition.clock().mono());
-        partition.complete_acks(&mut inner);
-        partition.count(|traffic| {
-            traffic
-                .records_in
-                .add(u64::try_from(write.batch.batch.header.record_count).unwrap_or(0));
-            traffic
-                .bytes_in
-                .add(u64::try_from(write.batch.batch.bytes.len()).unwrap_or(0));
-        });
+        let (end, mut found) = (log.log_end_offset(), Vec::new());
+        let copied = writes.uncopied.extract_if(.., |(_, info)| info.last_offset < end);
+        for (write, info) in Vec::from_iter(copied) {
+            let header = &write.batch.batch.header;
+            // After an unclean leader election at the source, the copy may have other records there.
+            let is_there = || offset_of_batch(&log, header).is_ok_and(|at| at == Some(info.last_offset));
+            match !header.has_producer_id() || is_there() {
+                true => found.push((write, info)),
+                false => writes.fail(write, OUTCOME_UNKNOWN),
+            }
+        }
+        for (WaitingWrite { batch, ack, .. }, info) in found {
+            let wait = AckWait {
+                acks: Acks::All,
+                leader_epoch: self.leader_epoch,
+                last_offset: info.last_offset,
+            };
+            inner.acks.push(wait, info, ack, partition.clock().mono());
+            partition.count(|traffic| {
+                traffic
+                    .records_in
+                    .add(u64::try_from(batch.batch.header.record_count).unwrap_or(0));
+                traffic
+                    .bytes_in
+                    .add(u64::try_from(batch.batch.bytes.len()).unwrap_or(0));
+            });
+        }
+        partition.complete_acks(inner);
     }
 
     /// Fails the forwarded writes that are not copied yet. Call this before other records can get their offsets.
     pub(crate) fn fail_uncopied_writes(&self) {
-        let mut inner = self.partition.inner.lock();
-        inner.acks.fail_from(self.partition.log.load().log_end_offset());
+        if let Some(writes) = self.partition.inner.lock().writes_in(self.leader_epoch) {
+            writes.fail_uncopied();
+        }
+    }
+}
+
+/// The source could take the batch of a colliding id for a duplicate of another producer's.
+fn check_producer_id(header: &BatchHeader) -> Result<(), ErrorCode> {
+    match header.producer_id.may_collide() {
+        true => Err(ErrorCode::InvalidProducerIdMapping),
+        false => Ok(()),
     }
 }

@@ -7,6 +7,7 @@ use strom_types::{Offset, ProducerEpoch, ProducerId};
 use super::Log;
 use crate::config::{AppendInfo, FollowerAppend};
 use crate::error::{AppendError, LogError};
+use crate::producers::Verdict;
 
 /// The largest distance between the start of a segment and an offset in its index.
 const GAP_MAX: Offset = i32::MAX as Offset;
@@ -27,6 +28,14 @@ pub fn append_copied(log: &Log, records: &Bytes, by: FollowerAppend) -> Result<A
 pub fn skip_to(log: &Log, offset: Offset, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
     let header = empty_batch(offset.saturating_sub(1), 0, by.leader_epoch);
     log.append_as_follower(&Bytes::copy_from_slice(&header.encode()), by)
+}
+
+/// The last offset of an idempotent producer's batch, if it is among the last batches of that producer in the log.
+pub fn offset_of_batch(log: &Log, header: &BatchHeader) -> Result<Option<Offset>, LogError> {
+    Ok(match log.opened()?.producers.check(header, None) {
+        Ok(Verdict::Duplicate(known)) => Some(known.last_offset),
+        Ok(Verdict::Append) | Err(_) => None,
+    })
 }
 
 /// The epoch of a producer and the last offset that it has written, if the log remembers its last batch.

@@ -58,7 +58,7 @@ pub enum MirrorPartitionState {
     Failed(Arc<str>),
     /// Promoted at this offset. The leader makes it follow the source again once the source has all records.
     Reverting(Offset),
-    /// Promoted at this offset. Its records can no longer be copied back.
+    /// An ordinary partition whose records can no longer be copied back. The logs are equal before this offset.
     Diverged(Offset, Arc<str>),
 }
 
@@ -142,7 +142,7 @@ impl MirrorPartitionState {
         }
     }
 
-    /// The first offset that was written here. `None` if the partition is a copy.
+    /// The offset from which on records are not copies of the source. `None` if the partition is a copy.
     pub fn promoted_offset(&self) -> Option<Offset> {
         match self {
             Self::Promoted(offset) | Self::Reverting(offset) | Self::Diverged(offset, _) => Some(*offset),

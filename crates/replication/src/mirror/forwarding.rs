@@ -23,9 +23,13 @@ pub enum WriteRoute {
     Refuse,
 }
 
-/// A write that is in flight. It gets an offset at or after this one.
+/// A write that is in flight.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ForwardedWrite(Offset);
+pub struct ForwardedWrite {
+    /// It gets no earlier offset, unless it is a duplicate or the source has lost records.
+    offset_min: Offset,
+    is_idempotent: bool,
+}
 
 /// What has become of a forwarded write.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -64,7 +68,7 @@ impl Forwarding {
     /// The number of new records before `source_end` that were written to the source directly.
     pub(super) fn count_direct(&mut self, now: Mono, source_end: Offset) -> i64 {
         let from = *self.counted_end.get_or_insert(source_end);
-        let in_flight = self.in_flight.iter().map(|write| write.0);
+        let in_flight = self.in_flight.iter().map(|write| write.offset_min);
         let until = in_flight.fold(source_end, Offset::min).max(from);
         let later = self.uncounted.split_off(&until);
         let earlier = std::mem::replace(&mut self.uncounted, later);
@@ -97,6 +101,8 @@ impl MirrorCopy {
             // The source may have writes that are not here. Their producers send them again, in order.
             MirrorGoal::FailOver => WriteRoute::Refuse,
             _ if !self.follows_source() || self.holds_writes() => WriteRoute::Hold,
+            // The source may have lost records.
+            _ if self.is_out_of_range || self.shorter_since.is_some() => WriteRoute::Refuse,
             _ if self.is_current(now) => WriteRoute::Forward,
             _ if self.complete_at.is_none() && now.since(self.began) < BEGIN_MAX => WriteRoute::Hold,
             _ => WriteRoute::Refuse,
@@ -115,18 +121,21 @@ impl MirrorCopy {
     }
 
     /// Call this before a write is sent to the source.
-    pub fn begin_forward(&mut self) -> ForwardedWrite {
-        let write = ForwardedWrite(self.extent.map_or(0, |extent| extent.end));
+    pub fn begin_forward(&mut self, is_idempotent: bool) -> ForwardedWrite {
+        let write = ForwardedWrite {
+            offset_min: self.extent.map_or(0, |extent| extent.end),
+            is_idempotent,
+        };
         if let Some(forwarding) = &mut self.forwarding {
             forwarding.in_flight.push(write);
         }
         write
     }
 
-    /// Returns whether the copy still follows the source. Only then may a written batch be acknowledged, once the high
-    /// watermark of the copy has passed it.
+    /// Returns whether a written batch may be acknowledged once the high watermark of the copy has passed it. The batch of
+    /// an idempotent producer must also be found at its offset.
     pub fn end_forward(&mut self, now: Mono, write: ForwardedWrite, outcome: ForwardOutcome) -> bool {
-        let follows_source = self.follows_source();
+        let mut may_acknowledge = self.follows_source();
         let Some(forwarding) = &mut self.forwarding else {
             return false;
         };
@@ -135,6 +144,7 @@ impl MirrorCopy {
         }
         match outcome {
             ForwardOutcome::Written(offsets) => {
+                may_acknowledge &= write.is_idempotent || offsets.start >= write.offset_min;
                 forwarding.end = forwarding.end.max(offsets.end);
                 forwarding.records += offsets.end - offsets.start;
                 forwarding.uncounted.insert(offsets.start, offsets.end);
@@ -142,7 +152,7 @@ impl MirrorCopy {
             ForwardOutcome::Refused => {}
             ForwardOutcome::Unknown => forwarding.late_writes_until = now + LATE_WRITE_MAX,
         }
-        follows_source
+        may_acknowledge
     }
 }
 
@@ -150,6 +160,19 @@ impl MirrorCopy {
 mod tests {
     use super::super::SourceExtent;
     use super::*;
+
+    #[test]
+    fn a_write_at_an_offset_that_is_copied_already_is_not_acknowledged() {
+        let mut copy = MirrorCopy::new(Mono(0), MirrorGoal::Copy, None).forwarding(Mono(0));
+        copy.source_answered(Mono(0), SourceExtent { start: 0, end: 100 });
+        for (offsets, may_acknowledge) in [(90..91, false), (100..101, true)] {
+            let write = copy.begin_forward(false);
+            assert_eq!(
+                copy.end_forward(Mono(0), write, ForwardOutcome::Written(offsets)),
+                may_acknowledge
+            );
+        }
+    }
 
     #[test]
     fn only_records_that_were_not_forwarded_are_direct() {
@@ -160,21 +183,21 @@ mod tests {
             copy.direct
         };
         assert_eq!(direct_at(&mut copy, at(1), 100), 0);
-        let write = copy.begin_forward();
+        let write = copy.begin_forward(true);
         assert_eq!(direct_at(&mut copy, at(2), 105), 0, "they may be in flight");
         copy.end_forward(at(2), write, ForwardOutcome::Written(102..105));
         assert_eq!(direct_at(&mut copy, at(3), 105), 2);
-        let write = copy.begin_forward();
+        let write = copy.begin_forward(true);
         copy.end_forward(at(3), write, ForwardOutcome::Written(105..109));
         assert_eq!(
             direct_at(&mut copy, at(4), 105),
             2,
             "the source's end is outdated"
         );
-        let repeated = copy.begin_forward();
+        let repeated = copy.begin_forward(true);
         copy.end_forward(at(4), repeated, ForwardOutcome::Written(102..105));
         assert_eq!(direct_at(&mut copy, at(5), 109), 2);
-        let lost = copy.begin_forward();
+        let lost = copy.begin_forward(true);
         copy.end_forward(at(5), lost, ForwardOutcome::Unknown);
         assert_eq!(direct_at(&mut copy, at(6), 112), 2);
         assert_eq!(direct_at(&mut copy, at(30), 113), 3);

@@ -12,14 +12,11 @@ use strom_types::{Mono, Offset};
 use super::switch::{LATE_WRITE_MAX, Switch};
 use super::{
     CONFIRM_AFTER, CopyPosition, MirrorFailure, MirrorRules, MirrorStatus, MirrorWait, PAUSE_MAX, PAUSE_MIN,
-    SourceExtent, WATCH_INTERVAL,
+    PIPELINE_MAX, SourceExtent, WATCH_INTERVAL,
 };
 
 /// A revert holds clients' writes only if the source had all records this recently.
 const REVERT_LAG_MAX: Duration = Duration::from_millis(400);
-
-/// Limit of batches that are pipelined.
-const PIPELINE_MAX: usize = 64;
 
 /// What to ask of the source. Pass the result to [`ReverseCopy::on_reply`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,7 +58,8 @@ pub enum ReverseReply {
 pub enum ReverseEnd {
     /// Both logs end at the same offset. The partition follows the source again.
     Reverted,
-    Diverged(MirrorFailure),
+    /// The logs are equal before this offset.
+    Diverged(Offset, MirrorFailure),
 }
 
 /// The reverse copy of one partition in one leadership.
@@ -69,6 +67,8 @@ pub enum ReverseEnd {
 pub struct ReverseCopy {
     /// The source has this log up to here.
     end: Offset,
+    /// The same without markers whose offsets are not confirmed yet.
+    confirmed_end: Offset,
     source_start: Offset,
     /// The source may have more. `end` is asked for before the next write.
     needs_location: bool,
@@ -101,6 +101,7 @@ impl ReverseCopy {
     pub fn new(now: Mono, promoted: Offset, late_writes_until: Mono) -> Self {
         ReverseCopy {
             end: promoted,
+            confirmed_end: promoted,
             source_start: 0,
             needs_location: true,
             confirmed_at: None,
@@ -175,7 +176,9 @@ impl ReverseCopy {
         match reply {
             ReverseReply::Located { extent, is_own } => return self.on_located(now, log, extent, is_own),
             ReverseReply::Misplaced => {
-                return self.on_unusable(MirrorFailure::DirectWrite { offset: self.end });
+                return self.on_unusable(MirrorFailure::DirectWrite {
+                    offset: self.confirmed_end,
+                });
             }
             ReverseReply::Appended { end } => self.advance(end, Some(now)),
             ReverseReply::Filled { end } => self.advance(end, None),
@@ -206,6 +209,7 @@ impl ReverseCopy {
         if source.end < self.end {
             let since = *self.shorter_since.get_or_insert(now);
             if now.since(since) >= CONFIRM_AFTER {
+                self.confirmed_end = self.confirmed_end.min(source.end);
                 return self.on_unusable(MirrorFailure::Shorter { end: source.end });
             }
             self.retry(now, "the source lacks records that it has acknowledged".into());
@@ -213,7 +217,9 @@ impl ReverseCopy {
         }
         self.shorter_since = None;
         if source.end > log.end || (!is_own && self.rules.check_source_writer) {
-            return self.on_unusable(MirrorFailure::DirectWrite { offset: self.end });
+            return self.on_unusable(MirrorFailure::DirectWrite {
+                offset: self.confirmed_end,
+            });
         }
         self.needs_location = false;
         if source.end > self.end || source.end >= log.stable_end {
@@ -224,6 +230,9 @@ impl ReverseCopy {
 
     fn advance(&mut self, end: Offset, confirmed_at: Option<Mono>) {
         (self.end, self.confirmed_at) = (end, confirmed_at);
+        if confirmed_at.is_some() {
+            self.confirmed_end = end;
+        }
         (self.sequence_refusals, self.problem, self.pause) = (0, None, PAUSE_MIN);
     }
 
@@ -245,7 +254,7 @@ impl ReverseCopy {
             return None;
         }
         (self.has_ended, self.switch) = (true, Switch::default());
-        Some(ReverseEnd::Diverged(failure))
+        Some(ReverseEnd::Diverged(self.confirmed_end, failure))
     }
 
     /// Call this regularly. Apply [`holds_writes`](Self::holds_writes) before the position for the next call is read.

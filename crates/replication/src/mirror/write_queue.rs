@@ -1,20 +1,25 @@
 //! Clients' writes to one partition that wait to be forwarded, or for the end of a switch.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use strom_types::{ErrorCode, FailedBatch, ProducerBatch, ProducerId, leaves_gap};
 
-use super::MirrorRules;
+use super::{MirrorRules, PIPELINE_MAX};
+use crate::OUTCOME_UNKNOWN;
 
 /// Limit of failed batches. A producer that never retries leaves its entry behind.
 const FAILED_MAX: usize = 10_000;
+/// Limit of waiting writes: five for each of a thousand producers.
+const WAITING_MAX: usize = 5_000;
 
-/// Each producer has at most one write in flight, so the source gets its batches in order. Producers without an id
-/// count as one.
+/// An idempotent producer has at most one write in flight, so that the source gets its batches in order and without gaps.
+/// The other producers share one pipeline.
 #[derive(Debug)]
 pub struct WriteQueue<W> {
     waiting: VecDeque<(Option<ProducerBatch>, W)>,
-    in_flight: BTreeSet<Option<ProducerId>>,
+    in_flight: BTreeMap<ProducerId, ProducerBatch>,
+    /// Writes without a producer id are in flight.
+    has_pipeline: bool,
     failed: BTreeMap<ProducerId, FailedBatch>,
     rules: MirrorRules,
 }
@@ -23,7 +28,8 @@ impl<W> Default for WriteQueue<W> {
     fn default() -> Self {
         WriteQueue {
             waiting: VecDeque::new(),
-            in_flight: BTreeSet::new(),
+            in_flight: BTreeMap::new(),
+            has_pipeline: false,
             failed: BTreeMap::new(),
             rules: MirrorRules::default(),
         }
@@ -38,36 +44,62 @@ impl<W> WriteQueue<W> {
         WriteQueue { rules, ..self }
     }
 
+    /// Whether further writes must be refused.
+    pub fn is_full(&self) -> bool {
+        self.waiting.len() >= WAITING_MAX
+    }
+
     pub fn push(&mut self, batch: Option<ProducerBatch>, write: W) {
         self.waiting.push_back((batch, write));
     }
 
-    /// The writes to forward now, and those to refuse because they follow a failed one. Call
-    /// [`complete`](Self::complete) for each forwarded write.
-    pub fn take_ready(&mut self) -> (Vec<W>, Vec<W>) {
-        let (mut ready, mut refused) = (Vec::new(), Vec::new());
+    /// The pipelines to forward now, and the writes to refuse because they follow a failed one. Call
+    /// [`complete`](Self::complete) for all writes of a pipeline when it has ended.
+    pub fn take_ready(&mut self) -> (Vec<Vec<W>>, Vec<W>) {
+        let (mut ready, mut without_id, mut refused) = (Vec::new(), Vec::new(), Vec::new());
+        let room = if self.has_pipeline { 0 } else { PIPELINE_MAX };
         for (batch, write) in std::mem::take(&mut self.waiting) {
-            let producer = batch.map(|batch| batch.id);
-            if self.in_flight.contains(&producer) {
-                self.waiting.push_back((batch, write));
-            } else if self.follows_failed(batch) {
-                refused.push(write);
-            } else {
-                self.in_flight.insert(producer);
-                ready.push(write);
+            match batch {
+                None if without_id.len() < room => without_id.push(write),
+                Some(next) if !self.in_flight.contains_key(&next.id) => match self.follows_failed(batch) {
+                    true => refused.push(write),
+                    false => {
+                        self.in_flight.insert(next.id, next);
+                        ready.push(vec![write]);
+                    }
+                },
+                _ => self.waiting.push_back((batch, write)),
             }
+        }
+        if !without_id.is_empty() {
+            self.has_pipeline = true;
+            ready.push(without_id);
         }
         (ready, refused)
     }
 
-    /// All waiting writes in their order. Call [`complete`](Self::complete) for each one that fails.
+    /// All waiting writes in their order. Those in flight count as failed, so that no write overtakes them. Call
+    /// [`fail`](Self::fail) for each returned write that fails.
     pub fn take_all(&mut self) -> Vec<W> {
+        for batch in std::mem::take(&mut self.in_flight).into_values() {
+            self.fail(Some(batch), OUTCOME_UNKNOWN);
+        }
         self.waiting.drain(..).map(|(_, write)| write).collect()
     }
 
-    /// Records the outcome of a write.
+    /// Records the source's answer to a write.
     pub fn complete(&mut self, batch: Option<ProducerBatch>, code: ErrorCode) {
-        self.in_flight.remove(&batch.map(|batch| batch.id));
+        let was_in_flight = match batch {
+            Some(batch) => self.in_flight.remove(&batch.id).is_some(),
+            None => std::mem::take(&mut self.has_pipeline),
+        };
+        if was_in_flight {
+            self.fail(batch, code);
+        }
+    }
+
+    /// Records that the client gets this error for a write.
+    pub fn fail(&mut self, batch: Option<ProducerBatch>, code: ErrorCode) {
         if let Some(batch) = batch.filter(|_| leaves_gap(code) && self.rules.keep_producer_order) {
             if self.failed.len() >= FAILED_MAX {
                 self.failed.clear();
@@ -89,5 +121,41 @@ impl<W> WriteQueue<W> {
             self.failed.remove(&batch.id);
         }
         follows
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_types::ProducerEpoch;
+
+    use super::*;
+
+    fn batch(sequence: i32) -> Option<ProducerBatch> {
+        Some(ProducerBatch {
+            id: ProducerId(1),
+            epoch: ProducerEpoch(0),
+            sequence,
+        })
+    }
+
+    #[test]
+    fn no_write_overtakes_one_that_is_in_flight_at_a_failover() {
+        let mut queue = WriteQueue::default();
+        for (batch, write) in [
+            (batch(0), "first"),
+            (None, "a"),
+            (batch(1), "second"),
+            (None, "b"),
+        ] {
+            queue.push(batch, write);
+        }
+        assert_eq!(queue.take_ready(), (vec![vec!["first"], vec!["a", "b"]], vec![]));
+        queue.push(None, "c");
+        assert_eq!(queue.take_ready(), (vec![], vec![]));
+        assert_eq!(queue.take_all(), ["second", "c"]);
+        assert!(queue.follows_failed(batch(1)));
+        assert!(!queue.follows_failed(batch(0)), "the producer repeats it");
+        queue.complete(batch(0), OUTCOME_UNKNOWN);
+        assert!(!queue.follows_failed(batch(1)), "the late answer changes nothing");
     }
 }

@@ -131,7 +131,10 @@ impl Leader {
             .complete(write.1.producer, outcome.err().unwrap_or(ErrorCode::None));
         match outcome {
             Ok(offset) => self.replicating.push((write, offset)),
-            Err(_) => self.out.outcomes.push((write, outcome)),
+            Err(code) => {
+                self.queue.fail(write.1.producer, code);
+                self.out.outcomes.push((write, outcome));
+            }
         }
     }
 
@@ -176,12 +179,12 @@ impl Leader {
             self.out
                 .outcomes
                 .extend(refused.into_iter().map(|write| (write, Err(TRY_AGAIN))));
-            for write in ready {
+            for write in ready.into_iter().flatten() {
                 match route {
-                    WriteRoute::Forward => self
-                        .out
-                        .requests
-                        .push(Request::Forward(self.copy.begin_forward(), write)),
+                    WriteRoute::Forward => self.out.requests.push(Request::Forward(
+                        self.copy.begin_forward(write.1.producer.is_some()),
+                        write,
+                    )),
                     _ => self.complete(write, Err(TRY_AGAIN)),
                 }
             }
@@ -239,12 +242,17 @@ impl Leader {
                     .take_while(|batch| batch.value.is_some())
                 {
                     let own = ProducerBatch::of_reverse_copy(batch.base);
+                    let keeps_producer = self.sequences.keeps_producer(batch.producer, keeps_producer);
                     let producer = batch.producer.filter(|_| keeps_producer).unwrap_or(own);
-                    pipeline.push(Batch {
-                        producer: Some(producer),
-                        ..*batch
-                    });
-                    if !self.sequences.advance(producer, batch.records) {
+                    let is_expected = self.sequences.is_expected(producer);
+                    if is_expected || pipeline.is_empty() {
+                        self.sequences.advance(producer, batch.records);
+                        pipeline.push(Batch {
+                            producer: Some(producer),
+                            ..*batch
+                        });
+                    }
+                    if !is_expected {
                         break;
                     }
                 }
@@ -261,7 +269,7 @@ impl Leader {
     fn report(&mut self, end: Option<ReverseEnd>) {
         self.out.reports.extend(end.map(|end| match end {
             ReverseEnd::Reverted => State::Copying,
-            ReverseEnd::Diverged(_) => State::Ended,
+            ReverseEnd::Diverged(..) => State::Ended,
         }));
     }
 
@@ -314,7 +322,7 @@ impl Leader {
             (request, answer) => {
                 let reply = reverse_reply(request, answer, &here.log);
                 if let ReverseReply::Failed { .. } | ReverseReply::OutOfSequence = reply {
-                    self.sequences = SourceSequences::default();
+                    self.sequences.forget_sent();
                 }
                 let end = self
                     .reverse

@@ -6,14 +6,14 @@ use strom_types::{ErrorCode, LeaderEpoch, TopicIdPartition};
 
 use super::super::producer::{SourceAppend, SourceProducer, SourceWriteError};
 use super::{Copier, Reply};
-use crate::partition::WaitingWrite;
+use crate::partition::{AckResult, WaitingWrite};
 
+/// The answers to a pipeline of writes.
 pub(super) struct ForwardReply {
     key: TopicIdPartition,
     leader_epoch: LeaderEpoch,
-    forwarded: ForwardedWrite,
-    write: WaitingWrite,
-    written: Result<SourceAppend, SourceWriteError>,
+    writes: Vec<(WaitingWrite, ForwardedWrite)>,
+    outcomes: Vec<Result<SourceAppend, SourceWriteError>>,
 }
 
 impl Copier {
@@ -30,18 +30,22 @@ impl Copier {
                     continue;
                 }
             };
-            for write in copy.log().take_writes() {
-                let (forwarded, leader_epoch) = (copy.core.begin_forward(), copy.leader_epoch);
+            for pipeline in copy.log().take_writes() {
+                let begin = |write: WaitingWrite| {
+                    let forwarded = copy.core.begin_forward(write.producer().is_some());
+                    (write, forwarded)
+                };
+                let writes = Vec::from_iter(pipeline.into_iter().map(begin));
                 let (producer, partition) = (producer.clone(), copy.source_partition());
+                let leader_epoch = copy.leader_epoch;
                 self.in_flight.push(Box::pin(async move {
-                    let written = producer.write(leader.broker, partition, write.records()).await;
-                    Reply::Forwarded(Box::new(ForwardReply {
+                    let batches = writes.iter().map(|(write, _)| write.records()).collect();
+                    Reply::Forwarded(ForwardReply {
                         key,
                         leader_epoch,
-                        forwarded,
-                        write,
-                        written,
-                    }))
+                        outcomes: producer.write(leader.broker, partition, batches).await,
+                        writes,
+                    })
                 }));
             }
         }
@@ -51,35 +55,40 @@ impl Copier {
         let now = self.now();
         let copy = self.copies.get_mut(&reply.key);
         let Some(copy) = copy.filter(|copy| copy.leader_epoch == reply.leader_epoch) else {
-            return reply.write.abandon();
+            return reply.writes.into_iter().for_each(|(write, _)| write.abandon());
         };
-        let (outcome, written) = match &reply.written {
-            Ok(append) => {
-                let end = append.base_offset + reply.write.record_count();
-                let info = AppendInfo {
-                    base_offset: append.base_offset,
-                    last_offset: end - 1,
-                    duplicate: false,
-                    log_append_time: append.log_append_time,
-                    log_start: append.log_start,
-                };
-                (ForwardOutcome::Written(append.base_offset..end), Ok(info))
-            }
-            Err(SourceWriteError::Invalid(code)) => (ForwardOutcome::Refused, Err(*code)),
-            Err(SourceWriteError::Unavailable(_)) => {
-                (ForwardOutcome::Refused, Err(ErrorCode::NotEnoughReplicas))
-            }
-            Err(SourceWriteError::Indeterminate(_)) => (ForwardOutcome::Unknown, Err(OUTCOME_UNKNOWN)),
-        };
-        copy.write_problem = match reply.written {
-            Ok(_) | Err(SourceWriteError::Invalid(_)) => None,
-            Err(error) => {
-                self.leaders.forget(copy.partition.topic());
-                Some(error.to_string())
-            }
-        };
-        let may_acknowledge = copy.core.end_forward(now, reply.forwarded, outcome);
-        let written = written.and_then(|info| may_acknowledge.then_some(info).ok_or(OUTCOME_UNKNOWN));
-        copy.log().complete_write(reply.write, written);
+        for ((write, forwarded), answer) in reply.writes.into_iter().zip(reply.outcomes) {
+            let (outcome, written) = outcome_of(&answer, write.record_count());
+            copy.write_problem = match answer {
+                Ok(_) | Err(SourceWriteError::Invalid(_)) => None,
+                Err(error) => {
+                    self.leaders.forget(copy.partition.topic());
+                    Some(error.to_string())
+                }
+            };
+            let may_acknowledge = copy.core.end_forward(now, forwarded, outcome);
+            let written = written.and_then(|info| may_acknowledge.then_some(info).ok_or(OUTCOME_UNKNOWN));
+            copy.log().complete_write(write, written);
+        }
+    }
+}
+
+/// What the source's answer means for the copy and for the client.
+fn outcome_of(answer: &Result<SourceAppend, SourceWriteError>, records: i64) -> (ForwardOutcome, AckResult) {
+    match answer {
+        Ok(append) => {
+            let end = append.base_offset + records;
+            let info = AppendInfo {
+                base_offset: append.base_offset,
+                last_offset: end - 1,
+                duplicate: false,
+                log_append_time: append.log_append_time,
+                log_start: append.log_start,
+            };
+            (ForwardOutcome::Written(append.base_offset..end), Ok(info))
+        }
+        Err(SourceWriteError::Invalid(code)) => (ForwardOutcome::Refused, Err(*code)),
+        Err(SourceWriteError::Unavailable(_)) => (ForwardOutcome::Refused, Err(ErrorCode::NotEnoughReplicas)),
+        Err(SourceWriteError::Indeterminate(_)) => (ForwardOutcome::Unknown, Err(OUTCOME_UNKNOWN)),
     }
 }

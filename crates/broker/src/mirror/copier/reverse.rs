@@ -101,9 +101,9 @@ impl Copier {
                 info!(%topic, partition, "the source has all records of a partition");
                 MirrorPartitionState::Copying
             }
-            ReverseEnd::Diverged(failure) => {
+            ReverseEnd::Diverged(offset, failure) => {
                 warn!(%topic, partition, %failure, "a partition can no longer be copied back");
-                MirrorPartitionState::Diverged(0, failure.to_string().into())
+                MirrorPartitionState::Diverged(offset, failure.to_string().into())
             }
         };
         self.report(key, &state);

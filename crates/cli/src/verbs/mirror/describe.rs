@@ -7,8 +7,11 @@ use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 use super::topic_table::topic_table;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirror_status::{TopicStatus, is_copied, lag_of, state_name, state_of, topics};
+use crate::kafka::mirror_status::{
+    TopicStatus, is_copied, lag_of, state_name, state_of, topics, written_directly,
+};
 use crate::kafka::mirrors::CopyState;
+use crate::kafka::partition_names::named;
 use crate::output::{Block, Output, View, or_dash};
 use crate::verbs::partition_names::quantity;
 
@@ -32,6 +35,8 @@ struct Mirror {
     name: String,
     forwards_writes: bool,
     topics: Vec<TopicStatus>,
+    /// Topics to which producers wrote at the source in the last minute.
+    written_directly: Vec<String>,
     groups: Groups,
     problems: Vec<Problem>,
     /// Null without --partitions.
@@ -102,6 +107,7 @@ impl Mirror {
             name: mirror.name.to_string(),
             forwards_writes: mirror.forward_writes,
             topics: topics(mirror),
+            written_directly: written_directly(&mirror.mirror_topics),
             groups: Groups {
                 total: mirror.mirror_groups.len(),
                 here: mirror.mirror_groups.iter().filter(|group| group.is_here).count(),
@@ -127,6 +133,12 @@ impl Mirror {
                 &["PARTITION", "STATE", "END", "SOURCE END", "DETAIL"],
                 partitions.iter().map(Partition::cells).collect(),
             ));
+        }
+        if self.forwards_writes && !self.written_directly.is_empty() {
+            let topics = named(&self.written_directly);
+            blocks.push(Block::Line(format!(
+                "producers still use the source cluster for: {topics}"
+            )));
         }
         let Groups { total, here, waiting } = &self.groups;
         blocks.push(Block::Line(format!("groups: {here} of {total} have begun here")));

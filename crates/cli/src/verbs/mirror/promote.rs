@@ -1,17 +1,15 @@
 //! `strom mirror promote`: makes copies ordinary topics.
 
 use clap::Args;
-use strom_kafka_codec::messages::describe_mirrors_response::{MirrorPartition, MirrorTopic};
+use strom_kafka_codec::messages::describe_mirrors_response::MirrorTopic;
 
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
 use crate::kafka::Client;
+use crate::kafka::mirror_status::written_directly;
 use crate::kafka::mirrors::MirrorAction;
 use crate::kafka::partition_names::named;
 use crate::output::Output;
-
-/// Producers that wrote this recently are probably still running.
-const WRITTEN_WITHIN_MS: i64 = 60_000;
 
 /// Make copies ordinary topics, once they have all records of the source cluster
 ///
@@ -46,11 +44,7 @@ pub(super) async fn run(args: &PromoteArgs, client: &Client, output: &mut Output
 
 /// Records that are written to the source after the promotion are not copied.
 fn check_producers(topics: &[MirrorTopic]) -> Result<(), Error> {
-    let is_recent = |one: &MirrorPartition| (0..WRITTEN_WITHIN_MS).contains(&one.written_ms);
-    let written = topics
-        .iter()
-        .filter(|topic| topic.partitions.iter().any(is_recent));
-    let written: Vec<String> = written.map(|topic| topic.topic.to_string()).collect();
+    let written = written_directly(topics);
     match written.is_empty() {
         true => Ok(()),
         false => Err(Error::failed(

@@ -76,7 +76,7 @@ fn take(
         (State::Promoted, Promoting | FailingOver) => Promoted(reported.promoted_offset),
         (State::Failed, Copying | Promoting) => Failed(reason()),
         (State::Copying, Reverting(_)) => Copying,
-        (State::Diverged, Promoted(offset) | Reverting(offset)) => Diverged(*offset, reason()),
+        (State::Diverged, Promoted(_) | Reverting(_)) => Diverged(reported.promoted_offset, reason()),
         // The leader repeats its report if the reply was lost.
         (state, current) if state == current.to_proto().state() => return Ok(()),
         _ => return Err(ErrorCode::InvalidUpdateVersion),
