@@ -26,8 +26,8 @@ pub enum KubernetesError {
 impl From<reqwest::Error> for KubernetesError {
     /// Keeps the innermost cause, which says what went wrong.
     fn from(error: reqwest::Error) -> Self {
-        let outermost: &dyn std::error::Error = &error;
-        let causes = std::iter::successors(Some(outermost), |error| error.source());
+        let outermost: &(dyn std::error::Error + 'static) = &error;
+        let causes = std::iter::successors(Some(outermost), |&error| error.source());
         Self::Unreachable(causes.last().unwrap_or(outermost).to_string())
     }
 }

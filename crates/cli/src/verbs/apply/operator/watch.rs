@@ -41,14 +41,14 @@ pub(super) async fn run(reconciler: Reconciler<'_, '_>, resync_interval: Duratio
         &format!("watching those of cluster {}", reconciler.policy.cluster),
     );
     let mut attempts = Attempts::new();
-    let (mut resyncs, mut resync_at) = (0, Instant::now() + resync_interval);
+    let (mut resyncs, mut resync_at) = (0_u64, Instant::now() + resync_interval);
     let (mut retry, mut list_retry) = (Backoff::default(), Backoff::default());
     loop {
         let now = Instant::now();
         if now >= resync_at {
             attempts.clear();
             (resyncs, resync_at) = (resyncs + 1, now + resync_interval);
-            if resyncs % RESYNCS_PER_PASSWORD_RESET == 0 {
+            if resyncs.is_multiple_of(RESYNCS_PER_PASSWORD_RESET) {
                 reconciler.passwords.borrow_mut().clear();
             }
         }
