@@ -1,10 +1,11 @@
-"""An HTTP proxy in front of an S3 server that disturbs the first attempt at each request."""
+"""An HTTP proxy in front of an S3 server that counts requests, and disturbs the first attempt at each of them."""
 
 import asyncio
+import collections
 import enum
 import threading
 
-BUSY = b"<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>"
+BUSY = (503, "SlowDown")
 SLICES = 10
 SLICE_PAUSE_S = 0.02
 
@@ -20,10 +21,14 @@ class Fault(enum.Enum):
 class Proxy:
     """Listens on `port`, which the kernel chooses, on 127.0.0.1. It ends with the process."""
 
-    def __init__(self, server_port: int, fault: Fault) -> None:
+    def __init__(self, server_port: int, fault: Fault | None = None) -> None:
         self.server_port = server_port
         self.fault = fault
         self.port = 0
+        # The status and the error code with which all requests are answered, if any.
+        self.refusal: tuple[int, str] | None = None
+        # By HTTP method.
+        self.requests: collections.Counter[str] = collections.Counter()
         self.disturbed: set[str] = set()
         started = threading.Event()
         threading.Thread(target=lambda: asyncio.run(self.serve(started)), daemon=True).start()
@@ -48,6 +53,7 @@ class Proxy:
         """Serves one request of a connection."""
         head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
         request, *headers = head.rstrip().split("\r\n")
+        self.requests[request.split()[0]] += 1
         lengths = [header.split(":")[1] for header in headers if header.lower().startswith("content-length:")]
         length = int(lengths[0]) if lengths else 0
         fault = self.fault if request not in self.disturbed else None
@@ -56,9 +62,10 @@ class Proxy:
             await reader.readexactly(length // 2)
             return
         body = await reader.readexactly(length)
-        if fault is Fault.BUSY:
-            head = f"HTTP/1.1 503 Service Unavailable\r\ncontent-length: {len(BUSY)}\r\nconnection: close\r\n\r\n"
-            writer.write(head.encode() + BUSY)
+        if refusal := BUSY if fault is Fault.BUSY else self.refusal:
+            status, code = refusal
+            error = f"<Error><Code>{code}</Code><Message>The proxy refuses this request.</Message></Error>"
+            writer.write(f"HTTP/1.1 {status} Error\r\ncontent-length: {len(error)}\r\nconnection: close\r\n\r\n{error}".encode())
             await writer.drain()
             return
         answer = await self.forward("\r\n".join([request, "connection: close", *headers, "", ""]).encode("latin-1") + body)
