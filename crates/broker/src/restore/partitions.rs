@@ -291,9 +291,11 @@ impl PendingPartition {
 }
 
 /// A panic is a failure like any other. Otherwise, the job would end, and its partitions would count as running forever.
-async fn catch_panic<T>(attempt: impl Future<Output = Result<T, RestoreError>>) -> Result<T, RestoreError> {
-    let outcome = AssertUnwindSafe(attempt).catch_unwind().await;
-    outcome.unwrap_or(Err(RestoreError::Panicked))
+fn catch_panic<T>(
+    attempt: impl Future<Output = Result<T, RestoreError>>,
+) -> impl Future<Output = Result<T, RestoreError>> {
+    let outcome = AssertUnwindSafe(attempt).catch_unwind();
+    outcome.map(|outcome| outcome.unwrap_or(Err(RestoreError::Panicked)))
 }
 
 /// Whether more topics of the same restore point follow. They are restored together.

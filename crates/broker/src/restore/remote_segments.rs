@@ -174,4 +174,23 @@ mod tests {
         }
         assert_eq!(history, [(LeaderEpoch(1), 0), (LeaderEpoch(3), 14)]);
     }
+
+    #[tokio::test]
+    async fn a_segment_with_a_damaged_footer_is_left_to_the_local_log() {
+        let store = ObjectStore::in_memory();
+        store.put("segment", Bytes::from(vec![0; 100])).await.unwrap();
+        let segment = RemoteSegment {
+            id: strom_remote_log::SegmentId {
+                base_offset: 0,
+                leader_epoch: LeaderEpoch(1),
+                uuid: uuid::Uuid::nil(),
+            },
+            end_offset: 10,
+            records_len: 60,
+            object_len: 100,
+            newest_ms: 0,
+        };
+        let last = last_segment(&store, &[("segment", segment)]).await;
+        assert!(last.unwrap().is_none());
+    }
 }

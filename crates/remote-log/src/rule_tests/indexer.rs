@@ -144,7 +144,7 @@ fn a_footer_is_used_only_if_it_is_small_and_describes_the_whole_segment() {
             position: 0,
             newest_before_ms: -1,
         }],
-        producers: Some(bytes::Bytes::from_static(b"producers")),
+        producers: Some(Bytes::from_static(b"producers")),
         ..Default::default()
     };
     assert_eq!(footer.clone().producers_at(10), footer.producers);

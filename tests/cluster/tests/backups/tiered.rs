@@ -10,7 +10,7 @@ use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_testkit::{Cluster, ClusterBuilder};
 use tempfile::TempDir;
 
-use super::{RESTORED_ID, files, next_restore_point, single, url};
+use super::{RESTORED_ID, next_restore_point, single, url};
 
 const TOPIC: &str = "events";
 const RECORDS: usize = 60;
@@ -78,11 +78,6 @@ async fn old_records_of_a_tiered_topic_do_not_return_to_the_disk() {
     let time = next_restore_point(&old, &store).await;
     old.stop_all().await;
     drop(old);
-    // The records from there on return to the disk, which needs no footers.
-    let last = files(&store, "segments").into_iter().max().unwrap();
-    let mut content = std::fs::read(&last).unwrap();
-    *content.last_mut().unwrap() ^= 1;
-    std::fs::write(last, content).unwrap();
 
     let new = node(&store)
         .setting("strom.cluster.id", RESTORED_ID)
