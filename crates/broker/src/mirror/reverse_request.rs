@@ -234,7 +234,6 @@ fn next_write(
             Resend::Gap { .. } => break,
         };
         let header = BatchHeader::parse(&sent).map_err(unreadable)?;
-        let producer = header.producer_batch();
         let producer = header
             .producer_batch()
             .ok_or_else(|| unreadable("a batch has no producer"))?;
