@@ -91,7 +91,8 @@ def read_during_failures(server):
             progress()
         workers[0].kill()
         progress()
-        workers[1].stop()
+        # The client needs 30 s to close if it has a session with a broker that is missing from its last metadata.
+        workers[1].stop(SECONDS)
         progress()
         writer.end()
         wanted = {f"record {value}" for value in writer.written}
