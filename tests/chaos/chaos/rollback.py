@@ -92,6 +92,6 @@ def go_back(context, cluster, restart, set_level):
         jobs.write()
         jobs.finish()
         if words:
-            words.finish(aborts=False)
+            words.finish()
     finally:
         target.close()

@@ -15,6 +15,7 @@ from target import Target
 WORDS = [f"word{n}" for n in range(30)]
 KINDS = {word: f"kind{n % 4}" for n, word in enumerate(WORDS) if n % 5}
 PARTITIONS = 4
+KILLS_MAX = 3
 
 
 class LineWriter(threading.Thread):
@@ -107,8 +108,24 @@ class WordCounts:
         before = self.target.end_offset(self.words_out)
         wait_for("more counts", lambda: self.target.end_offset(self.words_out) > before + 50, seconds)
 
-    def finish(self, aborts=True):
-        """`aborts` sets whether a kill must have interrupted a transaction."""
+    def has_aborted(self):
+        """Whether a count was written twice, which happens only after an aborted transaction."""
+        written = [(one.key(), one.value()) for one in self.target.read_to_end(self.words_out, PARTITIONS, "read_uncommitted")]
+        return len(set(written)) < len(written)
+
+    def interrupt_a_transaction(self):
+        """A kill can happen between two transactions, which proves nothing. Kills an instance until one was aborted."""
+        instance = self.instances[-1]
+        for _ in range(KILLS_MAX):
+            if self.has_aborted():
+                return
+            instance.kill()
+            instance.restart()
+            self.wait_until_running()
+            self.progress()
+        expect(self.has_aborted(), "the kills interrupted no transaction, so the check proves nothing")
+
+    def finish(self):
         self.writer.end()
         wanted = self.writer.counts
         by_kind = Counter()
@@ -119,14 +136,11 @@ class WordCounts:
         while (found := (counted(self.target, self.words_out), counted(self.target, self.kinds_out))) != (wanted, by_kind):
             expect(time.monotonic() < deadline, f"counts of words and kinds: {found}, expected {(wanted, by_kind)}")
             time.sleep(1)
-        committed = sum(wanted.values())
-        written = len(self.target.read_to_end(self.words_out, PARTITIONS, "read_uncommitted"))
-        expect(written > committed or not aborts, "the kills interrupted no transaction, so the check proves nothing")
         for instance in self.instances:
             instance.stop()
 
 
-@check(seconds=240)
+@check(seconds=420)
 def word_count_and_join_with_killed_instances(target):
     counts = WordCounts(target)
     first, second = counts.instances
@@ -139,6 +153,7 @@ def word_count_and_join_with_killed_instances(target):
     second.kill()
     second.restart()
     counts.progress()
+    counts.interrupt_a_transaction()
     counts.finish()
 
 
@@ -171,6 +186,7 @@ def streams_protocol_with_standby_replicas(target):
     second.restart()
     wait_for("the second instance to run again", second.running, 90)
     counts.progress()
+    counts.interrupt_a_transaction()
     counts.finish()
 
 
@@ -194,7 +210,7 @@ def change_of_the_group_protocol(target):
             instance.restart(protocol=after)
         counts.wait_until_running()
         counts.progress()
-    counts.finish(aborts=False)
+    counts.finish()
 
 
 if __name__ == "__main__":
