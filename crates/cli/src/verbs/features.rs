@@ -244,18 +244,23 @@ impl LevelChange {
         format!("to set the level of:{lines}")
     }
 
-    async fn send(&self, client: &Client, validate_only: bool) -> Result<(), KafkaError> {
-        let names: Vec<&str> = self.levels.iter().map(|level| level.name.as_str()).collect();
-        let subject = names.join(", ");
+    /// Version 0 of UpdateFeatures marks a downgrade with a flag, and later versions with a type.
+    fn updates(&self, version: i16) -> Vec<FeatureUpdateKey> {
         let update = |level: &Level| FeatureUpdateKey {
             feature: ByteStr::from(level.name.clone()),
             max_version_level: level.level,
-            allow_downgrade: self.upgrade_type != UPGRADE,
-            upgrade_type: self.upgrade_type,
+            allow_downgrade: version == 0 && self.upgrade_type != UPGRADE,
+            upgrade_type: if version == 0 { UPGRADE } else { self.upgrade_type },
         };
-        let build = |_: i16, deadline: Deadline| UpdateFeaturesRequest {
+        self.levels.iter().map(update).collect()
+    }
+
+    async fn send(&self, client: &Client, validate_only: bool) -> Result<(), KafkaError> {
+        let names: Vec<&str> = self.levels.iter().map(|level| level.name.as_str()).collect();
+        let subject = names.join(", ");
+        let build = |version: i16, deadline: Deadline| UpdateFeaturesRequest {
             timeout_ms: deadline.remaining_ms(),
-            feature_updates: self.levels.iter().map(update).collect(),
+            feature_updates: self.updates(version),
             validate_only,
         };
         let failure = |response: &UpdateFeaturesResponse| {
@@ -268,7 +273,27 @@ impl LevelChange {
 
 #[cfg(test)]
 mod tests {
+    use strom_kafka_codec::encode_request_frame;
+
     use super::*;
+
+    #[test]
+    fn a_downgrade_can_be_sent_in_every_version() {
+        let change = LevelChange {
+            levels: vec!["strom.version=7".parse().expect("good")],
+            upgrade_type: SAFE_DOWNGRADE,
+        };
+        for version in 0..=2 {
+            let request = UpdateFeaturesRequest {
+                feature_updates: change.updates(version),
+                ..Default::default()
+            };
+            let update = &request.feature_updates[0];
+            assert!(update.allow_downgrade || update.upgrade_type == SAFE_DOWNGRADE);
+            let frame = encode_request_frame(1, version, None, &request);
+            assert!(frame.is_ok(), "version {version}: {:?}", frame.err());
+        }
+    }
 
     #[test]
     fn a_feature_is_named_with_its_level() {
