@@ -39,7 +39,7 @@ def keep_jobs(manifests):
 @test
 def the_service_account_has_no_other_rights(release):
     secrets = f"/api/v1/namespaces/{NAMESPACE}/secrets"
-    for method, where in [("GET", secrets), ("DELETE", f"{secrets}/any"), ("GET", f"/api/v1/namespaces/{HOME}/secrets/strom-passwords"),
+    for method, where in [("GET", secrets), ("GET", f"/api/v1/namespaces/{HOME}/secrets/strom-passwords"),
                           ("DELETE", path(TOPIC, "any")), ("GET", f"/api/v1/namespaces/{HOME}"), ("GET", DEFINITIONS)]:
         assert release.kubernetes.send(method, where, token=release.token)[0] == 403, (method, where)
 

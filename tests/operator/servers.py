@@ -3,8 +3,6 @@
 import base64
 import contextlib
 import json
-import os
-import pathlib
 import secrets
 import socket
 import ssl
@@ -36,9 +34,10 @@ def free_ports(count):
 class Processes:
     """Runs programs in a folder, without the user's settings for other clusters. Stops them at the end of the block."""
 
-    def __init__(self, folder, path):
+    def __init__(self, folder, path, strom):
         self.folder = folder
-        self.environment = {"PATH": path, "HOME": str(folder), "KUBECONFIG": str(folder / "kubeconfig")}
+        (folder / "strom").symlink_to(strom)
+        self.environment = {"PATH": f"{folder}:{path}", "HOME": str(folder), "KUBECONFIG": str(folder / "kubeconfig")}
         self.running = {}
 
     def __enter__(self):
@@ -197,7 +196,3 @@ def start_operator(kubernetes, node, namespace, deployment, *more):
     given = [word for word in container["args"] if word.partition("=")[0] not in replaced]
     processes.start("operator", [*map(local, container["command"]), *given, *more, f"--service-account={account}"], variables)
     return token["status"]["token"]
-
-
-def search_path(strom: pathlib.Path, tools: pathlib.Path) -> str:
-    return os.pathsep.join([str(strom.parent), os.environ["PATH"], str(tools / "bin")])

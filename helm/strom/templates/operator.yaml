@@ -101,8 +101,8 @@ rules:
   - { apiGroups: [kafka.strimzi.io], resources: [{{ . }}/status], verbs: [patch] }
   {{- end }}
   {{- if has "kafkausers" $plurals }}
-  # Kubernetes deletes the Secret of a user with its KafkaUser.
-  - { apiGroups: [""], resources: [secrets], verbs: [get, create, update] }
+  # Clusters with the admission plugin OwnerReferencesPermissionEnforcement require delete for changing the owner of a Secret.
+  - { apiGroups: [""], resources: [secrets], verbs: [get, create, update, delete] }
   {{- end }}
   # Topics and users stay if their resources are deleted with the namespace.
   - { apiGroups: [""], resources: [namespaces], resourceNames: [{{ $namespace | quote }}], verbs: [get] }
