@@ -79,7 +79,7 @@ class KafkaServer:
             options = [f"-Dlog4j.configuration=file:{OLDER_PROJECT}/log4j.properties", "-Dzookeeper.admin.enableServer=false"]
             command = ["java", *java.OPTIONS, *options, "-cp", f"{OLDER_PROJECT}/target/{self.version}/*", main_class, *arguments]
         with open(self.log, "ab") as log:
-            return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
 
     def start(self):
         if self.has_zookeeper and not self.zookeeper:
