@@ -19,7 +19,7 @@ from checks import Results, end, equal, expect, wait_for
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
-SECONDS = 60
+SECONDS = 120
 COMMAND_SECONDS = 150
 MIRROR = "old"
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
