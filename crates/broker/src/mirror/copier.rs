@@ -45,6 +45,9 @@ const TICK: Duration = Duration::from_millis(100);
 const SWITCH_TICK: Duration = Duration::from_millis(5);
 /// Limit for clients' writes that wait or are being forwarded.
 const WRITE_BYTES_MAX: usize = 64 << 20;
+/// Limit of reverse copies that ask for the source's end at the same time. Kafka answers the requests of a connection one
+/// after the other, so more would make all of them time out.
+const SHARED_REQUESTS_MAX: usize = 4;
 /// How often the file with the connection's settings is read.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the statuses for operators and metrics are updated.
@@ -81,6 +84,7 @@ pub(super) struct Copier {
     /// The number of requests in flight for reverse copies, and the partition of the last one.
     reverse_requests: usize,
     last_reversed: Option<TopicIdPartition>,
+    shared_requests: Arc<Semaphore>,
     write_memory: Arc<Semaphore>,
     reports: Reports,
     in_flight: FuturesUnordered<BoxFuture<'static, Reply>>,
@@ -129,6 +133,7 @@ impl Copier {
             requests_leaders: false,
             reverse_requests: 0,
             last_reversed: None,
+            shared_requests: Arc::new(Semaphore::new(SHARED_REQUESTS_MAX)),
             write_memory: Arc::new(Semaphore::new(WRITE_BYTES_MAX)),
             reports: Reports::default(),
             in_flight: FuturesUnordered::new(),

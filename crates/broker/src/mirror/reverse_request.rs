@@ -11,6 +11,7 @@ use strom_locks::Mutex;
 use strom_records::{Batch, BatchHeader, MAX_DECOMPRESSED_BYTES, RecordError, Resend, resend_at};
 use strom_replication::{MirrorFailure, ReverseReply, ReverseRequest, SourceExtent, SourceSequences};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, ProducerBatch};
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::producer::{SourceProducer, SourceWriteError};
@@ -38,6 +39,8 @@ pub(super) struct ReversePartition {
     pub(super) source: TopicPartition,
     pub(super) source_leader: i32,
     pub(super) producer: SourceProducer,
+    /// Permits to ask for the source's end, on a connection that all partitions share.
+    pub(super) shared_requests: Arc<Semaphore>,
     pub(super) sequences: Arc<Mutex<SourceSequences>>,
 }
 
@@ -98,6 +101,7 @@ impl ReversePartition {
     }
 
     async fn locate(&self, known_end: Offset) -> Result<ReverseReply, ReverseReply> {
+        let _permit = self.shared_requests.acquire().await;
         let (client, leader) = (self.producer.client(), self.source_leader);
         let [start, end, log_end] = client.extent_at(leader, &self.source).await.map_err(failed)?;
         if log_end > end {

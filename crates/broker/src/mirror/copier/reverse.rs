@@ -48,6 +48,7 @@ impl Copier {
                 source: copy.source_partition(),
                 source_leader: leader.broker,
                 producer: producer.clone(),
+                shared_requests: Arc::clone(&self.shared_requests),
                 sequences: Arc::clone(&copy.sequences),
             };
             self.in_flight.push(Box::pin(async move {

@@ -188,7 +188,7 @@ impl<'a> Switch<'a> {
             return Err(Error::failed(format!("{partitions} cannot be {done}"), advice));
         }
         Err(Error::failed(
-            format!("{partitions} of {total} are not {done} yet; the cluster continues"),
+            format!("the cluster is still {doing} {partitions} of {total}"),
             format!("strom mirror describe {mirror} --partitions shows what they wait for"),
         ))
     }

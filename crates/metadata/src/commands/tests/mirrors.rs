@@ -353,6 +353,7 @@ fn only_the_leader_may_report() {
             broker_id: broker,
             broker_epoch: world.epoch(broker).get(),
             partitions: vec![v1::MirrorPartitionReport {
+                topic_epoch: 0,
                 topic_id: topic_id_bytes(key),
                 partition: 0,
                 leader_epoch,
