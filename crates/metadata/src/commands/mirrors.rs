@@ -36,7 +36,7 @@ pub(super) fn alter(
         Action::Create => create(builder, context, request)?,
         Action::Delete => delete(builder, &request.mirror)?,
         Action::Promote | Action::FailOver | Action::Revert | Action::Cancel => {
-            change_topics(builder, request)?
+            change_topics(builder, request)?;
         }
         Action::Unspecified => return Err(invalid("The action is unknown.")),
     }

@@ -24,9 +24,19 @@ fn url(store: &TempDir) -> String {
     format!("file://{}", store.path().display())
 }
 
+const DAMAGED: &str = "the last restore point in the object store is damaged";
+
+/// Allows the warnings of the test that damages restore points. They come
+/// from threads that name no cluster, so they count for all tests here.
+fn builder() -> ClusterBuilder {
+    Cluster::builder()
+        .allow_log(DAMAGED)
+        .allow_log("cannot delete expired")
+}
+
 /// One node with a restore point each second.
 fn single(store: &TempDir) -> ClusterBuilder {
-    Cluster::builder()
+    builder()
         .setting("strom.object.store.url", &url(store))
         .setting("strom.backup.enable", "true")
         .setting("strom.backup.interval.ms", "1000")

@@ -4,11 +4,11 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::requests::{CREATE_TOPICS, create_topic, now_ms, produce_values, try_create_topic};
 use strom_kafka_codec::messages::CreateTopicsRequest;
 use strom_kafka_codec::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use strom_testkit::{Cluster, Member};
+use strom_testkit::Member;
 use strom_types::datetime::rfc3339;
 use tempfile::TempDir;
 
-use super::{files, logged, next_restore_point, single, url};
+use super::{DAMAGED, builder, files, logged, next_restore_point, single, url};
 
 const POLICY_VIOLATION: i16 = 44;
 const INVALID_CONFIG: i16 = 40;
@@ -114,12 +114,7 @@ async fn a_topic_with_damaged_records_gets_no_leader() {
 #[tokio::test(flavor = "multi_thread")]
 async fn restore_points_continue_after_damaged_ones() {
     let store = TempDir::new().unwrap();
-    let damaged = "the last restore point in the object store is damaged";
-    let mut cluster = single(&store)
-        .allow_log(damaged)
-        .allow_log("cannot delete expired")
-        .start()
-        .await;
+    let mut cluster = single(&store).start().await;
     next_restore_point(&cluster, &store).await;
     // The metadata names a restore point only with the next one.
     next_restore_point(&cluster, &store).await;
@@ -129,13 +124,13 @@ async fn restore_points_continue_after_damaged_ones() {
     }
     cluster.restart_all().await;
     next_restore_point(&cluster, &store).await;
-    logged(&cluster, damaged).await;
+    logged(&cluster, DAMAGED).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_waits_for_its_backup() {
     let store = TempDir::new().unwrap();
-    let cluster = Cluster::builder()
+    let cluster = builder()
         .setting("strom.restore.from", &url(&store))
         .allow_log("there is no backup in file://")
         .start()

@@ -53,9 +53,9 @@ fn text_is_wrapped_between_words() {
     assert_eq!(
         drawn(&slow_requests(), 44),
         "  TOOK  REQUEST  OF WHICH
-812 ms  Produce  790 ms waiting for follower
-                 2, 21 ms disk sync at
-                 broker 1"
+812 ms  Produce  790 ms waiting for
+                 follower 2, 21 ms disk sync
+                 at broker 1"
     );
 }
 
