@@ -68,7 +68,7 @@ pub(super) enum SourceWriteError {
     Indeterminate(String),
 }
 
-type Written = Result<SourceAppend, SourceWriteError>;
+type WriteResult = Result<SourceAppend, SourceWriteError>;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -89,7 +89,7 @@ struct QueuedWrite {
     key: TopicPartition,
     batches: Vec<Bytes>,
     queued: Instant,
-    written: oneshot::Sender<Vec<Written>>,
+    written: oneshot::Sender<Vec<WriteResult>>,
 }
 
 impl SourceProducer {
@@ -106,7 +106,12 @@ impl SourceProducer {
 
     /// Pipelines batches on one connection, and returns an outcome for each one. A success means that the source's
     /// followers have the batch. Pipelines that are in flight together are written in any order.
-    pub(super) async fn write(&self, broker: i32, key: TopicPartition, batches: Vec<Bytes>) -> Vec<Written> {
+    pub(super) async fn write(
+        &self,
+        broker: i32,
+        key: TopicPartition,
+        batches: Vec<Bytes>,
+    ) -> Vec<WriteResult> {
         let ((written, outcomes), count) = (oneshot::channel(), batches.len());
         let write = QueuedWrite {
             key,
@@ -152,10 +157,14 @@ impl SourceProducer {
 }
 
 /// Only the last batch of a pipeline waits for the source's followers.
-fn confirmed(mut outcomes: Vec<Written>) -> Vec<Written> {
+fn confirmed(mut outcomes: Vec<WriteResult>) -> Vec<WriteResult> {
     if let Some(Err(last)) = outcomes.last().cloned() {
+        let reason = match last {
+            SourceWriteError::Indeterminate(reason) => reason,
+            other => other.to_string(),
+        };
         for outcome in outcomes.iter_mut().filter(|outcome| outcome.is_ok()) {
-            *outcome = Err(SourceWriteError::Indeterminate(last.to_string()));
+            *outcome = Err(SourceWriteError::Indeterminate(reason.clone()));
         }
     }
     outcomes
@@ -275,7 +284,7 @@ fn answers(response: &ProduceResponse) -> HashMap<(&str, i32), &PartitionProduce
     answers.collect()
 }
 
-fn outcome(answer: &PartitionProduceResponse) -> Written {
+fn outcome(answer: &PartitionProduceResponse) -> WriteResult {
     match ErrorCode::try_from(i32::from(answer.error_code)).unwrap_or(ErrorCode::UnknownServerError) {
         ErrorCode::None if (0..=OFFSET_MAX).contains(&answer.base_offset) => Ok(SourceAppend {
             base_offset: answer.base_offset,

@@ -100,7 +100,10 @@ impl ReverseOffsets {
 
     /// Runs until it is dropped. Ends at once if the mirror does not forward writes.
     pub(super) async fn run(self) {
-        while self.mirror.settings.forwards_writes {
+        if !self.mirror.settings.forwards_writes {
+            return;
+        }
+        loop {
             for _ in 0..ROUNDS_MAX {
                 sleep(INTERVAL).await;
                 let problems = self.commit_all().await;

@@ -6,6 +6,7 @@ use strom_records::BatchHeader;
 use strom_types::{ErrorCode, Offset, TopicIdPartition};
 
 use super::Partition;
+use super::mirror_writes::release_writes;
 
 /// How a partition belongs to a mirror.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -83,7 +84,7 @@ impl Partition {
     pub(crate) fn set_mirror_role(&self, role: MirrorRole) {
         let mut inner = self.inner.lock();
         if std::mem::replace(&mut inner.mirror, role) != role {
-            self.release_writes(inner);
+            release_writes(self, inner);
         }
     }
 

@@ -89,7 +89,7 @@ impl Inner {
         writes.is_some_and(|writes| writes.is_held && writes.leader_epoch == self.replica.leader().1)
     }
 
-    /// Whether clients' batches go to [`Partition::defer_write`] instead of the log.
+    /// Whether clients' batches go to [`defer_write`] instead of the log.
     pub(super) fn defers_writes(&self) -> bool {
         self.mirror == MirrorRole::Forwarding || self.holds_writes()
     }
@@ -104,77 +104,75 @@ impl Inner {
     }
 }
 
-impl Partition {
-    /// Adds a batch to the waiting writes. `Err` = it was rejected, and `ack` is not completed.
-    pub(super) fn defer_write(
-        &self,
-        inner: &mut Inner,
-        batch: ValidatedBatch,
-        ack: Ack,
-    ) -> Result<(), ErrorCode> {
-        let leader_epoch = inner
-            .replica
-            .admit_produce(self.now_with_lease(), Acks::All, None)?;
-        let header = batch.batch.header;
-        if header.is_transactional() {
-            // Its records, markers and offsets must all be in one cluster.
-            return Err(ErrorCode::ConcurrentTransactions);
-        }
-        if inner.mirror.is_copy() {
-            check_producer_id(&header)?;
-        }
-        let writes = inner
-            .writes_in(leader_epoch)
-            .filter(|writes| !writes.queue.is_full());
-        let writes = writes.ok_or(TRY_AGAIN)?;
-        let bytes = u32::try_from(header.total_len() + size_of::<WaitingWrite>());
-        let bytes = bytes.map_or(COUNTED_BYTES_MAX, |len| len.min(COUNTED_BYTES_MAX));
-        let memory = Arc::clone(&writes.memory).try_acquire_many_owned(bytes);
-        let write = WaitingWrite {
-            batch,
-            ack,
-            _memory: memory.map_err(|_| TRY_AGAIN)?,
-        };
-        writes.queue.push(header.producer_batch(), write);
-        writes.wake.wake();
-        Ok(())
+/// Adds a batch to the waiting writes. `Err` = it was rejected, and `ack` is not completed.
+pub(super) fn defer_write(
+    partition: &Partition,
+    inner: &mut Inner,
+    batch: ValidatedBatch,
+    ack: Ack,
+) -> Result<(), ErrorCode> {
+    let leader_epoch = inner
+        .replica
+        .admit_produce(partition.now_with_lease(), Acks::All, None)?;
+    let header = batch.batch.header;
+    if header.is_transactional() {
+        // Its records, markers and offsets must all be in one cluster.
+        return Err(ErrorCode::ConcurrentTransactions);
     }
+    if inner.mirror.is_copy() {
+        check_producer_id(&header)?;
+    }
+    let writes = inner
+        .writes_in(leader_epoch)
+        .filter(|writes| !writes.queue.is_full());
+    let writes = writes.ok_or(TRY_AGAIN)?;
+    let bytes = u32::try_from(header.total_len() + size_of::<WaitingWrite>());
+    let bytes = bytes.map_or(COUNTED_BYTES_MAX, |len| len.min(COUNTED_BYTES_MAX));
+    let memory = Arc::clone(&writes.memory).try_acquire_many_owned(bytes);
+    let write = WaitingWrite {
+        batch,
+        ack,
+        _memory: memory.map_err(|_| TRY_AGAIN)?,
+    };
+    writes.queue.push(header.producer_batch(), write);
+    writes.wake.wake();
+    Ok(())
+}
 
-    /// Ends a hold. Unless the partition is a copy, the waiting writes are appended before any new one.
-    pub(super) fn release_writes(&self, mut inner: MutexGuard<'_, Inner>) {
-        let (is_copy, (_, leader_epoch)) = (inner.mirror.is_copy(), inner.replica.leader());
-        let Some(writes) = &mut inner.mirror_writes else {
-            return;
+/// Ends a hold. Unless the partition is a copy, the waiting writes are appended before any new one.
+pub(super) fn release_writes(partition: &Partition, mut inner: MutexGuard<'_, Inner>) {
+    let (is_copy, (_, leader_epoch)) = (inner.mirror.is_copy(), inner.replica.leader());
+    let Some(writes) = &mut inner.mirror_writes else {
+        return;
+    };
+    writes.is_held = false;
+    if is_copy {
+        return;
+    }
+    let is_of_earlier_leader = writes.leader_epoch != leader_epoch;
+    for write in writes.queue.take_all() {
+        let (producer, ack) = (write.producer(), write.ack.clone());
+        let appended = match is_of_earlier_leader {
+            true => Err(ErrorCode::NotLeaderOrFollower),
+            false => append_waiting(partition, &mut inner, write),
         };
-        writes.is_held = false;
-        if is_copy {
-            return;
+        if let (Err(code), Some(writes)) = (appended, &mut inner.mirror_writes) {
+            writes.queue.fail(producer, code);
+            ack.complete(Err(code));
         }
-        let is_of_earlier_leader = writes.leader_epoch != leader_epoch;
-        for write in writes.queue.take_all() {
-            let (producer, ack) = (write.producer(), write.ack.clone());
-            let appended = match is_of_earlier_leader {
-                true => Err(ErrorCode::NotLeaderOrFollower),
-                false => self.append_waiting(&mut inner, write),
-            };
-            if let (Err(code), Some(writes)) = (appended, &mut inner.mirror_writes) {
-                writes.queue.fail(producer, code);
-                ack.complete(Err(code));
-            }
-        }
-        drop(inner);
-        self.stop_if_damaged();
     }
+    drop(inner);
+    partition.stop_if_damaged();
+}
 
-    fn append_waiting(
-        &self,
-        inner: &mut MutexGuard<'_, Inner>,
-        write: WaitingWrite,
-    ) -> Result<(), ErrorCode> {
-        inner.check_write_order(&write.batch.batch.header)?;
-        let appended = self.admit_and_append(inner, write.batch, write.ack)?;
-        appended.map(drop).map_err(|error| error.code())
-    }
+fn append_waiting(
+    partition: &Partition,
+    inner: &mut MutexGuard<'_, Inner>,
+    write: WaitingWrite,
+) -> Result<(), ErrorCode> {
+    inner.check_write_order(&write.batch.batch.header)?;
+    let appended = partition.admit_and_append(inner, write.batch, write.ack)?;
+    appended.map(drop).map_err(|error| error.code())
 }
 
 impl MirrorLog<'_> {
@@ -212,7 +210,7 @@ impl MirrorLog<'_> {
         let is_promoted = matches!(inner.mirror, MirrorRole::Promoted(_));
         match inner.writes_in(self.leader_epoch) {
             Some(writes) if holds => writes.is_held = is_promoted,
-            Some(writes) if writes.is_held => self.partition.release_writes(inner),
+            Some(writes) if writes.is_held => release_writes(self.partition, inner),
             _ => {}
         }
     }

@@ -11,6 +11,7 @@ use strom_records::{
 use strom_replication::{AckWait, Acks, AcksState, Event};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs, is_internal_topic};
 
+use super::mirror_writes::defer_write;
 use super::transactions::{InTransaction, PartitionJoin};
 use super::verification::VerificationGuard;
 use super::{Ack, Inner, Partition};
@@ -123,7 +124,7 @@ impl Partition {
     pub(crate) fn append_produced(&self, batch: ValidatedBatch, ack: Ack) -> Result<(), ProduceError> {
         let mut inner = self.inner.lock();
         if inner.defers_writes() {
-            return Ok(self.defer_write(&mut inner, batch, ack)?);
+            return Ok(defer_write(self, &mut inner, batch, ack)?);
         }
         inner.check_write_order(&batch.batch.header)?;
         self.append(inner, batch, ack)?;
