@@ -21,7 +21,7 @@ const REVERT_LAG_MAX: Duration = Duration::from_millis(400);
 /// What to ask of the source. Pass the result to [`ReverseCopy::on_reply`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReverseRequest {
-    /// Find the source's end. If it is after `known_end`, also check who has written the last batch.
+    /// Find the source's end. If it is after `known_end`, also check which producer wrote the last batch.
     Locate { known_end: Offset },
     /// Write what the log has at this offset: batches or markers.
     Write {

@@ -11,7 +11,7 @@ strom_types::switchable_rules! {
     wait_for_late_writes,
     /// A write that follows a failed one of the same producer is refused.
     keep_producer_order,
-    /// A reverse copy checks who has written what it finds at the source.
+    /// A reverse copy checks which producer wrote the batches at the source.
     check_source_writer,
     /// A revert holds new writes until the source has all records.
     revert_holds_writes,
