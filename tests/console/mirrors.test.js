@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { nextStep } from "../../crates/console/web/js/mirror-state.js";
+import { nextStep } from "../../crates/tools/console/web/js/mirror-state.js";
 import { assertNoErrors, launch, open, waitForText } from "./browser.js";
 
 let page;

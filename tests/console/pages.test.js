@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { loadSession } from "../../crates/console/web/js/session.js";
-import { Page } from "../../crates/console/web/js/page.js";
-import { PAGES } from "../../crates/console/web/js/pages.js";
-import { find, parse } from "../../crates/console/web/js/route.js";
+import { loadSession } from "../../crates/tools/console/web/js/session.js";
+import { Page } from "../../crates/tools/console/web/js/page.js";
+import { PAGES } from "../../crates/tools/console/web/js/pages.js";
+import { find, parse } from "../../crates/tools/console/web/js/route.js";
 import { HOSTILE } from "./mock/cluster.js";
 import { startMock, SCENES } from "./mock/server.js";
 

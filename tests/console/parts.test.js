@@ -6,24 +6,24 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
-import { addSample, diagnose, stalledPartitions, trendOf } from "../../crates/console/web/js/diagnosis.js";
-import { bytes, duration, fieldTime, shortTime, time, zone } from "../../crates/console/web/js/format.js";
-import { formatJson } from "../../crates/console/web/js/json.js";
+import { addSample, diagnose, stalledPartitions, trendOf } from "../../crates/tools/console/web/js/diagnosis.js";
+import { bytes, duration, fieldTime, shortTime, time, zone } from "../../crates/tools/console/web/js/format.js";
+import { formatJson } from "../../crates/tools/console/web/js/json.js";
 import {
   draftOf,
   headerLines,
   headersOf,
   jsonMistake,
   payloadOf,
-} from "../../crates/console/web/js/new-message.js";
-import { partitionNumbers } from "../../crates/console/web/js/numbers.js";
-import { problemsOf } from "../../crates/console/web/js/problems.js";
-import { address, find, parse } from "../../crates/console/web/js/route.js";
-import { csv, json, visible } from "../../crates/console/web/js/text.js";
-import { settingValue } from "../../crates/console/web/js/units.js";
+} from "../../crates/tools/console/web/js/new-message.js";
+import { partitionNumbers } from "../../crates/tools/console/web/js/numbers.js";
+import { problemsOf } from "../../crates/tools/console/web/js/problems.js";
+import { address, find, parse } from "../../crates/tools/console/web/js/route.js";
+import { csv, json, visible } from "../../crates/tools/console/web/js/text.js";
+import { settingValue } from "../../crates/tools/console/web/js/units.js";
 import { HOSTILE } from "./mock/cluster.js";
 
-const WEB = fileURLToPath(new URL("../../crates/console/web/", import.meta.url));
+const WEB = fileURLToPath(new URL("../../crates/tools/console/web/", import.meta.url));
 
 test("all files are smaller than 300 kB compressed", () => {
   const files = readdirSync(WEB, { recursive: true })

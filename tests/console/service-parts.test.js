@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { shortError } from "../../crates/console/web/js/connector-state.js";
-import { changedSettings, parseSettings } from "../../crates/console/web/js/connector-fields.js";
-import { compareLines, isChanged, withContext } from "../../crates/console/web/js/line-diff.js";
-import { parseReferences, syntaxError } from "../../crates/console/web/js/pages/new-schema.js";
-import { changedFields, fieldsOf } from "../../crates/console/web/js/schema-fields.js";
+import { shortError } from "../../crates/tools/console/web/js/connector-state.js";
+import { changedSettings, parseSettings } from "../../crates/tools/console/web/js/connector-fields.js";
+import { compareLines, isChanged, withContext } from "../../crates/tools/console/web/js/line-diff.js";
+import { parseReferences, syntaxError } from "../../crates/tools/console/web/js/pages/new-schema.js";
+import { changedFields, fieldsOf } from "../../crates/tools/console/web/js/schema-fields.js";
 
 /** Compares two texts with one letter per line. A dash stands for a missing line. */
 const compared = (before, after) =>

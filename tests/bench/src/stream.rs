@@ -1,6 +1,6 @@
 //! A stream from the model's gateway to a broker.
 
-use strom_client::Peers;
+use strom_grpc_client::Peers;
 use strom_proto::splice::{self, SplicedSender};
 use strom_proto::v1::{ProduceHead, ProduceReplyHead};
 use tonic::metadata::MetadataMap;

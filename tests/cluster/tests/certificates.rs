@@ -4,7 +4,7 @@
 
 use std::fs::copy;
 
-use strom_client::Peers;
+use strom_grpc_client::Peers;
 use strom_proto::access;
 use strom_proto::v1::raft_client::RaftClient;
 use strom_runtime::admin::BuildInfo;

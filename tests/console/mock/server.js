@@ -1,4 +1,4 @@
-// A mock of the console's server: the pages of crates/console/web with the same headers, and the API with a mock
+// A mock of the console's server: the pages of crates/tools/console/web with the same headers, and the API with a mock
 // cluster. To open a scene in a browser, run: node mock/server.js healthy 8090
 
 import { createReadStream, existsSync, statSync } from "node:fs";
@@ -10,7 +10,7 @@ import { Cluster } from "./cluster.js";
 import { message } from "./messages.js";
 import { answer } from "./queries.js";
 
-const WEB = fileURLToPath(new URL("../../../crates/console/web/", import.meta.url));
+const WEB = fileURLToPath(new URL("../../../crates/tools/console/web/", import.meta.url));
 const TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; " +

@@ -22,7 +22,7 @@ const BANNED: &[(&str, &str, &[&str])] = &[
         "pass strom_types::Mono in, or use strom_runtime's Clock",
         &[
             "runtime",
-            "client",
+            "grpc-client",
             "kafka-client",
             "cli",
             "log",

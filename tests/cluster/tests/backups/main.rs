@@ -9,7 +9,7 @@ mod tiered;
 
 use std::path::PathBuf;
 
-use strom_backup::Backup;
+use strom_backup_reader::Backup;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::{now_ms, produce_values, try_create_topic, wait_served};
 use strom_cluster::until;

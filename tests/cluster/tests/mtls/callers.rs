@@ -1,6 +1,6 @@
 //! Clients of internal services with test certificates.
 
-use strom_client::Peers;
+use strom_grpc_client::Peers;
 use strom_proto::v1::controller_client::ControllerClient;
 use strom_testkit::{Cluster, Member};
 use strom_types::Identity;
@@ -11,7 +11,7 @@ pub(super) fn peers(cluster: &Cluster, identities: &[Identity]) -> Peers {
     Peers::secured(Some(credentials.tls()))
 }
 
-pub(super) type Controller = ControllerClient<strom_client::Transport>;
+pub(super) type Controller = ControllerClient<strom_grpc_client::Transport>;
 
 pub(super) fn controller(cluster: &Cluster, peers: &Peers) -> Controller {
     let address = cluster.internal_address(Member::Controller(0));

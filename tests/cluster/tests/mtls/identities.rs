@@ -1,6 +1,6 @@
 //! Authorization by certificate: a service may call only the methods of its role, and a broker may act only for itself.
 
-use strom_client::Peers;
+use strom_grpc_client::Peers;
 use strom_proto::splice::{self, Payload, SplicedMessage};
 use strom_proto::v1::broker_control_client::BrokerControlClient;
 use strom_proto::v1::follower_head::Message;

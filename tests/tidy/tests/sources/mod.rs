@@ -13,7 +13,10 @@ pub(crate) struct SourceFile {
 pub(crate) fn sources() -> Vec<SourceFile> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates");
     let mut found = Vec::new();
-    for krate in fs::read_dir(&root).expect("crates/").flatten() {
+    let folders = |path: &Path| fs::read_dir(path).expect("a folder").flatten();
+    let layers = folders(&root).filter(|layer| layer.file_name() != "strom");
+    let binary = folders(&root).filter(|layer| layer.file_name() == "strom");
+    for krate in layers.flat_map(|layer| folders(&layer.path())).chain(binary) {
         let name = krate.file_name().to_string_lossy().into_owned();
         let mut folders = vec![krate.path().join("src"), krate.path().join("build")];
         while let Some(folder) = folders.pop() {

@@ -1,0 +1,78 @@
+//! Checks that the code reads every key that the table marks as honoured.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use strom_config::{Scope, registry};
+
+/// Prefixes of keys whose names are put together at runtime.
+const COMPOSED: [&str; 8] = [
+    "quota.window.",
+    "controller.quota.window.",
+    "group.consumer.min.",
+    "group.consumer.max.",
+    "group.share.min.",
+    "group.share.max.",
+    "group.streams.min.",
+    "group.streams.max.",
+];
+
+/// Files that name keys without using their values.
+const CHECKS: [&str; 5] = [
+    "contradictions.rs",
+    "group_bounds.rs",
+    "key.rs",
+    "validate.rs",
+    "tests.rs",
+];
+
+/// All production code.
+fn sources() -> String {
+    let mut text = String::new();
+    let mut folders = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")];
+    while let Some(folder) = folders.pop() {
+        let entries = fs::read_dir(folder).expect("a folder").flatten();
+        for path in entries.map(|entry| entry.path()) {
+            let is_left_out = |name: &str| path.file_name().is_some_and(|own| own == name);
+            if path.is_dir() && !["target", "tests", "web", "keys"].into_iter().any(is_left_out) {
+                folders.push(path);
+            } else if path.extension().is_some_and(|kind| kind == "rs")
+                && !CHECKS.into_iter().any(is_left_out)
+            {
+                text += production(&path).as_str();
+            }
+        }
+    }
+    text
+}
+
+fn production(path: &PathBuf) -> String {
+    let text = fs::read_to_string(path).expect("a source file");
+    text.split("#[cfg(test)]\nmod ")
+        .next()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+#[test]
+fn every_honoured_key_is_read() {
+    let sources = sources();
+    let is_composed = |name: &str| COMPOSED.iter().any(|begin| name.starts_with(begin));
+    let is_read = |name: &str| is_composed(name) || sources.contains(&format!("\"{name}\""));
+    let topics_and_groups = || registry().topic_keys().chain(registry().group_keys());
+    // Reading a topic or group key also reads the broker keys that it falls back to.
+    let is_behind = |name: &str| {
+        let mut keys = topics_and_groups().filter(|key| key.is_honoured());
+        keys.any(|key| key.synonyms.iter().any(|synonym| synonym.name == name))
+    };
+    let honoured = registry().all().iter().filter(|key| key.is_honoured());
+    let unread: Vec<&str> = honoured
+        .filter(|key| [Scope::Broker, Scope::Topic, Scope::Group].contains(&key.scope))
+        .map(|key| key.name)
+        .filter(|name| !is_read(name) && !is_behind(name))
+        .collect();
+    assert!(
+        unread.is_empty(),
+        "marked as honoured, but never read: {unread:?}"
+    );
+}

@@ -1,0 +1,166 @@
+//! The table of roles that may call each internal gRPC method. Every listener with TLS checks it.
+
+use std::collections::BTreeSet;
+
+use strom_types::Role;
+
+use Role::{Broker, Controller, Gateway};
+
+/// Every method of `/proto`, as `Service/Method`. No role may call a method that is missing here.
+const TABLE: &[(&str, &[Role])] = &[
+    // Produce and fetch requests of clients, through the gateways. Brokers write the dead letters of share groups.
+    ("BrokerData/Produce", &[Broker, Gateway]),
+    ("BrokerData/Fetch", &[Gateway]),
+    // Brokers call it for the consumer lag of the groups that they coordinate.
+    ("BrokerControl/ListOffsets", &[Broker, Gateway]),
+    ("BrokerControl/OffsetsForLeaderEpoch", &[Gateway]),
+    ("BrokerControl/DeleteRecords", &[Gateway]),
+    ("BrokerControl/DescribeLogDirs", &[Gateway]),
+    ("BrokerControl/AlterReplicaLogDirs", &[Gateway]),
+    ("BrokerControl/DescribeProducers", &[Gateway]),
+    // From transaction coordinators, and from operators that abort a hanging transaction.
+    ("BrokerControl/WriteTxnMarkers", &[Broker, Gateway]),
+    ("BrokerControl/InitProducerId", &[Gateway]),
+    ("BrokerControl/DescribeConfig", &[Gateway]),
+    ("BrokerControl/AwaitMetadata", &[Gateway]),
+    ("BrokerControl/FindBackupTopic", &[Gateway]),
+    ("BrokerControl/DescribeBackup", &[Gateway]),
+    ("GroupCoordinator/JoinGroup", &[Gateway]),
+    ("GroupCoordinator/SyncGroup", &[Gateway]),
+    ("GroupCoordinator/Heartbeat", &[Gateway]),
+    ("GroupCoordinator/LeaveGroup", &[Gateway]),
+    ("GroupCoordinator/OffsetCommit", &[Gateway]),
+    ("GroupCoordinator/OffsetFetch", &[Gateway]),
+    ("GroupCoordinator/OffsetDelete", &[Gateway]),
+    ("GroupCoordinator/DescribeGroups", &[Gateway]),
+    ("GroupCoordinator/ListGroups", &[Gateway]),
+    ("GroupCoordinator/DeleteGroups", &[Gateway]),
+    ("GroupCoordinator/TxnOffsetCommit", &[Gateway]),
+    ("GroupCoordinator/ConsumerGroupHeartbeat", &[Gateway]),
+    ("GroupCoordinator/DescribeConsumerGroups", &[Gateway]),
+    // Records and acknowledgements of share consumers, through the gateways.
+    ("ShareData/Share", &[Gateway]),
+    // From the leaders of a share group's topic partitions.
+    ("ShareGroupCoordinator/ReadSharePartitions", &[Broker]),
+    ("ShareGroupCoordinator/WriteSharePartitions", &[Broker]),
+    ("ShareGroupCoordinator/ShareGroupHeartbeat", &[Gateway]),
+    ("ShareGroupCoordinator/DescribeShareGroups", &[Gateway]),
+    ("ShareGroupCoordinator/DescribeShareOffsets", &[Gateway]),
+    ("ShareGroupCoordinator/AlterShareOffsets", &[Gateway]),
+    ("ShareGroupCoordinator/DeleteShareOffsets", &[Gateway]),
+    ("StreamsGroupCoordinator/StreamsGroupHeartbeat", &[Gateway]),
+    ("StreamsGroupCoordinator/DescribeStreamsGroups", &[Gateway]),
+    ("TransactionCoordinator/InitTransactions", &[Gateway]),
+    // Partition leaders call it before they append a transaction's first batch.
+    ("TransactionCoordinator/AddPartitionsToTxn", &[Broker, Gateway]),
+    ("TransactionCoordinator/AddOffsetsToTxn", &[Gateway]),
+    ("TransactionCoordinator/EndTxn", &[Gateway]),
+    ("TransactionCoordinator/DescribeTransactions", &[Gateway]),
+    ("TransactionCoordinator/ListTransactions", &[Gateway]),
+    // Between brokers. The hello message names the follower, which must be the caller.
+    ("Replication/Replicate", &[Broker]),
+    ("BrokerControl/CollectRestorePoint", &[Broker]),
+    // Each broker may call these only for itself.
+    ("Controller/RegisterBroker", &[Broker]),
+    ("Controller/BrokerHeartbeat", &[Broker]),
+    ("Controller/AlterPartition", &[Broker]),
+    ("Controller/AllocateProducerIds", &[Broker]),
+    ("Controller/AssignReplicasToDirs", &[Broker]),
+    ("Controller/ForgetRemovedTopics", &[Broker]),
+    ("Controller/RestoreCluster", &[Broker]),
+    ("Controller/CompleteRestore", &[Broker]),
+    ("Controller/RestorePoints", &[Broker]),
+    ("Controller/FollowMirror", &[Broker]),
+    ("Controller/ReportMirrorPartitions", &[Broker]),
+    // Brokers and gateways both follow the metadata.
+    ("Controller/WatchMetadata", &[Broker, Gateway]),
+    // Brokers create the dead-letter topics of share groups.
+    ("Controller/CreateTopics", &[Broker, Gateway]),
+    // Requests of clients.
+    ("Controller/RegisterGateway", &[Gateway]),
+    ("Controller/UnregisterBroker", &[Gateway]),
+    ("Controller/DeleteTopics", &[Gateway]),
+    ("Controller/CreatePartitions", &[Gateway]),
+    ("Controller/AlterConfigs", &[Gateway]),
+    ("Controller/ElectLeaders", &[Gateway]),
+    ("Controller/AlterPartitionReassignments", &[Gateway]),
+    ("Controller/DescribeQuorum", &[Gateway]),
+    ("Controller/UpdateFeatures", &[Gateway]),
+    ("Controller/RestoreTopic", &[Gateway]),
+    ("Controller/AlterMirror", &[Gateway]),
+    ("BrokerMirrors/DescribeMirror", &[Gateway]),
+    ("Security/CreateAcls", &[Gateway]),
+    ("Security/DeleteAcls", &[Gateway]),
+    ("Security/AlterUserScramCredentials", &[Gateway]),
+    ("Security/AlterClientQuotas", &[Gateway]),
+    ("Security/CreateDelegationToken", &[Gateway]),
+    ("Security/RenewDelegationToken", &[Gateway]),
+    ("Security/ExpireDelegationToken", &[Gateway]),
+    ("Security/ShareQuotas", &[Gateway]),
+    // From operators through a gateway, and from controllers that join automatically.
+    ("Controller/ChangeQuorum", &[Gateway, Controller]),
+    // Between controllers.
+    ("Controller/JoinQuorum", &[Controller]),
+    ("Raft/Send", &[Controller]),
+    ("Raft/InstallSnapshot", &[Controller]),
+];
+
+/// The roles that may call the method at `path` (`/strom.v1.Service/Method`).
+pub fn callers(path: &str) -> &'static [Role] {
+    let method = path.strip_prefix("/strom.v1.").unwrap_or_default();
+    let row = TABLE.iter().find(|(known, _)| *known == method);
+    row.map_or(&[], |(_, roles)| roles)
+}
+
+/// The full names of all services (`strom.v1.Service`).
+pub fn services() -> BTreeSet<String> {
+    let services = TABLE.iter().filter_map(|(method, _)| method.split_once('/'));
+    services
+        .map(|(service, _)| format!("strom.v1.{service}"))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_has_every_method_once() {
+        let mut methods = BTreeSet::new();
+        for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../proto")).unwrap() {
+            let path = file.unwrap().path();
+            if path.extension().is_none_or(|extension| extension != "proto") {
+                continue;
+            }
+            let mut service = String::new();
+            for line in std::fs::read_to_string(path).unwrap().lines() {
+                let mut words = line
+                    .split(|c: char| !c.is_alphanumeric())
+                    .filter(|w| !w.is_empty());
+                match (words.next(), words.next()) {
+                    (Some("service"), Some(name)) => service = name.to_owned(),
+                    (Some("rpc"), Some(name)) => assert!(methods.insert(format!("{service}/{name}"))),
+                    _ => {}
+                }
+            }
+        }
+        let table: BTreeSet<String> = TABLE.iter().map(|(method, _)| (*method).to_owned()).collect();
+        assert_eq!(table, methods);
+        assert_eq!(table.len(), TABLE.len());
+    }
+
+    #[test]
+    fn methods_are_found_only_by_their_full_path() {
+        assert_eq!(callers("/strom.v1.Controller/AlterPartition"), [Broker]);
+        for unknown in [
+            "",
+            "/",
+            "Controller/AlterPartition",
+            "/strom.v1.Controller/",
+            "/strom.v1.Controller/AlterPartition/",
+            "/strom.v2.Controller/AlterPartition",
+        ] {
+            assert_eq!(callers(unknown), [], "{unknown}");
+        }
+    }
+}

@@ -1,0 +1,310 @@
+//! Starts, runs and stops a broker: it opens its directories, registers, follows the metadata, serves, hands over its
+//! leaderships, and closes its logs.
+
+mod closing;
+mod remote_runtime;
+mod start;
+
+use std::convert::Infallible;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_grpc_client::{ControllerClient, MetadataChange, MetadataWatcher, Peers};
+use strom_proto::splice::SplicedServer;
+use strom_proto::v1::broker_control_server::BrokerControlServer;
+use strom_proto::v1::broker_mirrors_server::BrokerMirrorsServer;
+use strom_proto::v1::group_coordinator_server::GroupCoordinatorServer;
+use strom_proto::v1::share_group_coordinator_server::ShareGroupCoordinatorServer;
+use strom_proto::v1::streams_group_coordinator_server::StreamsGroupCoordinatorServer;
+use strom_proto::v1::transaction_coordinator_server::TransactionCoordinatorServer;
+use strom_runtime::{Clock, Health, OnFailure, Shutdown, TaskGroup, join};
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+use tonic::service::Routes;
+use tracing::{error, info, warn};
+
+use crate::backup::Backup;
+use crate::broker::Broker;
+use crate::broker_context::PartitionEvent;
+use crate::config::deletes_old_data;
+use crate::data::BrokerData;
+use crate::error::BrokerError;
+use crate::grpc::{Control, Groups, Mirrors, Transactions};
+use crate::lifecycle::{AlterPartitions, BrokerStatus, Heartbeat};
+use crate::mirror::BrokerMirrors;
+use crate::partition::TransactionCoordinators;
+use crate::remote::RemoteLogs;
+use crate::replication::Replication;
+use crate::restore::Restores;
+use crate::tasks::{
+    Cleaner, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records, report_health,
+    run_coordinators, scrub, sort_partition_events, tick,
+};
+use crate::transactions::TransactionTasks;
+use remote_runtime::RemoteRuntime;
+
+/// The gRPC services that a broker offers.
+pub const SERVICES: &[&str] = &[
+    "strom.v1.BrokerControl",
+    "strom.v1.BrokerData",
+    "strom.v1.BrokerMirrors",
+    "strom.v1.GroupCoordinator",
+    "strom.v1.Replication",
+    "strom.v1.ShareData",
+    "strom.v1.ShareGroupCoordinator",
+    "strom.v1.StreamsGroupCoordinator",
+    "strom.v1.TransactionCoordinator",
+];
+const COMPONENT: &str = "broker";
+/// Tasks stop at once on shutdown, unless a disk operation is in flight.
+const TASKS_STOP_MAX: Duration = Duration::from_secs(1);
+const CONTROL_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// What a broker needs from its process.
+pub struct Environment {
+    pub clock: Clock,
+    pub health: Health,
+    pub metrics: strom_runtime::Metrics,
+    pub peers: Peers,
+    pub controller: ControllerClient,
+    /// A separate small runtime for heartbeats, metadata and ISR changes, so that they do not wait for client
+    /// requests. Its blocking threads do the disk work of replication.
+    pub control: Handle,
+}
+
+/// A broker that has opened its directories, is registered, and is ready to run.
+pub struct App {
+    broker: Broker,
+    health: Health,
+    controller: ControllerClient,
+    control: Handle,
+    watcher: MetadataWatcher,
+    changes: mpsc::UnboundedReceiver<MetadataChange>,
+    partition_events: mpsc::UnboundedReceiver<PartitionEvent>,
+    data: BrokerData,
+    transactions: Arc<dyn TransactionCoordinators>,
+    transaction_tasks: TransactionTasks,
+    replication: Replication,
+    mirrors: BrokerMirrors,
+    /// Only with an object store.
+    remote_logs: Option<(RemoteLogs, RemoteRuntime)>,
+    backup: Backup,
+}
+
+impl App {
+    /// The broker's services, for a gRPC server or for callers in this process.
+    pub fn routes(&self) -> Routes {
+        let control = Control::new(self.broker.clone(), self.backup.clone(), self.mirrors.clone());
+        let control = BrokerControlServer::new(control)
+            .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        let groups = Groups::new(
+            self.broker.coordinators().clone(),
+            self.transactions.clone(),
+            Arc::new(self.mirrors.clone()),
+        );
+        let share_groups = ShareGroupCoordinatorServer::new(groups.clone())
+            .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        let streams_groups = StreamsGroupCoordinatorServer::new(groups.clone())
+            .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        let groups = GroupCoordinatorServer::new(groups)
+            .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        let transactions = Transactions::new(self.broker.transactions().clone(), self.broker.clock().clone());
+        let transactions = TransactionCoordinatorServer::new(transactions)
+            .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        let mirrors = BrokerMirrorsServer::new(Mirrors::new(self.mirrors.clone()))
+            .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        let mut routes = Routes::builder();
+        routes
+            .add_service(control)
+            .add_service(groups)
+            .add_service(share_groups)
+            .add_service(streams_groups)
+            .add_service(transactions)
+            .add_service(mirrors)
+            .add_service(SplicedServer(self.data.clone()))
+            .add_service(SplicedServer(self.replication.clone()))
+            .add_service(SplicedServer(self.broker.share_groups().clone()));
+        routes.routes()
+    }
+
+    /// Serves until shutdown, then hands over the leaderships and closes the logs. Fails if the controllers no longer
+    /// accept this broker epoch, or if the logs cannot be closed cleanly.
+    pub async fn run(self, shutdown: Shutdown) -> Result<(), BrokerError> {
+        let App {
+            broker,
+            health,
+            controller,
+            control,
+            watcher,
+            changes,
+            partition_events,
+            transaction_tasks,
+            replication,
+            mirrors,
+            remote_logs,
+            backup,
+            ..
+        } = self;
+        let (status, status_rx) = watch::channel(BrokerStatus::default());
+        let (want_shutdown, want_shutdown_rx) = watch::channel(false);
+        let (isr_changes, isr_receiver) = mpsc::unbounded_channel();
+        let (leaderships, leaderships_rx) = mpsc::unbounded_channel();
+        let heartbeat = Heartbeat {
+            broker: broker.clone(),
+            controller: controller.clone(),
+            applied: broker.applied().subscribe(),
+            want_shutdown: want_shutdown_rx,
+            status,
+        };
+        let alter = AlterPartitions {
+            broker: broker.clone(),
+            controller,
+            changes: isr_receiver,
+        };
+        // Each loop is a separate task, so that heartbeats do not wait for the disk operations of another one.
+        let failure = Shutdown::new();
+        let tasks = TaskGroup::detached(COMPONENT, failure.clone());
+        {
+            let _entered = control.enter();
+            tasks.spawn("metadata watch", OnFailure::Shutdown, |stop| watcher.run(stop));
+        }
+        spawn_on(&control, &tasks, "metadata changes", |stop| {
+            apply_metadata(broker.clone(), changes, stop)
+        });
+        spawn_on(&control, &tasks, "partition events", |stop| {
+            sort_partition_events(partition_events, isr_changes, leaderships, stop)
+        });
+        spawn_on(&control, &tasks, "ISR changes", |stop| alter.run(stop));
+        spawn_on(&control, &tasks, "ticks", |stop| tick(broker.clone(), stop));
+        spawn_on(&control, &tasks, "restore points", |stop| backup.run(stop));
+        spawn_coordinators(&tasks, &broker, &remote_logs, leaderships_rx, transaction_tasks);
+        spawn(&tasks, "replication", |stop| replication.run(stop));
+        spawn_upkeep(&tasks, &broker, mirrors);
+        spawn(&tasks, "health", |stop| {
+            report_health(COMPONENT, broker.clone(), health, status_rx.clone(), stop)
+        });
+        let heartbeat_stop = Shutdown::new();
+        let mut heartbeat = control.spawn(heartbeat.run(heartbeat_stop.clone()));
+        let outcome = tokio::select! {
+            ended = join(&mut heartbeat) => ended.inspect_err(|error| {
+                error!(%error, "the broker stops without handing over its leaderships");
+            }),
+            () = failure.cancelled() => Err(BrokerError::TaskFailed(failure.reason().unwrap_or_default())),
+            () = hand_over(shutdown, &broker, want_shutdown, status_rx.clone()) => Ok(()),
+        };
+        heartbeat_stop.trigger("the broker stops");
+        tasks.stop(TASKS_STOP_MAX).await;
+        closing::close(&broker).await?;
+        outcome
+    }
+}
+
+/// Spawns a loop that ends only with the broker.
+fn spawn<T>(tasks: &TaskGroup, name: &str, task: impl FnOnce(Shutdown) -> T)
+where
+    T: Future<Output = ()> + Send + 'static,
+{
+    tasks.spawn(name, OnFailure::Shutdown, |stop| {
+        let task = task(stop);
+        async move {
+            task.await;
+            Ok::<(), Infallible>(())
+        }
+    });
+}
+
+/// The same on another runtime.
+fn spawn_on<T>(runtime: &Handle, tasks: &TaskGroup, name: &str, task: impl FnOnce(Shutdown) -> T)
+where
+    T: Future<Output = ()> + Send + 'static,
+{
+    let _entered = runtime.enter();
+    spawn(tasks, name, task);
+}
+
+fn spawn_coordinators(
+    tasks: &TaskGroup,
+    broker: &Broker,
+    remote_logs: &Option<(RemoteLogs, RemoteRuntime)>,
+    leaderships: mpsc::UnboundedReceiver<PartitionEvent>,
+    transaction_tasks: TransactionTasks,
+) {
+    let remote_logs = remote_logs.as_ref().map(|(logs, runtime)| {
+        let run = |stop| logs.clone().run(stop);
+        spawn_on(runtime.handle(), tasks, "remote logs", run);
+        logs.clone()
+    });
+    spawn(tasks, "coordinators", |stop| {
+        run_coordinators(broker.clone(), remote_logs, leaderships, stop)
+    });
+    spawn(tasks, "transaction markers", |stop| transaction_tasks.run(stop));
+    spawn(tasks, "record locks", |stop| {
+        broker.share_groups().clone().run(stop)
+    });
+}
+
+/// Periodic work that no request waits for.
+fn spawn_upkeep(tasks: &TaskGroup, broker: &Broker, mirrors: BrokerMirrors) {
+    spawn(tasks, "restores", |stop| Restores::new(broker.clone()).run(stop));
+    spawn(tasks, "mirrors", |stop| mirrors.run(stop));
+    spawn(tasks, "checkpoints", |stop| checkpoint(broker.clone(), stop));
+    spawn(tasks, "scrub", |stop| scrub(broker.clone(), stop));
+    spawn(tasks, "retention", |stop| {
+        delete_old_records(broker.clone(), stop)
+    });
+    if deletes_old_data(&broker.config().settings) {
+        spawn(tasks, "compaction", |stop| compact(Cleaner::of(broker), stop));
+    }
+    spawn(tasks, "log directories", |stop| {
+        alter_log_dirs(broker.clone(), stop)
+    });
+}
+
+/// Waits for `shutdown`, then requests a controlled shutdown and waits until this broker leads no partition.
+async fn hand_over(
+    shutdown: Shutdown,
+    broker: &Broker,
+    want: watch::Sender<bool>,
+    mut status: watch::Receiver<BrokerStatus>,
+) {
+    shutdown.cancelled().await;
+    want.send_replace(true);
+    let limit = broker.config().controlled_shutdown_max;
+    match timeout(limit, status.wait_for(|status| status.may_shut_down)).await {
+        Ok(Ok(_)) => info!("all leaderships have been handed over"),
+        _ => warn!(
+            limit_ms = limit.as_millis(),
+            "the controlled shutdown has timed out; this broker may still lead partitions"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_processes_can_call_every_service() {
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../proto");
+        for file in std::fs::read_dir(folder).unwrap() {
+            let path = file.unwrap().path();
+            if path.extension().is_none_or(|extension| extension != "proto") {
+                continue;
+            }
+            let text = std::fs::read_to_string(path).unwrap();
+            let services = text.lines().filter_map(|line| line.strip_prefix("service "));
+            for service in services.filter_map(|rest| rest.split(' ').next()) {
+                let of_controllers = ["Controller", "Raft", "Security"].contains(&service);
+                let is_offered = SERVICES.contains(&format!("strom.v1.{service}").as_str());
+                assert_ne!(of_controllers, is_offered, "{service}");
+            }
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Heartbeats: they keep the controller session and the local lease alive, and request a controlled shutdown.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_grpc_client::{BrokerSession, ControllerClient, HeartbeatAnswer, NoLeaderProof, is_refused};
+use strom_log::LogDir;
+use strom_metadata::SUPPORTED_FEATURES;
+use strom_proto::v1;
+use strom_runtime::Shutdown;
+use strom_types::{ErrorCode, MetadataOffset, Mono};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tracing::{debug, info};
+
+use crate::broker::Broker;
+use crate::broker_context::CommittedMetadata;
+use crate::error::BrokerError;
+use crate::lifecycle::registration::directory;
+
+/// Interval while this broker waits to be unfenced or for its controlled shutdown.
+const WAITING_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum delay for reporting applied metadata. The controlled shutdown of other brokers waits for these reports.
+const APPLIED_DELAY: Duration = Duration::from_millis(50);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+/// This broker's status on the controllers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct BrokerStatus {
+    /// The broker is registered and not fenced, so it may serve.
+    pub unfenced: bool,
+    /// The broker leads no partition and may stop.
+    pub may_shut_down: bool,
+}
+
+/// Why a heartbeat stream ended. `not_leader_at` is a time at which the controller is known not to have led.
+struct StreamBroken {
+    reason: String,
+    not_leader_at: Option<Mono>,
+}
+
+impl<T: Into<String>> From<T> for StreamBroken {
+    fn from(reason: T) -> Self {
+        StreamBroken {
+            reason: reason.into(),
+            not_leader_at: None,
+        }
+    }
+}
+
+pub(crate) struct Heartbeat {
+    pub broker: Broker,
+    pub controller: ControllerClient,
+    /// The metadata index up to which the partitions have applied all changes.
+    pub applied: watch::Receiver<MetadataOffset>,
+    /// Set to request a controlled shutdown.
+    pub want_shutdown: watch::Receiver<bool>,
+    pub status: watch::Sender<BrokerStatus>,
+}
+
+impl Heartbeat {
+    /// Runs until shutdown. Fails when the controllers no longer accept this broker epoch.
+    pub(crate) async fn run(self, shutdown: Shutdown) -> Result<(), BrokerError> {
+        tokio::select! {
+            () = shutdown.cancelled() => Ok(()),
+            ended = self.run_streams() => Err(ended),
+        }
+    }
+
+    async fn run_streams(self) -> BrokerError {
+        let mut no_leader = NoLeaderProof::new(&self.controller.voters());
+        loop {
+            let target = self.controller.target();
+            match self.stream(&target).await {
+                Ok(ended) => return ended,
+                Err(StreamBroken {
+                    reason,
+                    not_leader_at,
+                }) => {
+                    debug!(controller = %target, %reason, "heartbeat stream broke; trying another controller");
+                    no_leader.record(&target, not_leader_at);
+                }
+            }
+            no_leader.follow(&self.controller.voters());
+            if let Some(since) = no_leader.since()
+                && self.broker.metadata().knows_controllers()
+            {
+                self.broker.context().extend_lease(since);
+            }
+            self.controller.switch_controller(&target, "");
+            sleep(RECONNECT_PAUSE).await;
+        }
+    }
+
+    /// Runs a heartbeat stream to one controller. `Err` = the stream broke.
+    async fn stream(&self, controller: &str) -> Result<BrokerError, StreamBroken> {
+        let asked = self.broker.clock().mono();
+        let mut stub = self.controller.stub_at(controller).map_err(|e| e.to_string())?;
+        let (sender, requests) = mpsc::channel(4);
+        sender.send(self.heartbeat()).await.map_err(|e| e.to_string())?;
+        let open = timeout(ANSWER_MAX, stub.broker_heartbeat(ReceiverStream::new(requests))).await;
+        let mut replies = open
+            .map_err(|_| "no answer")?
+            .map_err(|status| StreamBroken {
+                reason: status.to_string(),
+                not_leader_at: is_refused(&status).then_some(asked),
+            })?
+            .into_inner();
+        let mut every = WAITING_INTERVAL;
+        let mut tick = interval(every);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let (mut applied, mut want_shutdown) = (self.applied.clone(), self.want_shutdown.clone());
+        let mut damaged = self.broker.context().damaged_logs().found();
+        let mut unanswered = Some(asked);
+        let mut applied_due = None;
+        loop {
+            let waits = !self.status.borrow().unfenced || *want_shutdown.borrow();
+            tokio::select! {
+                biased;
+                reply = replies.message() => {
+                    let reply = reply.map_err(|s| s.to_string())?.ok_or("the controller closed it")?;
+                    unanswered = None;
+                    let session = match HeartbeatAnswer::from(&reply) {
+                        HeartbeatAnswer::Counted(session) => session,
+                        HeartbeatAnswer::Ended(error) => return Ok(self.ended(error)),
+                        HeartbeatAnswer::NotLeader { error, leaderless_at } => return Err(StreamBroken {
+                            reason: error.to_string(),
+                            not_leader_at: leaderless_at,
+                        }),
+                    };
+                    self.update_session(&session);
+                    let wanted = session.interval(*self.want_shutdown.borrow(), WAITING_INTERVAL);
+                    if wanted != every {
+                        every = wanted;
+                        tick = interval(every);
+                        tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+                    }
+                    continue;
+                }
+                _ = tick.tick() => {}
+                () = sleep_until(applied_due.unwrap_or_else(Instant::now)), if applied_due.is_some() => {}
+                changed = applied.changed() => {
+                    changed.map_err(|e| e.to_string())?;
+                    // If this broker waits for the controllers, it reports the change at once.
+                    if !waits {
+                        applied_due.get_or_insert_with(|| Instant::now() + APPLIED_DELAY);
+                        continue;
+                    }
+                }
+                changed = want_shutdown.changed() => changed.map_err(|e| e.to_string())?,
+                changed = damaged.changed() => changed.map_err(|e| e.to_string())?,
+            }
+            let now = self.broker.clock().mono();
+            if now.since(*unanswered.get_or_insert(now)) > ANSWER_MAX {
+                return Err("no answer for too long".into());
+            }
+            applied_due = None;
+            sender.send(self.heartbeat()).await.map_err(|e| e.to_string())?;
+        }
+    }
+
+    fn heartbeat(&self) -> v1::BrokerHeartbeatRequest {
+        v1::BrokerHeartbeatRequest {
+            broker_id: self.broker.id().get(),
+            broker_epoch: self.broker.epoch().get(),
+            sent_at: self.broker.clock().mono().0,
+            metadata_offset: self.applied.borrow().get(),
+            want_fence: false,
+            want_shutdown: *self.want_shutdown.borrow(),
+            offline_directories: Vec::new(),
+            damaged: self.broker.context().damaged_logs().report(),
+            disk_full: self.broker.dirs().are_full(),
+            features: Some(SUPPORTED_FEATURES.to_proto()),
+            directories: self.directories(),
+        }
+    }
+
+    fn directories(&self) -> Vec<v1::LogDirectory> {
+        let dirs = self.broker.dirs().all();
+        let image = self.broker.metadata().image();
+        let state = |dir: &Arc<LogDir>| {
+            let cordoned = self.broker.partitions().is_cordoned(&image, dir.path());
+            let state = directory(dir);
+            match dirs {
+                // A broker stops when its only directory fails, and `disk_full` reports a full disk.
+                [_] => v1::LogDirectory {
+                    online: true,
+                    full: false,
+                    cordoned,
+                    ..state
+                },
+                _ => v1::LogDirectory { cordoned, ..state },
+            }
+        };
+        dirs.iter().map(state).collect()
+    }
+
+    /// The controllers no longer accept this broker epoch.
+    fn ended(&self, error: ErrorCode) -> BrokerError {
+        self.broker.context().revoke_lease();
+        match error {
+            ErrorCode::BrokerIdNotRegistered => BrokerError::Unregistered,
+            error => BrokerError::Superseded(error.to_string()),
+        }
+    }
+
+    fn update_session(&self, session: &BrokerSession) {
+        self.broker.metadata().set_committed(session.committed);
+        self.broker.context().set_committed_metadata(CommittedMetadata {
+            as_of: session.sent_at,
+            index: session.committed,
+        });
+        if session.fenced {
+            self.broker.context().revoke_lease();
+        } else {
+            self.broker
+                .context()
+                .renew_lease(session.sent_at, session.timeout);
+        }
+        let status = BrokerStatus {
+            unfenced: !session.fenced,
+            may_shut_down: session.may_shut_down,
+        };
+        self.status.send_if_modified(|known| {
+            let changed = *known != status;
+            if known.unfenced != status.unfenced {
+                info!(
+                    unfenced = status.unfenced,
+                    "the controllers have changed the status of this broker"
+                );
+            }
+            *known = status;
+            changed
+        });
+    }
+}

@@ -1,0 +1,123 @@
+//! Registers this broker process with the controllers and gets its broker epoch.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use strom_grpc_client::{CallError, ControllerClient, RetrySafety};
+use strom_log::{LogDir, LogDirs, MissingDir};
+use strom_metadata::SUPPORTED_FEATURES;
+use strom_proto::v1;
+use strom_types::{BrokerEpoch, ErrorCode};
+use tokio::time::sleep;
+use tracing::{info, warn};
+use uuid::Uuid;
+
+use crate::config::BrokerConfig;
+use crate::error::BrokerError;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// The registration of this broker process.
+#[derive(Clone, Debug)]
+pub(crate) struct Registration {
+    pub epoch: BrokerEpoch,
+    pub cluster_id: String,
+}
+
+/// Registers the broker, retrying until the controllers are reachable. `Err` = they reject it permanently.
+pub(crate) async fn register(
+    controller: &ControllerClient,
+    config: &BrokerConfig,
+    dirs: &LogDirs,
+) -> Result<Registration, BrokerError> {
+    let mut directories: Vec<_> = dirs.all().iter().map(|dir| directory(dir)).collect();
+    directories.extend(dirs.missing().iter().filter_map(missing));
+    directories.sort_by_key(|dir| dir.index);
+    let more_directories = directories.split_off(1.min(directories.len()));
+    let has_more = !more_directories.is_empty();
+    let request = v1::RegisterBrokerRequest {
+        // Sent even if no cluster id is configured, so that the controllers reject a broker with another cluster's
+        // data.
+        cluster_id: dirs.cluster_id().unwrap_or_default(),
+        broker_id: config.broker_id.get(),
+        incarnation: bytes(Uuid::new_v4()),
+        rack: config.rack.clone().unwrap_or_default(),
+        endpoint: config.endpoint.clone(),
+        directories,
+        more_directories,
+        previous_clean_epoch: dirs.clean_shutdown_epoch().map_or(-1, BrokerEpoch::get),
+        features: Some(SUPPORTED_FEATURES.to_proto()),
+    };
+    let mut is_logged = false;
+    loop {
+        // The incarnation id makes retries idempotent.
+        let call = controller.call(
+            CALL_TIMEOUT,
+            RetrySafety::Idempotent,
+            request.clone(),
+            |mut stub, request| async move { stub.register_broker(request).await },
+        );
+        match call.await {
+            Ok(reply) if has_more && !reply.has_more_directories => {
+                return Err(BrokerError::SeveralDirectories);
+            }
+            Ok(reply) => {
+                info!(
+                    broker = config.broker_id.get(),
+                    epoch = reply.broker_epoch,
+                    "registered with the controllers"
+                );
+                return Ok(Registration {
+                    epoch: BrokerEpoch(reply.broker_epoch),
+                    cluster_id: reply.cluster_id,
+                });
+            }
+            Err(error @ CallError::Refused(_)) if is_final(error.code()) => {
+                return Err(BrokerError::Registration(error));
+            }
+            Err(error) => {
+                if !is_logged {
+                    warn!(%error, "cannot register with the controllers yet; retrying");
+                    is_logged = true;
+                }
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}
+
+fn bytes(id: Uuid) -> Bytes {
+    Bytes::copy_from_slice(id.as_bytes())
+}
+
+/// The state of a directory, as reported to the controllers.
+pub(super) fn directory(dir: &LogDir) -> v1::LogDirectory {
+    v1::LogDirectory {
+        directory_id: bytes(dir.directory_id()),
+        online: dir.failure().is_none(),
+        index: dir.index().get().into(),
+        full: dir.is_full(),
+        cordoned: false,
+    }
+}
+
+fn missing(dir: &MissingDir) -> Option<v1::LogDirectory> {
+    let (index, id) = dir.identity?;
+    Some(v1::LogDirectory {
+        directory_id: bytes(id),
+        index: index.get().into(),
+        ..Default::default()
+    })
+}
+
+/// Whether retrying is pointless. A duplicate registration is retried, since the other session may expire.
+fn is_final(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::InconsistentClusterId
+            | ErrorCode::ClusterAuthorizationFailed
+            | ErrorCode::InvalidRequest
+            | ErrorCode::InvalidRegistration
+    )
+}

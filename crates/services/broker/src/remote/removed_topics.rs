@@ -1,0 +1,120 @@
+//! Deletes the objects of removed topics, and reports to the controllers when none are left.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use strom_config::Effective;
+use strom_grpc_client::{CallError, RetrySafety};
+use strom_metadata::Image;
+use strom_proto::convert::topic_id_bytes;
+use strom_proto::v1;
+use strom_remote_log::topic_folder;
+use strom_types::{TopicId, WallMs};
+use tokio::time::sleep;
+use tracing::{debug, info, warn};
+
+use super::RemoteLogs;
+
+/// Leaders that have not noticed the removal may still write objects for this long. It is longer than uploads continue
+/// without a confirmed leadership.
+const LATE_WRITES_MAX: Duration = Duration::from_secs(3_600);
+/// Restore points are kept a little longer than configured, so that a restore can end.
+const BACKUP_DELAY_MS: i64 = 2 * 3_600_000;
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl RemoteLogs {
+    /// Runs until the broker stops.
+    pub(super) async fn delete_removed_topics(self) {
+        let interval = self.settings().task_interval;
+        let mut empty = HashSet::new();
+        let delete = async {
+            loop {
+                self.delete_topics_once(&mut empty).await;
+                sleep(interval).await;
+            }
+        };
+        tokio::select! {
+            () = self.inner.stopped.cancelled() => {}
+            () = delete => {}
+        }
+    }
+
+    /// `empty` has the topics whose objects were deleted before.
+    pub(super) async fn delete_topics_once(&self, empty: &mut HashSet<TopicId>) {
+        let (broker, now) = (&self.inner.broker, self.inner.broker.clock().wall());
+        let image = (self.inner.images)();
+        let kept_since = now.0.saturating_sub(self.kept_for_backups(&image));
+        let removed: Vec<(TopicId, WallMs)> = image
+            .topics_to_purge(broker.id(), now)
+            .map(|topic| (topic.id, topic.removed_at))
+            .filter(|(_, removed_at)| removed_at.0 < kept_since)
+            .collect();
+        empty.retain(|id| removed.iter().any(|(removed, _)| removed == id));
+        for (id, removed_at) in removed {
+            let age = u64::try_from(now.0.saturating_sub(removed_at.0)).unwrap_or(0);
+            let is_final = Duration::from_millis(age) > LATE_WRITES_MAX;
+            if empty.contains(&id) && !is_final {
+                continue;
+            }
+            match self.empty_topic(id).await {
+                Ok(0) if is_final => self.forget_topic(id).await,
+                Ok(0) => _ = empty.insert(id),
+                Ok(objects) => info!(topic_id = %id, objects, "deleted the objects of a removed topic"),
+                Err(error) => {
+                    self.inner.storage.failed(&error, broker.clock().mono());
+                    debug!(topic_id = %id, %error, "cannot delete the objects of a removed topic yet");
+                }
+            }
+        }
+    }
+
+    /// How long restore points need the objects of a removed topic, in milliseconds.
+    fn kept_for_backups(&self, image: &Image) -> i64 {
+        if image.restore_point().is_none() {
+            return 0;
+        }
+        let retention_ms = self.inner.broker.partitions().with_layers(image, |layers| {
+            Effective::broker(layers).int("strom.backup.retention.ms")
+        });
+        retention_ms.saturating_add(BACKUP_DELAY_MS)
+    }
+
+    /// Returns the number of deleted objects.
+    async fn empty_topic(&self, id: TopicId) -> Result<usize, strom_object_store::Error> {
+        let storage = &self.inner.storage;
+        let mut objects = storage.store.list(&topic_folder(&storage.cluster_id, id));
+        let mut deleted = 0;
+        while let Some(page) = objects.next_page().await? {
+            // After a recovery of the controllers, the topic can exist again.
+            if (self.inner.images)().removed_topic(id).is_none() {
+                break;
+            }
+            deleted += page.len();
+            let names = page.into_iter().map(|object| object.name).collect();
+            storage.store.delete(names).await?;
+        }
+        storage.succeeded();
+        Ok(deleted)
+    }
+
+    async fn forget_topic(&self, id: TopicId) {
+        let broker = &self.inner.broker;
+        let request = v1::ForgetRemovedTopicsRequest {
+            broker_id: broker.id().get(),
+            broker_epoch: broker.epoch().get(),
+            topic_ids: vec![topic_id_bytes(id)],
+        };
+        let answer: Result<v1::ChangeReply, CallError> = broker
+            .controller()
+            .call(
+                CALL_TIMEOUT,
+                RetrySafety::Idempotent,
+                request,
+                |mut stub, request| async move { stub.forget_removed_topics(request).await },
+            )
+            .await;
+        if let Err(error) = answer {
+            warn!(topic_id = %id, %error, "cannot report that the objects of a removed topic are deleted");
+        }
+    }
+}

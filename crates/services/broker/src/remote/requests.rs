@@ -1,0 +1,174 @@
+//! Sends the requests of remote logs to the object store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use strom_backup_reader::BackupError;
+use strom_log::{LogError, ReadError};
+use strom_object_store::{Error as StoreError, ObjectStore};
+use strom_remote_log::{
+    Effect, Event, FormatError, IndexError, ListedObject, MANIFEST_BYTES_MAX, Manifest, ManifestId, ObjectId,
+    PartitionFolder, RequestKind,
+};
+use strom_types::LeaderEpoch;
+use thiserror::Error;
+use tracing::{debug, warn};
+
+use super::RemoteLogs;
+use crate::partition::Partition;
+
+/// Time limit for a request with its retries. After that, the remote log decides when to try again.
+const REQUEST_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Error)]
+pub(super) enum RequestError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("cannot read {name}: {error}")]
+    Manifest { name: String, error: FormatError },
+    #[error(transparent)]
+    Footer(#[from] BackupError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error(transparent)]
+    Index(#[from] IndexError),
+    #[error("this broker may no longer lead the partition")]
+    UnconfirmedLeadership,
+}
+
+/// `None` if there is no manifest.
+pub(super) async fn newest_manifest(
+    store: &ObjectStore,
+    folder: &PartitionFolder,
+) -> Result<Option<Manifest>, RequestError> {
+    let mut newest: Option<ManifestId> = None;
+    let mut manifests = store.list(&folder.manifests());
+    while let Some(page) = manifests.next_page().await? {
+        for object in page {
+            if let Some(ObjectId::Manifest(id)) = folder.parse(&object.name) {
+                newest = newest.max(Some(id));
+            }
+        }
+    }
+    let Some(newest) = newest else {
+        return Ok(None);
+    };
+    let name = folder.name(newest.into());
+    let content = store.get(&name, MANIFEST_BYTES_MAX).await?;
+    let manifest = Manifest::decode(&content).map_err(|error| RequestError::Manifest { name, error })?;
+    Ok(Some(manifest))
+}
+
+/// Sends one request for a partition and reports the answer to its remote log.
+pub(super) struct RequestSender {
+    pub(super) logs: RemoteLogs,
+    pub(super) partition: Arc<Partition>,
+    pub(super) leader_epoch: LeaderEpoch,
+}
+
+impl RequestSender {
+    pub(super) async fn send(self, request: Effect) {
+        let (kind, answer) = match request {
+            Effect::ReadManifest => (RequestKind::ReadManifest, self.read_manifest().await),
+            Effect::Upload(upload) => (RequestKind::Upload, self.upload(upload).await),
+            Effect::WriteManifest(manifest) => {
+                (RequestKind::WriteManifest, self.write_manifest(&manifest).await)
+            }
+            Effect::List => (RequestKind::List, self.list().await),
+            Effect::Delete(objects) => (RequestKind::Delete, self.delete(&objects).await),
+            Effect::RangeStored(_) | Effect::Raise(_) => return,
+        };
+        let event = match answer {
+            Ok(event) => {
+                self.logs.inner.storage.succeeded();
+                event
+            }
+            Err(error) => {
+                self.failed(kind, &error);
+                Event::Failed(kind)
+            }
+        };
+        self.logs.step(&self.partition, self.leader_epoch, event);
+    }
+
+    pub(super) fn folder(&self) -> PartitionFolder {
+        PartitionFolder::new(&self.logs.inner.storage.cluster_id, self.partition.key())
+    }
+
+    fn store(&self) -> ObjectStore {
+        self.logs.inner.storage.store.with_deadline(REQUEST_MAX)
+    }
+
+    async fn read_manifest(&self) -> Result<Event, RequestError> {
+        let _permit = self.logs.inner.requests.acquire().await;
+        let manifest = newest_manifest(&self.store(), &self.folder()).await?;
+        Ok(Event::ManifestRead(manifest))
+    }
+
+    async fn write_manifest(&self, manifest: &Manifest) -> Result<Event, RequestError> {
+        let _permit = self.logs.inner.requests.acquire().await;
+        let mut object = self.store().upload(&self.folder().name(manifest.id.into()));
+        object.write(Bytes::from(manifest.encode())).await?;
+        object.finish().await?;
+        Ok(Event::ManifestWritten)
+    }
+
+    async fn list(&self) -> Result<Event, RequestError> {
+        let _permit = self.logs.inner.requests.acquire().await;
+        let folder = self.folder();
+        let mut listing = self.store().list(folder.as_str());
+        while let Some(page) = listing.next_page().await? {
+            let objects = page.iter().filter_map(|object| {
+                Some(ListedObject {
+                    id: folder.parse(&object.name)?,
+                    modified: object.modified,
+                })
+            });
+            let page = Event::Listed {
+                objects: objects.collect(),
+                is_last: false,
+            };
+            self.logs.step(&self.partition, self.leader_epoch, page);
+        }
+        Ok(Event::Listed {
+            objects: Vec::new(),
+            is_last: true,
+        })
+    }
+
+    async fn delete(&self, objects: &[ObjectId]) -> Result<Event, RequestError> {
+        let _permit = self.logs.inner.requests.acquire().await;
+        let segments = objects.iter().filter(|id| matches!(id, ObjectId::Segment(_)));
+        let segments = segments.count() as u64;
+        self.partition
+            .count(|traffic| traffic.remote_delete_requests.add(segments));
+        let folder = self.folder();
+        let names = objects.iter().map(|id| folder.name(*id)).collect();
+        let deleted = self.store().delete(names).await;
+        if deleted.is_err() {
+            self.partition
+                .count(|traffic| traffic.remote_delete_errors.add(segments));
+        }
+        deleted?;
+        Ok(Event::Deleted)
+    }
+
+    /// If the whole store does not work, that is logged once and not for each partition.
+    fn failed(&self, kind: RequestKind, error: &RequestError) {
+        let now = self.partition.clock().mono();
+        let (topic, partition) = (self.partition.topic(), self.partition.key().partition);
+        let is_known = match error {
+            RequestError::Store(error) => self.logs.inner.storage.failed(error, now),
+            RequestError::UnconfirmedLeadership => true,
+            _ => false,
+        };
+        if is_known {
+            debug!(%topic, partition, ?kind, %error, "a request to the object store has failed");
+        } else {
+            warn!(%topic, partition, ?kind, %error, "a request to the object store has failed");
+        }
+    }
+}

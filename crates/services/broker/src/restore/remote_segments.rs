@@ -1,0 +1,196 @@
+//! Restores the old records of tiered topics: their segments are copied to the cluster's own object store, because the
+//! disks may be too small for them.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures::future::{join_all, try_join_all};
+use strom_backup_reader::{PartitionLog, PartitionLogs, read_footer};
+use strom_object_store::ObjectStore;
+use strom_remote_log::{Manifest, ManifestId, PartitionFolder, RemoteSegment, SegmentFooter};
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
+use tracing::info;
+
+use super::Restores;
+use super::sources::RestoreError;
+
+/// Requests for one partition at the same time.
+const REQUESTS_MAX: usize = 8;
+
+/// Where the local log begins, after the records in the object store.
+pub(super) struct RemoteEnd {
+    pub(super) offset: Offset,
+    /// The producers there, in the format of `strom-log`.
+    pub(super) producers: Bytes,
+}
+
+/// The last segment with a producer snapshot.
+struct LastSegment {
+    /// The number of segments up to this one.
+    count: usize,
+    end: RemoteEnd,
+    /// Where the leader epochs of all these segments begin.
+    leader_epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+impl Restores {
+    /// Copies all segments up to the last one with a producer snapshot. `None` if there is none: then the local log gets all
+    /// records. `epoch` is the partition's leader epoch, so the manifests of its leaders are newer.
+    pub(super) async fn copy_segments(
+        &self,
+        key: TopicIdPartition,
+        epoch: LeaderEpoch,
+        source: &PartitionLog,
+        logs: &PartitionLogs,
+    ) -> Result<Option<RemoteEnd>, RestoreError> {
+        let Some(storage) = self.broker.context().remote_storage() else {
+            return Ok(None);
+        };
+        let mut segments: Vec<(&str, RemoteSegment)> = source.segments().collect();
+        let Some(last) = last_segment(logs.store(), &segments).await? else {
+            return Ok(None);
+        };
+        segments.truncate(last.count);
+        let (store, folder) = (&storage.store, PartitionFolder::new(&storage.cluster_id, key));
+        let existing = sizes(store, &folder).await?;
+        for some in segments.chunks(REQUESTS_MAX) {
+            let copies = some.iter().map(|(name, segment)| {
+                let (target, bytes) = (folder.name(segment.id.into()), segment.object_len);
+                let exists = existing.get(&target) == Some(&bytes);
+                async move {
+                    if !exists {
+                        store.copy(logs.store(), name, &target, bytes).await?;
+                        self.progress().add_bytes(bytes);
+                    }
+                    Ok::<_, RestoreError>(())
+                }
+            });
+            try_join_all(copies).await?;
+        }
+        let manifest = Manifest {
+            partition: key,
+            id: manifest_id(epoch, segments.len()),
+            log_start: source.end.log_start,
+            leader_epochs: last.leader_epochs,
+            segments: segments.iter().map(|(_, segment)| *segment).collect(),
+            retired: Vec::new(),
+        };
+        let name = folder.name(manifest.id.into());
+        store.put(&name, manifest.encode().into()).await?;
+        info!(
+            partition = %self.name_of(key), segments = last.count, end = last.end.offset,
+            "the old records of a partition are in the object store"
+        );
+        Ok(Some(last.end))
+    }
+}
+
+/// Two brokers may restore the partition, if one was cut off. Both manifests begin with the same segments, and the longer
+/// one counts. So there is no gap before the local log of either broker.
+fn manifest_id(leader_epoch: LeaderEpoch, segments: usize) -> ManifestId {
+    ManifestId {
+        leader_epoch,
+        sequence: u32::try_from(segments).unwrap_or(u32::MAX),
+    }
+}
+
+async fn last_segment(
+    store: &ObjectStore,
+    segments: &[(&str, RemoteSegment)],
+) -> Result<Option<LastSegment>, RestoreError> {
+    let (mut history, mut last, mut count) = (Vec::new(), None, 0);
+    'segments: for some in segments.chunks(REQUESTS_MAX) {
+        let footers = some
+            .iter()
+            .map(|(name, segment)| read_footer(store, name, segment));
+        for ((_, segment), footer) in some.iter().zip(join_all(footers).await) {
+            let footer = match footer {
+                // The local log gets the records from here on, which needs no footers.
+                Err(error) if error.is_damage() => break 'segments,
+                footer => footer?,
+            };
+            count += 1;
+            add_epochs(&mut history, &footer);
+            if let Some(producers) = footer.producers_at(segment.end_offset) {
+                let end = RemoteEnd {
+                    offset: segment.end_offset,
+                    producers,
+                };
+                last = Some((count, end, history.len()));
+            }
+        }
+    }
+    Ok(last.map(|(count, end, epochs)| {
+        history.truncate(epochs);
+        LastSegment {
+            count,
+            end,
+            leader_epochs: history,
+        }
+    }))
+}
+
+/// The objects that an earlier attempt has copied.
+async fn sizes(store: &ObjectStore, folder: &PartitionFolder) -> Result<BTreeMap<String, u64>, RestoreError> {
+    let (mut listing, mut sizes) = (store.list(folder.as_str()), BTreeMap::new());
+    while let Some(page) = listing.next_page().await? {
+        sizes.extend(page.into_iter().map(|object| (object.name, object.bytes)));
+    }
+    Ok(sizes)
+}
+
+/// Adds the leader epochs that begin in a segment.
+fn add_epochs(history: &mut Vec<(LeaderEpoch, Offset)>, footer: &SegmentFooter) {
+    for (epoch, start) in &footer.leader_epochs {
+        if history.last().is_none_or(|(last, _)| last < epoch) {
+            history.push((*epoch, *start));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longer_manifest_is_newer() {
+        let epoch = LeaderEpoch(65_540);
+        assert!(manifest_id(epoch, 12) > manifest_id(epoch, 9));
+        assert!(manifest_id(LeaderEpoch(65_541), 1) > manifest_id(epoch, 12));
+    }
+
+    #[test]
+    fn an_epoch_of_several_segments_begins_once() {
+        let footer = |epochs: &[(i32, Offset)]| SegmentFooter {
+            leader_epochs: epochs
+                .iter()
+                .map(|(epoch, start)| (LeaderEpoch(*epoch), *start))
+                .collect(),
+            ..Default::default()
+        };
+        let mut history = Vec::new();
+        for next in [footer(&[(1, 0)]), footer(&[(1, 10), (3, 14)]), footer(&[(3, 20)])] {
+            add_epochs(&mut history, &next);
+        }
+        assert_eq!(history, [(LeaderEpoch(1), 0), (LeaderEpoch(3), 14)]);
+    }
+
+    #[tokio::test]
+    async fn a_segment_with_a_damaged_footer_is_left_to_the_local_log() {
+        let store = ObjectStore::in_memory();
+        store.put("segment", Bytes::from(vec![0; 100])).await.unwrap();
+        let segment = RemoteSegment {
+            id: strom_remote_log::SegmentId {
+                base_offset: 0,
+                leader_epoch: LeaderEpoch(1),
+                uuid: uuid::Uuid::nil(),
+            },
+            end_offset: 10,
+            records_len: 60,
+            object_len: 100,
+            newest_ms: 0,
+        };
+        let last = last_segment(&store, &[("segment", segment)]).await;
+        assert!(last.unwrap().is_none());
+    }
+}

@@ -1,0 +1,245 @@
+//! Connections to brokers: streams for records, and stubs for other calls. They are renewed when a broker restarts.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_grpc_client::{
+    CallError, FetchStreams, Peers, ProduceClient, ShareClient, StreamLimits, Transport,
+};
+use strom_locks::RwLock;
+use strom_metadata::{Image, PartitionState};
+use strom_proto::status::from_status;
+use strom_proto::v1::broker_control_client::BrokerControlClient;
+use strom_proto::v1::broker_mirrors_client::BrokerMirrorsClient;
+use strom_proto::v1::group_coordinator_client::GroupCoordinatorClient;
+use strom_proto::v1::share_group_coordinator_client::ShareGroupCoordinatorClient;
+use strom_proto::v1::streams_group_coordinator_client::StreamsGroupCoordinatorClient;
+use strom_proto::v1::transaction_coordinator_client::TransactionCoordinatorClient;
+use strom_runtime::Clock;
+use strom_types::{BrokerEpoch, BrokerId, ErrorCode, Mono};
+use tonic::{Code, Response, Status};
+
+use crate::slow_requests::{LeaderCall, LeaderTimes, PeerClock, Service, timed_call};
+
+const CONTROL_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Each client always uses the same stream, which keeps its batches in order. Its large requests only delay clients on
+/// the same stream.
+const PRODUCE_STREAMS: usize = 4;
+
+/// The connections to one broker. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Broker {
+    pub id: BrokerId,
+    epoch: BrokerEpoch,
+    endpoint: Arc<str>,
+    peers: Peers,
+    produce: Arc<[ProduceClient; PRODUCE_STREAMS]>,
+    fetch: FetchStreams,
+    share: ShareClient,
+    clock: Arc<PeerClock>,
+}
+
+/// All brokers contacted so far.
+pub(crate) struct Brokers {
+    peers: Peers,
+    limits: StreamLimits,
+    clock: Clock,
+    contacted: RwLock<BTreeMap<BrokerId, Broker>>,
+}
+
+impl Brokers {
+    pub(crate) fn new(peers: Peers, limits: StreamLimits, clock: Clock) -> Self {
+        Brokers {
+            peers,
+            limits,
+            clock,
+            contacted: RwLock::default(),
+        }
+    }
+
+    /// Returns a broker in its current epoch, or `None` if the metadata does not have it.
+    pub(crate) fn get(&self, image: &Image, id: BrokerId) -> Option<Broker> {
+        let registered = image.broker(id)?;
+        if let Some(contacted) = self.contacted.read().get(&id)
+            && contacted.epoch == registered.epoch
+        {
+            return Some(contacted.clone());
+        }
+        let endpoint = registered.endpoint.clone();
+        let broker = Broker {
+            id,
+            epoch: registered.epoch,
+            endpoint: endpoint.as_str().into(),
+            peers: self.peers.clone(),
+            produce: Arc::new(std::array::from_fn(|_| {
+                ProduceClient::new(self.peers.clone(), endpoint.clone(), self.limits)
+            })),
+            fetch: FetchStreams::new(&self.peers, &endpoint, self.limits),
+            share: ShareClient::new(&self.peers, &endpoint, self.limits),
+            clock: Arc::new(PeerClock::new(self.clock.clone())),
+        };
+        let mut contacted = self.contacted.write();
+        let slot = contacted.entry(id).or_insert_with(|| broker.clone());
+        if slot.epoch < broker.epoch {
+            *slot = broker;
+        }
+        Some(slot.clone())
+    }
+
+    /// Returns the leader of a partition. The error code makes clients refresh their metadata.
+    pub(crate) fn leader(&self, image: &Image, partition: &PartitionState) -> Result<Broker, ErrorCode> {
+        partition
+            .leader
+            .and_then(|id| self.get(image, id))
+            .ok_or(ErrorCode::NotLeaderOrFollower)
+    }
+}
+
+impl Broker {
+    /// Returns the produce stream for a client number.
+    pub(crate) fn produce(&self, client: u64) -> &ProduceClient {
+        let [first, ..] = &*self.produce;
+        let number = usize::try_from(client % PRODUCE_STREAMS as u64).unwrap_or(0);
+        self.produce.get(number).unwrap_or(first)
+    }
+
+    pub(crate) fn fetch(&self) -> &FetchStreams {
+        &self.fetch
+    }
+
+    /// The streams for consumers of share groups.
+    pub(crate) fn share(&self) -> &ShareClient {
+        &self.share
+    }
+
+    /// Calls the broker's control service.
+    pub(crate) async fn control<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    where
+        F: FnOnce(BrokerControlClient<Transport>) -> R,
+        R: Future<Output = Result<Response<A>, Status>>,
+    {
+        let transport = self.peers.control(&self.endpoint)?;
+        let stub = BrokerControlClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        self.with_timeout(limit, call(stub)).await
+    }
+
+    /// Calls the broker's group coordinator.
+    pub(crate) async fn groups<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    where
+        F: FnOnce(GroupCoordinatorClient<Transport>) -> R,
+        R: Future<Output = Result<Response<A>, Status>>,
+    {
+        let transport = self.peers.control(&self.endpoint)?;
+        let stub =
+            GroupCoordinatorClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        self.with_timeout(limit, call(stub)).await
+    }
+
+    /// Calls the broker's coordinator of share groups.
+    pub(crate) async fn share_groups<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    where
+        F: FnOnce(ShareGroupCoordinatorClient<Transport>) -> R,
+        R: Future<Output = Result<Response<A>, Status>>,
+    {
+        let transport = self.peers.control(&self.endpoint)?;
+        let stub =
+            ShareGroupCoordinatorClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        self.with_timeout(limit, call(stub)).await
+    }
+
+    /// Calls the broker's coordinator of Streams groups.
+    pub(crate) async fn streams_groups<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    where
+        F: FnOnce(StreamsGroupCoordinatorClient<Transport>) -> R,
+        R: Future<Output = Result<Response<A>, Status>>,
+    {
+        let transport = self.peers.control(&self.endpoint)?;
+        let stub = StreamsGroupCoordinatorClient::new(transport)
+            .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        self.with_timeout(limit, call(stub)).await
+    }
+
+    /// Calls the broker's transaction coordinator.
+    pub(crate) async fn transactions<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    where
+        F: FnOnce(TransactionCoordinatorClient<Transport>) -> R,
+        R: Future<Output = Result<Response<A>, Status>>,
+    {
+        let transport = self.peers.control(&self.endpoint)?;
+        let stub =
+            TransactionCoordinatorClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        self.with_timeout(limit, call(stub)).await
+    }
+
+    /// Asks the broker about mirrors.
+    pub(crate) async fn mirrors<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    where
+        F: FnOnce(BrokerMirrorsClient<Transport>) -> R,
+        R: Future<Output = Result<Response<A>, Status>>,
+    {
+        let transport = self.peers.control(&self.endpoint)?;
+        let stub = BrokerMirrorsClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        self.with_timeout(limit, call(stub)).await
+    }
+
+    async fn with_timeout<A>(
+        &self,
+        limit: Duration,
+        call: impl Future<Output = Result<Response<A>, Status>>,
+    ) -> Result<A, CallError> {
+        let target = || format!("broker {}", self.id);
+        let answer = tokio::time::timeout(limit, call);
+        match timed_call(Service::Broker(self.id), self.clock.local(), answer).await {
+            Ok(Ok(response)) => Ok(response.into_inner()),
+            Ok(Err(status)) if !status.details().is_empty() || status.code() == Code::PermissionDenied => {
+                Err(CallError::Refused(from_status(&status)))
+            }
+            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(CallError::Refused(
+                strom_proto::convert::service_error(ErrorCode::UnsupportedVersion, status.message()),
+            )),
+            Ok(Err(status)) => Err(CallError::Indeterminate {
+                target: target(),
+                reason: status.message().to_owned(),
+            }),
+            Err(_) => Err(CallError::Indeterminate {
+                target: target(),
+                reason: "timed out".into(),
+            }),
+        }
+    }
+}
+
+/// The timing of a produce or fetch request to a leader. It starts before the stream is open.
+pub(crate) struct LeaderRequest {
+    pub broker: Broker,
+    sent: Mono,
+    /// How long the leader may wait for records.
+    wait_max: Duration,
+}
+
+impl LeaderRequest {
+    pub(crate) fn begin(broker: Broker, wait_max: Duration) -> Self {
+        LeaderRequest {
+            sent: broker.clock.local().mono(),
+            broker,
+            wait_max,
+        }
+    }
+
+    /// Records the duration. See [`LeaderCall::record`].
+    pub(crate) fn complete<N, P>(&self, times: Option<LeaderTimes>, partitions: N)
+    where
+        N: FnOnce() -> P,
+        P: Iterator<Item = String>,
+    {
+        let call = LeaderCall {
+            leader: self.broker.id,
+            clock: &self.broker.clock,
+            sent: self.sent,
+            wait_max: self.wait_max,
+        };
+        call.record(times, partitions);
+    }
+}

@@ -1,0 +1,231 @@
+//! Starts the roles in the order of their dependencies, and connects them with each other.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use strom_broker::BrokerConfig;
+use strom_controller::ControllerConfig;
+use strom_gateway::{GatewayConfig, KafkaListener};
+use strom_grpc_client::{ControllerClient, Peers};
+use strom_proto::access;
+use strom_runtime::{CallerGuard, GrpcListener, InternalTls, OnFailure, Services, TaskGroup};
+use strom_types::NodeId;
+use tokio::time::{Instant, sleep};
+use tonic::service::Routes;
+use tracing::info;
+
+use crate::config::{LOCAL_BROKER, LOCAL_CONTROLLER, NodeConfig};
+use crate::environment::Environment;
+use crate::error::NodeError;
+use crate::join_quorum::{OtherControllers, join_quorum};
+use crate::known_controllers_file::KnownControllersFile;
+
+/// How long a controller waits for a locked database. A killed process holds the lock until its last thread has
+/// ended, and so does an earlier node in this process.
+const LOCK_WAIT: Duration = Duration::from_secs(10);
+const LOCK_RETRY: Duration = Duration::from_millis(5);
+
+pub(crate) struct Stages {
+    pub(crate) gateway: TaskGroup,
+    pub(crate) broker: TaskGroup,
+    pub(crate) grpc: TaskGroup,
+    pub(crate) controller: TaskGroup,
+}
+
+pub(crate) struct RoleStarter {
+    config: NodeConfig,
+    environment: Environment,
+    peers: Peers,
+    services: Services,
+}
+
+/// Breaks the reference cycle between the roles and the transports through which they call each other, when it is
+/// dropped. Otherwise both would outlive the node.
+pub(crate) struct LocalServices(Peers);
+
+impl Drop for LocalServices {
+    fn drop(&mut self) {
+        for name in [LOCAL_CONTROLLER, LOCAL_BROKER] {
+            self.0.serve_local(name, Routes::default());
+        }
+    }
+}
+
+impl RoleStarter {
+    pub(crate) fn new(config: NodeConfig, environment: Environment) -> Self {
+        RoleStarter {
+            peers: Peers::of_node(config.tls.clone(), environment.control.clone()),
+            config,
+            environment,
+            services: Services::default(),
+        }
+    }
+
+    pub(crate) fn local_services(&self) -> LocalServices {
+        LocalServices(self.peers.clone())
+    }
+
+    pub(crate) async fn run(
+        mut self,
+        stages: &Stages,
+        kafka: Vec<KafkaListener>,
+        grpc: Option<GrpcListener>,
+    ) -> Result<(), NodeError> {
+        if let Some(listener) = grpc {
+            self.serve_grpc(listener, &stages.grpc);
+        }
+        if let Some(tls) = self.config.tls.clone() {
+            let shown = tls.clone();
+            let certificates = self.environment.metrics.certificates();
+            certificates.watch("grpc", move || shown.expires());
+            watch_certificates(tls, &stages.grpc);
+        }
+        if let Some(config) = self.config.controller.take() {
+            self.controller(config, &stages.controller).await?;
+        }
+        if let Some(config) = self.config.broker.take() {
+            self.broker(config, &stages.broker).await?;
+        }
+        if let Some(config) = self.config.gateway.take() {
+            self.gateway(config, kafka, &stages.gateway)?;
+        }
+        Ok(())
+    }
+
+    /// Serves the gRPC socket. This begins before the roles start, since a quorum must form before a broker can
+    /// register.
+    fn serve_grpc(&self, listener: GrpcListener, stage: &TaskGroup) {
+        let services = self.services.clone();
+        let tls = self.config.tls.clone();
+        let guard = tls.map(|tls| CallerGuard::new(tls, access::callers, &self.environment.metrics));
+        stage.spawn("grpc server", OnFailure::Shutdown, move |stop| async move {
+            listener.serve(&services, guard, stop).await
+        });
+    }
+
+    async fn controller(&self, config: ControllerConfig, stage: &TaskGroup) -> Result<(), NodeError> {
+        let deadline = Instant::now() + LOCK_WAIT;
+        let mut is_logged = false;
+        let app = loop {
+            let environment = strom_controller::Environment {
+                clock: self.environment.clock.clone(),
+                health: self.environment.health.clone(),
+                metrics: self.environment.metrics.clone(),
+                tls: self.config.tls.clone(),
+            };
+            match self.on_control_threads(|| strom_controller::App::build(config.clone(), environment)) {
+                Err(error) if error.is_locked() && Instant::now() < deadline => {
+                    if !std::mem::replace(&mut is_logged, true) {
+                        info!(%error, "another process uses the controller's data directory; waiting until it ends");
+                    }
+                    sleep(LOCK_RETRY).await;
+                }
+                built => break built?,
+            }
+        };
+        self.peers.serve_local(LOCAL_CONTROLLER, app.routes());
+        self.services.add(strom_controller::SERVICES, &app.routes());
+        let admission = app.admission();
+        self.on_control_threads(|| {
+            stage.spawn("controller", OnFailure::Shutdown, move |stop| app.run(stop));
+        });
+        let mut others = self.config.controllers.clone();
+        others.retain(|endpoint| endpoint != LOCAL_CONTROLLER);
+        if !others.is_empty() {
+            let others = OtherControllers::new(&self.peers, &others);
+            let votes = self.config.settings.bool("controller.quorum.auto.join.enable");
+            stage.spawn("joining the quorum", OnFailure::Log, move |stop| async move {
+                join_quorum(admission, others, votes, stop).await;
+                Ok::<(), Infallible>(())
+            });
+        }
+        Ok(())
+    }
+
+    /// Runs `start` so that the tasks that it spawns run on the control runtime, where client requests do not delay
+    /// them.
+    fn on_control_threads<T>(&self, start: impl FnOnce() -> T) -> T {
+        let _entered = self.environment.control.enter();
+        start()
+    }
+
+    async fn broker(&self, config: BrokerConfig, stage: &TaskGroup) -> Result<(), NodeError> {
+        let configured = self.config.controllers.clone();
+        let known_file = KnownControllersFile::read(&self.config.data_dir);
+        let controller = self.controllers(known_file.after_configured(&configured));
+        if !self.config.alone {
+            let client = controller.clone();
+            stage.spawn("known controllers", OnFailure::Log, move |stop| async move {
+                known_file.update(client, configured, stop).await;
+                Ok::<(), Infallible>(())
+            });
+        }
+        let environment = strom_broker::Environment {
+            clock: self.environment.clock.clone(),
+            health: self.environment.health.clone(),
+            metrics: self.environment.metrics.clone(),
+            peers: self.peers.clone(),
+            controller,
+            control: self.environment.control.clone(),
+        };
+        let shutdown = self.environment.shutdown.clone();
+        let app = strom_broker::App::build(config, environment, shutdown).await?;
+        self.peers.serve_local(LOCAL_BROKER, app.routes());
+        self.services.add(strom_broker::SERVICES, &app.routes());
+        stage.spawn("broker", OnFailure::Shutdown, move |stop| app.run(stop));
+        Ok(())
+    }
+
+    fn gateway(
+        &self,
+        config: GatewayConfig,
+        listeners: Vec<KafkaListener>,
+        stage: &TaskGroup,
+    ) -> Result<(), NodeError> {
+        let environment = strom_gateway::Environment {
+            clock: self.environment.clock.clone(),
+            health: self.environment.health.clone(),
+            metrics: self.environment.metrics.clone(),
+            reports: self.environment.gateway_reports.clone(),
+            past_traces: self.environment.past_traces.clone(),
+            metrics_exporter: self.environment.metrics_exporter.clone(),
+            peers: self.peers.clone(),
+            controller: self.controllers(self.config.controllers.clone()),
+        };
+        let app = strom_gateway::App::build(config, listeners, environment)?;
+        stage.spawn("gateway", OnFailure::Shutdown, move |stop| app.run(stop));
+        Ok(())
+    }
+
+    fn controllers(&self, endpoints: Vec<String>) -> ControllerClient {
+        let has_own = endpoints.iter().any(|known| known == LOCAL_CONTROLLER);
+        let client = ControllerClient::new(self.peers.clone(), endpoints);
+        match self.config.settings.node_id() {
+            Some(node) if has_own => client.with_local_controller(NodeId(node), LOCAL_CONTROLLER),
+            _ => client,
+        }
+    }
+}
+
+fn watch_certificates(tls: InternalTls, stage: &TaskGroup) {
+    stage.spawn("certificates", OnFailure::Log, move |stop| async move {
+        tls.watch(stop).await;
+        Ok::<(), Infallible>(())
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Other processes cannot call a service that is missing in the lists.
+    #[test]
+    fn all_services_are_offered_to_other_processes() {
+        let offered = [strom_broker::SERVICES, strom_controller::SERVICES].concat();
+        let names: BTreeSet<String> = offered.iter().map(|name| (*name).to_owned()).collect();
+        assert_eq!(names, access::services());
+        assert_eq!(names.len(), offered.len(), "one role has each service");
+    }
+}

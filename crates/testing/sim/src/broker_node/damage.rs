@@ -1,0 +1,65 @@
+//! Damaged logs: the broker reports them to the controllers and starts them again empty, as in
+//! `crates/services/broker/src/partitions/damaged.rs`.
+
+use strom_proto::convert::topic_id_bytes;
+use strom_proto::v1;
+use strom_replication::{Event, Removal};
+use strom_types::{LeaderEpoch, TopicIdPartition};
+
+use super::{BrokerNode, BrokerProcess};
+use crate::node_context::NodeContext;
+
+impl BrokerNode {
+    /// Damages some bytes of the log. The next read finds the damage.
+    pub(crate) fn rot(&mut self, key: TopicIdPartition) {
+        if let Some(log) = self.disk.logs.get_mut(&key) {
+            log.rotten = true;
+        }
+    }
+
+    pub(crate) fn is_rotten(&self, key: TopicIdPartition) -> bool {
+        self.disk.logs.get(&key).is_some_and(|log| log.rotten)
+    }
+
+    /// Sometimes a read finds damage. A damaged replica starts again empty when the ISR does not need it.
+    pub(super) fn check_damage(&mut self, ctx: &mut NodeContext) {
+        for key in self.partitions() {
+            if self.is_rotten(key) && ctx.rng.one_in(3) {
+                self.step(ctx, key, Event::LogFailed);
+            }
+        }
+        let Some(process) = &self.process else { return };
+        let image = process.image.clone();
+        for (key, acted) in process.damaged.clone() {
+            let state = image.partition(key);
+            let ours = state.filter(|state| state.replicas.contains(&self.id()));
+            match ours {
+                None => self.forget_damage(key),
+                Some(state) if state.may_restart_empty(self.id(), acted) => {
+                    self.remove(ctx, key, Removal::Unassigned);
+                    self.forget_damage(key);
+                    self.assign(ctx, &image, key, state);
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    fn forget_damage(&mut self, key: TopicIdPartition) {
+        if let Some(process) = &mut self.process {
+            process.damaged.remove(&key);
+        }
+    }
+}
+
+impl BrokerProcess {
+    pub(super) fn damage_report(&self) -> Vec<v1::DamagedReplica> {
+        let damaged = self.damaged.iter();
+        let report = |(key, acted): (&TopicIdPartition, &LeaderEpoch)| v1::DamagedReplica {
+            topic_id: topic_id_bytes(key.topic_id),
+            partition: key.partition,
+            leader_epoch: acted.get(),
+        };
+        damaged.map(report).collect()
+    }
+}

@@ -1,0 +1,64 @@
+//! `strom backup`: reads backups in an object store. It needs no running cluster and changes nothing.
+
+mod address;
+mod list;
+mod verify;
+
+use clap::{Args, Subcommand};
+use strom_backup_reader::BackupError;
+
+use self::address::AddressArgs;
+use crate::exit::Error;
+use crate::output::{Format, Output};
+
+const EXAMPLES: &str = "\
+Examples:
+  strom backup list --from s3://my-bucket/strom
+  strom backup verify --config server.properties --time 2026-12-22T14:02:00Z
+
+Credentials come from the environment, as for the brokers. docs/backups.md describes how to restore a topic or a cluster.";
+
+/// Show and verify backups in an object store, also if the cluster is lost
+#[derive(Args, Clone, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct BackupArgs {
+    #[command(subcommand)]
+    verb: BackupVerb,
+    #[command(flatten)]
+    address: AddressArgs,
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t, global = true)]
+    output: Format,
+}
+
+#[derive(Subcommand, Clone, Debug)]
+enum BackupVerb {
+    /// Show the times that can be restored
+    #[command(visible_alias = "ls")]
+    List,
+    Verify(verify::VerifyArgs),
+}
+
+pub(crate) async fn run(args: BackupArgs, output: &mut Output) -> Result<(), Error> {
+    output.format = args.output;
+    let backup = args.address.open().await?;
+    match &args.verb {
+        BackupVerb::List => list::run(&backup, output).await,
+        BackupVerb::Verify(args) => Box::pin(verify::run(args, &backup, output)).await,
+    }
+}
+
+impl From<BackupError> for Error {
+    fn from(error: BackupError) -> Self {
+        match error {
+            BackupError::Settings(error) => Error::Usage(error.to_string()),
+            BackupError::NoRestorePoint(_) => {
+                Error::failed(error.to_string(), "`strom backup list` shows all times")
+            }
+            error => Error::Failed {
+                message: error.to_string(),
+                hint: None,
+            },
+        }
+    }
+}

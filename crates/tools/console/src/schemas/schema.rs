@@ -1,0 +1,145 @@
+//! A parsed schema that decodes and encodes messages.
+
+use serde_json::Value;
+pub(crate) use strom_http_clients::registry::SchemaKind;
+use thiserror::Error;
+
+use super::avro::AvroSchema;
+use super::encode_error::EncodeError;
+use super::json_schema::JsonSchema;
+use super::protobuf::ProtobufSchema;
+use super::registry::{Definition, SchemaError};
+
+/// Decoded messages need many times their size in memory.
+const ENCODED_MAX: usize = 1 << 20;
+/// Serializers for schema registries write a zero byte and the schema id before a message.
+pub(crate) const REGISTRY_HEADER_LEN: usize = 5;
+/// Avro's single-object encoding starts with these bytes and a fingerprint of 8 bytes.
+const SINGLE_OBJECT: &[u8] = &[0xc3, 0x01];
+/// Parser errors can contain long quotes from the schema.
+const REASON_CHARS_MAX: usize = 200;
+
+#[derive(Debug)]
+pub(crate) enum Schema {
+    Avro(AvroSchema),
+    Protobuf(ProtobufSchema),
+    Json(JsonSchema),
+}
+
+#[derive(Debug)]
+pub(crate) struct DecodedMessage {
+    /// `None` if the message is JSON already.
+    pub(crate) json: Option<Value>,
+    pub(crate) kind: SchemaKind,
+    /// Name of the message type.
+    pub(crate) name: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub(crate) enum DecodeError {
+    #[error("the message does not match the schema")]
+    Mismatch,
+    #[error("the message is too large to decode")]
+    TooLarge,
+}
+
+impl Schema {
+    pub(crate) fn of(definition: &Definition) -> Result<Self, SchemaError> {
+        let sources = &definition.sources;
+        match definition.kind {
+            SchemaKind::Avro => AvroSchema::parse(sources).map(Schema::Avro),
+            SchemaKind::Protobuf => ProtobufSchema::parse(sources).map(Schema::Protobuf),
+            SchemaKind::Json => Ok(Schema::Json(JsonSchema::new(sources))),
+        }
+        .map_err(|reason| SchemaError::Invalid(reason.chars().take(REASON_CHARS_MAX).collect()))
+    }
+
+    /// Decodes `payload`. Fields in `masked` keep their name from the schema, so that the mask finds them in the JSON.
+    pub(crate) fn decode(&self, payload: &[u8], masked: &[String]) -> Result<DecodedMessage, DecodeError> {
+        let (kind, json, name) = match self {
+            Schema::Json(schema) => (SchemaKind::Json, None, schema.title().map(str::to_owned)),
+            _ if payload.len() > ENCODED_MAX => return Err(DecodeError::TooLarge),
+            Schema::Avro(schema) => (
+                SchemaKind::Avro,
+                Some(schema.decode(payload)?),
+                schema.name().map(str::to_owned),
+            ),
+            Schema::Protobuf(schema) => {
+                let (name, json) = schema.decode(payload, masked)?;
+                (SchemaKind::Protobuf, Some(json), Some(name))
+            }
+        };
+        Ok(DecodedMessage { json, kind, name })
+    }
+
+    /// Encodes JSON text as the part of a message after the schema id. `message_type` selects one of the message types in a
+    /// Protobuf schema. The default is the first one.
+    pub(crate) fn encode(&self, json: &str, message_type: Option<&str>) -> Result<Vec<u8>, EncodeError> {
+        let encoded = self.encode_plain(json, message_type)?;
+        match self {
+            Schema::Protobuf(schema) => Ok([schema.index_path(message_type)?, encoded].concat()),
+            _ => Ok(encoded),
+        }
+    }
+
+    /// Encodes JSON text for consumers without a registry.
+    pub(crate) fn encode_plain(
+        &self,
+        json: &str,
+        message_type: Option<&str>,
+    ) -> Result<Vec<u8>, EncodeError> {
+        let value = serde_json::from_str(json);
+        let value: Value =
+            value.map_err(|error| EncodeError::new(format!("this is not valid JSON: {error}")))?;
+        match self {
+            Schema::Avro(schema) => schema.encode(&value),
+            Schema::Protobuf(schema) => schema.encode(&value, message_type),
+            Schema::Json(schema) => schema.check(&value).map(|()| json.as_bytes().to_vec()),
+        }
+    }
+
+    /// Decodes a message that was written without a registry. If it has the header of a registry, its schema id is
+    /// ignored.
+    pub(crate) fn decode_plain(
+        &self,
+        bytes: &[u8],
+        message_type: Option<&str>,
+    ) -> Result<DecodedMessage, DecodeError> {
+        if bytes.len() > ENCODED_MAX {
+            return Err(DecodeError::TooLarge);
+        }
+        match self {
+            Schema::Avro(schema) => {
+                let header_len = match bytes {
+                    [0, ..] => REGISTRY_HEADER_LEN,
+                    _ if bytes.starts_with(SINGLE_OBJECT) => SINGLE_OBJECT.len() + 8,
+                    _ => 0,
+                };
+                // The first bytes can also belong to the message.
+                let without_header = |_| schema.decode(bytes.get(header_len..).unwrap_or_default());
+                Ok(DecodedMessage {
+                    json: Some(schema.decode(bytes).or_else(without_header)?),
+                    kind: SchemaKind::Avro,
+                    name: schema.name().map(str::to_owned),
+                })
+            }
+            Schema::Protobuf(schema) => {
+                let (name, json) = schema.decode_as(message_type, bytes)?;
+                Ok(DecodedMessage {
+                    json: Some(json),
+                    kind: SchemaKind::Protobuf,
+                    name: Some(name),
+                })
+            }
+            Schema::Json(_) => self.decode(bytes, &[]),
+        }
+    }
+
+    /// The message types in a Protobuf schema.
+    pub(crate) fn message_types(&self) -> &[String] {
+        match self {
+            Schema::Protobuf(schema) => schema.message_types(),
+            Schema::Avro(_) | Schema::Json(_) => &[],
+        }
+    }
+}
