@@ -72,7 +72,7 @@ upgrade: setup ## Test a rolling upgrade from the released version, and the down
 
 containers: setup ## Run the chaos tests in containers, and test the Helm chart and its operator
 	@cargo build --release --locked --bin strom
-	@scripts/setup-docker && tests/containers/run && tests/helm/run && STROM_BIN=target/release/strom tests/operator/run
+	@scripts/setup-docker && tests/deploy/containers/run && tests/deploy/helm/run && STROM_BIN=target/release/strom tests/deploy/operator/run
 
 clean: ## Remove build output and the data of `make run` and `make cluster`
 	cargo clean

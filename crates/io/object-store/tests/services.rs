@@ -1,4 +1,4 @@
-//! Tests with real S3 servers, which `tests/objects/run` starts. It passes addresses and credentials in the environment.
+//! Tests with real S3 servers, which `tests/object-store/run` starts. It passes addresses and credentials in the environment.
 
 use std::env;
 
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 const MIB: usize = 1024 * 1024;
 
 fn variable(name: &str) -> String {
-    env::var(name).unwrap_or_else(|_| panic!("{name} is not set: run tests/objects/run"))
+    env::var(name).unwrap_or_else(|_| panic!("{name} is not set: run tests/object-store/run"))
 }
 
 fn open() -> ObjectStore {
@@ -29,7 +29,7 @@ async fn names(store: &ObjectStore, folder: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-#[ignore = "tests/objects/run starts the servers"]
+#[ignore = "tests/object-store/run starts the servers"]
 async fn objects_are_kept() {
     let store = open();
     assert!(names(&store, "").await.is_empty());
@@ -95,7 +95,7 @@ async fn objects_are_kept() {
 }
 
 #[tokio::test]
-#[ignore = "tests/objects/run starts the servers"]
+#[ignore = "tests/object-store/run starts the servers"]
 async fn errors_name_their_cause() {
     let (store, expected) = (open(), variable("STROM_TEST_ERROR"));
     let errors = [

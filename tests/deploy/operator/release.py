@@ -4,7 +4,7 @@ import pathlib
 
 from servers import Kubernetes, Node, start_operator, wait_for
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 CHART = ROOT / "helm/strom"
 # The namespaces of the release and of the resources.
 HOME, NAMESPACE = "log", "kafka"

@@ -26,7 +26,7 @@ def install() -> str | None:
     installed = VENV / "installed.txt"
     if installed.exists() and installed.read_text() == requirements.read_text():
         return None
-    print("objects: installing SeaweedFS and moto into tests/objects/.venv", flush=True)
+    print("objects: installing SeaweedFS and moto into tests/object-store/.venv", flush=True)
     for command in ([sys.executable, "-m", "venv", VENV], [VENV / "bin/pip", "install", "--quiet", "-r", requirements]):
         made = subprocess.run(command, capture_output=True, text=True, check=False)
         if made.returncode:
