@@ -16,7 +16,7 @@ x-environment: &environment
   STROM_CLUSTER_ID: ${STROM_CLUSTER_ID:-c3Ryb20tY29tcG9zZS0wMA}
   STROM_CONTROLLER_BOOTSTRAP: 9000@controller-0:9190,9001@controller-1:9190,9002@controller-2:9190
   STROM_GRPC_LISTENER: "[::]:9190"
-  # The services trust all containers in this network. To use certificates instead, see docs/security.md.
+  # The services trust all containers in this network. To use certificates instead, see docs/deploying/security.md.
   STROM_GRPC_SECURITY_PROTOCOL: PLAINTEXT
   STROM_ADMIN_LISTENER: "[::]:9644"
   STROM_LOG_DIRS: /var/lib/strom

@@ -20,7 +20,7 @@ config:
   min.insync.replicas: 2
   offsets.topic.replication.factor: 3
 
-# Object store for tiered storage (docs/tiered-storage.md) and backups.
+# Object store for tiered storage (docs/operating/tiered-storage.md) and backups.
 objectStore:
   # s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX
   url: ""
@@ -30,7 +30,7 @@ objectStore:
   # empty if the brokers get a cloud role from broker.serviceAccountAnnotations.
   existingSecret: ""
 
-# Continuous backup of the whole cluster to the object store. docs/backups.md describes how to restore it.
+# Continuous backup of the whole cluster to the object store. docs/operating/backups.md describes how to restore it.
 backup:
   enabled: false
   # Time between two restore points.
@@ -47,7 +47,7 @@ restore:
   # Restore partitions although the backup lacks some of their records.
   allowMissing: false
 
-# Connections to clusters that mirrors copy (docs/migration.md), by the name of the mirror. The Secret has the key NAME.properties.
+# Connections to clusters that mirrors copy (docs/from-kafka/moving-a-cluster.md), by the name of the mirror. The Secret has the key NAME.properties.
 # Its other keys, such as certificates, are in /etc/strom-mirrors/NAME. Example: { old: { existingSecret: old-kafka } }
 mirrors: {}
 
@@ -175,7 +175,7 @@ console:
   # User in sasl.users with whose login the console records traffic and lag while no user is logged in. With ACLs, the user needs
   # the operation Describe on the cluster, topics and groups.
   historyUser: ""
-  # Single sign-on (docs/console.md#single-sign-on). With sasl, the gateways also need the mechanism OAUTHBEARER in gateway.config.
+  # Single sign-on (docs/using/console.md#single-sign-on). With sasl, the gateways also need the mechanism OAUTHBEARER in gateway.config.
   oidc:
     # URL of the identity provider. If it is empty, users log in with their passwords.
     issuer: ""
@@ -202,7 +202,7 @@ console:
   podLabels: {}
   extraEnv: []
 
-# An operator that applies Strimzi's KafkaTopic and KafkaUser resources (docs/kubernetes-resources.md).
+# An operator that applies Strimzi's KafkaTopic and KafkaUser resources (docs/deploying/kubernetes-resources.md).
 resources:
   enabled: false
   # Install definitions of the two kinds. Leave it off if Strimzi or another release has installed them.
@@ -258,7 +258,7 @@ authorization:
 # Mutual TLS between the pods. If it is disabled, all processes that reach port 9190 of the pods are trusted, so keep
 # networkPolicy enabled. Without existingSecret or issuerRef, the chart generates the certificates.
 # - existingSecret: ca.crt, controller.{crt,key}, gateway.{crt,key}, and broker-ID.{crt,key} for each broker. scripts/certificates
-#   generates these files (docs/security.md).
+#   generates these files (docs/deploying/security.md).
 # - issuerRef: a cert-manager issuer that is only used for this cluster.
 internalTls:
   enabled: false

@@ -51,7 +51,7 @@ impl StartupMessage<'_> {
             client.push_str(" --command-config FILE");
             writeln!(
                 out,
-                "try these commands, with a FILE of client properties that contains the login (docs/security.md)"
+                "try these commands, with a FILE of client properties that contains the login (docs/deploying/security.md)"
             )?;
         } else {
             writeln!(out, "try these commands")?;

@@ -1,5 +1,5 @@
 # Alerts for a cluster that Prometheus scrapes with the job name `strom`. If the job has another name, replace this label. The Helm
-# chart replaces it automatically. See docs/monitoring.md.
+# chart replaces it automatically. See docs/operating/monitoring.md.
 groups:
   - name: strom
     rules:

@@ -45,7 +45,7 @@
 {{- range $tier := list "controller" "broker" "gateway" -}}
 {{- range $key, $_ := merge (dict) (index $.Values $tier).config $.Values.config -}}
 {{- if not (or (has $key $known) (hasPrefix "listener.name." $key)) -}}
-{{- fail (printf "config: unknown key %s; docs/configuration.md lists all keys" $key) -}}
+{{- fail (printf "config: unknown key %s; docs/reference/configuration.md lists all keys" $key) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

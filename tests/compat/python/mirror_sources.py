@@ -1,4 +1,4 @@
-"""Follows docs/migration.md with sources that require a login and grant only the documented permissions: 50 topics and
+"""Follows docs/from-kafka/moving-a-cluster.md with sources that require a login and grant only the documented permissions: 50 topics and
 10 groups from the current Kafka, and a few from older versions.
 
   mirror_sources.py --form standalone|cluster|cluster3 [--dir DIR]

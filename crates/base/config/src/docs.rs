@@ -1,4 +1,4 @@
-//! The generated part of `docs/configuration.md`: tables of all keys, by area.
+//! The generated part of `docs/reference/configuration.md`: tables of all keys, by area.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! Checks the files that are generated from the key table: the reference in `docs/configuration.md`, and the names that
+//! Checks the files that are generated from the key table: the reference in `docs/reference/configuration.md`, and the names that
 //! the Helm chart accepts. `STROM_WRITE_DOCS=1` generates them again.
 
 use std::path::Path;
@@ -27,11 +27,14 @@ fn assert_up_to_date(file: &str, wanted: &str) {
 
 #[test]
 fn the_documentation_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/configuration.md");
     let text = std::fs::read_to_string(&path).expect("a file");
     let (prose, _) = text.split_once(BEGIN).unwrap();
     let tables = strom_config::reference_tables();
-    assert_up_to_date("docs/configuration.md", &format!("{prose}{BEGIN}{tables}"));
+    assert_up_to_date(
+        "docs/reference/configuration.md",
+        &format!("{prose}{BEGIN}{tables}"),
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Measures how to make many appended segment files durable at once: the evidence behind docs/durability.md.
+//! Measures how to make many appended segment files durable at once: the evidence behind docs/concepts/durability.md.
 //!
 //! `cargo run -p strom-log --example sync_strategies -- DIR [SECONDS_PER_CASE]`
 

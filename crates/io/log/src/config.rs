@@ -16,7 +16,7 @@ pub fn disk_reserve(configured: u64, total: u64) -> u64 {
     }
 }
 
-/// How a flush makes many files durable. docs/durability.md has measurements.
+/// How a flush makes many files durable. docs/concepts/durability.md has measurements.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum SyncMode {
     /// Whichever of the two is currently cheaper.

@@ -1,5 +1,5 @@
 //! The write-ahead log of a directory: makes a round of small appends to many logs durable with one write and one sync.
-//! docs/durability.md has measurements.
+//! docs/concepts/durability.md has measurements.
 //!
 //! An entry holds bytes that are written to the logs' own segments later, many at a time. Until then, readers get them
 //! from memory. The entry is valid until the segments are synced, which [`release`](Wal::release) records. After a

@@ -13,7 +13,7 @@ const MIB: u64 = 1024 * 1024;
 /// Several directories share the buffers of one. Each gets at least a quarter of them.
 const SHARES_MAX: usize = 4;
 
-/// Sizes are bytes. See docs/configuration.md for the keys.
+/// Sizes are bytes. See docs/reference/configuration.md for the keys.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {
     /// The static configuration. The cluster's dynamic configs override it.

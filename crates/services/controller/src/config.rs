@@ -7,7 +7,7 @@ use strom_metadata::{ControllerSettings, CoreConfig, FeatureRange, SUPPORTED_FEA
 use strom_runtime::Settings;
 use strom_types::NodeId;
 
-/// Settings of one controller. `docs/configuration.md` lists the keys.
+/// Settings of one controller. `docs/reference/configuration.md` lists the keys.
 #[derive(Clone, Debug)]
 pub struct ControllerConfig {
     pub node_id: NodeId,

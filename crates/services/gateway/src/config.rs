@@ -21,7 +21,7 @@ const FETCH_BYTES_MAX: usize = 24 * MIB;
 const PARTIAL_FRAME_GRACE: Duration = Duration::from_secs(10);
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Sizes are bytes. See docs/configuration.md for the keys.
+/// Sizes are bytes. See docs/reference/configuration.md for the keys.
 #[derive(Clone, Debug)]
 pub struct GatewayConfig {
     /// The static layer of the configuration, for DescribeConfigs.

@@ -1,4 +1,4 @@
-//! Decides how a flush syncs: each dirty file by itself, or the whole file system at once. docs/durability.md has
+//! Decides how a flush syncs: each dirty file by itself, or the whole file system at once. docs/concepts/durability.md has
 //! measurements.
 
 use std::time::Duration;

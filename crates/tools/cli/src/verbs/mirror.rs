@@ -33,7 +33,7 @@ Examples:
   strom mirror failover old --all                  promotes without the source cluster
 
 Each broker finds the source cluster in /etc/strom/mirrors/NAME.properties: bootstrap.servers, and other client
-properties. docs/migration.md describes a whole migration.";
+properties. docs/from-kafka/moving-a-cluster.md describes a whole migration.";
 
 /// Copy topics and groups from another Kafka cluster, with the same offsets
 #[derive(Args, Clone, Debug)]
@@ -86,7 +86,7 @@ async fn require_mirrors(client: &Client) -> Result<(), Error> {
         Some(MIRRORS_LEVEL..) => Ok(()),
         Some(_) => Err(Error::failed(
             "the cluster runs a version of Strom without mirrors",
-            "upgrade it first (docs/upgrading.md)",
+            "upgrade it first (docs/deploying/upgrading.md)",
         )),
         None => Err(Error::failed(
             "the cluster is not a Strom cluster",

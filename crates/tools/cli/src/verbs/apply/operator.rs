@@ -35,7 +35,7 @@ Examples:
   strom operator --cluster my-cluster                  resources with the label strimzi.io/cluster=my-cluster
   strom operator --cluster my-cluster --only users     leaves KafkaTopic resources to another operator
 
-The Helm chart runs this command with resources.enabled. docs/kubernetes-resources.md describes the resources.";
+The Helm chart runs this command with resources.enabled. docs/deploying/kubernetes-resources.md describes the resources.";
 
 /// Apply the KafkaTopic and KafkaUser resources of a Kubernetes namespace continuously
 ///

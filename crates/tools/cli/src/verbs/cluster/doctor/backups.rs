@@ -16,8 +16,9 @@ const INTERVALS_MAX: u32 = 10;
 /// A change of the leader delays a restore point by some seconds.
 const AGE_MIN: Duration = Duration::from_secs(120);
 
-const FREE: &str = "once you have checked the restored data, remove strom.restore.from and restart the brokers (docs/backups.md)";
-const NOT_WRITTEN: &str = "the status of the nodes says what prevents restore points (docs/backups.md)";
+const FREE: &str = "once you have checked the restored data, remove strom.restore.from and restart the brokers (docs/operating/backups.md)";
+const NOT_WRITTEN: &str =
+    "the status of the nodes says what prevents restore points (docs/operating/backups.md)";
 
 /// `strom.backup.interval.ms` of the cluster.
 pub(super) fn interval(brokers: &BTreeMap<i32, Vec<ConfigEntry>>) -> Option<Duration> {

@@ -16,9 +16,8 @@ const RESERVE: &str = "strom.disk.reserve.bytes";
 /// Free space, the same threshold as in the alert StromDiskNearlyFull.
 const NEARLY_FULL_PERCENT: u64 = 15;
 
-const OFFLINE: &str =
-    "check the log of the broker and the disk; replace the disk and restart the broker (docs/log-dirs.md)";
-const MORE_ROOM: &str = "reduce retention.ms or retention.bytes, move replicas to other brokers, or enlarge the disk (docs/retention.md)";
+const OFFLINE: &str = "check the log of the broker and the disk; replace the disk and restart the broker (docs/operating/log-dirs.md)";
+const MORE_ROOM: &str = "reduce retention.ms or retention.bytes, move replicas to other brokers, or enlarge the disk (docs/operating/retention.md)";
 
 /// The log directories and configs of a broker.
 struct BrokerAnswers {

@@ -11,7 +11,7 @@ use crate::verbs::partition_names::named;
 const UNCLEAN: &str = "unclean.leader.election.enable";
 const REPLICATION: &str = "default.replication.factor";
 
-const MORE_COPIES: &str = "give them more replicas (docs/reassignment.md)";
+const MORE_COPIES: &str = "give them more replicas (docs/operating/reassignment.md)";
 const MIN_ISR_2: &str =
     "three replicas and `strom topic alter TOPIC --config min.insync.replicas=2` are the usual choice";
 const NO_UNCLEAN: &str =

@@ -11,7 +11,7 @@ use crate::verbs::features::{Feature, STROM_VERSION};
 const RAISED_BY_UPGRADES: [&str; 2] = [STROM_VERSION, "metadata.version"];
 
 const FINALIZE: &str =
-    "run `strom features upgrade` when you no longer need to downgrade (docs/upgrading.md)";
+    "run `strom features upgrade` when you no longer need to downgrade (docs/deploying/upgrading.md)";
 const UPGRADE_ALL: &str =
     "upgrade all nodes to the same version; different versions are only fine during a rolling upgrade";
 
