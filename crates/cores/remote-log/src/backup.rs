@@ -15,10 +15,10 @@ pub use composition::{CompositionError, ReportedPartition, RestorePointHead, dec
 pub use expiration::{NeededObjects, is_expired};
 pub use increments::{INDEX_TAIL_BYTES, IncrementSection, IncrementsIndex};
 pub use metadata_copy::MetadataCopy;
-pub use names::{BackupFolder, BackupObjectId, IncrementsId, LogCopyId, RestorePointId};
+pub use names::{BackupFolder, BackupObjectId, FullLogUploadId, IncrementsId, RestorePointId};
 pub use progress::{
     FinishedCopy, LogAtPoint, PartitionPlan, PartitionProgress, UploadedRecords, plan_compacted,
     plan_partition,
 };
-pub use restore_point::{KeptIncrements, LogCopy, PartitionEnd, RestorePoint};
+pub use restore_point::{FullLogUpload, KeptIncrements, PartitionEnd, RestorePoint};
 pub use tombstones::TombstoneTimes;

@@ -1,6 +1,7 @@
 //! The replication state machine of one partition replica: leader epochs, in-sync replicas, high watermark, truncation
 //! and lease. It is pure: it takes events, the time and facts about the log, and returns effects. See `OVERVIEW.md`.
 
+mod dir_move;
 mod divergence;
 mod effect;
 mod event;
@@ -8,7 +9,6 @@ mod follower;
 pub mod invariants;
 mod leader;
 mod lease;
-mod log_copy;
 mod log_view;
 mod metadata;
 mod mirror;
@@ -26,13 +26,13 @@ mod rule_tests;
 #[cfg(test)]
 mod toy_log;
 
+pub use dir_move::{DirMove, MoveState, MovingLog};
 pub use divergence::{PrefixCheck, check_prefix, end_offset_for, truncation_point};
 pub use effect::{Alarm, Effect, FetchAnswer, IsrChange, step_and_carry_out};
 pub use event::{
     AlterPartitionResult, Event, FetchPosition, FetchReply, FetchedRecords, FollowerFetch, Removal, ReplyBody,
 };
 pub use lease::{Lease, TimeWithLease};
-pub use log_copy::{CopiedLog, CopyState, LogCopy};
 pub use log_view::{EpochEnd, EpochStart, LogPosition, LogUnreadable, LogView, RemoteEnd};
 pub use metadata::{BrokerState, IsrMember, PartitionState, RecoveryState, ReplicaConfig};
 pub use mirror::{

@@ -444,7 +444,7 @@ impl MirrorCopy {
             self.promotion = Promotion::default();
             return false;
         }
-        forwarding.is_copied(log.end) || !self.rules.promotion_waits_for_writes
+        forwarding.is_moving(log.end) || !self.rules.promotion_waits_for_writes
     }
 }
 

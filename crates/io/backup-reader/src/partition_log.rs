@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use strom_object_store::ObjectStore;
-use strom_remote_log::backup::{LogCopyId, LogPiece, MissingRecords, PartitionEnd, PieceObject, assemble};
+use strom_remote_log::backup::{
+    FullLogUploadId, LogPiece, MissingRecords, PartitionEnd, PieceObject, assemble,
+};
 use strom_remote_log::{
     MANIFEST_BYTES_MAX, Manifest, ManifestId, ObjectId, PartitionFolder, RemoteSegment, SegmentId,
 };
@@ -136,7 +138,7 @@ struct StoredObjects {
     /// With their sizes.
     segments: BTreeMap<SegmentId, u64>,
     manifests: BTreeSet<ManifestId>,
-    copies: BTreeMap<LogCopyId, u64>,
+    copies: BTreeMap<FullLogUploadId, u64>,
 }
 
 impl StoredObjects {

@@ -35,13 +35,13 @@ use crate::grpc::{Control, Groups, Mirrors, Transactions};
 use crate::lifecycle::{AlterPartitions, BrokerStatus, Heartbeat};
 use crate::mirror::BrokerMirrors;
 use crate::partition::TransactionCoordinators;
-use crate::remote::RemoteLogs;
 use crate::replication::Replication;
 use crate::restore::Restores;
 use crate::tasks::{
     Cleaner, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records, report_health,
     run_coordinators, scrub, sort_partition_events, tick,
 };
+use crate::tiering::RemoteLogs;
 use crate::transactions::TransactionTasks;
 use remote_runtime::RemoteRuntime;
 

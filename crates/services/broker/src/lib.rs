@@ -24,7 +24,6 @@ mod mirror;
 mod partition;
 mod partitions;
 mod producer_ids;
-mod remote;
 mod remote_log;
 mod replication;
 mod replication_quota;
@@ -34,6 +33,7 @@ mod share;
 mod tasks;
 mod throttle;
 mod tick_queue;
+mod tiering;
 mod transactions;
 
 pub use app::{App, Environment, SERVICES};

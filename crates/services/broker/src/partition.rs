@@ -6,10 +6,10 @@
 
 mod compaction_holds;
 mod deletion;
+mod dir_move;
 mod effects;
 mod fetched_records;
 mod last_markers;
-mod log_copy;
 mod log_view;
 mod mirror;
 mod mirror_log;
@@ -35,13 +35,13 @@ use bytes::Bytes;
 use strom_config::TopicConfig;
 use strom_locks::{Mutex, MutexGuard};
 use strom_log::{Log, LogError};
-use strom_replication::{CopiedLog, Event, FetchAnswer, Replica, ReplicaConfig, TimeWithLease};
+use strom_replication::{Event, FetchAnswer, MovingLog, Replica, ReplicaConfig, TimeWithLease};
 use strom_runtime::Clock;
 use strom_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition, WallMs};
 
 pub(crate) use compaction_holds::CompactionHold;
+pub(crate) use dir_move::{FutureLog, MoveError};
 pub(crate) use fetched_records::{OFFSET_MAX, check_records};
-pub(crate) use log_copy::{CopyError, FutureLog};
 pub(crate) use mirror::MirrorRole;
 pub(crate) use mirror_log::{MirrorLog, batch_identity};
 pub(crate) use mirror_writes::WaitingWrite;
@@ -76,7 +76,7 @@ pub(crate) struct Partition {
     topic: Arc<str>,
     /// Replaced under the lock when the replica moves to another directory.
     log: ArcSwap<Log>,
-    is_copied: AtomicBool,
+    is_moving: AtomicBool,
     context: Arc<BrokerContext>,
     traffic: Arc<Traffic>,
     remote: RemotePartition,
@@ -104,7 +104,7 @@ struct Inner {
     fetched_batches: Option<FetchedBatches>,
     /// The log's files have been read since the start.
     is_log_loaded: bool,
-    copied_log: CopiedLog,
+    moving_log: MovingLog,
     /// The producers at the offset where an empty log is about to begin.
     remote_producers: Option<(Offset, Bytes)>,
     mirror: MirrorRole,
@@ -146,7 +146,7 @@ impl Partition {
             fetch_answer: None,
             fetched_batches: None,
             is_log_loaded: false,
-            copied_log: CopiedLog::default(),
+            moving_log: MovingLog::default(),
             remote_producers: None,
             mirror: MirrorRole::default(),
             mirror_writes: None,
@@ -154,7 +154,7 @@ impl Partition {
         Arc::new(Partition {
             key,
             log: ArcSwap::new(log),
-            is_copied: AtomicBool::new(false),
+            is_moving: AtomicBool::new(false),
             traffic: context.metrics().traffic_of(&topic),
             topic,
             context,
@@ -267,9 +267,9 @@ impl Partition {
         read(&self.inner.lock().replica)
     }
 
-    /// Sets whether the log is being copied to another directory.
-    pub(crate) fn set_copied(&self, is_copied: bool) {
-        self.is_copied.store(is_copied, Ordering::Relaxed);
+    /// Sets whether the replica is moving to another log directory.
+    pub(crate) fn set_moving(&self, is_moving: bool) {
+        self.is_moving.store(is_moving, Ordering::Relaxed);
     }
 
     /// See [`strom_log::CompactionTerms::may_drop_tombstones`]. A copy of the log or a backup may still have the records
@@ -282,7 +282,7 @@ impl Partition {
     pub(crate) fn keeps_tombstones(&self) -> bool {
         let inner = self.inner.lock();
         let may_drop = inner.replica.may_drop_tombstones(self.now_with_lease());
-        self.is_copied.load(Ordering::Relaxed) || !may_drop
+        self.is_moving.load(Ordering::Relaxed) || !may_drop
     }
 
     /// Reads the log's files if that has not happened since the start. Returns `false` if no file handle is left for

@@ -211,7 +211,7 @@ impl Partitions {
         };
         let partition = self.new_partition(key, topic, config.clone(), log);
         partition.set_mirror_role(MirrorRole::of(image.mirrors(), key));
-        partition.set_copied(self.has_future_log(key));
+        partition.set_moving(self.has_future_log(key));
         self.hosted.write().insert(key, partition.clone());
         if let Some(error) = partition.log().quarantined() {
             partition.step(log_failed(&partition, &error));

@@ -1,5 +1,5 @@
 //! What a replica knows of the part of its log that is in the object store. The leader of a tiered or backed-up partition
-//! has a [`RemoteLog`] as long as it leads. `remote` drives it.
+//! has a [`RemoteLog`] as long as it leads. `tiering` drives it.
 
 mod storage;
 

@@ -10,7 +10,7 @@ use std::ops::Range;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use super::increments::IncrementSection;
-use super::names::{BackupFolder, IncrementsId, LogCopyId};
+use super::names::{BackupFolder, FullLogUploadId, IncrementsId};
 use super::restore_point::PartitionEnd;
 use crate::epochs::{EpochEntry, epoch_at};
 use crate::manifest::Manifest;
@@ -29,7 +29,7 @@ pub enum PieceObject {
     /// The footer has the aborted transactions and often the producers.
     Segment(RemoteSegment),
     Increments(IncrementsId),
-    Copy(LogCopyId),
+    Copy(FullLogUploadId),
 }
 
 impl PieceObject {

@@ -63,7 +63,7 @@ pub struct IncrementsId {
 
 /// The object with a copy of a compacted log. It begins with the first record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct LogCopyId {
+pub struct FullLogUploadId {
     /// Exclusive.
     pub end_offset: Offset,
     pub uuid: Uuid,
@@ -173,15 +173,15 @@ impl PartitionFolder {
         format!("{}{COPIES}", self.as_str())
     }
 
-    pub fn copy_name(&self, id: LogCopyId) -> String {
+    pub fn copy_name(&self, id: FullLogUploadId) -> String {
         format!("{}/{:020}-{}", self.copies(), id.end_offset, id.uuid)
     }
 
     /// Reads a name back. `None` for other objects.
-    pub fn parse_copy(&self, name: &str) -> Option<LogCopyId> {
+    pub fn parse_copy(&self, name: &str) -> Option<FullLogUploadId> {
         let name = name.strip_prefix(self.as_str())?.strip_prefix(COPIES)?;
         let (end_offset, uuid) = name.strip_prefix('/')?.split_once('-')?;
-        Some(LogCopyId {
+        Some(FullLogUploadId {
             end_offset: number(end_offset, OFFSET_DIGITS)?,
             uuid: Uuid::try_parse(uuid).ok()?,
         })
@@ -240,7 +240,7 @@ mod tests {
     fn copies_are_beside_the_segments() {
         let partition = TopicIdPartition::new(TopicId(Uuid::from_u128(7)), 12);
         let folder = PartitionFolder::new("c", partition);
-        let copy = LogCopyId {
+        let copy = FullLogUploadId {
             end_offset: 500,
             uuid: Uuid::from_u128(3),
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, WallMs};
 
-use super::restore_point::{LogCopy, PartitionEnd};
+use super::restore_point::{FullLogUpload, PartitionEnd};
 use crate::epochs::{EpochEntry, epoch_at};
 
 /// A copy of a compacted log is made when the increments since the last one have outgrown it, but not for less.
@@ -34,7 +34,7 @@ pub trait UploadedRecords {
 /// A copy of a compacted log, and the restore point at which its end was determined.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FinishedCopy {
-    pub copy: LogCopy,
+    pub copy: FullLogUpload,
     pub at: MetadataOffset,
 }
 
@@ -275,7 +275,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::backup::names::LogCopyId;
+    use crate::backup::names::FullLogUploadId;
 
     /// All records between these offsets are uploaded.
     impl UploadedRecords for Range<Offset> {
@@ -401,8 +401,8 @@ mod tests {
         progress.add_increment(COPY_BYTES_MIN + 1);
         assert!(progress.wants_copy(WallMs(0), WallMs(1)));
         let finished = FinishedCopy {
-            copy: LogCopy {
-                id: LogCopyId {
+            copy: FullLogUpload {
+                id: FullLogUploadId {
                     end_offset: 50,
                     uuid: Uuid::nil(),
                 },

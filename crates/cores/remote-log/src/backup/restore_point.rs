@@ -9,7 +9,7 @@ use strom_proto::v1;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
-use super::names::{LogCopyId, RestorePointId};
+use super::names::{FullLogUploadId, RestorePointId};
 use crate::frame::{FormatError, RESTORE_POINT};
 
 /// One moment of the whole cluster. It has everything that was visible before, and nothing that was appended later.
@@ -37,7 +37,7 @@ pub struct PartitionEnd {
     pub first_increment: Option<MetadataOffset>,
     pub is_compacted: bool,
     /// The log of a compacted partition up to an earlier restore point. `None` if the increments have all records.
-    pub copy: Option<LogCopy>,
+    pub copy: Option<FullLogUpload>,
     /// The partition had no leader. This is its end at the last restore point at which it had one, so the log may lack
     /// records that were visible.
     pub is_outdated: bool,
@@ -45,8 +45,8 @@ pub struct PartitionEnd {
 
 /// A copy of a compacted log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LogCopy {
-    pub id: LogCopyId,
+pub struct FullLogUpload {
+    pub id: FullLogUploadId,
     /// Size of the records.
     pub bytes: u64,
     pub made_at: WallMs,
@@ -144,7 +144,7 @@ impl PartitionEnd {
             last_epoch: self.last_epoch.get(),
             first_increment: self.first_increment.map_or(0, MetadataOffset::get),
             compacted: self.is_compacted,
-            copy: self.copy.map(LogCopy::to_proto),
+            copy: self.copy.map(FullLogUpload::to_proto),
             outdated: self.is_outdated,
             needs_old_increments: false,
         }
@@ -152,7 +152,7 @@ impl PartitionEnd {
 
     /// `None` if the fields contradict each other.
     pub(super) fn from_proto(partition: &v1::RestorePointPartition) -> Option<Self> {
-        let copy = partition.copy.as_ref().map(LogCopy::from_proto);
+        let copy = partition.copy.as_ref().map(FullLogUpload::from_proto);
         let end = PartitionEnd {
             log_start: partition.log_start,
             end: partition.end,
@@ -168,10 +168,10 @@ impl PartitionEnd {
     }
 }
 
-impl LogCopy {
-    fn to_proto(self) -> v1::LogCopy {
+impl FullLogUpload {
+    fn to_proto(self) -> v1::FullLogUpload {
         let (uuid_high, uuid_low) = self.id.uuid.as_u64_pair();
-        v1::LogCopy {
+        v1::FullLogUpload {
             end_offset: self.id.end_offset,
             uuid_high,
             uuid_low,
@@ -180,9 +180,9 @@ impl LogCopy {
         }
     }
 
-    fn from_proto(copy: &v1::LogCopy) -> Self {
-        LogCopy {
-            id: LogCopyId {
+    fn from_proto(copy: &v1::FullLogUpload) -> Self {
+        FullLogUpload {
+            id: FullLogUploadId {
                 end_offset: copy.end_offset,
                 uuid: Uuid::from_u64_pair(copy.uuid_high, copy.uuid_low),
             },
@@ -238,8 +238,8 @@ mod tests {
 
     #[test]
     fn a_restore_point_reads_back() {
-        let copy = LogCopy {
-            id: LogCopyId {
+        let copy = FullLogUpload {
+            id: FullLogUploadId {
                 end_offset: 80,
                 uuid: Uuid::from_u128(1 << 90 | 6),
             },
@@ -266,8 +266,8 @@ mod tests {
 
     #[test]
     fn contradictions_are_refused() {
-        let copy = |end_offset| LogCopy {
-            id: LogCopyId {
+        let copy = |end_offset| FullLogUpload {
+            id: FullLogUploadId {
                 end_offset,
                 uuid: Uuid::nil(),
             },

@@ -57,7 +57,7 @@ pub(super) struct Forwarding {
 
 impl Forwarding {
     /// Whether all forwarded writes have their outcome, and the written ones are before `log_end`.
-    pub(super) fn is_copied(&self, log_end: Offset) -> bool {
+    pub(super) fn is_moving(&self, log_end: Offset) -> bool {
         self.in_flight.is_empty() && log_end >= self.end
     }
 

@@ -69,7 +69,7 @@ impl MutationStep {
     }
 
     /// Replaces the old epoch file with the staged one, which is synced.
-    pub(crate) fn publish(&mut self, log: &Log, lacking: &mut SyncSet) -> Result<(), LogError> {
+    pub(crate) fn publish(&mut self, log: &Log, to_sync: &mut SyncSet) -> Result<(), LogError> {
         let Some(staged) = self.staged.take() else {
             return Ok(());
         };
@@ -80,15 +80,15 @@ impl MutationStep {
         if self.is_in_wal {
             state.wal_seq = 0;
         }
-        lacking.dir(&log.files.path);
+        to_sync.dir(&log.files.path);
         if !state.partition_dir.is_durable {
-            lacking.dir(&log.files.dir.path);
+            to_sync.dir(&log.files.dir.path);
         }
         Ok(())
     }
 
     /// Cuts the files to the log's new extent. The epoch file is durable.
-    pub(crate) fn cut_files(&mut self, log: &Log, lacking: &mut SyncSet) -> Result<(), LogError> {
+    pub(crate) fn cut_files(&mut self, log: &Log, to_sync: &mut SyncSet) -> Result<(), LogError> {
         let RemainingWork::Cut(cut) = &mut self.rest else {
             return Ok(());
         };
@@ -106,9 +106,9 @@ impl MutationStep {
                 .remove(&SegmentFile::Seal.path(&log.files.path, end.segment_base))?;
             file.set_len(end.position)
                 .map_err(|error| log.files.io_error("truncate", end.segment_base, error))?;
-            lacking.file(file.clone());
+            to_sync.file(file.clone());
         }
-        lacking.dir(&log.files.path);
+        to_sync.dir(&log.files.path);
         Ok(())
     }
 

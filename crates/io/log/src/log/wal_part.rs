@@ -127,8 +127,8 @@ impl Log {
 
     /// Writes bytes to the segments that only the write-ahead log has. Must be called before the files are changed.
     pub(crate) fn write_wal_backlog(&self, io: &IoGuard<'_>) -> Result<(), LogError> {
-        let lacking = self.state.lock().is_behind_wal();
-        if lacking && let Some(done) = self.write_pending(io, usize::MAX)? {
+        let is_behind = self.state.lock().is_behind_wal();
+        if is_behind && let Some(done) = self.write_pending(io, usize::MAX)? {
             let cache = &self.files.dir.tail_cache;
             cache.add(self.files.weak.clone(), done.offset, done.bytes);
             let mut state = self.state.lock();

@@ -29,10 +29,10 @@ use crate::mirror::BrokerMirrors;
 use crate::partition::TransactionCoordinators;
 use crate::partitions::Partitions;
 use crate::producer_ids::ProducerIds;
-use crate::remote::RemoteLogs;
 use crate::remote_log::RemoteStorage;
 use crate::replication::{self, Replication};
 use crate::share::{ShareGroupParts, ShareGroups, ShareMetrics};
+use crate::tiering::RemoteLogs;
 use crate::transactions::{self, Cluster, RemoteCoordinators, TransactionMetrics};
 
 /// The folder in a log directory for records from the object store.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_object_store::ObjectStore;
 use strom_remote_log::PartitionFolder;
 use strom_remote_log::backup::{
-    BackupFolder, BackupObjectId, LogCopy, NeededObjects, RestorePoint, RestorePointId, is_expired,
+    BackupFolder, BackupObjectId, FullLogUpload, NeededObjects, RestorePoint, RestorePointId, is_expired,
 };
 use strom_types::{TopicIdPartition, WallMs};
 use tokio::time::Instant;
@@ -158,7 +158,7 @@ async fn delete_old_copies(
 async fn delete_copies_before(
     store: &BackupStore,
     key: TopicIdPartition,
-    current: &LogCopy,
+    current: &FullLogUpload,
 ) -> Result<usize, BackupError> {
     let requests = store.requests();
     let folder = PartitionFolder::new(&store.storage.cluster_id, key);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strom_config::TieredStorageConfig;
 use strom_locks::Mutex;
 use strom_remote_log::PartitionFolder;
-use strom_remote_log::backup::{FinishedCopy, LogCopy, LogCopyId};
+use strom_remote_log::backup::{FinishedCopy, FullLogUpload, FullLogUploadId};
 use strom_runtime::random_id;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
 use tokio::sync::Semaphore;
@@ -111,7 +111,7 @@ impl Backup {
         });
     }
 
-    async fn copy(&self, store: &BackupStore, job: &CopyJob) -> Result<LogCopy, BackupError> {
+    async fn copy(&self, store: &BackupStore, job: &CopyJob) -> Result<FullLogUpload, BackupError> {
         let partition = &job.partition;
         let leads = led_high_watermark(partition).is_some_and(|(epoch, _)| epoch == job.leader_epoch);
         if !leads {
@@ -120,7 +120,7 @@ impl Backup {
                 partition: partition.key().partition,
             });
         }
-        let id = LogCopyId {
+        let id = FullLogUploadId {
             end_offset: job.end,
             uuid: random_id(),
         };
@@ -136,7 +136,7 @@ impl Backup {
         };
         let bytes = object.add(range).await?;
         object.finish().await?;
-        Ok(LogCopy {
+        Ok(FullLogUpload {
             id,
             bytes,
             made_at: job.since,

@@ -142,12 +142,12 @@ impl Partition {
     /// that.
     pub(super) fn mutate_log(&self, inner: &mut Inner, mutation: &Mutation) -> Option<Event> {
         let outcome = self.log.load().begin(mutation.clone());
-        if outcome.is_none() && delays_copy(mutation) {
+        if outcome.is_none() && delays_move(mutation) {
             let cut = match mutation {
                 Mutation::TruncateTo(end) | Mutation::RestartAt(end) => Some(*end),
                 _ => None,
             };
-            inner.copied_log.begin_change(cut);
+            inner.moving_log.begin_change(cut);
         }
         Some(self.event_of(mutation, &outcome?))
     }
@@ -160,8 +160,8 @@ impl Partition {
                 adopt_remote_producers(self, *start);
             }
             let mut inner = self.inner.lock();
-            if delays_copy(&done.mutation) {
-                inner.copied_log.end_change();
+            if delays_move(&done.mutation) {
+                inner.moving_log.end_change();
             }
             let event = self.event_of(&done.mutation, &done.outcome);
             self.step_locked(&mut inner, event);
@@ -204,6 +204,6 @@ impl Partition {
 }
 
 /// Several requests for a new log start may complete together, and the replica does not wait for them.
-fn delays_copy(mutation: &Mutation) -> bool {
+fn delays_move(mutation: &Mutation) -> bool {
     !matches!(mutation, Mutation::AdvanceStart(_))
 }

@@ -68,7 +68,7 @@ impl Inner {
     pub(super) fn view<'a>(&self, log: &'a Log) -> ReplicaLogView<'a> {
         ReplicaLogView {
             log,
-            promised: self.copied_log.durable_limit(),
+            promised: self.moving_log.durable_limit(),
             remote: None,
         }
     }

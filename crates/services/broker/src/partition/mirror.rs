@@ -32,7 +32,7 @@ impl MirrorRole {
         }
     }
 
-    pub(super) fn is_copy(self) -> bool {
+    pub(super) fn is_mirroring(self) -> bool {
         matches!(self, MirrorRole::Copy | MirrorRole::Forwarding)
     }
 
@@ -44,7 +44,7 @@ impl MirrorRole {
 
     /// Fails for a copy, which clients must not change.
     pub(super) fn check_own(self) -> Result<(), ErrorCode> {
-        match self.is_copy() {
+        match self.is_mirroring() {
             true => Err(ErrorCode::TopicAuthorizationFailed),
             false => Ok(()),
         }
@@ -73,7 +73,7 @@ impl MirrorRole {
     /// A transaction of this cluster cannot have written to a copy, so a coordinator's marker is not needed there.
     pub(super) fn is_marker_needless(self, is_of_coordinator: bool) -> Result<bool, ErrorCode> {
         match is_of_coordinator {
-            true => Ok(self.is_copy()),
+            true => Ok(self.is_mirroring()),
             false => self.check_own().map(|()| false),
         }
     }

@@ -167,7 +167,7 @@ impl MirrorLog<'_> {
     }
 
     fn admit(&self, inner: &Inner) -> Result<LeaderEpoch, ErrorCode> {
-        if !inner.mirror.is_copy() {
+        if !inner.mirror.is_mirroring() {
             return Err(ErrorCode::InvalidRequest);
         }
         let at = self.partition.now_with_lease();
@@ -180,7 +180,7 @@ impl MirrorLog<'_> {
     pub(crate) fn follow_start(&self, source_start: Offset) {
         let partition = self.partition;
         let inner = partition.inner.lock();
-        if !inner.mirror.is_copy() {
+        if !inner.mirror.is_mirroring() {
             return;
         }
         let start = source_start.min(inner.replica.deletable_end());

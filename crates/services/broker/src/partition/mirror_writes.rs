@@ -119,7 +119,7 @@ pub(super) fn defer_write(
         // Its records, markers and offsets must all be in one cluster.
         return Err(ErrorCode::ConcurrentTransactions);
     }
-    if inner.mirror.is_copy() {
+    if inner.mirror.is_mirroring() {
         check_producer_id(&header)?;
     }
     let writes = inner
@@ -141,12 +141,12 @@ pub(super) fn defer_write(
 
 /// Ends a hold. Unless the partition is a copy, the waiting writes are appended before any new one.
 pub(super) fn release_writes(partition: &Partition, mut inner: MutexGuard<'_, Inner>) {
-    let (is_copy, (_, leader_epoch)) = (inner.mirror.is_copy(), inner.replica.leader());
+    let (is_mirroring, (_, leader_epoch)) = (inner.mirror.is_mirroring(), inner.replica.leader());
     let Some(writes) = &mut inner.mirror_writes else {
         return;
     };
     writes.is_held = false;
-    if is_copy {
+    if is_mirroring {
         return;
     }
     let is_of_earlier_leader = writes.leader_epoch != leader_epoch;

@@ -47,7 +47,7 @@ impl ListedOffset {
 }
 
 impl OffsetLookup {
-    /// Finds the offset in the partition. May read from disk. `remote` is the timestamp and offset that the object store has
+    /// Finds the offset in the partition. May read from disk. `tiering` is the timestamp and offset that the object store has
     /// for a lookup by time.
     pub(crate) fn find(
         &self,

@@ -64,7 +64,7 @@ impl RetentionLimits {
             .admit_fetch(partition.now_with_lease(), None)
             .is_ok();
         let is_tiered = config.remote_log == RemoteLogMode::Enabled;
-        if !leads || !deletes_records(config, inner.mirror.is_copy()) {
+        if !leads || !deletes_records(config, inner.mirror.is_mirroring()) {
             return RetentionLimits::default();
         }
         let high_watermark = inner.replica.deletable_end();

@@ -49,7 +49,7 @@ impl Partitions {
             return Err(ErrorCode::ReplicaNotAvailable);
         }
         targets.remove(&key);
-        partition.set_copied(false);
+        partition.set_moving(false);
         if partition.log().data_dir() != path {
             self.begin_dir_move(&mut targets, &partition, to)
                 .map_err(|error| error.code())?;
@@ -70,7 +70,7 @@ impl Partitions {
         to.begin_future(key, source).inspect_err(|error| {
             warn!(partition = %key, %error, "cannot copy a log to another directory");
         })?;
-        partition.set_copied(true);
+        partition.set_moving(true);
         targets.insert(key, to.index());
         Ok(())
     }
@@ -164,7 +164,7 @@ impl Partitions {
         if targets.get(&key) == Some(&index) {
             targets.remove(&key);
             if let Some(partition) = self.get(key) {
-                partition.set_copied(false);
+                partition.set_moving(false);
             }
         }
     }

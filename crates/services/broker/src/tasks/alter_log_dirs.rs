@@ -21,7 +21,7 @@ use strom_grpc_client::{CallError, RetrySafety};
 use strom_log::LogDir;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_replication::CopyState;
+use strom_replication::MoveState;
 use strom_runtime::{Shutdown, join};
 use strom_types::{Offset, TopicIdPartition};
 use tokio::sync::Semaphore;
@@ -30,7 +30,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::broker::Broker;
-use crate::partition::{CopyError, FutureLog, Partition};
+use crate::partition::{FutureLog, MoveError, Partition};
 use crate::throttle::Throttle;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -145,7 +145,7 @@ impl ReplicaMove {
             Ok(Step::Cancelled) => {}
             Err(error) => {
                 warn!(partition = %key, to = %self.to.path().display(), %error, "a replica cannot move to another log directory yet");
-                if let CopyError::Unusable(_) = error {
+                if let MoveError::Unusable(_) = error {
                     self.restart_copy().await;
                 }
                 if self.to.failure().is_some() {
@@ -166,7 +166,7 @@ impl ReplicaMove {
         }
     }
 
-    async fn carry_out(&self) -> Result<Step, CopyError> {
+    async fn carry_out(&self) -> Result<Step, MoveError> {
         let _turn = tokio::select! {
             () = self.stop.cancelled() => return Ok(Step::Cancelled),
             turn = self.turns.acquire() => turn,
@@ -195,7 +195,7 @@ impl ReplicaMove {
     }
 
     /// Copies until the copy has all committed records, and they are durable.
-    fn copy_committed(&self, copy: &mut FutureLog) -> Result<Step, CopyError> {
+    fn copy_committed(&self, copy: &mut FutureLog) -> Result<Step, MoveError> {
         while !self.is_over() {
             if self.copy_some(copy, self.partition.high_watermark())? {
                 continue;
@@ -211,12 +211,12 @@ impl ReplicaMove {
         Ok(Step::Cancelled)
     }
 
-    fn check_disk(&self) -> Result<(), CopyError> {
+    fn check_disk(&self) -> Result<(), MoveError> {
         self.to.failure().map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// Copies the next records. `false` = the copy has all records before `end`.
-    fn copy_some(&self, copy: &mut FutureLog, end: Offset) -> Result<bool, CopyError> {
+    fn copy_some(&self, copy: &mut FutureLog, end: Offset) -> Result<bool, MoveError> {
         self.check_disk()?;
         let before = copy.log().log_end_offset();
         let copied = copy.copy_some(&self.partition, end)?;
@@ -292,7 +292,7 @@ impl ReplicaMove {
     }
 
     /// Replaces the log with the copy. After this, only another move can return the replica.
-    fn switch(&self, copy: &mut FutureLog) -> Result<Step, CopyError> {
+    fn switch(&self, copy: &mut FutureLog) -> Result<Step, MoveError> {
         let key = self.partition.key();
         loop {
             if self.is_over() {
@@ -302,9 +302,9 @@ impl ReplicaMove {
                 continue;
             }
             match self.partition.switch_log(copy)? {
-                CopyState::Complete => break,
-                CopyState::LacksEpoch(epoch) => copy.assign_epoch(epoch)?,
-                CopyState::Incomplete => thread::sleep(POLL),
+                MoveState::Complete => break,
+                MoveState::LacksEpoch(epoch) => copy.assign_epoch(epoch)?,
+                MoveState::Incomplete => thread::sleep(POLL),
             }
         }
         let copy = copy.log();

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 
 use crate::broker::Broker;
 use crate::broker_context::PartitionEvent;
-use crate::remote::RemoteLogs;
+use crate::tiering::RemoteLogs;
 
 /// Sorts the events of all partitions by receiver, so that ISR changes do not wait for coordinators.
 pub(crate) async fn sort_partition_events(

@@ -1,8 +1,8 @@
-//! Moves of replicas to another log directory, as in `crates/services/broker/src/partition/log_copy.rs`, but without the
+//! Moves of replicas to another log directory, as in `crates/services/broker/src/partition/dir_move.rs`, but without the
 //! controllers.
 
 use strom_replication::{
-    CopyState, Effect, EpochEnd, Event, FetchReply, FetchedRecords, LogCopy, LogUnreadable, LogView,
+    DirMove, Effect, EpochEnd, Event, FetchReply, FetchedRecords, LogUnreadable, LogView, MoveState,
     ReplyBody, step_and_carry_out,
 };
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
@@ -15,8 +15,8 @@ use crate::node_context::NodeContext;
 const RECORDS_MAX: usize = 20;
 
 /// The move of one replica.
-pub(super) struct DirMove {
-    copy: LogCopy,
+pub(super) struct RunningMove {
+    copy: DirMove,
     /// The log's answer to the copy's position, until its records are read.
     answer: Option<FetchReply>,
 }
@@ -51,7 +51,7 @@ impl LogView for CopiedView<'_> {
 
 /// One step of a copy.
 struct CopyStep<'a> {
-    copy: &'a mut LogCopy,
+    copy: &'a mut DirMove,
     log: &'a mut ModelLog,
     epoch: LeaderEpoch,
     entries: Entries,
@@ -135,11 +135,11 @@ impl BrokerNode {
             return;
         };
         let copy = self.disk.future_logs.get_mut(&key).filter(|_| !log.rotten);
-        let (Some(epoch), Some(copy)) = (partition.copied_log.epoch(), copy) else {
+        let (Some(epoch), Some(copy)) = (partition.moving_log.epoch(), copy) else {
             return;
         };
-        let dir_move = partition.dir_move.get_or_insert_with(|| DirMove {
-            copy: LogCopy::new(key, copy),
+        let dir_move = partition.dir_move.get_or_insert_with(|| RunningMove {
+            copy: DirMove::new(key, copy),
             answer: None,
         });
         let (reply, entries) = match dir_move.answer.take() {
@@ -149,7 +149,7 @@ impl BrokerNode {
                     return;
                 };
                 let high_watermark = partition.replica.high_watermark();
-                let answer = partition.copied_log.answer(log, high_watermark, &position);
+                let answer = partition.moving_log.answer(log, high_watermark, &position);
                 let Ok(Some(reply)) = answer else { return };
                 if reply.body == ReplyBody::Empty && reply.fetch_offset < log.end() {
                     dir_move.answer = Some(reply);
@@ -186,17 +186,17 @@ impl BrokerNode {
         let Some(copy) = self.disk.future_logs.get_mut(&key) else {
             return;
         };
-        match partition.copied_log.compare(log, copy) {
-            Ok(CopyState::LacksEpoch(started)) => {
+        match partition.moving_log.compare(log, copy) {
+            Ok(MoveState::LacksEpoch(started)) => {
                 copy.begin_mutation(Mutation::AssignEpoch(started));
                 copy.finish_mutation();
                 if let Some(dir_move) = &mut partition.dir_move {
                     dir_move.copy.step(copy, epoch, Event::LogAdvanced);
                 }
             }
-            Ok(CopyState::Complete) => {
+            Ok(MoveState::Complete) => {
                 partition
-                    .copied_log
+                    .moving_log
                     .replaced_by_copy(partition.replica.log_position().durable);
                 partition.dir_move = None;
                 let copy = self.disk.future_logs.remove(&key);
@@ -208,7 +208,7 @@ impl BrokerNode {
                 );
                 self.begin_flush(ctx, key);
             }
-            Ok(CopyState::Incomplete) | Err(LogUnreadable) => {}
+            Ok(MoveState::Incomplete) | Err(LogUnreadable) => {}
         }
     }
 
@@ -221,12 +221,12 @@ impl BrokerNode {
         let (Some(partition), Some(log)) = (partition, self.disk.logs.get(&key)) else {
             return;
         };
-        let promised = partition.copied_log.durable_limit().unwrap_or(0);
+        let promised = partition.moving_log.durable_limit().unwrap_or(0);
         if log.durable() < promised || log.is_mutating() || ctx.rng.one_in(2) {
             return;
         }
         self.disk.replaced.remove(&key);
-        partition.copied_log.copy_is_durable();
+        partition.moving_log.copy_is_durable();
         self.step(ctx, key, Event::LogAdvanced);
         self.complete_appends(ctx, key);
     }

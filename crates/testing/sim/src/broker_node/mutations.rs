@@ -44,7 +44,7 @@ impl BrokerNode {
                 _ => None,
             };
             let cut = cut.filter(|_| !ctx.is_without(Mutant::CopyEpochs));
-            partition.copied_log.begin_change(cut);
+            partition.moving_log.begin_change(cut);
         }
         partition.mutations.push_back(mutation);
         if partition.mutations.len() == 1 {
@@ -71,7 +71,7 @@ impl BrokerNode {
         log.finish_mutation();
         partition.mutations.pop_front();
         if !matches!(mutation, Mutation::AdvanceStart(_)) {
-            partition.copied_log.end_change();
+            partition.moving_log.end_change();
         }
         if !partition.mutations.is_empty() {
             ctx.mutate(self.index, key);

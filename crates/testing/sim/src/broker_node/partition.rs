@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use strom_replication::{
-    AckWait, Acks, AcksState, CopiedLog, Effect, Event, FetchAnswer, OUTCOME_UNKNOWN, Replica, SendProgress,
+    AckWait, Acks, AcksState, Effect, Event, FetchAnswer, MovingLog, OUTCOME_UNKNOWN, Replica, SendProgress,
     step_and_carry_out,
 };
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Mono, Offset, TopicIdPartition};
 
 use super::BrokerNode;
-use super::dir_moves::{CopiedView, DirMove};
+use super::dir_moves::{CopiedView, RunningMove};
 use crate::disk::{Entries, Mutation};
 use crate::message::{Addr, Answer};
 use crate::mutants::Mutant;
@@ -32,8 +32,8 @@ pub(super) struct Partition {
     pub(super) arrived: Entries,
     /// Mutations that are not durable yet, the oldest first.
     pub(super) mutations: VecDeque<Mutation>,
-    pub(super) copied_log: CopiedLog,
-    pub(super) dir_move: Option<DirMove>,
+    pub(super) moving_log: MovingLog,
+    pub(super) dir_move: Option<RunningMove>,
     /// The high watermark that the invariants were checked with last.
     checked: Offset,
     position_sent: Mono,
@@ -67,7 +67,7 @@ impl Partition {
             answer: None,
             arrived: Vec::new(),
             mutations: VecDeque::new(),
-            copied_log: CopiedLog::default(),
+            moving_log: MovingLog::default(),
             dir_move: None,
             position_sent: Mono(0),
             retry_at: None,
@@ -100,7 +100,7 @@ impl BrokerNode {
         };
         let view = CopiedView {
             log,
-            promised: partition.copied_log.durable_limit(),
+            promised: partition.moving_log.durable_limit(),
         };
         partition.replica.step(at, &view, event, &mut effects);
         let (from, to) = (partition.checked, partition.replica.high_watermark());

@@ -5,7 +5,7 @@ use strom_types::{BrokerId, TopicId, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use super::*;
-use crate::backup::restore_point::LogCopy;
+use crate::backup::restore_point::FullLogUpload;
 use crate::names::{ManifestId, SegmentId};
 use crate::segment::RetiredSegment;
 
@@ -153,8 +153,8 @@ fn an_unclean_election_does_not_mix_logs() {
 #[test]
 fn a_compacted_log_begins_with_its_copy() {
     let history = &[(1, 0)];
-    let copy = LogCopy {
-        id: LogCopyId {
+    let copy = FullLogUpload {
+        id: FullLogUploadId {
             end_offset: 50,
             uuid: Uuid::nil(),
         },

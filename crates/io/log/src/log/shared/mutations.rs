@@ -170,32 +170,32 @@ impl DirShared {
     }
 
     fn make_durable(&self, steps: &mut Steps<'_>) -> Result<(), LogError> {
-        let mut lacking = SyncSet::default();
+        let mut to_sync = SyncSet::default();
         let mut forgotten = Vec::new();
         for (log, step) in going_on(steps) {
-            step.files_to_sync().for_each(|file| lacking.file(file));
+            step.files_to_sync().for_each(|file| to_sync.file(file));
             if step.cuts_files() {
-                lacking.file(
+                to_sync.file(
                     self.durable_offsets
                         .write_lowered()
                         .map_err(|error| self.fail_with(error))?,
                 );
             }
             if step.is_in_wal {
-                lacking.everything();
+                to_sync.everything();
                 forgotten.push(log.id());
             }
         }
-        lacking.sync(self)?;
+        to_sync.sync(self)?;
         self.wal
             .forget(&forgotten)
             .map_err(|error| self.fail_with(error))?;
-        let mut lacking = SyncSet::default();
-        self.for_each_step(steps, |log, step| step.publish(log, &mut lacking))?;
-        lacking.sync(self)?;
-        let mut lacking = SyncSet::default();
-        self.for_each_step(steps, |log, step| step.cut_files(log, &mut lacking))?;
-        lacking.sync(self)
+        let mut to_sync = SyncSet::default();
+        self.for_each_step(steps, |log, step| step.publish(log, &mut to_sync))?;
+        to_sync.sync(self)?;
+        let mut to_sync = SyncSet::default();
+        self.for_each_step(steps, |log, step| step.cut_files(log, &mut to_sync))?;
+        to_sync.sync(self)
     }
 
     /// Runs a step for each log. A log that is deleted meanwhile drops out. Any other error leaves a mutation half

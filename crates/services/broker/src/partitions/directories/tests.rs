@@ -9,7 +9,7 @@ use bytes::Bytes;
 use strom_log::{FaultStorage, LogDir, LogDirConfig, LogDirs, Mutation};
 use strom_metadata::Image;
 use strom_proto::v1::{self, metadata_record::Record};
-use strom_replication::{CopyState, RoleKind};
+use strom_replication::{MoveState, RoleKind};
 use strom_runtime::{Clock, Shutdown, Sources};
 use strom_types::{
     BrokerEpoch, BrokerId, DirectoryIndex, ErrorCode, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition,
@@ -271,9 +271,9 @@ fn a_diverged_copy_does_not_replace_the_log() {
     log.mutate(Mutation::TruncateTo(8)).unwrap();
     (0..4).for_each(|_| append_in(&partition, LeaderEpoch(2)));
     assert_eq!(future.log().log_end_offset(), 10);
-    assert_eq!(partition.switch_log(&mut future).unwrap(), CopyState::Incomplete);
+    assert_eq!(partition.switch_log(&mut future).unwrap(), MoveState::Incomplete);
     copy_all(&mut future, &partition);
-    assert_eq!(partition.switch_log(&mut future).unwrap(), CopyState::Complete);
+    assert_eq!(partition.switch_log(&mut future).unwrap(), MoveState::Complete);
     let records = |log: &strom_log::Log| log.read(0, 1 << 20, 12, true).unwrap().records;
     assert_eq!(records(&log), records(&partition.log()));
 }
@@ -349,12 +349,12 @@ fn a_copy_replaces_the_log_between_two_appends() {
     let copy = future.log().clone();
     assert_eq!(
         partition.switch_log(&mut future).unwrap(),
-        CopyState::Incomplete,
+        MoveState::Incomplete,
         "the first record is no longer in memory"
     );
     copy_all(&mut future, &partition);
     life.append(0);
-    assert_eq!(partition.switch_log(&mut future).unwrap(), CopyState::Complete);
+    assert_eq!(partition.switch_log(&mut future).unwrap(), MoveState::Complete);
     assert_eq!(life.location(0), Some((path(1), 3)));
     life.append(0);
     assert_eq!((log.log_end_offset(), copy.log_end_offset()), (3, 4));

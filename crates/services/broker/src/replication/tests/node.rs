@@ -38,10 +38,10 @@ use crate::mirror::BrokerMirrors;
 use crate::partition::{Partition, TransactionCoordinators};
 use crate::partitions::Partitions;
 use crate::producer_ids::ProducerIds;
-use crate::remote::RemoteLogs;
 use crate::remote_log::RemoteStorage;
 use crate::replication::{Replication, ReplicationParts};
 use crate::share::{ShareGroupParts, ShareGroups, ShareMetrics};
+use crate::tiering::RemoteLogs;
 use crate::transactions::{self, RemoteCoordinators, TransactionMetrics, TransactionTasks};
 
 const LEASE: Duration = Duration::from_secs(3600);

@@ -1,12 +1,12 @@
 //! Moves a replica to another log directory: copies the log there, then replaces the log with the copy between two
-//! appends. `log_copy.rs` of `strom-replication` decides what is copied and when the copy is complete.
+//! appends. `dir_move.rs` of `strom-replication` decides what is copied and when the copy is complete.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use strom_log::{AppendError, FollowerAppend, Log, LogError, Mutation, ReadError, TailChunk};
 use strom_replication::{
-    CopyState, Effect, Event, FetchPosition, FetchReply, FetchedRecords, LogCopy, LogUnreadable, ReplyBody,
+    DirMove, Effect, Event, FetchPosition, FetchReply, FetchedRecords, LogUnreadable, MoveState, ReplyBody,
     step_and_carry_out,
 };
 use strom_types::{LeaderEpoch, Offset, WallMs};
@@ -23,7 +23,7 @@ const SWITCH_BYTES_MAX: usize = 1 << 20;
 
 /// Why a log cannot be copied.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CopyError {
+pub(crate) enum MoveError {
     #[error("cannot read the log: {0}")]
     Read(String),
     /// The copy has to start over.
@@ -35,28 +35,28 @@ pub(crate) enum CopyError {
     Log(#[from] LogError),
 }
 
-impl From<LogUnreadable> for CopyError {
+impl From<LogUnreadable> for MoveError {
     fn from(_: LogUnreadable) -> Self {
-        CopyError::Read("it is damaged".to_owned())
+        MoveError::Read("it is damaged".to_owned())
     }
 }
 
 /// The copy of a log in another directory (Kafka's future log). All changes to it wait for the disk.
 pub(crate) struct FutureLog {
     log: Arc<Log>,
-    copy: LogCopy,
-    /// Leader epoch of the log that is copied. See [`CopiedLog::epoch`](strom_replication::CopiedLog::epoch).
+    copy: DirMove,
+    /// Leader epoch of the log that is copied. See [`MovingLog::epoch`](strom_replication::MovingLog::epoch).
     epoch: LeaderEpoch,
     now: WallMs,
     /// The records of the reply that the current step handles.
     fetched: Bytes,
-    failed: Option<CopyError>,
+    failed: Option<MoveError>,
 }
 
 impl FutureLog {
     pub(crate) fn new(log: Arc<Log>) -> Self {
         FutureLog {
-            copy: LogCopy::new(log.id(), &ReplicaLogView::of(&log)),
+            copy: DirMove::new(log.id(), &ReplicaLogView::of(&log)),
             log,
             epoch: LeaderEpoch::NONE,
             now: WallMs(0),
@@ -71,10 +71,10 @@ impl FutureLog {
 
     /// Copies the next records before `end`, or truncates the copy if the log was truncated. Returns the number of
     /// copied bytes. `None` = the copy is complete up to `end`.
-    pub(crate) fn copy_some(&mut self, from: &Partition, end: Offset) -> Result<Option<usize>, CopyError> {
+    pub(crate) fn copy_some(&mut self, from: &Partition, end: Offset) -> Result<Option<usize>, MoveError> {
         // The first access to a log reads its files, which must not happen under the partition's lock.
         from.log().preload()?;
-        let Some(epoch) = from.copy_epoch() else {
+        let Some(epoch) = from.move_epoch() else {
             return Ok(Some(0));
         };
         let Some((reply, records)) = from.read_for_copy(&self.position(epoch)?, end)? else {
@@ -82,7 +82,7 @@ impl FutureLog {
         };
         let (is_missing, bytes) = (reply.body != ReplyBody::Empty, records.len());
         // The log may have been truncated since.
-        let Some(epoch) = from.copy_epoch() else {
+        let Some(epoch) = from.move_epoch() else {
             return Ok(Some(0));
         };
         (self.epoch, self.now) = (epoch, from.clock().wall());
@@ -91,23 +91,23 @@ impl FutureLog {
     }
 
     /// Adds the start of a leader epoch that has no records yet.
-    pub(crate) fn assign_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), CopyError> {
+    pub(crate) fn assign_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), MoveError> {
         self.log.mutate(Mutation::AssignEpoch(epoch))?;
         self.step(Event::LogAdvanced)
     }
 
-    fn position(&mut self, epoch: LeaderEpoch) -> Result<FetchPosition, CopyError> {
+    fn position(&mut self, epoch: LeaderEpoch) -> Result<FetchPosition, MoveError> {
         self.epoch = epoch;
         let position = self.copy.position(&ReplicaLogView::of(&self.log), epoch);
-        position.ok_or_else(|| CopyError::Unusable("it takes no records".to_owned()))
+        position.ok_or_else(|| MoveError::Unusable("it takes no records".to_owned()))
     }
 
-    fn apply_reply(&mut self, reply: FetchReply, records: Bytes) -> Result<(), CopyError> {
+    fn apply_reply(&mut self, reply: FetchReply, records: Bytes) -> Result<(), MoveError> {
         self.fetched = records;
         self.step(Event::FetchReply(reply))
     }
 
-    fn step(&mut self, event: Event) -> Result<(), CopyError> {
+    fn step(&mut self, event: Event) -> Result<(), MoveError> {
         step_and_carry_out(
             self,
             event,
@@ -124,7 +124,7 @@ impl FutureLog {
     }
 
     /// Returns the event that follows for the copy's replica.
-    fn carry_out(&mut self, effect: &Effect) -> Result<Option<Event>, CopyError> {
+    fn carry_out(&mut self, effect: &Effect) -> Result<Option<Event>, MoveError> {
         let mutation = match effect {
             Effect::AppendRecords { .. } => return self.append().map(|()| Some(Event::LogMutated)),
             Effect::AdvanceLogStart { to } => {
@@ -133,8 +133,8 @@ impl FutureLog {
             }
             Effect::TruncateTo { to } => Mutation::TruncateTo(*to),
             Effect::RestartAt { start } => Mutation::RestartAt(*start),
-            Effect::Quarantine { alarm } => return Err(CopyError::Unusable(alarm.to_string())),
-            Effect::RetryFetch { .. } => return Err(CopyError::Read("its records are damaged".to_owned())),
+            Effect::Quarantine { alarm } => return Err(MoveError::Unusable(alarm.to_string())),
+            Effect::RetryFetch { .. } => return Err(MoveError::Read("its records are damaged".to_owned())),
             // `position` returns the position instead.
             _ => return Ok(None),
         };
@@ -143,7 +143,7 @@ impl FutureLog {
     }
 
     /// If the disk is full, the records are read again later.
-    fn append(&mut self) -> Result<(), CopyError> {
+    fn append(&mut self) -> Result<(), MoveError> {
         let records = std::mem::take(&mut self.fetched);
         let Some(found) = check_records(&records) else {
             return Ok(());
@@ -164,9 +164,9 @@ impl FutureLog {
 }
 
 impl Partition {
-    /// See [`CopiedLog::epoch`](strom_replication::CopiedLog::epoch).
-    fn copy_epoch(&self) -> Option<LeaderEpoch> {
-        self.inner.lock().copied_log.epoch()
+    /// See [`MovingLog::epoch`](strom_replication::MovingLog::epoch).
+    fn move_epoch(&self) -> Option<LeaderEpoch> {
+        self.inner.lock().moving_log.epoch()
     }
 
     /// Answers a copy's position with records before `end`. `None` = the log has changed, and the copy sends a new
@@ -175,12 +175,12 @@ impl Partition {
         &self,
         position: &FetchPosition,
         end: Offset,
-    ) -> Result<Option<(FetchReply, Bytes)>, CopyError> {
+    ) -> Result<Option<(FetchReply, Bytes)>, MoveError> {
         let log = self.log();
         let inner = self.inner.lock();
         let high_watermark = inner.replica.high_watermark();
         let answer = inner
-            .copied_log
+            .moving_log
             .answer(&inner.view(&log), high_watermark, position)?;
         drop(inner);
         let (Some(reply), from) = (answer, position.fetch_offset) else {
@@ -192,32 +192,32 @@ impl Partition {
         match log.read(from, CHUNK_BYTES, end, true) {
             Ok(chunk) => Ok(Some((with_records(reply, &chunk.records), chunk.records))),
             Err(ReadError::OffsetOutOfRange { .. }) => Ok(None),
-            Err(error) => Err(CopyError::Read(error.to_string())),
+            Err(error) => Err(MoveError::Read(error.to_string())),
         }
     }
 
     /// Copies the last records and replaces the log with the copy, if few enough are missing. From then on nothing is
     /// acknowledged until [`finish_switch`](Self::finish_switch).
-    pub(crate) fn switch_log(&self, copy: &mut FutureLog) -> Result<CopyState, CopyError> {
+    pub(crate) fn switch_log(&self, copy: &mut FutureLog) -> Result<MoveState, MoveError> {
         let mut inner = self.inner.lock();
         let log = self.log.load_full();
         let mut left = SWITCH_BYTES_MAX;
         while copy.log.log_end_offset() < log.log_end_offset() {
-            let Some(epoch) = inner.copied_log.epoch() else {
-                return Ok(CopyState::Incomplete);
+            let Some(epoch) = inner.moving_log.epoch() else {
+                return Ok(MoveState::Incomplete);
             };
             let position = copy.position(epoch)?;
-            let answer = inner.copied_log.answer(&inner.view(&log), 0, &position)?;
+            let answer = inner.moving_log.answer(&inner.view(&log), 0, &position)?;
             let Some(reply) = answer.filter(|reply| reply.body == ReplyBody::Empty) else {
-                return Ok(CopyState::Incomplete);
+                return Ok(MoveState::Incomplete);
             };
             let tail = log.read_tail(position.fetch_offset, left, log.log_end_offset(), true);
-            let tail = tail.map_err(|error| CopyError::Read(error.to_string()))?;
+            let tail = tail.map_err(|error| MoveError::Read(error.to_string()))?;
             let is_next = |tail: &TailChunk| {
                 tail.base_offset >= position.fetch_offset && (1..=left).contains(&tail.size_bytes)
             };
             let Some(tail) = tail.filter(is_next) else {
-                return Ok(CopyState::Incomplete);
+                return Ok(MoveState::Incomplete);
             };
             left -= tail.size_bytes;
             let records = tail.pieces.concat().into();
@@ -229,12 +229,12 @@ impl Partition {
             copy.apply_reply(with_records(reply, &records), records)?;
         }
         let state = inner
-            .copied_log
+            .moving_log
             .compare(&inner.view(&log), &ReplicaLogView::of(&copy.log))?;
-        if state == CopyState::Complete {
+        if state == MoveState::Complete {
             copy.log.set_config(log.config());
             let durable = inner.replica.log_position().durable;
-            inner.copied_log.replaced_by_copy(durable);
+            inner.moving_log.replaced_by_copy(durable);
             self.log.store(copy.log.clone());
         }
         Ok(state)
@@ -243,7 +243,7 @@ impl Partition {
     /// Call this when the new log is as durable as the old one was.
     pub(crate) fn finish_switch(&self) {
         let mut inner = self.inner.lock();
-        inner.copied_log.copy_is_durable();
+        inner.moving_log.copy_is_durable();
         self.step_locked(&mut inner, Event::LogAdvanced);
         self.complete_acks(&mut inner);
     }

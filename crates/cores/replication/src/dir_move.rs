@@ -25,7 +25,7 @@ const COPY: BrokerId = BrokerId(1);
 
 /// How complete a copy is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum CopyState {
+pub enum MoveState {
     Incomplete,
     /// The copy has all records, but lacks the start of the current leader epoch, which has no records yet.
     LacksEpoch(LeaderEpoch),
@@ -35,7 +35,7 @@ pub enum CopyState {
 
 /// The state that a replica keeps while its log is copied. Protected by the partition's lock.
 #[derive(Debug, Default)]
-pub struct CopiedLog {
+pub struct MovingLog {
     /// The number of log changes in progress, except for changes of the log start offset.
     changes: usize,
     /// The number of truncations.
@@ -45,7 +45,7 @@ pub struct CopiedLog {
     durable_limit: Option<Offset>,
 }
 
-impl CopiedLog {
+impl MovingLog {
     /// A change of the log was requested. A truncation removes the records from `cut` on.
     pub fn begin_change(&mut self, cut: Option<Offset>) {
         self.changes += 1;
@@ -106,13 +106,13 @@ impl CopiedLog {
     }
 
     /// Compares the current state of both logs.
-    pub fn compare(&self, log: &dyn LogView, copy: &dyn LogView) -> Result<CopyState, LogUnreadable> {
+    pub fn compare(&self, log: &dyn LogView, copy: &dyn LogView) -> Result<MoveState, LogUnreadable> {
         let has_same_extent = log.log_start() == copy.log_start() && log.log_end() == copy.log_end();
         let is_prefix = check_prefix(log, copy.latest_epoch(), copy.log_end())? == PrefixCheck::Shared;
         Ok(match self.epoch().is_some() && has_same_extent && is_prefix {
-            false => CopyState::Incomplete,
-            true if copy.latest_epoch() < log.latest_epoch() => CopyState::LacksEpoch(log.latest_epoch()),
-            true => CopyState::Complete,
+            false => MoveState::Incomplete,
+            true if copy.latest_epoch() < log.latest_epoch() => MoveState::LacksEpoch(log.latest_epoch()),
+            true => MoveState::Complete,
         })
     }
 
@@ -133,19 +133,19 @@ impl CopiedLog {
 }
 
 /// The state machine of the copy: a replica whose leader is the log.
-pub struct LogCopy {
+pub struct DirMove {
     replica: Replica,
 }
 
-impl LogCopy {
+impl DirMove {
     pub fn new(partition: TopicIdPartition, copy: &dyn LogView) -> Self {
         let config = ReplicaConfig::new(partition, COPY, BrokerEpoch(0));
-        LogCopy {
+        DirMove {
             replica: Replica::new(config, copy, 0),
         }
     }
 
-    /// The position to copy from. Here and in [`step`](Self::step), `epoch` is the current [`CopiedLog::epoch`].
+    /// The position to copy from. Here and in [`step`](Self::step), `epoch` is the current [`MovingLog::epoch`].
     pub fn position(&mut self, copy: &dyn LogView, epoch: LeaderEpoch) -> Option<FetchPosition> {
         self.follow(copy, epoch);
         self.replica.fetch_position().map(|(_, position)| position)
@@ -213,9 +213,9 @@ mod tests {
 
     struct Move {
         log: ToyLog,
-        source: CopiedLog,
+        source: MovingLog,
         copy: ToyLog,
-        core: LogCopy,
+        core: DirMove,
     }
 
     impl Move {
@@ -223,8 +223,8 @@ mod tests {
             let copy = ToyLog::default();
             Move {
                 log,
-                source: CopiedLog::default(),
-                core: LogCopy::new(KEY, &copy),
+                source: MovingLog::default(),
+                core: DirMove::new(KEY, &copy),
                 copy,
             }
         }
@@ -279,13 +279,13 @@ mod tests {
             }
         }
 
-        fn state(&self) -> CopyState {
+        fn state(&self) -> MoveState {
             self.source.compare(&self.log, &self.copy).unwrap()
         }
 
         fn complete(&mut self) {
             for _ in 0..20 {
-                if let CopyState::LacksEpoch(epoch) = self.state() {
+                if let MoveState::LacksEpoch(epoch) = self.state() {
                     self.copy.assign_epoch(epoch, self.copy.end());
                     let own = self.source.epoch().unwrap();
                     self.core.step(&self.copy, own, Event::LogAdvanced);
@@ -293,7 +293,7 @@ mod tests {
                 let read = self.read();
                 self.take(read);
             }
-            assert_eq!(self.state(), CopyState::Complete);
+            assert_eq!(self.state(), MoveState::Complete);
             assert_eq!(
                 (&self.log.records, &self.log.epochs),
                 (&self.copy.records, &self.copy.epochs)
@@ -316,7 +316,7 @@ mod tests {
         moved.complete();
         // The number of records stays the same, so both logs end at the same offset.
         moved.replace_end(8, 7, 2);
-        assert_eq!(moved.state(), CopyState::Incomplete);
+        assert_eq!(moved.state(), MoveState::Incomplete);
         moved.complete();
     }
 
@@ -353,7 +353,7 @@ mod tests {
 
     #[test]
     fn a_new_log_counts_as_durable_only_as_far_as_the_old_one() {
-        let mut source = CopiedLog::default();
+        let mut source = MovingLog::default();
         source.replaced_by_copy(100);
         assert_eq!((source.durable_limit(), source.epoch()), (Some(100), None));
         source.begin_change(None);
