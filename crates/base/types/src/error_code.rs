@@ -181,6 +181,10 @@ error_codes! {
     Overloaded = 1002, "OVERLOADED", true;
 }
 
+/// The error for a producer whose records are in the log but will not be acknowledged, so they may survive. Clients
+/// interpret other errors, such as NOT_LEADER_OR_FOLLOWER, as "not written".
+pub const OUTCOME_UNKNOWN: ErrorCode = ErrorCode::RequestTimedOut;
+
 impl ErrorCode {
     /// Kafka's 16-bit code; `None` for Strom's own codes.
     pub fn kafka_code(self) -> Option<i16> {

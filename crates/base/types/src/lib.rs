@@ -19,7 +19,7 @@ pub use coordinator::{
     client_error, coordinator_partition, is_internal_topic, java_hash,
 };
 pub use epochs::{BrokerEpoch, LeaderEpoch, MetadataOffset, PartitionEpoch};
-pub use error_code::{ErrorCode, UnknownErrorCode};
+pub use error_code::{ErrorCode, OUTCOME_UNKNOWN, UnknownErrorCode};
 pub use identity::{Identity, Role, UnknownIdentity};
 pub use ids::{
     BrokerId, DirectoryIndex, NodeId, ProducerEpoch, ProducerId, TopicId, TopicIdPartition, kafka_uuid,

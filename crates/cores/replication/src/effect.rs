@@ -87,7 +87,7 @@ pub enum Effect {
     /// Leader: accept appends from now on, with this epoch in their batches.
     LeaderReady { epoch: LeaderEpoch },
     /// Fail all requests that wait for an acknowledgement or for data of an earlier leadership. Producers get
-    /// [`crate::OUTCOME_UNKNOWN`], because their records may or may not survive.
+    /// [`strom_types::OUTCOME_UNKNOWN`], because their records may or may not survive.
     FailWaiters,
     /// The high watermark of a leader or follower advanced: complete waiting requests. The checkpoint can be written
     /// later.

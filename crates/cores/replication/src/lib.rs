@@ -11,7 +11,6 @@ mod leader;
 mod lease;
 mod log_view;
 mod metadata;
-mod mirror;
 mod query;
 mod replica;
 mod replica_core;
@@ -35,12 +34,7 @@ pub use event::{
 pub use lease::{Lease, TimeWithLease};
 pub use log_view::{EpochEnd, EpochStart, LogPosition, LogUnreadable, LogView, RemoteEnd};
 pub use metadata::{BrokerState, IsrMember, PartitionState, RecoveryState, ReplicaConfig};
-pub use mirror::{
-    BatchIdentity, CopyPosition, ForwardOutcome, ForwardedWrite, LATE_WRITE_MAX, MirrorCopy, MirrorEffect,
-    MirrorFailure, MirrorGoal, MirrorRules, MirrorStatus, MirrorWait, ReverseCopy, ReverseEnd, ReverseReply,
-    ReverseRequest, SourceExtent, SourceLeader, SourceRecords, SourceSequences, WriteQueue, WriteRoute,
-};
-pub use query::{AckWait, Acks, AcksState, FetchBounds, OUTCOME_UNKNOWN};
+pub use query::{AckWait, Acks, AcksState, FetchBounds};
 pub use replica::Replica;
 pub use role::RoleKind;
 pub use rules::Rules;

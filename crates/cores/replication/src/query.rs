@@ -1,7 +1,7 @@
 //! The queries of the data path: admission of requests, acknowledgement of appends, bounds of reads. They are cheap and
 //! change nothing.
 
-use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, Offset, TopicIdPartition};
+use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset, TopicIdPartition};
 
 use crate::divergence::{PrefixCheck, check_prefix};
 use crate::event::FetchPosition;
@@ -34,10 +34,6 @@ impl TryFrom<i16> for Acks {
         }
     }
 }
-
-/// The error for a producer whose records are in the log but will not be acknowledged, so they may survive. Clients
-/// interpret other errors, such as NOT_LEADER_OR_FOLLOWER, as "not written".
-pub const OUTCOME_UNKNOWN: ErrorCode = ErrorCode::RequestTimedOut;
 
 /// An append that waits for its acknowledgement.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

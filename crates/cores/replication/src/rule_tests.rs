@@ -12,7 +12,8 @@ mod tiered;
 use std::time::Duration;
 
 use strom_types::{
-    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Mono, Offset, PartitionEpoch, TopicId, TopicIdPartition,
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset, PartitionEpoch, TopicId,
+    TopicIdPartition,
 };
 
 use crate::toy_log::ToyLog;

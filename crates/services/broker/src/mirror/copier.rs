@@ -20,7 +20,7 @@ use futures::{FutureExt, StreamExt};
 use strom_kafka_client::{Client, Connection, Deadline, KafkaError};
 use strom_kafka_codec::messages::MetadataResponse;
 use strom_locks::Mutex;
-use strom_replication::MirrorFailure;
+use strom_mirror::MirrorFailure;
 use strom_types::{MetadataOffset, Mono, TopicIdPartition};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::sleep;

@@ -1,8 +1,8 @@
 //! Checks the records that a source returns, before they are appended.
 
 use bytes::Bytes;
+use strom_mirror::{BatchIdentity, MirrorFailure};
 use strom_records::{BatchHeader, BatchIter, HeaderError};
-use strom_replication::{BatchIdentity, MirrorFailure};
 use strom_types::Offset;
 
 use crate::partition::{OFFSET_MAX, batch_identity};

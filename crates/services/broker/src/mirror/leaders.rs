@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use strom_kafka_codec::messages::MetadataResponse;
 use strom_kafka_codec::messages::metadata_response::MetadataResponseTopic;
-use strom_replication::SourceLeader;
+use strom_mirror::SourceLeader;
 use strom_types::{ErrorCode, Mono};
 
 /// A topic counts as deleted if it has been missing for this long, since a new broker may not know it yet.

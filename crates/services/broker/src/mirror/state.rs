@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use strom_locks::Mutex;
 use strom_metadata::{Image, MirrorImage, NameFilter};
+use strom_mirror::MirrorStatus;
 use strom_proto::v1;
-use strom_replication::MirrorStatus;
 use strom_types::TopicIdPartition;
 
 use super::gate::GroupGate;

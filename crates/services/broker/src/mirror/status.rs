@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use strom_mirror::MirrorStatus;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_replication::MirrorStatus;
 use strom_types::{Offset, TopicIdPartition};
 
 #[derive(Clone, Debug)]

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use strom_log::{
     AppendError, AppendInfo, FollowerAppend, Log, Mutation, ProducerState, ReadError, append_copied, skip_to,
 };
+use strom_mirror::{BatchIdentity, CopyPosition};
 use strom_records::{Batch, BatchHeader, BatchIter, ControlMarker, MarkerKind};
-use strom_replication::{Acks, BatchIdentity, CopyPosition, Event, RoleKind};
+use strom_replication::{Acks, Event, RoleKind};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 use thiserror::Error;
 

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use strom_locks::MutexGuard;
 use strom_log::{AppendInfo, offset_of_batch};
+use strom_mirror::WriteQueue;
 use strom_records::{BatchHeader, as_produced};
-use strom_replication::{AckWait, Acks, OUTCOME_UNKNOWN, WriteQueue};
-use strom_types::{ErrorCode, LeaderEpoch, ProducerBatch};
+use strom_replication::{AckWait, Acks};
+use strom_types::{ErrorCode, LeaderEpoch, OUTCOME_UNKNOWN, ProducerBatch};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{Ack, Inner, MirrorLog, MirrorRole, Partition, ValidatedBatch, Wake};

@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use strom_log::AppendInfo;
-use strom_replication::{AckWait, Acks, AcksState, OUTCOME_UNKNOWN};
-use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, Offset};
+use strom_replication::{AckWait, Acks, AcksState};
+use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset};
 use tokio::sync::oneshot;
 
 /// The outcome of an append.

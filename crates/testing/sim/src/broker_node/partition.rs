@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use strom_replication::{
-    AckWait, Acks, AcksState, Effect, Event, FetchAnswer, MovingLog, OUTCOME_UNKNOWN, Replica, SendProgress,
+    AckWait, Acks, AcksState, Effect, Event, FetchAnswer, MovingLog, Replica, SendProgress,
     step_and_carry_out,
 };
-use strom_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Mono, Offset, TopicIdPartition};
+use strom_types::{
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset, TopicIdPartition,
+};
 
 use super::BrokerNode;
 use super::dir_moves::{CopiedView, RunningMove};

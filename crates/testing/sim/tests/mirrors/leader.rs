@@ -1,11 +1,11 @@
 //! One leadership of the mirrored partition: drives the production cores as a broker does.
 
-use strom_replication::{
+use strom_mirror::{
     CopyPosition, ForwardOutcome, LATE_WRITE_MAX, MirrorCopy, MirrorEffect, MirrorGoal, MirrorRules,
-    OUTCOME_UNKNOWN, ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest, SourceExtent, SourceLeader,
-    SourceRecords, SourceSequences, WriteQueue, WriteRoute,
+    ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest, SourceExtent, SourceLeader, SourceRecords,
+    SourceSequences, WriteQueue, WriteRoute,
 };
-use strom_types::{ErrorCode, Mono, Offset, ProducerBatch};
+use strom_types::{ErrorCode, Mono, OUTCOME_UNKNOWN, Offset, ProducerBatch};
 
 use crate::log::{Batch, Log};
 use crate::producers::Write;

@@ -1,6 +1,6 @@
 //! A partition's log in either cluster, with Kafka's checks of idempotent producers.
 
-use strom_replication::BatchIdentity;
+use strom_mirror::BatchIdentity;
 use strom_types::{ErrorCode, Offset, ProducerBatch};
 
 /// The number of a producer's batches that Kafka remembers.

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strom_datadriven::Random;
-use strom_replication::{MirrorRules, OUTCOME_UNKNOWN};
-use strom_types::Mono;
+use strom_mirror::MirrorRules;
+use strom_types::{Mono, OUTCOME_UNKNOWN};
 
 use leader::{Leader, Replicas, State};
 use log::Batch;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use strom_datadriven::Random;
-use strom_replication::ForwardedWrite;
+use strom_mirror::ForwardedWrite;
 use strom_types::{ErrorCode, Mono, Offset, ProducerBatch};
 
 use crate::log::{Batch, Log};

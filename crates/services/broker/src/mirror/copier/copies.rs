@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_metadata::{Image, MirrorPartitionState};
-use strom_replication::{BatchIdentity, MirrorEffect, MirrorGoal};
+use strom_mirror::{BatchIdentity, MirrorEffect, MirrorGoal};
 use strom_types::{LeaderEpoch, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;

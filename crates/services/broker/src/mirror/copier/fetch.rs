@@ -10,7 +10,7 @@ use strom_kafka_codec::messages::fetch_request::{FetchPartition, FetchTopic};
 use strom_kafka_codec::messages::fetch_response::PartitionData;
 use strom_kafka_codec::messages::{FetchRequest, FetchResponse};
 use strom_locks::Mutex;
-use strom_replication::{SourceExtent, SourceLeader, SourceRecords};
+use strom_mirror::{SourceExtent, SourceLeader, SourceRecords};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use tokio::task::yield_now;
 

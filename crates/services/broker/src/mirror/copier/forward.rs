@@ -1,8 +1,8 @@
 //! Forwards clients' writes to the source.
 
 use strom_log::AppendInfo;
-use strom_replication::{ForwardOutcome, ForwardedWrite, OUTCOME_UNKNOWN, WriteRoute};
-use strom_types::{ErrorCode, LeaderEpoch, TopicIdPartition};
+use strom_mirror::{ForwardOutcome, ForwardedWrite, WriteRoute};
+use strom_types::{ErrorCode, LeaderEpoch, OUTCOME_UNKNOWN, TopicIdPartition};
 
 use super::super::producer::{SourceAppend, SourceProducer, SourceWriteError};
 use super::{Copier, Reply};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strom_kafka_client::offsets::{EARLIEST, Offsets};
 use strom_kafka_client::topics::PartitionView;
 use strom_kafka_client::{Client, TopicView};
-use strom_replication::{SourceExtent, SourceLeader};
+use strom_mirror::{SourceExtent, SourceLeader};
 use strom_types::TopicIdPartition;
 use uuid::Uuid;
 

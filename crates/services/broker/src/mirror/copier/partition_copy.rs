@@ -6,10 +6,10 @@ use std::time::Duration;
 use strom_kafka_client::TopicPartition;
 use strom_locks::Mutex;
 use strom_metadata::MirrorPartitionState;
-use strom_records::with_leader_epoch;
-use strom_replication::{
+use strom_mirror::{
     BatchIdentity, CopyPosition, LATE_WRITE_MAX, MirrorCopy, MirrorGoal, ReverseCopy, SourceSequences,
 };
+use strom_records::with_leader_epoch;
 use strom_types::{LeaderEpoch, Mono, Offset};
 
 use super::super::fetched_batches::FetchedBatches;

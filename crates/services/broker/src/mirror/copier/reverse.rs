@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strom_metadata::MirrorPartitionState;
-use strom_replication::{ReverseEnd, ReverseReply};
+use strom_mirror::{ReverseEnd, ReverseReply};
 use strom_types::{LeaderEpoch, TopicIdPartition};
 use tracing::{info, warn};
 

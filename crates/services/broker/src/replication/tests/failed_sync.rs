@@ -1,7 +1,7 @@
 //! Disks whose syncs fail. Such a directory is not used again until the broker restarts.
 
-use strom_replication::{Acks, OUTCOME_UNKNOWN, RoleKind};
-use strom_types::ErrorCode;
+use strom_replication::{Acks, RoleKind};
+use strom_types::{ErrorCode, OUTCOME_UNKNOWN};
 
 use super::cluster::{Cluster, Settings, eventually};
 use super::writing::Writer;

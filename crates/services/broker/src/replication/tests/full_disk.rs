@@ -1,7 +1,7 @@
 //! Full disks: the errors that clients get, and the recovery when there is free space again.
 
-use strom_replication::{Acks, OUTCOME_UNKNOWN, RoleKind};
-use strom_types::ErrorCode;
+use strom_replication::{Acks, RoleKind};
+use strom_types::{ErrorCode, OUTCOME_UNKNOWN};
 
 use super::cluster::{Cluster, Settings, eventually};
 use super::writing::Writer;

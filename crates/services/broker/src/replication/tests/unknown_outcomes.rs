@@ -2,7 +2,8 @@
 //! open.
 
 use strom_proto::v1::{RemoveTopicRecord, metadata_record::Record};
-use strom_replication::{Acks, Event, OUTCOME_UNKNOWN};
+use strom_replication::{Acks, Event};
+use strom_types::OUTCOME_UNKNOWN;
 
 use super::cluster::{Cluster, Settings, key};
 use super::writing::Writer;

@@ -5,30 +5,23 @@
 //! effects.
 
 mod forwarding;
-mod identity;
 mod promotion;
 mod reverse;
-mod rules;
-mod source_sequences;
 mod status;
 mod switch;
 #[cfg(test)]
 mod tests;
-mod write_queue;
 
 use std::time::Duration;
 
 use strom_types::{Mono, Offset};
 
 pub use forwarding::{ForwardOutcome, ForwardedWrite, WriteRoute};
-pub use identity::BatchIdentity;
 pub use reverse::{ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest};
-pub use rules::Rules as MirrorRules;
-pub use source_sequences::SourceSequences;
 pub use status::{MirrorFailure, MirrorStatus, MirrorWait};
 pub use switch::LATE_WRITE_MAX;
-pub use write_queue::WriteQueue;
 
+use crate::{BatchIdentity, MirrorRules};
 use forwarding::Forwarding;
 use promotion::Promotion;
 
@@ -41,9 +34,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const TRANSACTION_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the source of a promoted partition is checked for late records.
 const WATCH_INTERVAL: Duration = Duration::from_secs(30);
-
-/// Limit of batches that are sent to the source without waiting for its answers.
-const PIPELINE_MAX: usize = 64;
 
 /// What the operator wants of the copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

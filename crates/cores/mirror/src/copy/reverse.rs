@@ -12,8 +12,9 @@ use strom_types::{Mono, Offset};
 use super::switch::{LATE_WRITE_MAX, Switch};
 use super::{
     CONFIRM_AFTER, CopyPosition, MirrorFailure, MirrorRules, MirrorStatus, MirrorWait, PAUSE_MAX, PAUSE_MIN,
-    PIPELINE_MAX, SourceExtent, WATCH_INTERVAL,
+    SourceExtent, WATCH_INTERVAL,
 };
+use crate::write_queue::PIPELINE_MAX;
 
 /// A revert holds clients' writes only if the source had all records this recently.
 const REVERT_LAG_MAX: Duration = Duration::from_millis(400);

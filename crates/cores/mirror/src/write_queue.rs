@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use strom_types::{ErrorCode, FailedBatch, ProducerBatch, ProducerId, leaves_gap};
+use strom_types::{ErrorCode, FailedBatch, OUTCOME_UNKNOWN, ProducerBatch, ProducerId, leaves_gap};
 
-use super::{MirrorRules, PIPELINE_MAX};
-use crate::OUTCOME_UNKNOWN;
+use crate::MirrorRules;
+
+/// Limit of batches that are sent to the source without waiting for its answers.
+pub(crate) const PIPELINE_MAX: usize = 64;
 
 /// Limit of failed batches. A producer that never retries leaves its entry behind.
 const FAILED_MAX: usize = 10_000;
