@@ -24,13 +24,14 @@ mod restore_point;
 mod retention;
 mod ticks;
 mod transactions;
+mod unified_log;
+mod validator;
 mod verification;
 mod waiters;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use arc_swap::ArcSwap;
 use bytes::Bytes;
 use strom_config::TopicConfig;
 use strom_locks::{Mutex, MutexGuard};
@@ -47,20 +48,19 @@ pub(crate) use mirror_log::{MirrorLog, batch_identity};
 pub(crate) use mirror_writes::WaitingWrite;
 pub(crate) use offsets::OffsetLookup;
 pub(crate) use produce::{ProduceError, ProduceOptions, ValidatedBatch};
-pub(crate) use read::{FetchedPartition, PartitionRead, ReadBounds, Reader, Source, WakeAt};
-pub(crate) use remote::{begin_at_remote_end, read_for_upload};
+pub(crate) use read::{ReadBounds, Reader, Source, WakeAt};
 pub(crate) use remote_records::{RemoteOutcome, RemoteRecords};
 pub(crate) use replicate::{FollowerRecords, FollowerStream};
-pub(crate) use restore_point::{HeldEnd, led_high_watermark, tombstone_retention};
-pub(crate) use retention::check_retention;
+pub(crate) use restore_point::HeldEnd;
 pub(crate) use ticks::TICK;
 pub(crate) use transactions::{JoiningPartitions, PartitionJoin, TransactionCoordinators, TxnMarker};
+pub(crate) use unified_log::{FetchedPartition, PartitionRead, UnifiedLog};
 pub(crate) use verification::VerificationGuard;
 pub(crate) use waiters::{Ack, AckResult, AckSink, AckTimes, Deletion, FetchWaiters, Wake};
 
 use crate::broker_context::{BrokerContext, PartitionEvent};
 use crate::metrics::Traffic;
-use crate::remote_log::{RemotePartition, remote_mode};
+use crate::remote_log::remote_mode;
 use compaction_holds::CompactionHolds;
 use last_markers::LastMarkers;
 use log_view::ReplicaLogView;
@@ -74,12 +74,10 @@ use waiters::{AckWaiters, DeletionWaiters};
 pub(crate) struct Partition {
     key: TopicIdPartition,
     topic: Arc<str>,
-    /// Replaced under the lock when the replica moves to another directory.
-    log: ArcSwap<Log>,
+    log: UnifiedLog,
     is_moving: AtomicBool,
     context: Arc<BrokerContext>,
     traffic: Arc<Traffic>,
-    remote: RemotePartition,
     compaction_holds: Arc<CompactionHolds>,
     inner: Mutex<Inner>,
 }
@@ -130,7 +128,7 @@ impl Partition {
         let key = config.partition;
         let checkpointed = context.high_watermark_checkpoint(key);
         let replica = Replica::new(config, &ReplicaLogView::of(&log), checkpointed);
-        let remote = RemotePartition::new(&topic_config);
+        let log = UnifiedLog::new(log, &topic_config);
         let inner = Inner {
             replica,
             config: topic_config,
@@ -153,12 +151,11 @@ impl Partition {
         };
         Arc::new(Partition {
             key,
-            log: ArcSwap::new(log),
+            log,
             is_moving: AtomicBool::new(false),
             traffic: context.metrics().traffic_of(&topic),
             topic,
             context,
-            remote,
             compaction_holds: Arc::default(),
             inner: Mutex::new(inner),
         })
@@ -183,8 +180,13 @@ impl Partition {
         count(self.context.metrics().traffic());
     }
 
+    /// The local log.
     pub(crate) fn log(&self) -> Arc<Log> {
-        self.log.load_full()
+        Arc::clone(&self.log.local())
+    }
+
+    pub(crate) fn unified_log(&self) -> &UnifiedLog {
+        &self.log
     }
 
     pub(crate) fn clock(&self) -> &Clock {
@@ -224,14 +226,14 @@ impl Partition {
     /// here.
     pub(crate) fn log_stalled(&self) {
         let mut inner = self.inner.lock();
-        let written = self.log.load().written_offset();
+        let written = self.log.local().written_offset();
         inner.acks.fail_from(written);
     }
 
     pub(crate) fn set_config(&self, config: Arc<TopicConfig>) {
         let mut inner = self.inner.lock();
         let modes = [&inner.config, &config].map(|config| remote_mode(config));
-        self.remote.set_config(&config);
+        self.log.remote().set_config(&config);
         inner.config = config;
         if modes != [None; 2] {
             self.context
@@ -289,7 +291,7 @@ impl Partition {
     /// it, which does not mean that the log is damaged.
     fn ensure_log_loaded(&self, inner: &mut Inner) -> bool {
         if !inner.is_log_loaded {
-            let loaded = self.log.load().preload();
+            let loaded = self.log.local().preload();
             if loaded.as_ref().is_err_and(LogError::is_resource_shortage) {
                 return false;
             }

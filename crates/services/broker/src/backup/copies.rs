@@ -16,7 +16,7 @@ use tracing::{info, warn};
 use super::error::BackupError;
 use super::increments::{IncrementsObject, RecordRange};
 use super::{Backup, BackupStore};
-use crate::partition::{CompactionHold, Partition, led_high_watermark};
+use crate::partition::{CompactionHold, Partition};
 
 /// Logs that are copied at the same time.
 const COPIES_MAX: usize = 2;
@@ -113,7 +113,9 @@ impl Backup {
 
     async fn copy(&self, store: &BackupStore, job: &CopyJob) -> Result<FullLogUpload, BackupError> {
         let partition = &job.partition;
-        let leads = led_high_watermark(partition).is_some_and(|(epoch, _)| epoch == job.leader_epoch);
+        let leads = partition
+            .led_high_watermark()
+            .is_some_and(|(epoch, _)| epoch == job.leader_epoch);
         if !leads {
             return Err(BackupError::LeadershipLost {
                 topic: partition.topic().to_string(),

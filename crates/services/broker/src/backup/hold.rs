@@ -50,7 +50,7 @@ impl Backup {
             let led = image.partitions().filter(|(_, state)| state.leader == Some(id));
             let ends = led.filter_map(|(key, _)| {
                 let partition = partitions.get(key)?;
-                Some((key, HeldEnd::of(&partition)?))
+                Some((key, partition.held_end()?))
             });
             ends.collect()
         };

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::Backup;
 use super::error::BackupError;
-use crate::partition::{Partition, read_for_upload};
+use crate::partition::Partition;
 
 /// Records of one partition, which the broker has led in this epoch.
 pub(super) struct RecordRange {
@@ -103,6 +103,6 @@ async fn read_piece(
     indexer: SegmentIndexer,
     upload: Upload,
 ) -> Result<(SegmentIndexer, Bytes), BackupError> {
-    let read = move || read_for_upload(&partition, indexer, upload.end_offset);
+    let read = move || partition.read_for_upload(indexer, upload.end_offset);
     join(spawn_blocking(read)).await
 }

@@ -21,7 +21,6 @@ use super::hold::HeldPartitions;
 use super::increments::{IncrementsObject, RecordRange};
 use super::plans::{NextPoint, Plans};
 use super::{Backup, BackupStore, LedProgress};
-use crate::partition::led_high_watermark;
 
 /// Time limit for a request to the object store with its retries.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
@@ -208,7 +207,7 @@ impl Backup {
             let partition = &planned.partition;
             loop {
                 let (topic, number) = (partition.topic(), partition.key().partition);
-                let led = led_high_watermark(partition);
+                let led = partition.led_high_watermark();
                 let led = led.filter(|(epoch, _)| *epoch == planned.held.leader_epoch);
                 let (_, high_watermark) = led.ok_or_else(|| BackupError::LeadershipLost {
                     topic: topic.to_string(),

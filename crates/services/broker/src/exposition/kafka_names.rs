@@ -286,7 +286,7 @@ const SIZES: &[ReplicaRow] = &[
 
 const OF_REPLICAS: &[ReplicaRow] = &[
     ("kafka_log_log_logstartoffset", "Log start offset", |replica| {
-        replica.partition.log_start_offset().ok()
+        replica.partition.unified_log().log_start_offset().ok()
     }),
     ("kafka_log_log_logendoffset", "Log end offset", |replica| {
         Some(replica.log.end)
@@ -333,7 +333,7 @@ const OF_REPLICAS: &[ReplicaRow] = &[
             replica
                 .led
                 .as_ref()
-                .and(replica.partition.log_start_offset().ok())
+                .and(replica.partition.unified_log().log_start_offset().ok())
         },
     ),
 ];

@@ -128,10 +128,11 @@ impl BrokerControl for Control {
             let until = Instant::now() + NEXT_TIMESTAMPS_MAX;
             let answer = |(want, remote): (&v1::ListOffsetsPartition, Result<_, ErrorCode>)| {
                 let partition = this.partition(want.key.as_ref())?;
-                let mut found = offset_lookup(&request, want).find(&partition, remote?)?;
+                let mut found = partition.list_offset(offset_lookup(&request, want), remote?)?;
                 if let Some(from) = want.read_from.filter(|_| Instant::now() < until) {
                     let remote = this.broker.remote_reads().timestamp_at(&partition, from);
-                    found.timestamp = remote.unwrap_or_else(|| partition.next_timestamp(from, found.offset));
+                    found.timestamp =
+                        remote.unwrap_or_else(|| partition.unified_log().next_timestamp(from, found.offset));
                 }
                 Ok::<_, ErrorCode>(found)
             };

@@ -213,8 +213,18 @@ fn next_write(
     sequences: &mut SourceSequences,
 ) -> Result<ReverseWrite, ReverseReply> {
     let markers = |end: Offset| Ok(ReverseWrite::Markers(offset..end.min(offset + MARKERS_MAX)));
-    let start = log.partition.log_start_offset().map_err(unreadable)?;
-    if log.partition.is_only_remote(offset).map_err(unreadable)? || start - offset > DELETED_MAX {
+    let start = log
+        .partition
+        .unified_log()
+        .log_start_offset()
+        .map_err(unreadable)?;
+    if log
+        .partition
+        .unified_log()
+        .is_only_remote(offset)
+        .map_err(unreadable)?
+        || start - offset > DELETED_MAX
+    {
         return Err(ReverseReply::Unusable(MirrorFailure::Removed { offset }));
     }
     if offset < start {

@@ -14,67 +14,63 @@ impl Partition {
     /// partition's lock. The caller waits for the followers and for the object store with the returned [`Deletion`].
     pub(crate) fn delete_records(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
         self.inner.lock().mirror.check_own()?;
-        delete_before(self, offset)
+        self.delete_before(offset)
     }
 
     /// The same for a copy whose source has deleted the records before `offset`.
     pub(crate) fn delete_copied_records(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
         let end = self.inner.lock().replica.deletable_end();
-        delete_before(self, offset.clamp(0, end.max(0)))
+        self.delete_before(offset.clamp(0, end.max(0)))
     }
-}
 
-fn delete_before(partition: &Partition, offset: Offset) -> Result<Deletion, ErrorCode> {
-    let offset = begin_deletion(partition, offset)?;
-    let start = match partition.log.load().log_start_offset() {
-        start if start < offset => partition.log.load().wait_for_log_start(),
-        start => Ok(start),
-    };
-    let mut inner = partition.inner.lock();
-    partition.step_locked(&mut inner, Event::LogAdvanced);
-    inner
-        .replica
-        .admit_fetch(partition.context.now_with_lease(), None)?;
-    if start.map_err(|error| error.code())? < offset {
-        // Another leader's records have replaced the end of this log, so nothing was deleted.
-        return Err(ErrorCode::NotLeaderOrFollower);
-    }
-    let (_, epoch) = inner.replica.leader();
-    let deletion = inner.deletions.push(offset, epoch);
-    inner.complete_deletions(&partition.remote);
-    Ok(deletion)
-}
-
-/// Begins to move the log start offset under the partition's lock, so that a later truncation takes it into
-/// account.
-fn begin_deletion(partition: &Partition, offset: Offset) -> Result<Offset, ErrorCode> {
-    let inner = partition.inner.lock();
-    inner
-        .replica
-        .admit_fetch(partition.context.now_with_lease(), None)?;
-    // As in Kafka (`deleteRecordsOnLeader`), records of a log that is only compacted cannot be deleted by offset.
-    let policy = inner.config.cleanup_policy;
-    if policy.compact && !policy.delete {
-        return Err(ErrorCode::PolicyViolation);
-    }
-    let high_watermark = inner.replica.deletable_end();
-    let offset = if offset == -1 { high_watermark } else { offset };
-    if !(0..=high_watermark).contains(&offset) {
-        return Err(ErrorCode::OffsetOutOfRange);
-    }
-    if partition.remote.deleted_end() < offset {
-        if !inner.config.remote_log.is_readable() {
-            return Err(ErrorCode::KafkaStorageError);
+    fn delete_before(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
+        let offset = self.begin_deletion(offset)?;
+        let start = match self.log.local().log_start_offset() {
+            start if start < offset => self.log.local().wait_for_log_start(),
+            start => Ok(start),
+        };
+        let mut inner = self.inner.lock();
+        self.step_locked(&mut inner, Event::LogAdvanced);
+        inner.replica.admit_fetch(self.context.now_with_lease(), None)?;
+        if start.map_err(|error| error.code())? < offset {
+            // Another leader's records have replaced the end of this log, so nothing was deleted.
+            return Err(ErrorCode::NotLeaderOrFollower);
         }
-        partition.context.emit(PartitionEvent::RecordsDeleted {
-            key: partition.key,
-            before: offset,
-        });
+        let (_, epoch) = inner.replica.leader();
+        let deletion = inner.deletions.push(offset, epoch);
+        inner.complete_deletions(self.log.remote());
+        Ok(deletion)
     }
-    if offset > partition.log.load().log_start_offset() {
-        partition.log.load().begin(Mutation::AdvanceStart(offset));
+
+    /// Begins to move the log start offset under the partition's lock, so that a later truncation takes it into
+    /// account.
+    fn begin_deletion(&self, offset: Offset) -> Result<Offset, ErrorCode> {
+        let inner = self.inner.lock();
+        inner.replica.admit_fetch(self.context.now_with_lease(), None)?;
+        // As in Kafka (`deleteRecordsOnLeader`), records of a log that is only compacted cannot be deleted by offset.
+        let policy = inner.config.cleanup_policy;
+        if policy.compact && !policy.delete {
+            return Err(ErrorCode::PolicyViolation);
+        }
+        let high_watermark = inner.replica.deletable_end();
+        let offset = if offset == -1 { high_watermark } else { offset };
+        if !(0..=high_watermark).contains(&offset) {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        if self.log.remote().deleted_end() < offset {
+            if !inner.config.remote_log.is_readable() {
+                return Err(ErrorCode::KafkaStorageError);
+            }
+            self.context.emit(PartitionEvent::RecordsDeleted {
+                key: self.key,
+                before: offset,
+            });
+        }
+        if offset > self.log.local().log_start_offset() {
+            self.log.local().begin(Mutation::AdvanceStart(offset));
+        }
+        Ok(offset)
     }
-    Ok(offset)
 }
 
 impl Inner {

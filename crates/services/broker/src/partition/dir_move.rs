@@ -11,9 +11,9 @@ use strom_replication::{
 };
 use strom_types::{LeaderEpoch, Offset, WallMs};
 
-use super::Partition;
 use super::fetched_records::check_records;
 use super::log_view::ReplicaLogView;
+use super::{Inner, Partition};
 
 /// Bytes to read at a time.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -94,6 +94,40 @@ impl FutureLog {
     pub(crate) fn assign_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), MoveError> {
         self.log.mutate(Mutation::AssignEpoch(epoch))?;
         self.step(Event::LogAdvanced)
+    }
+
+    /// Copies the last records from memory under the partition's lock, if few enough are missing.
+    fn catch_up(&mut self, log: &Log, inner: &Inner) -> Result<MoveState, MoveError> {
+        let mut left = SWITCH_BYTES_MAX;
+        while self.log.log_end_offset() < log.log_end_offset() {
+            let Some(epoch) = inner.moving_log.epoch() else {
+                return Ok(MoveState::Incomplete);
+            };
+            let position = self.position(epoch)?;
+            let answer = inner.moving_log.answer(&inner.view(log), 0, &position)?;
+            let Some(reply) = answer.filter(|reply| reply.body == ReplyBody::Empty) else {
+                return Ok(MoveState::Incomplete);
+            };
+            let tail = log.read_tail(position.fetch_offset, left, log.log_end_offset(), true);
+            let tail = tail.map_err(|error| MoveError::Read(error.to_string()))?;
+            let is_next = |tail: &TailChunk| {
+                tail.base_offset >= position.fetch_offset && (1..=left).contains(&tail.size_bytes)
+            };
+            let Some(tail) = tail.filter(is_next) else {
+                return Ok(MoveState::Incomplete);
+            };
+            left -= tail.size_bytes;
+            let records = tail.pieces.concat().into();
+            // Setting a new log start offset would need a sync.
+            let reply = FetchReply {
+                log_start: 0,
+                ..reply
+            };
+            self.apply_reply(with_records(reply, &records), records)?;
+        }
+        Ok(inner
+            .moving_log
+            .compare(&inner.view(log), &ReplicaLogView::of(&self.log))?)
     }
 
     fn position(&mut self, epoch: LeaderEpoch) -> Result<FetchPosition, MoveError> {
@@ -200,42 +234,13 @@ impl Partition {
     /// acknowledged until [`finish_switch`](Self::finish_switch).
     pub(crate) fn switch_log(&self, copy: &mut FutureLog) -> Result<MoveState, MoveError> {
         let mut inner = self.inner.lock();
-        let log = self.log.load_full();
-        let mut left = SWITCH_BYTES_MAX;
-        while copy.log.log_end_offset() < log.log_end_offset() {
-            let Some(epoch) = inner.moving_log.epoch() else {
-                return Ok(MoveState::Incomplete);
-            };
-            let position = copy.position(epoch)?;
-            let answer = inner.moving_log.answer(&inner.view(&log), 0, &position)?;
-            let Some(reply) = answer.filter(|reply| reply.body == ReplyBody::Empty) else {
-                return Ok(MoveState::Incomplete);
-            };
-            let tail = log.read_tail(position.fetch_offset, left, log.log_end_offset(), true);
-            let tail = tail.map_err(|error| MoveError::Read(error.to_string()))?;
-            let is_next = |tail: &TailChunk| {
-                tail.base_offset >= position.fetch_offset && (1..=left).contains(&tail.size_bytes)
-            };
-            let Some(tail) = tail.filter(is_next) else {
-                return Ok(MoveState::Incomplete);
-            };
-            left -= tail.size_bytes;
-            let records = tail.pieces.concat().into();
-            // Setting a new log start offset would need a sync.
-            let reply = FetchReply {
-                log_start: 0,
-                ..reply
-            };
-            copy.apply_reply(with_records(reply, &records), records)?;
-        }
-        let state = inner
-            .moving_log
-            .compare(&inner.view(&log), &ReplicaLogView::of(&copy.log))?;
+        let log = self.log();
+        let state = copy.catch_up(&log, &inner)?;
         if state == MoveState::Complete {
             copy.log.set_config(log.config());
             let durable = inner.replica.log_position().durable;
             inner.moving_log.replaced_by_copy(durable);
-            self.log.store(copy.log.clone());
+            self.log.replace_local(copy.log.clone());
         }
         Ok(state)
     }

@@ -8,7 +8,6 @@ use strom_replication::{Alarm, Effect, Event, step_and_carry_out};
 use strom_types::{ErrorCode, Offset};
 use tracing::{error, info, warn};
 
-use super::remote::adopt_remote_producers;
 use super::{Inner, Partition};
 use crate::broker_context::PartitionEvent;
 
@@ -31,14 +30,20 @@ impl Partition {
 
     fn step_once(&self, inner: &mut MutexGuard<'_, Inner>, event: Event) -> Vec<Effect> {
         let mut effects = Vec::new();
-        let log = self.log.load();
-        let view = inner.view(&log).with_remote(&self.remote);
+        let log = self.log.local();
+        let view = inner.view(&log).with_remote(self.log.remote());
         inner
             .replica
             .step(self.now_with_lease(), &view, event, &mut effects);
-        self.wake_followers(inner);
-        self.schedule_tick(inner);
-        inner.complete_deletions(&self.remote);
+        let Inner {
+            replica,
+            followers,
+            ticks,
+            ..
+        } = &mut **inner;
+        followers.wake(replica);
+        ticks.schedule(replica, self.key, self.context.tick_queue());
+        inner.complete_deletions(self.log.remote());
         effects
     }
 
@@ -58,7 +63,7 @@ impl Partition {
                 inner.wake_fetches();
                 inner.verifications.clear();
                 inner.last_markers.clear();
-                self.remote.end_leadership();
+                self.log.remote().end_leadership();
                 self.context.emit(PartitionEvent::LeadershipEnded {
                     key: self.key,
                     topic: self.topic.clone(),
@@ -67,7 +72,7 @@ impl Partition {
             Effect::HighWatermarkAdvanced { high_watermark } => {
                 self.complete_acks(inner);
                 inner.fetches.advance(high_watermark);
-                let stable = self.known_last_stable_offset(high_watermark);
+                let stable = self.log.known_last_stable_offset(high_watermark);
                 inner.committed_fetches.advance(stable);
                 self.context.high_watermark_advanced();
             }
@@ -111,7 +116,7 @@ impl Partition {
             Effect::AssignEpochStart { epoch, .. } => self.mutate_log(inner, &Mutation::AssignEpoch(*epoch)),
             Effect::AppendRecords { .. } => self.append_fetched(inner),
             Effect::TruncateTo { to } => {
-                let log_end = self.log.load().log_end_offset();
+                let log_end = self.log.local().log_end_offset();
                 if *to < log_end {
                     info!(topic = %self.topic, partition = self.key.partition, to, log_end, "truncating the log to the leader's");
                 }
@@ -121,7 +126,7 @@ impl Partition {
             Effect::AdvanceLogStart { to } => self.mutate_log(inner, &Mutation::AdvanceStart(*to)),
             Effect::Quarantine { alarm } => {
                 self.raise(alarm, "a replica is out of service; its files are kept");
-                if self.log.load().quarantined().is_some() {
+                if self.log.local().quarantined().is_some() {
                     self.context
                         .damaged_logs()
                         .add(self.key, inner.replica.leader().1);
@@ -141,7 +146,7 @@ impl Partition {
     /// [`log_mutated`](Self::log_mutated) reports its completion, and the replica does not change its role before
     /// that.
     pub(super) fn mutate_log(&self, inner: &mut Inner, mutation: &Mutation) -> Option<Event> {
-        let outcome = self.log.load().begin(mutation.clone());
+        let outcome = self.log.local().begin(mutation.clone());
         if outcome.is_none() && delays_move(mutation) {
             let cut = match mutation {
                 Mutation::TruncateTo(end) | Mutation::RestartAt(end) => Some(*end),
@@ -155,9 +160,9 @@ impl Partition {
     /// Call this when a mutation of the log is durable or has failed.
     pub(crate) fn log_mutated(&self, done: &CompletedMutation) {
         // A replica that was removed and added again has a new log.
-        if Arc::ptr_eq(&self.log.load(), &done.log) {
+        if Arc::ptr_eq(&self.log.local(), &done.log) {
             if let (Mutation::RestartAt(_), Ok(start)) = (&done.mutation, &done.outcome) {
-                adopt_remote_producers(self, *start);
+                self.adopt_remote_producers(*start);
             }
             let mut inner = self.inner.lock();
             if delays_move(&done.mutation) {
@@ -177,7 +182,7 @@ impl Partition {
             Mutation::AssignEpoch(epoch) => return Event::EpochStartPersisted { epoch: *epoch },
             Mutation::AdvanceStart(_) => return Event::LogAdvanced,
             Mutation::TruncateTo(_) | Mutation::RestartAt(_) => {}
-            Mutation::AppendAcrossStart { records, .. } if end > self.log.load().log_start_offset() => {
+            Mutation::AppendAcrossStart { records, .. } if end > self.log.local().log_start_offset() => {
                 self.context.metrics().replicated_in(records.len());
             }
             // Nothing was appended, so the same records are fetched again later.

@@ -1,12 +1,11 @@
 //! A partition that is a copy of one in another cluster. Until it is promoted, only the mirror writes to it.
 
-use strom_log::{Log, last_batch_of};
+use strom_log::Log;
 use strom_metadata::{MirrorPartitionState, Mirrors};
 use strom_records::BatchHeader;
 use strom_types::{ErrorCode, Offset, TopicIdPartition};
 
 use super::Partition;
-use super::mirror_writes::release_writes;
 
 /// How a partition belongs to a mirror.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -61,7 +60,9 @@ impl MirrorRole {
         }
         // A producer of the source cluster had the same id. The log could mistake this batch for a duplicate. With this
         // error, the producer continues with a new epoch.
-        let known = last_batch_of(log, header.producer_id).map_err(|error| error.code())?;
+        let known = log
+            .last_batch_of(header.producer_id)
+            .map_err(|error| error.code())?;
         match known {
             Some((epoch, last)) if epoch == header.producer_epoch && last < promoted => {
                 Err(ErrorCode::UnknownProducerId)
@@ -84,7 +85,7 @@ impl Partition {
     pub(crate) fn set_mirror_role(&self, role: MirrorRole) {
         let mut inner = self.inner.lock();
         if std::mem::replace(&mut inner.mirror, role) != role {
-            release_writes(self, inner);
+            self.release_writes(inner);
         }
     }
 

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use strom_log::{
-    AppendError, AppendInfo, FollowerAppend, Log, Mutation, ProducerState, ReadError, append_copied, skip_to,
-};
+use strom_log::{AppendError, AppendInfo, FollowerAppend, Log, Mutation, ProducerState, ReadError};
 use strom_mirror::{BatchIdentity, CopyPosition};
 use strom_records::{Batch, BatchHeader, BatchIter, ControlMarker, MarkerKind};
 use strom_replication::{Acks, Event, RoleKind};
@@ -54,13 +52,13 @@ impl MirrorLog<'_> {
     pub(crate) fn position(&self) -> Option<CopyPosition> {
         let inner = self.partition.inner.lock();
         let leads = inner.replica.role() == RoleKind::Leader && inner.replica.leader().1 == self.leader_epoch;
-        let log = self.partition.log.load();
+        let log = self.partition.log.local();
         let high_watermark = inner.replica.high_watermark();
         leads.then(|| CopyPosition {
             start: log.log_start_offset(),
             end: log.log_end_offset(),
             high_watermark,
-            stable_end: self.partition.known_last_stable_offset(high_watermark),
+            stable_end: self.partition.log.known_last_stable_offset(high_watermark),
             has_open_transaction: log.oldest_transaction().is_some(),
         })
     }
@@ -68,7 +66,7 @@ impl MirrorLog<'_> {
     /// Wakes `wake` once the high watermark has reached the log's current end.
     pub(crate) fn wake_when_replicated(&self, wake: &Arc<dyn Wake>) {
         let at = WakeAt {
-            offset: self.partition.log.load().log_end_offset() - 1,
+            offset: self.partition.log.local().log_end_offset() - 1,
             always: false,
             wake,
         };
@@ -136,13 +134,13 @@ impl MirrorLog<'_> {
 
     /// Appends batches of the source at their own offsets. They must have the epoch of this leadership.
     pub(crate) fn append(&self, records: &Bytes) -> Result<(), MirrorAppendError> {
-        let appended = self.write(|log, by| append_copied(log, records, by));
+        let appended = self.write(|log, by| log.append_copied(records, by));
         appended.inspect(|()| self.partition.context.metrics().replicated_in(records.len()))
     }
 
     /// Moves the log's end to an offset before which the source has no records.
     pub(crate) fn skip_to(&self, offset: Offset) -> Result<(), MirrorAppendError> {
-        self.write(|log, by| skip_to(log, offset, by))
+        self.write(|log, by| log.skip_to(offset, by))
     }
 
     fn write(
@@ -155,7 +153,7 @@ impl MirrorLog<'_> {
             leader_epoch: self.admit(&inner)?,
             now: partition.context.clock().wall(),
         };
-        let appended = append(&partition.log.load(), by);
+        let appended = append(&partition.log.local(), by);
         if appended.is_ok() {
             partition.step_locked(&mut inner, Event::LogAdvanced);
             self.await_copied_writes(&mut inner);
@@ -185,14 +183,14 @@ impl MirrorLog<'_> {
             return;
         }
         let start = source_start.min(inner.replica.deletable_end());
-        if partition.remote.deleted_end() < start {
+        if partition.log.remote().deleted_end() < start {
             partition.context.emit(PartitionEvent::RecordsDeleted {
                 key: partition.key,
                 before: start,
             });
         }
-        if start > partition.log.load().log_start_offset() {
-            partition.log.load().begin(Mutation::AdvanceStart(start));
+        if start > partition.log.local().log_start_offset() {
+            partition.log.local().begin(Mutation::AdvanceStart(start));
         }
     }
 
@@ -201,7 +199,7 @@ impl MirrorLog<'_> {
         let partition = self.partition;
         let states = partition
             .log
-            .load()
+            .local()
             .producer_states()
             .map_err(AppendError::from)?;
         let open = states

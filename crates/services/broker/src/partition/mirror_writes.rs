@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use strom_locks::MutexGuard;
-use strom_log::{AppendInfo, offset_of_batch};
+use strom_log::AppendInfo;
 use strom_mirror::WriteQueue;
 use strom_records::{BatchHeader, as_produced};
 use strom_replication::{AckWait, Acks};
@@ -90,7 +90,7 @@ impl Inner {
         writes.is_some_and(|writes| writes.is_held && writes.leader_epoch == self.replica.leader().1)
     }
 
-    /// Whether clients' batches go to [`defer_write`] instead of the log.
+    /// Whether clients' batches go to [`Partition::defer_write`] instead of the log.
     pub(super) fn defers_writes(&self) -> bool {
         self.mirror == MirrorRole::Forwarding || self.holds_writes()
     }
@@ -105,75 +105,77 @@ impl Inner {
     }
 }
 
-/// Adds a batch to the waiting writes. `Err` = it was rejected, and `ack` is not completed.
-pub(super) fn defer_write(
-    partition: &Partition,
-    inner: &mut Inner,
-    batch: ValidatedBatch,
-    ack: Ack,
-) -> Result<(), ErrorCode> {
-    let leader_epoch = inner
-        .replica
-        .admit_produce(partition.now_with_lease(), Acks::All, None)?;
-    let header = batch.batch.header;
-    if header.is_transactional() {
-        // Its records, markers and offsets must all be in one cluster.
-        return Err(ErrorCode::ConcurrentTransactions);
-    }
-    if inner.mirror.is_mirroring() {
-        check_producer_id(&header)?;
-    }
-    let writes = inner
-        .writes_in(leader_epoch)
-        .filter(|writes| !writes.queue.is_full());
-    let writes = writes.ok_or(TRY_AGAIN)?;
-    let bytes = u32::try_from(header.total_len() + size_of::<WaitingWrite>());
-    let bytes = bytes.map_or(COUNTED_BYTES_MAX, |len| len.min(COUNTED_BYTES_MAX));
-    let memory = Arc::clone(&writes.memory).try_acquire_many_owned(bytes);
-    let write = WaitingWrite {
-        batch,
-        ack,
-        _memory: memory.map_err(|_| TRY_AGAIN)?,
-    };
-    writes.queue.push(header.producer_batch(), write);
-    writes.wake.wake();
-    Ok(())
-}
-
-/// Ends a hold. Unless the partition is a copy, the waiting writes are appended before any new one.
-pub(super) fn release_writes(partition: &Partition, mut inner: MutexGuard<'_, Inner>) {
-    let (is_mirroring, (_, leader_epoch)) = (inner.mirror.is_mirroring(), inner.replica.leader());
-    let Some(writes) = &mut inner.mirror_writes else {
-        return;
-    };
-    writes.is_held = false;
-    if is_mirroring {
-        return;
-    }
-    let is_of_earlier_leader = writes.leader_epoch != leader_epoch;
-    for write in writes.queue.take_all() {
-        let (producer, ack) = (write.producer(), write.ack.clone());
-        let appended = match is_of_earlier_leader {
-            true => Err(ErrorCode::NotLeaderOrFollower),
-            false => append_waiting(partition, &mut inner, write),
-        };
-        if let (Err(code), Some(writes)) = (appended, &mut inner.mirror_writes) {
-            writes.queue.fail(producer, code);
-            ack.complete(Err(code));
+impl Partition {
+    /// Adds a batch to the waiting writes. `Err` = it was rejected, and `ack` is not completed.
+    pub(super) fn defer_write(
+        &self,
+        inner: &mut Inner,
+        batch: ValidatedBatch,
+        ack: Ack,
+    ) -> Result<(), ErrorCode> {
+        let leader_epoch = inner
+            .replica
+            .admit_produce(self.now_with_lease(), Acks::All, None)?;
+        let header = batch.batch.header;
+        if header.is_transactional() {
+            // Its records, markers and offsets must all be in one cluster.
+            return Err(ErrorCode::ConcurrentTransactions);
         }
+        if inner.mirror.is_mirroring() {
+            check_producer_id(&header)?;
+        }
+        let writes = inner
+            .writes_in(leader_epoch)
+            .filter(|writes| !writes.queue.is_full());
+        let writes = writes.ok_or(TRY_AGAIN)?;
+        let bytes = u32::try_from(header.total_len() + size_of::<WaitingWrite>());
+        let bytes = bytes.map_or(COUNTED_BYTES_MAX, |len| len.min(COUNTED_BYTES_MAX));
+        let memory = Arc::clone(&writes.memory).try_acquire_many_owned(bytes);
+        let write = WaitingWrite {
+            batch,
+            ack,
+            _memory: memory.map_err(|_| TRY_AGAIN)?,
+        };
+        writes.queue.push(header.producer_batch(), write);
+        writes.wake.wake();
+        Ok(())
     }
-    drop(inner);
-    partition.stop_if_damaged();
-}
 
-fn append_waiting(
-    partition: &Partition,
-    inner: &mut MutexGuard<'_, Inner>,
-    write: WaitingWrite,
-) -> Result<(), ErrorCode> {
-    inner.check_write_order(&write.batch.batch.header)?;
-    let appended = partition.admit_and_append(inner, write.batch, write.ack)?;
-    appended.map(drop).map_err(|error| error.code())
+    /// Ends a hold. Unless the partition is a copy, the waiting writes are appended before any new one.
+    pub(super) fn release_writes(&self, mut inner: MutexGuard<'_, Inner>) {
+        let (is_mirroring, (_, leader_epoch)) = (inner.mirror.is_mirroring(), inner.replica.leader());
+        let Some(writes) = &mut inner.mirror_writes else {
+            return;
+        };
+        writes.is_held = false;
+        if is_mirroring {
+            return;
+        }
+        let is_of_earlier_leader = writes.leader_epoch != leader_epoch;
+        for write in writes.queue.take_all() {
+            let (producer, ack) = (write.producer(), write.ack.clone());
+            let appended = match is_of_earlier_leader {
+                true => Err(ErrorCode::NotLeaderOrFollower),
+                false => self.append_waiting(&mut inner, write),
+            };
+            if let (Err(code), Some(writes)) = (appended, &mut inner.mirror_writes) {
+                writes.queue.fail(producer, code);
+                ack.complete(Err(code));
+            }
+        }
+        drop(inner);
+        self.stop_if_damaged();
+    }
+
+    fn append_waiting(
+        &self,
+        inner: &mut MutexGuard<'_, Inner>,
+        write: WaitingWrite,
+    ) -> Result<(), ErrorCode> {
+        inner.check_write_order(&write.batch.batch.header)?;
+        let appended = self.admit_and_append(inner, write.batch, write.ack)?;
+        appended.map(drop).map_err(|error| error.code())
+    }
 }
 
 impl MirrorLog<'_> {
@@ -211,7 +213,7 @@ impl MirrorLog<'_> {
         let is_promoted = matches!(inner.mirror, MirrorRole::Promoted(_));
         match inner.writes_in(self.leader_epoch) {
             Some(writes) if holds => writes.is_held = is_promoted,
-            Some(writes) if writes.is_held => release_writes(self.partition, inner),
+            Some(writes) if writes.is_held => self.partition.release_writes(inner),
             _ => {}
         }
     }
@@ -277,7 +279,7 @@ impl MirrorLog<'_> {
     /// Call this when the copy has grown. A copied write is acknowledged like any other: when all in-sync replicas have
     /// it. So it survives the loss of the source, and a deposed leader cannot acknowledge it.
     pub(super) fn await_copied_writes(&self, inner: &mut MutexGuard<'_, Inner>) {
-        let (partition, log) = (self.partition, self.partition.log.load());
+        let (partition, log) = (self.partition, self.partition.log.local());
         let Some(writes) = inner.writes_in(self.leader_epoch) else {
             return;
         };
@@ -286,7 +288,10 @@ impl MirrorLog<'_> {
         for (write, info) in Vec::from_iter(copied) {
             let header = &write.batch.batch.header;
             // After an unclean leader election at the source, the copy may have other records there.
-            let is_there = || offset_of_batch(&log, header).is_ok_and(|at| at == Some(info.last_offset));
+            let is_there = || {
+                log.offset_of_batch(header)
+                    .is_ok_and(|at| at == Some(info.last_offset))
+            };
             match !header.has_producer_id() || is_there() {
                 true => found.push((write, info)),
                 false => writes.fail(write, OUTCOME_UNKNOWN),

@@ -1,25 +1,17 @@
 //! Produce: validates a batch without the partition's lock, then appends it under the lock.
 
 use bytes::Bytes;
-use strom_config::{Compression as ConfigCompression, TimestampType, TopicConfig};
+use strom_config::{TimestampType, TopicConfig};
 use strom_locks::MutexGuard;
 use strom_log::{AppendError, AppendInfo, LeaderAppend};
-use strom_records::{
-    Batch, BatchHeader, Codec, Compression, CompressionError, InvalidBatch, MAX_DECOMPRESSED_BYTES,
-    ProducePolicy, ReceivedBatch, RecordError, validate_produce,
-};
+use strom_records::{Batch, BatchHeader, InvalidBatch, ReceivedBatch};
 use strom_replication::{AckWait, Acks, AcksState, Event};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs, is_internal_topic};
 
-use super::mirror_writes::defer_write;
 use super::transactions::{InTransaction, PartitionJoin};
+use super::validator::BatchValidator;
 use super::verification::VerificationGuard;
 use super::{Ack, Inner, Partition};
-
-/// Validating an uncompressed batch of this size takes one or two milliseconds.
-const SHORT_BATCH_BYTES: usize = 2 << 20;
-/// The same for a compressed batch, both before and after decompression.
-const SHORT_COMPRESSED_BYTES: usize = 64 << 10;
 
 /// Options of a produce request that apply to all its partitions.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +29,18 @@ pub(crate) struct ValidatedBatch {
 }
 
 impl ValidatedBatch {
+    pub(super) fn new(batch: Batch, options: ProduceOptions, now: WallMs, config: &TopicConfig) -> Self {
+        let joins = options.transaction.filter(|_| batch.header.is_transactional());
+        let options = AppendOptions {
+            acks: options.acks,
+            leader_epoch: None,
+            now,
+            log_append_time: config.timestamp_type == TimestampType::LogAppendTime,
+            transaction: joins.map(|joins| InTransaction { joins, guard: None }),
+        };
+        ValidatedBatch { batch, options }
+    }
+
     /// `None` for a batch that is not part of a transaction.
     pub(super) fn transactional_header(&self) -> Option<&BatchHeader> {
         self.options.transaction.map(|_| &self.batch.header)
@@ -58,22 +62,8 @@ impl Partition {
         received: &ReceivedBatch,
         options: ProduceOptions,
     ) -> Option<Result<ValidatedBatch, ProduceError>> {
-        let config = self.config();
-        let short_bytes = if received.is_compressed() {
-            SHORT_COMPRESSED_BYTES
-        } else {
-            SHORT_BATCH_BYTES
-        };
-        let is_short = received.len() <= short_bytes && config.compression == ConfigCompression::Producer;
-        if !is_short || !self.log.load().is_loaded() {
-            return None;
-        }
-        match self.validate_capped(received, options, &config, SHORT_COMPRESSED_BYTES) {
-            Err(ProduceError::Invalid(InvalidBatch::Records(RecordError::Compression(
-                CompressionError::TooLarge { .. },
-            )))) => None,
-            checked => Some(checked),
-        }
+        let is_loaded = self.log.local().is_loaded();
+        is_loaded.then(|| self.validator(options).validate_if_short(received))?
     }
 
     /// Validates a client's batch, and recompresses it if the topic is configured so. This can take a second. Also
@@ -84,39 +74,17 @@ impl Partition {
         options: ProduceOptions,
     ) -> Result<ValidatedBatch, ProduceError> {
         // If the files cannot be read, the append returns the error.
-        let _ = self.log.load().preload();
-        let config = self.config();
-        let cap = MAX_DECOMPRESSED_BYTES.max(size(config.max_message_bytes));
-        self.validate_capped(received, options, &config, cap)
+        let _ = self.log.local().preload();
+        self.validator(options).validate(received)
     }
 
-    fn validate_capped(
-        &self,
-        received: &ReceivedBatch,
-        options: ProduceOptions,
-        config: &TopicConfig,
-        decompressed_bytes_max: usize,
-    ) -> Result<ValidatedBatch, ProduceError> {
-        if is_internal_topic(&self.topic) {
-            // Only coordinators write to these topics. They would mistake a client's records for their own.
-            return Err(ErrorCode::InvalidTopicException.into());
+    fn validator(&self, options: ProduceOptions) -> BatchValidator {
+        BatchValidator {
+            config: self.config(),
+            is_internal_topic: is_internal_topic(&self.topic),
+            options,
+            now: self.clock().wall(),
         }
-        let now = self.context.clock().wall();
-        let policy = ProducePolicy {
-            decompressed_bytes_max,
-            ..policy(config, options, now)
-        };
-        let batch = validate_produce(received, &policy)?;
-        let joins = options.transaction.filter(|_| batch.header.is_transactional());
-        let log_append_time = config.timestamp_type == TimestampType::LogAppendTime;
-        let options = AppendOptions {
-            acks: options.acks,
-            leader_epoch: None,
-            now,
-            log_append_time,
-            transaction: joins.map(|joins| InTransaction { joins, guard: None }),
-        };
-        Ok(ValidatedBatch { batch, options })
     }
 
     /// Appends a validated batch. `ack` is completed once the condition of its `acks` is met. `Err` = the batch was
@@ -124,7 +92,7 @@ impl Partition {
     pub(crate) fn append_produced(&self, batch: ValidatedBatch, ack: Ack) -> Result<(), ProduceError> {
         let mut inner = self.inner.lock();
         if inner.defers_writes() {
-            return Ok(defer_write(self, &mut inner, batch, ack)?);
+            return Ok(self.defer_write(&mut inner, batch, ack)?);
         }
         inner.check_write_order(&batch.batch.header)?;
         self.append(inner, batch, ack)?;
@@ -183,10 +151,12 @@ impl Partition {
             inner
                 .replica
                 .admit_produce(self.now_with_lease(), options.acks, options.leader_epoch)?;
-        inner.mirror.admit(&self.log.load(), &batch.header)?;
+        inner.mirror.admit(&self.log.local(), &batch.header)?;
         let joining = match options.transaction {
             None => None,
-            Some(transaction) => Some(self.check_transaction(inner, &batch.header, transaction)?),
+            Some(transaction) => {
+                Some(transaction.check(&batch.header, &self.log.local(), &inner.verifications)?)
+            }
         };
         let appended = self.append_locked(inner, leader_epoch, batch, options, ack);
         if let (Some(batch), Ok(info)) = (joining, &appended)
@@ -213,7 +183,7 @@ impl Partition {
             log_append_time: options.log_append_time,
         };
         let bytes = u64::try_from(batch.bytes.len()).unwrap_or(u64::MAX);
-        let mut info = self.log.load().append_batch_as_leader(batch, by)?;
+        let mut info = self.log.local().append_batch_as_leader(batch, by)?;
         info.log_start = self.remote().log_start(info.log_start).unwrap_or(-1);
         let wait = AckWait {
             acks: options.acks,
@@ -298,43 +268,4 @@ impl From<ErrorCode> for ProduceError {
 
 fn records_len(base: i64, last: i64) -> u64 {
     u64::try_from(last - base + 1).unwrap_or(0)
-}
-
-fn size(bytes: i64) -> usize {
-    usize::try_from(bytes).unwrap_or(usize::MAX)
-}
-
-fn policy(config: &TopicConfig, options: ProduceOptions, now: WallMs) -> ProducePolicy {
-    ProducePolicy {
-        max_message_bytes: size(config.max_message_bytes),
-        segment_bytes: size(config.segment_bytes),
-        timestamp_type: match config.timestamp_type {
-            TimestampType::CreateTime => strom_records::TimestampType::CreateTime,
-            TimestampType::LogAppendTime => strom_records::TimestampType::LogAppendTime,
-        },
-        timestamp_before_max_ms: config.timestamp_before_max_ms,
-        timestamp_after_max_ms: config.timestamp_after_max_ms,
-        recompress: recompress(config.compression),
-        compacted: config.cleanup_policy.compact,
-        zstd_allowed: options.zstd_allowed,
-        transactional_allowed: options.transaction.is_some(),
-        ..ProducePolicy::defaults(now)
-    }
-}
-
-fn recompress(compression: ConfigCompression) -> Option<Compression> {
-    let with = |codec, level: i32| {
-        Some(Compression {
-            codec,
-            level: (level != -1).then_some(level),
-        })
-    };
-    match compression {
-        ConfigCompression::Producer => None,
-        ConfigCompression::Uncompressed => Some(Compression::NONE),
-        ConfigCompression::Gzip { level } => with(Codec::Gzip, level),
-        ConfigCompression::Snappy => with(Codec::Snappy, -1),
-        ConfigCompression::Lz4 { level } => with(Codec::Lz4, level),
-        ConfigCompression::Zstd { level } => with(Codec::Zstd, level),
-    }
 }

@@ -15,7 +15,7 @@ const PIECE_BYTES: usize = 4 << 20;
 
 impl Partition {
     pub(crate) fn remote(&self) -> &RemotePartition {
-        &self.remote
+        self.log.remote()
     }
 
     /// The epoch in which this replica leads. `None` until it is ready.
@@ -30,56 +30,54 @@ impl Partition {
         let inner = self.inner.lock();
         let leads = inner.replica.role() == RoleKind::Leader && inner.replica.leader().1 == led.leader_epoch;
         if leads {
-            self.remote.begin_leadership(led);
+            self.log.remote().begin_leadership(led);
         }
         leads
     }
-}
 
-/// The answer to [`Effect::FindRemoteEnd`](strom_replication::Effect::FindRemoteEnd): the end of a segment in the object
-/// store, and the producers there.
-pub(crate) fn begin_at_remote_end(partition: &Partition, epoch: LeaderEpoch, found: Option<(Offset, Bytes)>) {
-    let end = found.as_ref().map(|(end, _)| *end);
-    let mut inner = partition.inner.lock();
-    inner.remote_producers = found;
-    partition.step_locked(&mut inner, Event::RemoteEndFound { epoch, end });
-}
+    /// The answer to [`Effect::FindRemoteEnd`](strom_replication::Effect::FindRemoteEnd): the end of a segment in the object
+    /// store, and the producers there.
+    pub(crate) fn begin_at_remote_end(&self, epoch: LeaderEpoch, found: Option<(Offset, Bytes)>) {
+        let end = found.as_ref().map(|(end, _)| *end);
+        let mut inner = self.inner.lock();
+        inner.remote_producers = found;
+        self.step_locked(&mut inner, Event::RemoteEndFound { epoch, end });
+    }
 
-/// Call this when the log has restarted at `start`. Without the producers, this replica could append duplicates as the
-/// leader.
-pub(super) fn adopt_remote_producers(partition: &Partition, start: Offset) {
-    let found = partition.inner.lock().remote_producers.take();
-    let Some((_, producers)) = found.filter(|(end, _)| *end == start) else {
-        return;
-    };
-    let (topic, number) = (&partition.topic, partition.key.partition);
-    match partition.log.load().tiered().adopt_producers(&producers) {
-        Ok(true) => {}
-        Ok(false) => {
-            warn!(%topic, partition = number, "the producers in the object store cannot be read");
-        }
-        Err(error) => {
-            warn!(%topic, partition = number, %error, "cannot take over the producers in the object store");
+    /// Call this when the log has restarted at `start`. Without the producers, this replica could append duplicates as the
+    /// leader.
+    pub(super) fn adopt_remote_producers(&self, start: Offset) {
+        let found = self.inner.lock().remote_producers.take();
+        let Some((_, producers)) = found.filter(|(end, _)| *end == start) else {
+            return;
+        };
+        let (topic, number) = (&self.topic, self.key.partition);
+        match self.log.local().tiered().adopt_producers(&producers) {
+            Ok(true) => {}
+            Ok(false) => {
+                warn!(%topic, partition = number, "the producers in the object store cannot be read");
+            }
+            Err(error) => {
+                warn!(%topic, partition = number, %error, "cannot take over the producers in the object store");
+            }
         }
     }
-}
 
-/// Reads and checks the next records below `end`. There are none if the log has only a gap left. Reads files.
-pub(crate) fn read_for_upload<E>(
-    partition: &Partition,
-    mut indexer: SegmentIndexer,
-    end: Offset,
-) -> Result<(SegmentIndexer, Bytes), E>
-where
-    E: From<ReadError> + From<IndexError>,
-{
-    let read = partition
-        .log()
-        .read(indexer.next_offset(), PIECE_BYTES, end, true);
-    if read.is_err() {
-        partition.stop_if_damaged();
+    /// Reads and checks the next records below `end`. There are none if the log has only a gap left. Reads files.
+    pub(crate) fn read_for_upload<E>(
+        &self,
+        mut indexer: SegmentIndexer,
+        end: Offset,
+    ) -> Result<(SegmentIndexer, Bytes), E>
+    where
+        E: From<ReadError> + From<IndexError>,
+    {
+        let read = self.log().read(indexer.next_offset(), PIECE_BYTES, end, true);
+        if read.is_err() {
+            self.stop_if_damaged();
+        }
+        let records = read?.records;
+        indexer.push(&records)?;
+        Ok((indexer, records))
     }
-    let records = read?.records;
-    indexer.push(&records)?;
-    Ok((indexer, records))
 }

@@ -8,7 +8,7 @@ use strom_locks::MutexGuard;
 use strom_log::{AppendError, FollowerAppend, LogError, Mutation, ReadError};
 use strom_records::BatchIter;
 use strom_replication::{
-    Event, FetchAnswer, FetchPosition, FetchReply, FollowerFetch, FollowerRead, ReplyBody, RoleKind,
+    Event, FetchAnswer, FetchPosition, FetchReply, FollowerFetch, FollowerRead, Replica, ReplyBody, RoleKind,
     Watermarks,
 };
 use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Offset};
@@ -39,6 +39,19 @@ pub(super) struct Followers {
     streams: Vec<Arc<dyn FollowerStream>>,
     end: Offset,
     watermarks: Watermarks,
+}
+
+impl Followers {
+    /// Wakes the streams when there is more to send. The log end can also move back between two leaderships.
+    pub(super) fn wake(&mut self, replica: &Replica) {
+        let (end, watermarks) = (replica.log_position().end, replica.watermarks());
+        if end != self.end {
+            self.streams.iter().for_each(|stream| stream.mark_records());
+        } else if watermarks != self.watermarks {
+            self.streams.iter().for_each(|stream| stream.mark_watermarks());
+        }
+        (self.end, self.watermarks) = (end, watermarks);
+    }
 }
 
 /// The records of a leader's reply, until the replica accepts or rejects them.
@@ -81,22 +94,6 @@ impl Partition {
         self.inner.lock().followers.streams.len()
     }
 
-    /// Wakes the follower streams when there is more to send. The log end can also move back between two leaderships.
-    pub(super) fn wake_followers(&self, inner: &mut MutexGuard<'_, Inner>) {
-        let end = inner.replica.log_position().end;
-        let watermarks = inner.replica.watermarks();
-        let followers = &mut inner.followers;
-        if end != followers.end {
-            followers.streams.iter().for_each(|stream| stream.mark_records());
-        } else if watermarks != followers.watermarks {
-            followers
-                .streams
-                .iter()
-                .for_each(|stream| stream.mark_watermarks());
-        }
-        (followers.end, followers.watermarks) = (end, watermarks);
-    }
-
     /// Reads about `bytes_max` bytes of records from offset `from` for a follower in `epoch`. `None` = the records
     /// are no longer in memory. Then call [`Partition::read_for_follower_from_disk`].
     pub(crate) fn read_for_follower(
@@ -113,7 +110,7 @@ impl Partition {
             return Some(FollowerRead::Nothing(watermarks));
         }
         // Reading under the lock ensures that the records belong to this leadership.
-        match self.log.load().read_tail(from, bytes_max, end, true) {
+        match self.log.local().read_tail(from, bytes_max, end, true) {
             Ok(Some(chunk)) if chunk.size_bytes > 0 => Some(FollowerRead::Records {
                 records: FollowerRecords {
                     pieces: chunk.pieces,
@@ -139,7 +136,7 @@ impl Partition {
         bytes_max: usize,
     ) -> FollowerRead<FollowerRecords> {
         let end = self.inner.lock().replica.log_position().end;
-        let read = self.log.load().read(from, bytes_max, end, true);
+        let read = self.log.local().read(from, bytes_max, end, true);
         // If this replica still leads in the same epoch, it has led without an interruption.
         let inner = self.inner.lock();
         let Some((_, watermarks)) = inner.replica.bounds_for_followers(epoch) else {
@@ -174,8 +171,9 @@ impl Partition {
         if !matches!(error, ReadError::OffsetOutOfRange { .. }) {
             warn!(topic = %self.topic, partition = self.key.partition, %error, "cannot read for a follower");
         }
+        self.stop_if_damaged();
         FollowerRead::Refused {
-            error: self.read_failed(error),
+            error: error.code(),
             log_start: watermarks.log_start,
         }
     }
@@ -247,10 +245,10 @@ impl Partition {
             leader_epoch: inner.replica.leader().1,
             now: self.context.clock().wall(),
         };
-        if base_offset < self.log.load().log_end_offset() {
+        if base_offset < self.log.local().log_end_offset() {
             return self.mutate_log(inner, &Mutation::AppendAcrossStart { records, by });
         }
-        let refused = match self.log.load().append_as_follower(&records, by) {
+        let refused = match self.log.local().append_as_follower(&records, by) {
             Ok(_) => {
                 self.context.metrics().replicated_in(records.len());
                 return Some(Event::LogMutated);

@@ -19,32 +19,32 @@ pub(crate) struct HeldEnd {
     pub(crate) compaction: Option<CompactionHold>,
 }
 
-impl HeldEnd {
+impl Partition {
     /// `None` if this replica does not lead. Call this once high watermarks stand still. It takes the partition's lock,
     /// so no step is left that began before.
-    pub(crate) fn of(partition: &Partition) -> Option<HeldEnd> {
-        let inner = partition.inner.lock();
+    pub(crate) fn held_end(&self) -> Option<HeldEnd> {
+        let inner = self.inner.lock();
         let (leader_epoch, end) = inner.replica.restore_point_end()?;
         let is_compacted = inner.config.cleanup_policy.compact;
         Some(HeldEnd {
             leader_epoch,
-            log_start: partition.log.load().log_start_offset(),
+            log_start: self.log.local().log_start_offset(),
             end,
-            compaction: is_compacted.then(|| partition.compaction_holds.hold(end)),
+            compaction: is_compacted.then(|| self.compaction_holds.hold(end)),
         })
     }
-}
 
-/// The epoch in which this replica leads, also while it still prepares to serve, and its high watermark.
-pub(crate) fn led_high_watermark(partition: &Partition) -> Option<(LeaderEpoch, Offset)> {
-    let inner = partition.inner.lock();
-    let (leader_epoch, _) = inner.replica.restore_point_end()?;
-    Some((leader_epoch, inner.replica.high_watermark()))
-}
+    /// The epoch in which this replica leads, also while it still prepares to serve, and its high watermark.
+    pub(crate) fn led_high_watermark(&self) -> Option<(LeaderEpoch, Offset)> {
+        let inner = self.inner.lock();
+        let (leader_epoch, _) = inner.replica.restore_point_end()?;
+        Some((leader_epoch, inner.replica.high_watermark()))
+    }
 
-/// How long backups need tombstones and transaction markers.
-pub(crate) fn tombstone_retention(partition: &Partition) -> Duration {
-    let backup = partition.config().backup;
-    let last = partition.context.backed_up_at().filter(|_| !backup.is_left_out);
-    TombstoneTimes::DEFAULT.retention(backup.is_enabled(), last, partition.expiry_time())
+    /// How long backups need tombstones and transaction markers.
+    pub(crate) fn tombstone_retention(&self) -> Duration {
+        let backup = self.config().backup;
+        let last = self.context.backed_up_at().filter(|_| !backup.is_left_out);
+        TombstoneTimes::DEFAULT.retention(backup.is_enabled(), last, self.expiry_time())
+    }
 }

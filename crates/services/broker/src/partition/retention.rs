@@ -2,10 +2,11 @@
 //! offset. The leader of a tiered partition deletes only local copies here. The whole log expires in the object store.
 
 use strom_config::{RemoteLogMode, TopicConfig};
-use strom_log::{LogError, Retention};
+use strom_log::{Log, LogError, Retention};
 use strom_types::{Offset, WallMs};
 
-use super::{Inner, Partition};
+use super::{Inner, Partition, UnifiedLog};
+use crate::broker_context::BrokerContext;
 
 /// A backup may delay the deletion of records for this long, until they are uploaded.
 const BACKUP_DELAY_MS: i64 = 3_600_000;
@@ -26,43 +27,32 @@ struct RetentionLimits {
     high_watermark: Offset,
 }
 
-/// Begins to move the log start offset if records are due for deletion, and returns whether they are. Otherwise it may
-/// roll the active segment of an idle log. Reads and writes files, without the partition's lock.
-pub(crate) fn check_retention(partition: &Partition, now: WallMs) -> Result<bool, LogError> {
-    let (limits, is_compacted) = {
-        let inner = partition.inner.lock();
-        let limits = RetentionLimits::of(partition, &inner);
-        (limits, inner.config.cleanup_policy.compact)
-    };
-    let log = partition.log();
-    if log.may_be_due(limits.keep, now)? {
-        if limits.needs_upload {
-            let end = limits.high_watermark;
-            log.tiered().roll_if_expired(limits.keep, end, now)?;
+impl Partition {
+    /// Begins to move the log start offset if records are due for deletion, and returns whether they are. Otherwise it
+    /// may roll the active segment of an idle log. Reads and writes files, without the partition's lock.
+    pub(crate) fn check_retention(&self, now: WallMs) -> Result<bool, LogError> {
+        let (limits, is_compacted) = {
+            let inner = self.inner.lock();
+            let limits = RetentionLimits::of(&inner, &self.log, &self.context);
+            (limits, inner.config.cleanup_policy.compact)
+        };
+        if limits.prepare(&self.log(), now)? {
+            // Checked again under the lock, since the leadership may have ended.
+            let inner = self.inner.lock();
+            let limits = RetentionLimits::of(&inner, &self.log, &self.context);
+            if limits.retain(&self.log(), now).is_some() {
+                return Ok(true);
+            }
         }
-        // Checked again under the lock, since the leadership may have ended.
-        let inner = partition.inner.lock();
-        let limits = RetentionLimits::of(partition, &inner);
-        let log = partition.log();
-        let mut start = log.retain(limits.keep, limits.end, now);
-        if let Some(keep) = limits.keep_at_most {
-            start = start.max(log.retain(keep, limits.high_watermark, now));
-        }
-        if start.is_some() {
-            return Ok(true);
-        }
+        self.log().roll_if_due(is_compacted, now)?;
+        Ok(false)
     }
-    partition.log().roll_if_due(is_compacted, now)?;
-    Ok(false)
 }
 
 impl RetentionLimits {
-    fn of(partition: &Partition, inner: &Inner) -> Self {
+    fn of(inner: &Inner, log: &UnifiedLog, context: &BrokerContext) -> Self {
         let config = &inner.config;
-        let leads = inner
-            .replica
-            .admit_fetch(partition.now_with_lease(), None)
-            .is_ok();
+        let leads = inner.replica.admit_fetch(context.now_with_lease(), None).is_ok();
         let is_tiered = config.remote_log == RemoteLogMode::Enabled;
         if !leads || !deletes_records(config, inner.mirror.is_mirroring()) {
             return RetentionLimits::default();
@@ -70,13 +60,10 @@ impl RetentionLimits {
         let high_watermark = inner.replica.deletable_end();
         let keep = retention(config, is_tiered);
         // Without these records, the backup would have a gap. But the live cluster comes first.
-        let store_works = partition
-            .context
-            .remote_storage()
-            .is_some_and(|storage| storage.works());
-        let can_wait = store_works && !partition.log.load().tiered().disk_is_full();
-        let backed_up_end = partition.remote.backed_up_end().filter(|_| can_wait);
-        let remote_end = backed_up_end.unwrap_or_else(|| partition.remote.local_deletion_end());
+        let store_works = context.remote_storage().is_some_and(|storage| storage.works());
+        let can_wait = store_works && !log.local().tiered().disk_is_full();
+        let backed_up_end = log.remote().backed_up_end().filter(|_| can_wait);
+        let remote_end = backed_up_end.unwrap_or_else(|| log.remote().local_deletion_end());
         RetentionLimits {
             keep,
             end: high_watermark.min(remote_end),
@@ -84,6 +71,23 @@ impl RetentionLimits {
             needs_upload: is_tiered || backed_up_end.is_some(),
             high_watermark,
         }
+    }
+
+    /// Whether records may be due for deletion. Reads and writes files, so that [`retain`](Self::retain) need not.
+    fn prepare(&self, log: &Log, now: WallMs) -> Result<bool, LogError> {
+        let may_be_due = log.may_be_due(self.keep, now)?;
+        if may_be_due && self.needs_upload {
+            log.tiered()
+                .roll_if_expired(self.keep, self.high_watermark, now)?;
+        }
+        Ok(may_be_due)
+    }
+
+    /// Requests the new log start offset, and returns it.
+    fn retain(&self, log: &Log, now: WallMs) -> Option<Offset> {
+        let start = log.retain(self.keep, self.end, now);
+        let overdue = |keep| log.retain(keep, self.high_watermark, now);
+        start.max(self.keep_at_most.and_then(overdue))
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use strom_replication::Event;
-use strom_types::Mono;
+use strom_replication::{Event, Replica, TimeWithLease};
+use strom_types::{Mono, TopicIdPartition};
 
 use super::{Inner, Partition};
+use crate::tick_queue::TickQueue;
 
 /// Minimum interval between two ticks of one partition.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
@@ -18,38 +19,42 @@ pub(super) struct Ticks {
     last: Mono,
 }
 
-impl Partition {
+impl Ticks {
     /// Call this after each step. Usually it changes nothing: while followers keep up, the deadline only moves
     /// further away, and it is checked when the scheduled tick fires.
-    pub(super) fn schedule_tick(&self, inner: &mut Inner) {
-        let Inner { replica, ticks, .. } = inner;
-        if replica.waits_for_lease() && !ticks.awaits_lease {
-            ticks.awaits_lease = true;
-            self.context.tick_queue().await_lease(self.key);
+    pub(super) fn schedule(&mut self, replica: &Replica, key: TopicIdPartition, queue: &TickQueue) {
+        if replica.waits_for_lease() && !self.awaits_lease {
+            self.awaits_lease = true;
+            queue.await_lease(key);
         }
-        let Some(due) = replica.next_tick().map(|due| due.max(ticks.last + TICK)) else {
+        let Some(due) = replica.next_tick().map(|due| due.max(self.last + TICK)) else {
             return;
         };
-        if ticks.next.is_none_or(|next| due < next) {
-            let before = ticks.next.replace(due);
-            self.context.tick_queue().schedule(self.key, before, due);
+        if self.next.is_none_or(|next| due < next) {
+            let before = self.next.replace(due);
+            queue.schedule(key, before, due);
         }
     }
 
+    /// Returns whether the replica has something to do.
+    fn fire(&mut self, replica: &Replica, at: TimeWithLease) -> bool {
+        self.next = self.next.filter(|next| *next > at.now);
+        self.awaits_lease = false;
+        self.last = at.now;
+        replica.next_tick().is_some_and(|due| due <= at.now)
+            || (replica.waits_for_lease() && at.lease_valid() && at.high_watermarks_move())
+    }
+}
+
+impl Partition {
     /// Call this when the tick queue has returned this partition.
     pub(crate) fn tick(&self) {
         let mut inner = self.inner.lock();
-        let at = self.now_with_lease();
         let Inner { replica, ticks, .. } = &mut *inner;
-        ticks.next = ticks.next.filter(|next| *next > at.now);
-        ticks.awaits_lease = false;
-        ticks.last = at.now;
-        let is_due = replica.next_tick().is_some_and(|due| due <= at.now)
-            || (replica.waits_for_lease() && at.lease_valid() && at.high_watermarks_move());
-        if is_due {
+        if ticks.fire(replica, self.now_with_lease()) {
             self.step_locked(&mut inner, Event::Tick);
         } else {
-            self.schedule_tick(&mut inner);
+            ticks.schedule(replica, self.key, self.context.tick_queue());
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_log::{AppendInfo, ProducerState};
+use strom_log::{AppendInfo, Log, ProducerState};
 use strom_records::{Batch, BatchHeader, ControlMarker};
 use strom_replication::{AckWait, Acks, RoleKind};
 use strom_transactions::MarkerToken;
@@ -12,7 +12,7 @@ use strom_types::{
 };
 
 use super::produce::{AppendOptions, ValidatedBatch};
-use super::verification::{EPOCH_PER_TRANSACTION, VerificationGuard};
+use super::verification::{EPOCH_PER_TRANSACTION, VerificationGuard, Verifications};
 use super::{Ack, Inner, Partition};
 
 /// How a partition is added to its producer's transaction.
@@ -51,6 +51,28 @@ pub(super) struct InTransaction {
     pub(super) guard: Option<VerificationGuard>,
 }
 
+impl InTransaction {
+    /// Rejects a batch that would begin a transaction that the coordinator has not confirmed. Call this under the
+    /// same lock as the append.
+    pub(super) fn check(
+        self,
+        header: &BatchHeader,
+        log: &Log,
+        verifications: &Verifications,
+    ) -> Result<ProducerBatch, ErrorCode> {
+        let batch = header.producer_batch().ok_or(ErrorCode::InvalidRecord)?;
+        let begins = log.begins_transaction(header);
+        if let Some(new) = begins.map_err(|error| error.code())? {
+            verifications.check(batch, self.guard)?;
+            let is_first = batch.sequence == 0 || new.knows_sequence;
+            if self.joins == PartitionJoin::ByBatch && !is_first {
+                return Err(ErrorCode::OutOfOrderSequenceNumber);
+            }
+        }
+        Ok(batch)
+    }
+}
+
 /// A marker that ends a transaction, as its coordinator sends it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TxnMarker {
@@ -65,7 +87,7 @@ pub struct TxnMarker {
 impl Partition {
     /// Whether this replica leads and its oldest open transaction has had no write for longer than `age`.
     pub(crate) fn has_transaction_older_than(&self, age: Duration) -> bool {
-        let (log, now) = (self.log.load(), self.context.clock().wall());
+        let (log, now) = (self.log.local(), self.context.clock().wall());
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
         let is_old = log
             .oldest_transaction()
@@ -76,7 +98,7 @@ impl Partition {
     /// Number of records between the last stable offset and the high watermark.
     pub(crate) fn last_stable_offset_lag(&self) -> i64 {
         let high_watermark = self.high_watermark();
-        high_watermark - self.known_last_stable_offset(high_watermark)
+        high_watermark - self.log.known_last_stable_offset(high_watermark)
     }
 
     /// Returns the guard for the verification that the batch needs before it is appended. `None` = the transaction is
@@ -85,30 +107,10 @@ impl Partition {
         let header = batch.transactional_header()?;
         let named = header.producer_batch()?;
         let mut inner = self.inner.lock();
-        let begins = self.log.load().begins_transaction(header);
+        let begins = self.log.local().begins_transaction(header);
         begins.ok()??;
         let now = self.context.clock().mono();
         Some(inner.verifications.begin(now, named))
-    }
-
-    /// Rejects a batch that would begin a transaction that the coordinator has not confirmed. Call this under the
-    /// same lock as the append.
-    pub(super) fn check_transaction(
-        &self,
-        inner: &Inner,
-        header: &BatchHeader,
-        claim: InTransaction,
-    ) -> Result<ProducerBatch, ErrorCode> {
-        let batch = header.producer_batch().ok_or(ErrorCode::InvalidRecord)?;
-        let begins = self.log.load().begins_transaction(header);
-        if let Some(new) = begins.map_err(|error| error.code())? {
-            inner.verifications.check(batch, claim.guard)?;
-            let is_first = batch.sequence == 0 || new.knows_sequence;
-            if claim.joins == PartitionJoin::ByBatch && !is_first {
-                return Err(ErrorCode::OutOfOrderSequenceNumber);
-            }
-        }
-        Ok(batch)
     }
 
     /// Appends a marker and returns its offset, or a later offset if the marker is already in the log. `ack` is
@@ -121,7 +123,7 @@ impl Partition {
         leader_epoch: Option<LeaderEpoch>,
         ack: Ack,
     ) -> Result<Offset, ErrorCode> {
-        let log = self.log.load();
+        let log = self.log.local();
         log.preload().map_err(|error| error.code())?;
         let now = self.context.clock().wall();
         let batch = marker
@@ -134,7 +136,7 @@ impl Partition {
         let leader_epoch = inner
             .replica
             .admit_produce(self.now_with_lease(), Acks::All, leader_epoch)?;
-        let known = self.log.load().producer_state(marker.producer_id);
+        let known = self.log.local().producer_state(marker.producer_id);
         let known = known.map_err(|error| error.code())?;
         if inner.holds_writes() {
             // The coordinator sends it again.
@@ -143,7 +145,7 @@ impl Partition {
         let is_needless = inner.mirror.is_marker_needless(marker.token.is_some())?;
         if is_needless || marker.is_written(known)? || is_for_earlier_transaction(&inner, marker, known) {
             // The marker's offset is unknown, but it is committed once the whole log is.
-            let extent = self.log.load().extent();
+            let extent = self.log.local().extent();
             let info = AppendInfo {
                 base_offset: extent.end - 1,
                 last_offset: extent.end - 1,
@@ -179,7 +181,7 @@ impl Partition {
     /// Whether a later transaction than the marker's own is open. For partitions whose markers the group coordinator
     /// writes.
     pub(crate) fn is_for_earlier_transaction(&self, marker: &TxnMarker) -> Result<bool, ErrorCode> {
-        let known = self.log.load().producer_state(marker.producer_id);
+        let known = self.log.local().producer_state(marker.producer_id);
         let known = known.map_err(|error| error.code())?;
         Ok(is_for_earlier_transaction(&self.inner.lock(), marker, known))
     }

@@ -26,8 +26,8 @@ pub(super) fn remote_read(
     source: &Arc<Partition>,
     letters: &DeadLetters,
 ) -> Result<Vec<RemoteRead>, ErrorCode> {
-    let offset = letters.first_offset.max(source.log_start_offset()?);
-    let read = source.is_only_remote(offset)?.then(|| RemoteRead {
+    let offset = letters.first_offset.max(source.unified_log().log_start_offset()?);
+    let read = source.unified_log().is_only_remote(offset)?.then(|| RemoteRead {
         partition: source.clone(),
         offset,
         max_bytes: BATCH_BYTES,
@@ -46,7 +46,7 @@ pub(super) fn read(
 ) -> Result<ReadLetters, ErrorCode> {
     let bounds = source.admit_read(None, None)?;
     let wanted = PartitionRead {
-        offset: letters.first_offset.max(source.log_start_offset()?),
+        offset: letters.first_offset.max(source.unified_log().log_start_offset()?),
         last_fetched_epoch: None,
         read_committed: false,
         max_bytes: BATCH_BYTES,

@@ -90,7 +90,7 @@ async fn load(
     let (settings, at) = (group.settings(), partition.leadership());
     let replica = partition.replica().clone();
     let start = match state.start_offset {
-        Some(_) => replica.log_start_offset()?,
+        Some(_) => replica.unified_log().log_start_offset()?,
         None => {
             let remote_reads = &group.context().limits.remote_reads;
             start_offset(remote_reads, replica, at.epoch, settings.offset_reset).await?
@@ -126,11 +126,13 @@ async fn start_offset(
     };
     let remote = remote_reads.look_up(&replica, &lookup(timestamp), None).await?;
     // This may read from disk.
-    let listed = spawn_blocking(move || match lookup(timestamp).find(&replica, remote)?.offset {
-        // There are no newer records.
-        -1 => Ok(lookup(LATEST).find(&replica, None)?.offset),
-        offset => Ok(offset),
-    });
+    let listed = spawn_blocking(
+        move || match replica.list_offset(lookup(timestamp), remote)?.offset {
+            // There are no newer records.
+            -1 => Ok(replica.list_offset(lookup(LATEST), None)?.offset),
+            offset => Ok(offset),
+        },
+    );
     join(listed).await
 }
 

@@ -115,7 +115,7 @@ impl LedSharePartition {
         wake: &Arc<dyn Wake>,
     ) -> Result<Option<FetchPlan>, ErrorCode> {
         // While it is unknown, it counts as unchanged.
-        let log_start = self.replica.log_start_offset().unwrap_or(0);
+        let log_start = self.replica.unified_log().log_start_offset().unwrap_or(0);
         let mut state = self.state.lock();
         let moved = log_start > state.log_start;
         let plan = self.change(&mut state, |partition, now, effects| {

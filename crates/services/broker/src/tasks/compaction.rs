@@ -20,7 +20,7 @@ use tracing::{debug, error, info, warn};
 
 use crate::broker::Broker;
 use crate::broker_context::{BrokerContext, Images, images};
-use crate::partition::{Partition, tombstone_retention};
+use crate::partition::Partition;
 use crate::partitions::Partitions;
 use crate::throttle::Throttle;
 
@@ -265,7 +265,7 @@ fn open(partition: &Partition) {
 
 /// `None` while the log is out of service.
 fn terms(partition: &Partition, config: &TopicConfig) -> Option<CompactionTerms> {
-    let for_backups = tombstone_retention(partition).as_millis();
+    let for_backups = partition.tombstone_retention().as_millis();
     let for_backups = i64::try_from(for_backups).unwrap_or(i64::MAX);
     Some(CompactionTerms {
         config: CompactionConfig {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
 use crate::broker::Broker;
-use crate::partition::{Partition, check_retention};
+use crate::partition::Partition;
 
 /// Delay before the first check, as in Kafka, so that it does not slow down the start.
 const INITIAL_DELAY: Duration = Duration::from_secs(30);
@@ -75,7 +75,7 @@ async fn check_all(broker: &Broker, stop: &Shutdown) {
 pub(crate) fn check(dirs: &LogDirs, partitions: &[Arc<Partition>], now: WallMs) {
     let mut due: Vec<&Arc<Partition>> = Vec::new();
     for partition in partitions {
-        match check_retention(partition, now) {
+        match partition.check_retention(now) {
             Ok(is_due) => due.extend(is_due.then_some(partition)),
             Err(error) => not_checked(partition, &error),
         }

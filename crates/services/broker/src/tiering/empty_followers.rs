@@ -13,7 +13,6 @@ use tracing::{debug, info};
 
 use super::RemoteLogs;
 use super::requests::{RequestError, newest_manifest};
-use crate::partition::begin_at_remote_end;
 
 /// Without an answer in this time, the replica copies the leader's whole log.
 const SEARCH_MAX: Duration = Duration::from_secs(20);
@@ -48,7 +47,7 @@ impl RemoteLogs {
         if let Some((start, _)) = &found {
             info!(topic = %partition.topic(), partition = key.partition, start, "a new replica begins after the records in the object store");
         }
-        begin_at_remote_end(&partition, epoch, found);
+        partition.begin_at_remote_end(epoch, found);
     }
 
     /// The end of the last segment with a producer snapshot, and that snapshot.

@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::requests::{RequestError, RequestSender};
-use crate::partition::{Partition, read_for_upload};
+use crate::partition::Partition;
 
 /// Memory of one upload: the part that is being sent, and the next one.
 const UPLOAD_BYTES: u64 = 64 << 20;
@@ -100,7 +100,7 @@ impl RequestSender {
     ) -> Result<(SegmentIndexer, Bytes), RequestError> {
         let _permit = self.logs.inner.uploads.reads.acquire().await;
         let partition = self.partition.clone();
-        let read = move || read_for_upload(&partition, indexer, upload.end_offset);
+        let read = move || partition.read_for_upload(indexer, upload.end_offset);
         join(spawn_blocking(read)).await
     }
 

@@ -27,7 +27,7 @@ impl RemoteReads {
         }
         // Other replicas do not know what the object store has.
         partition.admit_read(lookup.leader_epoch, None)?;
-        let remote = partition.log_start_offset()?..partition.log().log_start_offset();
+        let remote = partition.unified_log().log_start_offset()?..partition.log().log_start_offset();
         let Some(reader) = self.of_stream().reader.filter(|_| !remote.is_empty()) else {
             return Ok(None);
         };

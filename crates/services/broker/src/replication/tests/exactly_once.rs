@@ -155,7 +155,7 @@ impl Client {
 /// Waits until all transactions before `end` have ended.
 async fn wait_until_stable(cluster: &Cluster, partition: i32, end: i64) {
     let leader = cluster.partition(1, partition);
-    let stable = || leader.last_stable_offset(leader.high_watermark());
+    let stable = || leader.unified_log().last_stable_offset(leader.high_watermark());
     eventually(
         || {
             format!(
@@ -181,7 +181,10 @@ async fn a_transaction_ends_in_all_of_its_partitions() {
     for partition in [0, 1] {
         assert_eq!(client.produce(partition, 0).await, (0, 0));
         let leader = cluster.partition(1, partition);
-        assert_eq!(leader.last_stable_offset(leader.high_watermark()), Ok(0));
+        assert_eq!(
+            leader.unified_log().last_stable_offset(leader.high_watermark()),
+            Ok(0)
+        );
     }
     let described = client.describe().await;
     assert_eq!((described.error, &*described.state), (0, "Ongoing"));

@@ -67,7 +67,7 @@ async fn the_size_limit_applies_to_every_replica() {
         leader_epoch: None,
         read_committed: false,
     };
-    assert_eq!(earliest.find(&leader, None).unwrap().offset, start);
+    assert_eq!(leader.list_offset(earliest, None).unwrap().offset, start);
     let read = leader.log().read(start - 1, 1, 50, true).unwrap_err();
     assert_eq!(read.code(), ErrorCode::OffsetOutOfRange);
     writer.write(&leader, Acks::All, b"more").unwrap();

@@ -230,7 +230,11 @@ async fn a_new_leader_does_not_guess_where_the_log_begins() {
         (reply.error, reply.log_start_offset, records.is_empty()),
         (0, -1, false)
     );
-    let list = |timestamp| lookup(timestamp).find(&leader, None).map(|found| found.offset);
+    let list = |timestamp| {
+        leader
+            .list_offset(lookup(timestamp), None)
+            .map(|found| found.offset)
+    };
     assert_eq!(list(EARLIEST), Err(ErrorCode::KafkaStorageError));
     assert_eq!(list(EARLIEST_LOCAL), Ok(local_start));
     faults.set(0);
@@ -289,7 +293,7 @@ async fn list(cluster: &Cluster, broker: i32, timestamp: i64) -> (Offset, i32) {
     let (leader, lookup) = (cluster.partition(broker, 0), lookup(timestamp));
     let remote_reads = cluster.node(broker).broker.remote_reads().clone();
     let remote = remote_reads.look_up(&leader, &lookup, None).await.unwrap();
-    let found = lookup.find(&leader, remote).unwrap();
+    let found = leader.list_offset(lookup, remote).unwrap();
     (found.offset, found.leader_epoch.get())
 }
 
@@ -297,7 +301,7 @@ async fn list(cluster: &Cluster, broker: i32, timestamp: i64) -> (Offset, i32) {
 async fn offsets_and_epochs_include_the_object_store() {
     let cluster = start(&ObjectStore::in_memory(), &[]);
     let leader = cluster.partition(1, 0);
-    let is_ready = || leader.log_start_offset().is_ok();
+    let is_ready = || leader.unified_log().log_start_offset().is_ok();
     eventually(|| "the manifests are listed".into(), is_ready).await;
     assert_eq!(
         list(&cluster, 1, EARLIEST_PENDING_UPLOAD).await.0,

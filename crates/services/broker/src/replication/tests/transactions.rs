@@ -296,10 +296,10 @@ async fn a_late_batch_does_not_open_a_transaction() {
         || {
             format!(
                 "the last stable offset reaches {end}: {:?}",
-                leader.last_stable_offset(end)
+                leader.unified_log().last_stable_offset(end)
             )
         },
-        || leader.last_stable_offset(leader.high_watermark()) == Ok(end),
+        || leader.unified_log().last_stable_offset(leader.high_watermark()) == Ok(end),
     )
     .await;
 }
@@ -381,7 +381,10 @@ async fn a_new_leader_knows_the_open_transactions() {
     )
     .await;
     writer.outcome().await.unwrap();
-    assert_eq!(leader.last_stable_offset(leader.high_watermark()), Ok(2));
+    assert_eq!(
+        leader.unified_log().last_stable_offset(leader.high_watermark()),
+        Ok(2)
+    );
     let state = leader.log().producer_state(ProducerId(7)).unwrap().unwrap();
     assert_eq!((state.txn_start_offset, state.coordinator_epoch), (2, 1));
     let commit = v1::TxnMarker {
@@ -393,7 +396,11 @@ async fn a_new_leader_knows_the_open_transactions() {
     for broker in 1..=3 {
         let partition = cluster.partition(broker, 0);
         let end = partition.high_watermark();
-        assert_eq!(partition.last_stable_offset(end), Ok(end), "broker {broker}");
+        assert_eq!(
+            partition.unified_log().last_stable_offset(end),
+            Ok(end),
+            "broker {broker}"
+        );
         let aborted = partition.log().aborted_transactions(0, end).unwrap();
         assert_eq!(
             aborted.iter().map(|txn| txn.first_offset).collect::<Vec<_>>(),
