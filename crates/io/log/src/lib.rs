@@ -43,7 +43,7 @@ pub use dirs::{LogDirs, MissingDir};
 pub use error::{AppendError, LogError, ReadError};
 pub use log::{
     CompleteSegment, CompletedMutation, Log, LogExtent, LogLayout, LogListener, LogSegments, Mutation,
-    TieredLog, append_copied, last_batch_of, offset_of_batch, skip_to,
+    TieredLog,
 };
 pub use producers::{AbortedTransaction, NewTransaction, ProducerError, ProducerState};
 pub use retention::Retention;

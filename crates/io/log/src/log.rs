@@ -52,7 +52,6 @@ use crate::tail::Tail;
 use shared::DirShared;
 use shared::epoch_journal::EpochStart;
 
-pub use append_copied::{append_copied, last_batch_of, offset_of_batch, skip_to};
 pub(crate) use checkpoint::LogCheckpoint;
 pub(crate) use files::LogFiles;
 pub(crate) use flush::{CloseOutcome, FlushTicket};

@@ -30,7 +30,7 @@ fn a_log_can_begin_above_4_billion() {
     let log = dir.log(id(0), "t", small()).unwrap();
     log.assign_epoch_start(LeaderEpoch(3)).unwrap();
     for n in 0..20 {
-        append_copied(&log, &copied(START + 2 * n), follow(3)).unwrap();
+        log.append_copied(&copied(START + 2 * n), follow(3)).unwrap();
     }
     assert_eq!(log.log_end_offset(), START + 40);
     log.set_log_start_offset(START).unwrap();
@@ -52,8 +52,8 @@ fn an_empty_log_can_move_to_another_offset() {
     let (dir, _) = on(&disk, with_wal());
     let log = dir.log(id(0), "t", small()).unwrap();
     log.assign_epoch_start(LeaderEpoch(3)).unwrap();
-    append_copied(&log, &copied(10), follow(3)).unwrap();
-    skip_to(&log, START, follow(3)).unwrap();
+    log.append_copied(&copied(10), follow(3)).unwrap();
+    log.skip_to(START, follow(3)).unwrap();
     assert_eq!(log.log_end_offset(), START);
     log.set_log_start_offset(START).unwrap();
     write_and_flush(&dir);
@@ -69,10 +69,10 @@ fn offsets_before_the_end_are_refused() {
     let disk = FaultStorage::default();
     let (dir, _) = on(&disk, with_wal());
     let log = dir.log(id(0), "t", small()).unwrap();
-    append_copied(&log, &copied(10), follow(3)).unwrap();
+    log.append_copied(&copied(10), follow(3)).unwrap();
     for refused in [
-        append_copied(&log, &copied(11), follow(3)),
-        skip_to(&log, 12, follow(3)),
+        log.append_copied(&copied(11), follow(3)),
+        log.skip_to(12, follow(3)),
     ] {
         assert!(
             matches!(refused, Err(AppendError::UnexpectedOffset { .. })),

@@ -6,7 +6,7 @@ use strom_types::Offset;
 
 use super::append_as_leader::marker_of;
 use super::mutate::{MutationStep, RemainingWork};
-use super::{Log, LogState};
+use super::{Log, LogFiles, LogState};
 use crate::config::{AppendInfo, FollowerAppend};
 use crate::error::{AppendError, LogError};
 use crate::segment::LogPosition;
@@ -66,24 +66,9 @@ impl CheckedRecords {
             .map_or(0, |(batch, _)| batch.header.next_offset());
         (0..offset).contains(&self.base_offset()) && end > offset
     }
-}
 
-impl Log {
-    /// Appends batches as the leader sent them: whole, in order, and at or after the log's end, since compaction leaves
-    /// gaps. Either all are appended or none. The caller checks their CRCs, because the replica must know of bad
-    /// batches before it decides on an append.
-    pub fn append_as_follower(&self, records: &Bytes, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
-        self.files.dir.admit(records.len())?;
-        let records = CheckedRecords::new(records, by)?;
-        let mut state = self.appendable()?;
-        let info = self.take_records(&mut state, records)?;
-        drop(state);
-        self.files.dir.queues.write.notify();
-        Ok(info)
-    }
-
-    fn take_records(&self, state: &mut LogState, records: CheckedRecords) -> Result<AppendInfo, AppendError> {
-        let CheckedRecords { records, batches, by } = records;
+    fn append(self, files: &LogFiles, state: &mut LogState) -> Result<AppendInfo, AppendError> {
+        let CheckedRecords { records, batches, by } = self;
         let base_offset = state.offsets.end;
         state.check_order(&batches)?;
         // Adjacent batches become one entry of the tail, unless a segment ends between them.
@@ -94,7 +79,7 @@ impl Log {
             if state.roll_if_due(&batch.header, len, by.now)
                 && let Some((_, done)) = neighbours.take()
             {
-                self.files.enqueue(state, done);
+                files.enqueue(state, done);
             }
             match &mut neighbours {
                 Some((start, joined)) => {
@@ -111,10 +96,10 @@ impl Log {
             }
             position += len;
             state.add_batch(&batch.header, marker.as_ref(), by.now);
-            self.files.track_transaction(&batch.header);
+            files.track_transaction(&batch.header);
         }
         if let Some((_, last)) = neighbours {
-            self.files.enqueue(state, last);
+            files.enqueue(state, last);
         }
         Ok(AppendInfo {
             base_offset,
@@ -123,6 +108,21 @@ impl Log {
             log_append_time: None,
             log_start: state.offsets.start,
         })
+    }
+}
+
+impl Log {
+    /// Appends batches as the leader sent them: whole, in order, and at or after the log's end, since compaction leaves
+    /// gaps. Either all are appended or none. The caller checks their CRCs, because the replica must know of bad
+    /// batches before it decides on an append.
+    pub fn append_as_follower(&self, records: &Bytes, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
+        self.files.dir.admit(records.len())?;
+        let records = CheckedRecords::new(records, by)?;
+        let mut state = self.appendable()?;
+        let info = records.append(&self.files, &mut state)?;
+        drop(state);
+        self.files.dir.queues.write.notify();
+        Ok(info)
     }
 
     /// See [`Mutation::AppendAcrossStart`](crate::Mutation::AppendAcrossStart). First, the epoch file must record that
@@ -162,7 +162,7 @@ impl Log {
         let start = state.offsets.start;
         state.end_at(LogPosition::start_of(records.base_offset()));
         let admitted = self.files.dir.admit(records.records.len());
-        if let Err(error) = admitted.and_then(|()| self.take_records(&mut state, records)) {
+        if let Err(error) = admitted.and_then(|()| records.append(&self.files, &mut state)) {
             tracing::debug!(partition = %self.files.id, %error, "the first records were refused");
             state.end_at(LogPosition::start_of(start));
         }

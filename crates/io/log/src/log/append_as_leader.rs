@@ -17,30 +17,39 @@ use crate::tail::TailBatches;
 /// the buffer they arrived in, which is often much larger.
 const COPY_BYTES_MAX: usize = 4 << 10;
 
-impl Log {
-    /// Appends one batch that [`strom_records::validate_produce`] has accepted. Its CRC is not checked again. When this
-    /// returns, the offsets are assigned and the batch is readable. [`crate::LogListener`] reports when it is written
-    /// and durable.
-    ///
-    /// Every error is definite: nothing was appended. If the batch is a retry, [`AppendInfo::duplicate`] is set, with
-    /// the offsets of the first append.
-    pub fn append_as_leader(&self, batch: Bytes, by: LeaderAppend) -> Result<AppendInfo, AppendError> {
-        let header = BatchHeader::parse(&batch).map_err(|error| AppendError::Invalid(error.to_string()))?;
-        let bytes = batch;
-        self.append_batch_as_leader(Batch { header, bytes }, by)
-    }
+/// A whole batch from a producer or coordinator, with its transaction marker.
+struct CheckedBatch {
+    header: BatchHeader,
+    batch: Bytes,
+    marker: Option<ControlMarker>,
+}
 
-    /// Like [`Log::append_as_leader`], for a batch whose header is already parsed. The stored header is written from it:
-    /// the first 61 bytes of the batch are ignored.
-    pub fn append_batch_as_leader(&self, batch: Batch, by: LeaderAppend) -> Result<AppendInfo, AppendError> {
+impl CheckedBatch {
+    fn new(batch: Batch) -> Result<Self, AppendError> {
         let Batch { header, bytes: batch } = batch;
         let is_whole = header.total_len() == batch.len() && batch.len() >= HEADER_LEN;
         if !is_whole || header.last_offset_delta < 0 {
             return Err(AppendError::Invalid(format!("{} bytes, {header:?}", batch.len())));
         }
         let marker = marker_of(&header, &batch)?;
-        self.files.dir.check_alive()?;
-        let mut state = self.appendable()?;
+        Ok(CheckedBatch {
+            header,
+            batch,
+            marker,
+        })
+    }
+
+    fn append(
+        self,
+        files: &LogFiles,
+        state: &mut LogState,
+        by: LeaderAppend,
+    ) -> Result<AppendInfo, AppendError> {
+        let CheckedBatch {
+            header,
+            batch,
+            marker,
+        } = self;
         let latest = state.epochs.latest();
         if by.leader_epoch < latest {
             return Err(AppendError::FencedEpoch {
@@ -59,7 +68,7 @@ impl Log {
             return Ok(duplicate(&meta, by, state.offsets.start));
         }
         // Checked last: a retry of a batch that is already in the log must not be refused.
-        self.files.dir.admit(batch.len())?;
+        files.dir.admit(batch.len())?;
         let stamped = if by.log_append_time {
             header.with_max_timestamp(TimestampType::LogAppendTime, by.now.0)
         } else {
@@ -71,17 +80,42 @@ impl Log {
         state.roll_if_due(&stamped, len, by.now);
         let batches = state.tail_batches(stamped.base_offset, stamped.last_offset(), head, body);
         state.add_batch(&stamped, marker.as_ref(), by.now);
-        self.files.track_transaction(&stamped);
-        self.files.enqueue(&mut state, batches);
-        let info = AppendInfo {
+        files.track_transaction(&stamped);
+        files.enqueue(state, batches);
+        Ok(AppendInfo {
             base_offset: stamped.base_offset,
             last_offset: stamped.last_offset(),
             duplicate: false,
             log_append_time: by.log_append_time.then_some(by.now),
             log_start: state.offsets.start,
-        };
+        })
+    }
+}
+
+impl Log {
+    /// Appends one batch that [`strom_records::validate_produce`] has accepted. Its CRC is not checked again. When this
+    /// returns, the offsets are assigned and the batch is readable. [`crate::LogListener`] reports when it is written
+    /// and durable.
+    ///
+    /// Every error is definite: nothing was appended. If the batch is a retry, [`AppendInfo::duplicate`] is set, with
+    /// the offsets of the first append.
+    pub fn append_as_leader(&self, batch: Bytes, by: LeaderAppend) -> Result<AppendInfo, AppendError> {
+        let header = BatchHeader::parse(&batch).map_err(|error| AppendError::Invalid(error.to_string()))?;
+        let bytes = batch;
+        self.append_batch_as_leader(Batch { header, bytes }, by)
+    }
+
+    /// Like [`Log::append_as_leader`], for a batch whose header is already parsed. The stored header is written from it:
+    /// the first 61 bytes of the batch are ignored.
+    pub fn append_batch_as_leader(&self, batch: Batch, by: LeaderAppend) -> Result<AppendInfo, AppendError> {
+        let batch = CheckedBatch::new(batch)?;
+        self.files.dir.check_alive()?;
+        let mut state = self.appendable()?;
+        let info = batch.append(&self.files, &mut state, by)?;
         drop(state);
-        self.files.dir.queues.write.notify();
+        if !info.duplicate {
+            self.files.dir.queues.write.notify();
+        }
         Ok(info)
     }
 

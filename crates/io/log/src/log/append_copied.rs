@@ -12,33 +12,35 @@ use crate::producers::Verdict;
 /// The largest distance between the start of a segment and an offset in its index.
 const GAP_MAX: Offset = i32::MAX as Offset;
 
-/// Appends whole batches at their own offsets, which must not be before the log's end. Their leader epoch must be that of
-/// `by`, and the caller has checked their CRCs. Either all are appended or none.
-pub fn append_copied(log: &Log, records: &Bytes, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
-    let first = BatchHeader::parse(records).map_err(|error| AppendError::Invalid(error.to_string()))?;
-    if first.base_offset.saturating_sub(log.log_end_offset()) > GAP_MAX {
-        // The next segment then begins at the first record, so that its index can contain the offsets.
-        skip_to(log, first.base_offset, by)?;
+impl Log {
+    /// Appends whole batches at their own offsets, which must not be before the log's end. Their leader epoch must be
+    /// that of `by`, and the caller has checked their CRCs. Either all are appended or none.
+    pub fn append_copied(&self, records: &Bytes, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
+        let first = BatchHeader::parse(records).map_err(|error| AppendError::Invalid(error.to_string()))?;
+        if first.base_offset.saturating_sub(self.log_end_offset()) > GAP_MAX {
+            // The next segment then begins at the first record, so that its index can contain the offsets.
+            self.skip_to(first.base_offset, by)?;
+        }
+        self.append_as_follower(records, by)
     }
-    log.append_as_follower(records, by)
-}
 
-/// Moves the log's end to `offset`, which must be behind it. An empty batch fills the last offset before it, so that
-/// followers and a recovery find the same end.
-pub fn skip_to(log: &Log, offset: Offset, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
-    let header = empty_batch(offset.saturating_sub(1), 0, by.leader_epoch);
-    log.append_as_follower(&Bytes::copy_from_slice(&header.encode()), by)
-}
+    /// Moves the log's end to `offset`, which must be behind it. An empty batch fills the last offset before it, so that
+    /// followers and a recovery find the same end.
+    pub fn skip_to(&self, offset: Offset, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
+        let header = empty_batch(offset.saturating_sub(1), 0, by.leader_epoch);
+        self.append_as_follower(&Bytes::copy_from_slice(&header.encode()), by)
+    }
 
-/// The last offset of an idempotent producer's batch, if it is among the last batches of that producer in the log.
-pub fn offset_of_batch(log: &Log, header: &BatchHeader) -> Result<Option<Offset>, LogError> {
-    Ok(match log.opened()?.producers.check(header, None) {
-        Ok(Verdict::Duplicate(known)) => Some(known.last_offset),
-        Ok(Verdict::Append) | Err(_) => None,
-    })
-}
+    /// The last offset of an idempotent producer's batch, if it is among the last batches of that producer in the log.
+    pub fn offset_of_batch(&self, header: &BatchHeader) -> Result<Option<Offset>, LogError> {
+        Ok(match self.opened()?.producers.check(header, None) {
+            Ok(Verdict::Duplicate(known)) => Some(known.last_offset),
+            Ok(Verdict::Append) | Err(_) => None,
+        })
+    }
 
-/// The epoch of a producer and the last offset that it has written, if the log remembers its last batch.
-pub fn last_batch_of(log: &Log, id: ProducerId) -> Result<Option<(ProducerEpoch, Offset)>, LogError> {
-    Ok(log.opened()?.producers.last_batch_of(id))
+    /// The epoch of a producer and the last offset that it has written, if the log remembers its last batch.
+    pub fn last_batch_of(&self, id: ProducerId) -> Result<Option<(ProducerEpoch, Offset)>, LogError> {
+        Ok(self.opened()?.producers.last_batch_of(id))
+    }
 }

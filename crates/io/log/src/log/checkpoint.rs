@@ -133,7 +133,7 @@ impl Checkpointer<'_> {
         state.checkpoint_dirty |= state.has_old_segments();
         let entry = self.log.files.entry(&state);
         drop(state);
-        self.log.discard(&old);
+        old.discard(&self.log.files);
         Ok(LogCheckpoint::Taken(CheckpointParts { entry, epoch_file }))
     }
 

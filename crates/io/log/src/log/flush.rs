@@ -25,20 +25,8 @@ pub(crate) struct FlushTicket {
     generation: u64,
 }
 
-/// The outcome of closing an idle file.
-pub(crate) enum CloseOutcome {
-    /// The file is closed. If it was open, the caller drops it after releasing the lock.
-    Closed(Option<Arc<dyn StorageFile>>),
-    /// The file waits for a sync.
-    Unsynced,
-    /// Another thread holds the log's lock.
-    Busy,
-}
-
-impl Log {
-    /// Begins a flush. `None` if there is nothing to sync.
-    pub(crate) fn flush_ticket(&self) -> Option<FlushTicket> {
-        let mut state = self.state.lock();
+impl FlushTicket {
+    fn begin(state: &mut LogState) -> Option<Self> {
         state.queued.flush = false;
         let has_files = matches!(state.phase, Phase::Open | Phase::Quarantined(_));
         if !has_files || (state.unsynced.is_empty() && state.partition_dir.names.is_synced()) {
@@ -57,33 +45,47 @@ impl Log {
         })
     }
 
-    /// Ends a flush and returns the new durable offset. `None` if the log was truncated meanwhile: its durable offset
-    /// then stays as the truncation left it.
-    pub(crate) fn flushed(&self, ticket: &FlushTicket) -> Option<Offset> {
-        let mut state = self.state.lock();
-        state.partition_dir.is_durable |= ticket.sync_dir;
-        state.partition_dir.names.done(ticket.number);
-        state.partition_dir.metadata.done(ticket.number);
-        if state.generation != ticket.generation && matches!(state.phase, Phase::Open) {
+    fn complete(&self, files: &LogFiles, state: &mut LogState) -> Option<Offset> {
+        state.partition_dir.is_durable |= self.sync_dir;
+        state.partition_dir.names.done(self.number);
+        state.partition_dir.metadata.done(self.number);
+        if state.generation != self.generation && matches!(state.phase, Phase::Open) {
             // The next flush syncs the same files and determines how far the log is durable.
-            self.files.queue_flush(&mut state);
+            files.queue_flush(state);
             return None;
         }
-        state.unsynced.done(ticket.number);
+        state.unsynced.done(self.number);
         if !matches!(state.phase, Phase::Open) {
             return None;
         }
         // The write-ahead log may have made more durable meanwhile.
-        if ticket.target.offset >= state.offsets.durable.offset {
-            state.offsets.durable = ticket.target;
+        if self.target.offset >= state.offsets.durable.offset {
+            state.offsets.durable = self.target;
         }
-        self.files
-            .dir
-            .durable_offsets
-            .record(self.files.id, state.offsets.durable.offset);
-        state.checkpoint_dirty = true;
-        state.assert_order();
-        Some(state.offsets.durable.offset)
+        Some(files.record_durable_offset(state))
+    }
+}
+
+/// The outcome of closing an idle file.
+pub(crate) enum CloseOutcome {
+    /// The file is closed. If it was open, the caller drops it after releasing the lock.
+    Closed(Option<Arc<dyn StorageFile>>),
+    /// The file waits for a sync.
+    Unsynced,
+    /// Another thread holds the log's lock.
+    Busy,
+}
+
+impl Log {
+    /// Begins a flush. `None` if there is nothing to sync.
+    pub(crate) fn flush_ticket(&self) -> Option<FlushTicket> {
+        FlushTicket::begin(&mut self.state.lock())
+    }
+
+    /// Ends a flush and returns the new durable offset. `None` if the log was truncated meanwhile: its durable offset
+    /// then stays as the truncation left it.
+    pub(crate) fn flushed(&self, ticket: &FlushTicket) -> Option<Offset> {
+        ticket.complete(&self.files, &mut self.state.lock())
     }
 
     /// Whether the segments have bytes that should be durable but are not covered by any flush.
@@ -166,6 +168,15 @@ impl Log {
 }
 
 impl LogFiles {
+    /// Call this when more of the log is durable. Returns the durable offset.
+    pub(super) fn record_durable_offset(&self, state: &mut LogState) -> Offset {
+        let durable = state.offsets.durable.offset;
+        self.dir.durable_offsets.record(self.id, durable);
+        state.checkpoint_dirty = true;
+        state.assert_order();
+        durable
+    }
+
     /// Puts the log into the flusher's queue, unless it is there already.
     pub(crate) fn queue_flush(&self, state: &mut LogState) {
         if self.enqueue_for_flush(state) && state.config.durable {

@@ -5,7 +5,7 @@ use bytes::Buf;
 use strom_records::BatchHeader;
 use strom_types::Offset;
 
-use super::Log;
+use super::{IoGuard, LogFiles};
 use crate::error::LogError;
 use crate::index::{ActiveIndex, INDEX_BYTES_MAX, OFFSET_ENTRY_LEN};
 use crate::segment::{Seal, SegmentFile};
@@ -23,9 +23,9 @@ pub(super) struct IndexCheck {
 }
 
 impl IndexCheck {
-    pub(super) fn new(log: &Log, base_offset: Offset) -> Self {
-        let path = SegmentFile::OffsetIndex.path(&log.files.path, base_offset);
-        let found = read_file(&*log.files.dir.storage, &path, INDEX_BYTES_MAX);
+    pub(super) fn new(files: &LogFiles, base_offset: Offset, interval_bytes: u32) -> Self {
+        let path = SegmentFile::OffsetIndex.path(&files.path, base_offset);
+        let found = read_file(&*files.dir.storage, &path, INDEX_BYTES_MAX);
         let rest = bytes::Bytes::from(found.ok().flatten().unwrap_or_default());
         IndexCheck {
             base_offset,
@@ -33,7 +33,7 @@ impl IndexCheck {
             is_damaged: !rest.len().is_multiple_of(OFFSET_ENTRY_LEN),
             rest,
             index: ActiveIndex::new(base_offset),
-            interval: u64::from(log.config().index_interval_bytes),
+            interval: u64::from(interval_bytes),
         }
     }
 
@@ -52,27 +52,26 @@ impl IndexCheck {
             .record(last_offset, position, len, header.max_timestamp, self.interval);
     }
 
-    /// Rewrites the segment's indexes if they are damaged. `is_current` is called while no other thread can change the
-    /// segment.
-    pub(super) fn repair(
+    /// Rewrites the segment's indexes if they are damaged. `lock` returns the lock that keeps other threads from
+    /// changing the segment, or `None` if it has changed since the check began.
+    pub(super) fn repair<'a>(
         self,
-        log: &Log,
+        files: &LogFiles,
         end: Offset,
-        is_current: impl FnOnce() -> bool,
+        lock: impl FnOnce() -> Option<IoGuard<'a>>,
     ) -> Result<(), LogError> {
         let base = self.base_offset;
         // The indexes of a segment without a seal are checked whenever the log is opened.
-        let Some(seal) = log.files.read_seal(base) else {
+        let Some(seal) = files.read_seal(base) else {
             return Ok(());
         };
-        let Some(index) = self.finish(log.files.times_of(base, end).is_some()) else {
+        let Some(index) = self.finish(files.times_of(base, end).is_some()) else {
             return Ok(());
         };
-        let _io = log.lock_io();
-        if !is_current() {
+        let Some(_io) = lock() else {
             return Ok(());
-        }
-        tracing::warn!(partition = %log.files.id, segment = base, "rewriting a damaged index");
+        };
+        tracing::warn!(partition = %files.id, segment = base, "rewriting a damaged index");
         let (offsets, times) = index.unpersisted();
         let seal = Seal {
             times_crc: crc32c::crc32c(&times),
@@ -84,8 +83,8 @@ impl IndexCheck {
             (SegmentFile::TimeIndex, times),
             (SegmentFile::Seal, seal.encode()),
         ] {
-            let path = kind.path(&log.files.path, base);
-            replace_file(&*log.files.dir.storage, &path, &bytes, false)
+            let path = kind.path(&files.path, base);
+            replace_file(&*files.dir.storage, &path, &bytes, false)
                 .map_err(|error| LogError::io("write", &path, error))?;
         }
         Ok(())

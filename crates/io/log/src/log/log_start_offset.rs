@@ -130,7 +130,7 @@ impl Log {
             state.assert_order();
             self.files.take_old_segments(&mut state)
         };
-        self.discard(&old);
+        old.discard(&self.files);
         Ok(())
     }
 }

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use strom_types::Offset;
 
-use super::Log;
-use super::Mutation;
 use super::append_as_follower::CheckedRecords;
 use super::epoch_file::StagedEpochFile;
 use super::shared::mutations::MutationRequest;
 use super::shared::sync_set::SyncSet;
+use super::{Log, LogFiles, Mutation};
 use crate::error::LogError;
 use crate::segment::{LogPosition, Segment, SegmentFile, snapshot_path};
 use crate::storage::StorageFile;
@@ -42,6 +41,27 @@ pub(super) struct FileCut {
     pub(super) snapshots: Vec<Offset>,
     /// The last segment that stays, and where it ends.
     pub(super) shortened: Option<(Arc<dyn StorageFile>, LogPosition)>,
+}
+
+impl FileCut {
+    /// The caller holds the `io` lock.
+    fn apply(&mut self, files: &LogFiles, to_sync: &mut SyncSet) -> Result<(), LogError> {
+        // Newest first, so that a crash leaves no hole.
+        for segment in self.removed.iter_mut().rev() {
+            files.remove_segment(segment)?;
+        }
+        for snapshot in &self.snapshots {
+            files.remove(&snapshot_path(&files.path, *snapshot))?;
+        }
+        if let Some((file, end)) = &self.shortened {
+            files.remove(&SegmentFile::Seal.path(&files.path, end.segment_base))?;
+            file.set_len(end.position)
+                .map_err(|error| files.io_error("truncate", end.segment_base, error))?;
+            to_sync.file(file.clone());
+        }
+        to_sync.dir(&files.path);
+        Ok(())
+    }
 }
 
 impl MutationStep {
@@ -94,22 +114,7 @@ impl MutationStep {
         };
         let _io = log.io.lock();
         log.files.check_open(&log.state.lock())?;
-        // Newest first, so that a crash leaves no hole.
-        for segment in cut.removed.iter_mut().rev() {
-            log.files.remove_segment(segment)?;
-        }
-        for snapshot in &cut.snapshots {
-            log.files.remove(&snapshot_path(&log.files.path, *snapshot))?;
-        }
-        if let Some((file, end)) = &cut.shortened {
-            log.files
-                .remove(&SegmentFile::Seal.path(&log.files.path, end.segment_base))?;
-            file.set_len(end.position)
-                .map_err(|error| log.files.io_error("truncate", end.segment_base, error))?;
-            to_sync.file(file.clone());
-        }
-        to_sync.dir(&log.files.path);
-        Ok(())
+        cut.apply(&log.files, to_sync)
     }
 
     /// Ends the mutation, once everything is durable.

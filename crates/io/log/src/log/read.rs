@@ -57,9 +57,9 @@ impl Log {
                 log_end,
             };
             let Some(plan) = plan else {
-                return Ok(self
-                    .first_in_memory(from, max_bytes, bound, min_one)?
-                    .unwrap_or(nothing));
+                let state = self.opened()?;
+                let read_range = state.read_range(from, max_bytes, bound, min_one)?;
+                return Ok(state.first_in_memory(read_range).unwrap_or(nothing));
             };
             let found = self.files.execute(&plan)?;
             let mut state = self.state.lock();
@@ -89,30 +89,6 @@ impl Log {
                 }
             }
         }
-    }
-
-    /// Reads from memory for a consumer in a gap between the last batch on the disk and the first one in memory.
-    fn first_in_memory(
-        &self,
-        from: Offset,
-        max_bytes: usize,
-        bound: Offset,
-        min_one: bool,
-    ) -> Result<Option<ReadChunk>, ReadError> {
-        let state = self.opened()?;
-        let read_range = state.read_range(from, max_bytes, bound, min_one)?;
-        let read_range = ReadRange {
-            from: state.offsets.written.offset.max(from),
-            ..read_range
-        };
-        let picked = state.tail.pick(read_range).filter(|picked| picked.size_bytes > 0);
-        Ok(picked.map(|picked| ReadChunk {
-            base_offset: picked.base_offset,
-            next_offset: picked.next_offset,
-            records: picked.concat(),
-            log_start: state.offsets.start,
-            log_end: state.offsets.end,
-        }))
     }
 
     /// Like [`read`](Self::read), but from memory and without a copy. `None` if the tail cache does not have `from`.
@@ -201,6 +177,22 @@ impl LogFiles {
 }
 
 impl LogState {
+    /// Reads from memory for a consumer in a gap between the last batch on the disk and the first one in memory.
+    fn first_in_memory(&self, read_range: ReadRange) -> Option<ReadChunk> {
+        let read_range = ReadRange {
+            from: self.offsets.written.offset.max(read_range.from),
+            ..read_range
+        };
+        let picked = self.tail.pick(read_range).filter(|picked| picked.size_bytes > 0);
+        picked.map(|picked| ReadChunk {
+            base_offset: picked.base_offset,
+            next_offset: picked.next_offset,
+            records: picked.concat(),
+            log_start: self.offsets.start,
+            log_end: self.offsets.end,
+        })
+    }
+
     /// Appends batches that are only in memory to those read from files up to `next`, as far as they fit.
     fn with_tail(&self, records: Bytes, next: Offset, max_bytes: usize, bound: Offset) -> (Bytes, Offset) {
         let read_range = ReadRange {

@@ -10,10 +10,40 @@ use crate::retention::{Retention, SegmentFacts, UnknownTimestamp, new_log_start}
 use crate::segment::{NewestTimestamp, Segment, SegmentFile, snapshot_path};
 
 /// Files that no longer belong to the log and can be deleted.
-#[derive(Default)]
 pub(crate) struct OldFiles {
     segments: Vec<Segment>,
     snapshots: Vec<Offset>,
+    /// `file.delete.delay.ms`.
+    delete_delay_ms: i64,
+}
+
+impl OldFiles {
+    /// Deletes the files. Called without the `state` lock, since it takes time. If a file
+    /// cannot be deleted, it is deleted when the log is next opened.
+    pub(super) fn discard(self, files: &LogFiles) {
+        for segment in &self.segments {
+            if let Err(error) = self.discard_segment(files, segment.base_offset) {
+                tracing::warn!(partition = %files.id, %error, "cannot delete a segment below the log start; the next start will");
+            }
+        }
+        for snapshot in &self.snapshots {
+            if let Err(error) = files.remove(&snapshot_path(&files.path, *snapshot)) {
+                tracing::warn!(partition = %files.id, %error, "cannot delete an old producer snapshot");
+            }
+        }
+    }
+
+    /// Renames the `.log` file, which is deleted after `file.delete.delay.ms`. The other files are deleted at once,
+    /// since they can be rebuilt from it.
+    fn discard_segment(&self, files: &LogFiles, base_offset: Offset) -> Result<(), LogError> {
+        let path = SegmentFile::Log.path(&files.path, base_offset);
+        files
+            .dir
+            .deleted_segments
+            .take(&*files.dir.storage, &path, self.delete_delay_ms)
+            .map_err(|error| LogError::io("rename", &path, error))?;
+        files.remove_segment_files(base_offset)
+    }
 }
 
 impl Log {
@@ -104,37 +134,6 @@ impl Log {
         }
         Ok(newest)
     }
-
-    /// Deletes files that were removed from the log. Called without the `state` lock, since it takes time. If a file
-    /// cannot be deleted, it is deleted when the log is next opened.
-    pub(super) fn discard(&self, old: &OldFiles) {
-        for segment in &old.segments {
-            if let Err(error) = self.discard_segment(segment.base_offset) {
-                tracing::warn!(partition = %self.files.id, %error, "cannot delete a segment below the log start; the next start will");
-            }
-        }
-        for snapshot in &old.snapshots {
-            if let Err(error) = self.files.remove(&snapshot_path(&self.files.path, *snapshot)) {
-                tracing::warn!(partition = %self.files.id, %error, "cannot delete an old producer snapshot");
-            }
-        }
-    }
-
-    /// Renames the `.log` file, which is deleted after `file.delete.delay.ms`. The other files are deleted at once,
-    /// since they can be rebuilt from it.
-    fn discard_segment(&self, base_offset: Offset) -> Result<(), LogError> {
-        let path = SegmentFile::Log.path(&self.files.path, base_offset);
-        self.files
-            .dir
-            .deleted_segments
-            .take(
-                &*self.files.dir.storage,
-                &path,
-                self.config().file_delete_delay_ms,
-            )
-            .map_err(|error| LogError::io("rename", &path, error))?;
-        self.files.remove_segment_files(base_offset)
-    }
 }
 
 impl LogFiles {
@@ -163,7 +162,7 @@ impl LogFiles {
     }
 
     /// Removes segments that lie wholly below the log start from the log's memory. The caller holds the `io` lock and
-    /// then passes them to [`discard`](Self::discard). A segment stays until a later checkpoint if the writer still
+    /// then calls [`OldFiles::discard`]. A segment stays until a later checkpoint if the writer still
     /// needs it or a replay of the write-ahead log could restore it.
     pub(super) fn take_old_segments(&self, state: &mut LogState) -> OldFiles {
         let written_base = state.offsets.written.segment_base;
@@ -181,7 +180,11 @@ impl LogFiles {
         let newest = state.snapshots.offsets.iter().copied().max();
         let is_old = |snapshot: &mut Offset| *snapshot < start && Some(*snapshot) != newest;
         let snapshots = state.snapshots.offsets.extract_if(.., is_old).collect();
-        OldFiles { segments, snapshots }
+        OldFiles {
+            segments,
+            snapshots,
+            delete_delay_ms: state.config.file_delete_delay_ms,
+        }
     }
 
     /// Removes the indexes of segments below the new `start`. On a full disk this makes room for the epoch file that

@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use strom_types::{LeaderEpoch, Offset};
 
 use super::index_check::IndexCheck;
-use super::{Log, LogState, Phase};
+use super::{Log, LogFiles, LogState, Phase};
 use crate::batch_reader::{BatchOrder, BatchReader, ReadFault};
 use crate::error::LogError;
 use crate::segment::{SegmentFile, offset_of_name};
@@ -61,32 +61,36 @@ impl Log {
     }
 }
 
-/// Looks for the next segment in the files of a closed log, below the `active` segment. The first and the last file
-/// must exist. Missing segments in between are noticed because each segment must end where the next one begins.
-fn closed_file(
-    log: &Log,
-    from: Offset,
-    log_start: Offset,
-    active: Offset,
-) -> Result<Option<ClosedSegment>, LogError> {
-    let entries = log.files.dir.storage.list(&log.files.path);
-    let entries = entries.map_err(|error| LogError::io("list", &log.files.path, error))?;
-    let mut bases: Vec<_> = entries
-        .iter()
-        .filter_map(|entry| offset_of_name(&entry.name, "log"))
-        .collect();
-    bases.sort_unstable();
-    let is_there = bases.first().is_some_and(|first| *first <= log_start) && bases.contains(&active);
-    if !is_there && !log.is_loaded() {
-        return Err(log.files.corrupt(log_start, "a segment is missing"));
+impl ClosedSegment {
+    /// Looks for the next segment in the files of a closed log, below the `active` segment. The first and the last
+    /// file must exist, unless the log has been loaded meanwhile. Missing segments in between are noticed because each
+    /// segment must end where the next one begins.
+    fn on_disk(
+        files: &LogFiles,
+        from: Offset,
+        log_start: Offset,
+        active: Offset,
+        is_loaded: impl FnOnce() -> bool,
+    ) -> Result<Option<ClosedSegment>, LogError> {
+        let entries = files.dir.storage.list(&files.path);
+        let entries = entries.map_err(|error| LogError::io("list", &files.path, error))?;
+        let mut bases: Vec<_> = entries
+            .iter()
+            .filter_map(|entry| offset_of_name(&entry.name, "log"))
+            .collect();
+        bases.sort_unstable();
+        let is_there = bases.first().is_some_and(|first| *first <= log_start) && bases.contains(&active);
+        if !is_there && !is_loaded() {
+            return Err(files.corrupt(log_start, "a segment is missing"));
+        }
+        let mut pairs = bases.iter().zip(bases.iter().skip(1));
+        let found = pairs.find(|(base, next)| **base >= from && **base < active && **next > log_start);
+        Ok(found.map(|(base, next)| ClosedSegment {
+            base_offset: *base,
+            end_offset: *next,
+            size: None,
+        }))
     }
-    let mut pairs = bases.iter().zip(bases.iter().skip(1));
-    let found = pairs.find(|(base, next)| **base >= from && **base < active && **next > log_start);
-    Ok(found.map(|(base, next)| ClosedSegment {
-        base_offset: *base,
-        end_offset: *next,
-        size: None,
-    }))
 }
 
 enum NextSegment {
@@ -144,10 +148,12 @@ impl SegmentScrub {
         let segment = match segment {
             NextSegment::Segment(segment) => segment,
             NextSegment::Nothing => return Ok(None),
-            NextSegment::OnDisk { log_start, active } => match closed_file(log, from, log_start, active)? {
-                Some(segment) => segment,
-                None => return Ok(None),
-            },
+            NextSegment::OnDisk { log_start, active } => {
+                match ClosedSegment::on_disk(&log.files, from, log_start, active, || log.is_loaded())? {
+                    Some(segment) => segment,
+                    None => return Ok(None),
+                }
+            }
         };
         let path = SegmentFile::Log.path(&log.files.path, segment.base_offset);
         let opened = || {
@@ -159,7 +165,11 @@ impl SegmentScrub {
         };
         let (file, size) = opened().map_err(|error| LogError::io("open", &path, error))?;
         Ok(Some(SegmentScrub {
-            indexes: Some(IndexCheck::new(log, segment.base_offset)),
+            indexes: Some(IndexCheck::new(
+                &log.files,
+                segment.base_offset,
+                log.config().index_interval_bytes,
+            )),
             log: handle,
             segment,
             layout,
@@ -192,7 +202,8 @@ impl SegmentScrub {
                     return Ok(ScrubOutcome::Sound(read));
                 }
                 if let Some(indexes) = self.indexes.take() {
-                    indexes.repair(&self.log, self.segment.end_offset, || self.is_current())?;
+                    let lock = || Some(self.log.lock_io()).filter(|_| self.is_current());
+                    indexes.repair(&self.log.files, self.segment.end_offset, lock)?;
                 }
                 Ok(ScrubOutcome::Whole(read))
             }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use strom_types::Offset;
 
-use super::{IoGuard, Log, Phase};
+use super::{IoGuard, Log, LogFiles, LogState, Phase};
 use crate::error::LogError;
 use crate::segment::LogPosition;
 use crate::wal::{BatchLocation, WalPart};
@@ -15,6 +15,57 @@ pub(crate) enum WalCandidate {
     Part(WalPart<Log>),
     /// They have to be written to the log's segments and synced there.
     ForSegments,
+}
+
+impl WalCandidate {
+    fn of(files: &LogFiles, state: &mut LogState, bytes_max: usize) -> Self {
+        let from = state.offsets.durable.offset.max(state.offsets.entered);
+        if !matches!(state.phase, Phase::Open) || from == state.offsets.end || state.is_cut_pending {
+            return WalCandidate::Nothing;
+        }
+        // Bytes that complete a segment are synced with it.
+        if !state.rolls.is_empty() {
+            return WalCandidate::ForSegments;
+        }
+        // The directory must exist before the first entry, because creating it cleans up after an earlier log with this
+        // id.
+        if !state.tail.covers(from) || files.ensure_dir(state).is_err() {
+            return WalCandidate::ForSegments;
+        }
+        let mut chunks: Vec<Bytes> = Vec::new();
+        let (mut place, mut len, mut end) = (None, 0, from);
+        for batches in state.tail.from(from) {
+            let (segment_base, position) = *place.get_or_insert((batches.segment_base, batches.position));
+            len += batches.len();
+            end = batches.last_offset + 1;
+            if len > bytes_max || batches.base_offset < from || batches.segment_base != segment_base {
+                return WalCandidate::ForSegments;
+            }
+            debug_assert_eq!(position + len as u64, batches.position + batches.len() as u64);
+            let pieces = [&batches.head, &batches.body].into_iter();
+            chunks.extend(pieces.filter(|piece| !piece.is_empty()).cloned());
+        }
+        let (Some((segment_base, position)), Ok(len)) = (place, u32::try_from(len)) else {
+            return WalCandidate::ForSegments;
+        };
+        WalCandidate::Part(WalPart {
+            id: files.id,
+            location: BatchLocation {
+                topic: files.topic.clone(),
+                segment_base,
+                position,
+                len,
+            },
+            chunks,
+            end: LogPosition {
+                offset: end,
+                segment_base,
+                position: position + u64::from(len),
+            },
+            log: files.weak.clone(),
+            previous_seq: state.wal_seq,
+        })
+    }
 }
 
 /// How far an entry covers the log, while the entry is being written.
@@ -40,52 +91,7 @@ impl Log {
     pub(crate) fn wal_candidate(&self, _io: &IoGuard<'_>, bytes_max: usize) -> WalCandidate {
         let mut state = self.state.lock();
         state.queued.write = false;
-        let from = state.offsets.durable.offset.max(state.offsets.entered);
-        if !matches!(state.phase, Phase::Open) || from == state.offsets.end || state.is_cut_pending {
-            return WalCandidate::Nothing;
-        }
-        // Bytes that complete a segment are synced with it.
-        if !state.rolls.is_empty() {
-            return WalCandidate::ForSegments;
-        }
-        // The directory must exist before the first entry, because creating it cleans up after an earlier log with this
-        // id.
-        if !state.tail.covers(from) || self.files.ensure_dir(&mut state).is_err() {
-            return WalCandidate::ForSegments;
-        }
-        let mut chunks: Vec<Bytes> = Vec::new();
-        let (mut place, mut len, mut end) = (None, 0, from);
-        for batches in state.tail.from(from) {
-            let (segment_base, position) = *place.get_or_insert((batches.segment_base, batches.position));
-            len += batches.len();
-            end = batches.last_offset + 1;
-            if len > bytes_max || batches.base_offset < from || batches.segment_base != segment_base {
-                return WalCandidate::ForSegments;
-            }
-            debug_assert_eq!(position + len as u64, batches.position + batches.len() as u64);
-            let pieces = [&batches.head, &batches.body].into_iter();
-            chunks.extend(pieces.filter(|piece| !piece.is_empty()).cloned());
-        }
-        let (Some((segment_base, position)), Ok(len)) = (place, u32::try_from(len)) else {
-            return WalCandidate::ForSegments;
-        };
-        WalCandidate::Part(WalPart {
-            id: self.files.id,
-            location: BatchLocation {
-                topic: self.files.topic.clone(),
-                segment_base,
-                position,
-                len,
-            },
-            chunks,
-            end: LogPosition {
-                offset: end,
-                segment_base,
-                position: position + u64::from(len),
-            },
-            log: self.files.weak.clone(),
-            previous_seq: state.wal_seq,
-        })
+        WalCandidate::of(&self.files, &mut state, bytes_max)
     }
 
     /// Called when the entry `seq` has begun, with the bytes up to `end`.
@@ -116,13 +122,7 @@ impl Log {
         if entered.end.offset > state.offsets.durable.offset {
             state.offsets.durable = entered.end;
         }
-        self.files
-            .dir
-            .durable_offsets
-            .record(self.files.id, state.offsets.durable.offset);
-        state.checkpoint_dirty = true;
-        state.assert_order();
-        Some(state.offsets.durable.offset)
+        Some(self.files.record_durable_offset(&mut state))
     }
 
     /// Writes bytes to the segments that only the write-ahead log has. Must be called before the files are changed.
