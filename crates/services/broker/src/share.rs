@@ -3,24 +3,24 @@
 //!
 //! `strom-share-partitions` decides which records a consumer gets. This module keeps its state machines: one
 //! [`LedSharePartition`](led::LedSharePartition) for each group and partition, as long as the group has a share session
-//! on this broker. Their durable state is with the group's coordinator (`delivery_state.rs`).
+//! on this broker. Their durable state is with the group's coordinator (`group/delivery_state.rs`).
+//!
+//! The files depend on each other in one direction: `context` ← `led` ← `group` ← `open_groups` ← `session` ← `fetch` ←
+//! `stream` ← `groups`.
 
 mod acknowledge;
 mod batch_pieces;
 mod batches;
-mod call_queue;
 mod context;
 mod coordinators;
-mod dead_letter_batches;
-mod dead_letters;
 mod deadlines;
-mod delivery_state;
 mod fetch;
 mod fetch_lock;
 mod group;
 mod groups;
 mod led;
 mod metrics;
+mod open_groups;
 mod pending_reply;
 mod producers;
 mod session;

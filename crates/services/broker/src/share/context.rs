@@ -7,7 +7,6 @@ use strom_grpc_client::ControllerClient;
 use strom_types::Mono;
 
 use super::coordinators::ShareGroupCoordinators;
-use super::deadlines::Deadlines;
 use super::metrics::ShareMetrics;
 use super::producers::Producers;
 use crate::broker_context::{BrokerContext, Images};
@@ -22,7 +21,6 @@ pub(super) struct ShareContext {
     pub(super) controller: ControllerClient,
     pub(super) coordinators: ShareGroupCoordinators,
     pub(super) limits: ReplyLimits,
-    pub(super) deadlines: Deadlines,
     pub(super) metrics: ShareMetrics,
     /// `group.share.max.share.sessions`.
     pub(super) sessions_max: usize,

@@ -1,18 +1,14 @@
 //! The deadlines of all share partitions, such as the end of record locks. One task serves them.
 
 use std::collections::BTreeMap;
-use std::sync::Weak;
 
 use strom_locks::Mutex;
 use strom_types::Mono;
 use tokio::sync::Notify;
 
-use super::led::LedSharePartition;
-
-/// Share partitions add themselves under their locks. Each has at most one entry.
-#[derive(Default)]
-pub(super) struct Deadlines {
-    due: Mutex<Queue>,
+/// Share partitions add themselves under their locks. Each has at most one entry. `P` refers to one of them.
+pub(super) struct Deadlines<P> {
+    due: Mutex<Queue<P>>,
     changed: Notify,
 }
 
@@ -23,23 +19,33 @@ pub(super) struct ScheduledDeadline {
     number: u64,
 }
 
-#[derive(Default)]
-struct Queue {
-    entries: BTreeMap<ScheduledDeadline, Weak<LedSharePartition>>,
+struct Queue<P> {
+    entries: BTreeMap<ScheduledDeadline, P>,
     next: u64,
 }
 
-impl Queue {
+impl<P> Queue<P> {
     fn first(&self) -> Option<Mono> {
         self.entries.first_key_value().map(|(first, _)| first.at)
     }
 }
 
-impl Deadlines {
+impl<P> Deadlines<P> {
+    pub(super) fn new() -> Self {
+        let queue = Queue {
+            entries: BTreeMap::new(),
+            next: 0,
+        };
+        Deadlines {
+            due: Mutex::new(queue),
+            changed: Notify::new(),
+        }
+    }
+
     /// Schedules a share partition for `at` instead of `before`.
     pub(super) fn schedule(
         &self,
-        partition: Weak<LedSharePartition>,
+        partition: P,
         before: Option<ScheduledDeadline>,
         at: Mono,
     ) -> ScheduledDeadline {
@@ -74,7 +80,7 @@ impl Deadlines {
     }
 
     /// Removes and returns the first share partition that is due.
-    pub(super) fn take_due(&self, now: Mono) -> Option<Weak<LedSharePartition>> {
+    pub(super) fn take_due(&self, now: Mono) -> Option<P> {
         let mut queue = self.due.lock();
         let first = queue.entries.first_entry()?;
         (first.key().at <= now).then(|| first.remove())

@@ -1,43 +1,59 @@
 //! A share group on this broker: its settings, and the share partitions that its consumers read here.
 
+mod call_queue;
+mod dead_letter_batches;
+mod dead_letters;
+mod delivery_state;
+
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
 use strom_locks::Mutex;
 use strom_metadata::Image;
+use strom_share_partitions::DeadLetters;
 use strom_types::{ErrorCode, TopicIdPartition};
 
-use super::call_queue::CallQueue;
 use super::context::ShareContext;
-use super::dead_letters::WaitingLetters;
-use super::groups::AllGroups;
-use super::led::LedSharePartition;
+use super::led::{LedSharePartition, PartitionDeadlines, PartitionOwner};
 use super::settings::GroupSettings;
+use call_queue::CallQueue;
+use dead_letters::{WaitingLetters, copy_all};
+use delivery_state::{read_states, write_states};
+
+/// Calls [`ShareGroup::release_unused`] under the lock of all groups.
+pub(super) type ReleaseGroup = Box<dyn Fn(&Arc<ShareGroup>) + Send + Sync>;
 
 pub(super) struct ShareGroup {
     id: Arc<str>,
-    all: Weak<AllGroups>,
     context: Arc<ShareContext>,
+    deadlines: Arc<PartitionDeadlines>,
+    release: ReleaseGroup,
     settings: ArcSwap<GroupSettings>,
     /// Changes only under the lock of all groups.
     sessions: AtomicUsize,
     /// Never lock this while holding the lock of a share partition.
     partitions: Mutex<HashMap<TopicIdPartition, Arc<LedSharePartition>>>,
-    pub(super) reads: CallQueue<Arc<LedSharePartition>>,
-    pub(super) writes: CallQueue<Arc<LedSharePartition>>,
-    pub(super) dead_letters: CallQueue<WaitingLetters>,
+    reads: CallQueue<Arc<LedSharePartition>>,
+    writes: CallQueue<Arc<LedSharePartition>>,
+    dead_letters: CallQueue<WaitingLetters>,
 }
 
 impl ShareGroup {
-    pub(super) fn new(id: &str, all: Weak<AllGroups>, context: Arc<ShareContext>) -> Arc<Self> {
+    pub(super) fn new(
+        id: &str,
+        context: Arc<ShareContext>,
+        deadlines: Arc<PartitionDeadlines>,
+        release: ReleaseGroup,
+    ) -> Arc<Self> {
         let settings = GroupSettings::of(id, &context.partitions, &(context.images)());
         Arc::new(ShareGroup {
             id: Arc::from(id),
-            all,
             settings: ArcSwap::from_pointee(settings),
             context,
+            deadlines,
+            release,
             sessions: AtomicUsize::new(0),
             partitions: Mutex::default(),
             reads: CallQueue::default(),
@@ -83,10 +99,13 @@ impl ShareGroup {
         let replica = replica.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let (_, epoch) = replica.leader();
         replica.admit_read(Some(epoch), None)?;
-        let opened = LedSharePartition::new(self, replica, epoch);
+        let (context, deadlines) = (self.context.clone(), self.deadlines.clone());
+        let opened = LedSharePartition::new(replica, epoch, Arc::<Self>::downgrade(self), context, deadlines);
         partitions.insert(key, opened.clone());
         drop(partitions);
-        self.read_state(opened.clone());
+        if self.reads.push(opened.clone()) {
+            tokio::spawn(read_states(self.clone()));
+        }
         Ok(opened)
     }
 
@@ -116,15 +135,6 @@ impl ShareGroup {
         all.iter().for_each(|partition| partition.reconfigure(&delivery));
     }
 
-    /// Drops what the group no longer needs. Call this when its coordinator has answered.
-    pub(super) fn release_if_unused(self: &Arc<Self>) {
-        if !self.has_sessions()
-            && let Some(all) = self.all.upgrade()
-        {
-            all.release_unused(self);
-        }
-    }
-
     /// Drops partitions that have nothing to write, if the group has no session. Returns whether the group can be
     /// dropped, too.
     pub(super) fn release_unused(&self) -> bool {
@@ -134,5 +144,27 @@ impl ShareGroup {
         let mut partitions = self.partitions.lock();
         partitions.retain(|_, partition| !partition.close_if_idle());
         partitions.is_empty()
+    }
+}
+
+impl PartitionOwner for ShareGroup {
+    fn write_state(self: Arc<Self>, partition: Arc<LedSharePartition>) {
+        if self.writes.push(partition) {
+            tokio::spawn(write_states(self));
+        }
+    }
+
+    fn copy_dead_letters(self: Arc<Self>, from: &Arc<LedSharePartition>, all: Vec<DeadLetters>) {
+        for letters in all {
+            if self.dead_letters.push((from.clone(), letters)) {
+                tokio::spawn(copy_all(self.clone()));
+            }
+        }
+    }
+
+    fn release_if_unused(self: Arc<Self>) {
+        if !self.has_sessions() {
+            (self.release)(&self);
+        }
     }
 }

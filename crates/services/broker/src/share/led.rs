@@ -5,24 +5,36 @@ use std::sync::{Arc, Weak};
 
 use strom_locks::{Mutex, MutexGuard};
 use strom_share_partitions::{
-    AcknowledgeRequest, AcquireRequest, AcquiredRecords, Config, Effect, FetchPlan, FetchedBatch, LogOffsets,
-    PartitionState, SessionId, SharePartition,
+    AcknowledgeRequest, AcquireRequest, AcquiredRecords, Config, DeadLetters, Effect, FetchPlan,
+    FetchedBatch, LogOffsets, PartitionState, SessionId, SharePartition,
 };
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, RequestId, TopicIdPartition};
 use tracing::error;
 
 use super::context::ShareContext;
 use super::coordinators::Leadership;
-use super::deadlines::ScheduledDeadline;
-use super::group::ShareGroup;
+use super::deadlines::{Deadlines, ScheduledDeadline};
 use super::pending_reply::PendingAcknowledgement;
 use crate::partition::{FetchWaiters, Partition, Wake};
+
+pub(super) type PartitionDeadlines = Deadlines<Weak<LedSharePartition>>;
+
+/// What a share partition needs from its group.
+pub(super) trait PartitionOwner: Send + Sync {
+    /// Writes the partition's state to the coordinator. Called under the partition's lock.
+    fn write_state(self: Arc<Self>, partition: Arc<LedSharePartition>);
+    /// Called under the partition's lock.
+    fn copy_dead_letters(self: Arc<Self>, from: &Arc<LedSharePartition>, all: Vec<DeadLetters>);
+    /// Drops what the group no longer needs.
+    fn release_if_unused(self: Arc<Self>);
+}
 
 pub(super) struct LedSharePartition {
     replica: Arc<Partition>,
     epoch: LeaderEpoch,
-    group: Weak<ShareGroup>,
+    group: Weak<dyn PartitionOwner>,
     context: Arc<ShareContext>,
+    deadlines: Arc<PartitionDeadlines>,
     state: Mutex<State>,
 }
 
@@ -47,7 +59,13 @@ enum Phase {
 }
 
 impl LedSharePartition {
-    pub(super) fn new(group: &Arc<ShareGroup>, replica: Arc<Partition>, epoch: LeaderEpoch) -> Arc<Self> {
+    pub(super) fn new(
+        replica: Arc<Partition>,
+        epoch: LeaderEpoch,
+        group: Weak<dyn PartitionOwner>,
+        context: Arc<ShareContext>,
+        deadlines: Arc<PartitionDeadlines>,
+    ) -> Arc<Self> {
         let state = State {
             phase: Phase::Loading,
             fetches: FetchWaiters::default(),
@@ -59,8 +77,9 @@ impl LedSharePartition {
         Arc::new(LedSharePartition {
             replica,
             epoch,
-            group: Arc::downgrade(group),
-            context: group.context().clone(),
+            group,
+            context,
+            deadlines,
             state: Mutex::new(state),
         })
     }
@@ -350,14 +369,14 @@ impl LedSharePartition {
         };
         if state.scheduled.is_none_or(|scheduled| due < scheduled.at) {
             let partition = Arc::downgrade(self);
-            let scheduled = self.context.deadlines.schedule(partition, state.scheduled, due);
+            let scheduled = self.deadlines.schedule(partition, state.scheduled, due);
             state.scheduled = Some(scheduled);
         }
     }
 
     fn unschedule(&self, state: &mut State) {
         if let Some(scheduled) = state.scheduled.take() {
-            self.context.deadlines.cancel(scheduled);
+            self.deadlines.cancel(scheduled);
         }
     }
 }

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use strom_locks::Mutex;
 use strom_share_partitions::SessionId;
-use strom_types::TopicIdPartition;
+use strom_types::{ErrorCode, TopicIdPartition};
 
 use super::group::ShareGroup;
-use super::groups::ShareGroups;
 use super::led::LedSharePartition;
+use super::open_groups::OpenGroups;
 
 pub(super) struct ShareSession {
-    groups: ShareGroups,
+    groups: Arc<OpenGroups>,
     group: Arc<ShareGroup>,
     /// A consumer that reconnects has a new session. The late end of the old one does not release the new one's
     /// records.
@@ -22,13 +22,14 @@ pub(super) struct ShareSession {
 }
 
 impl ShareSession {
-    pub(super) fn new(groups: ShareGroups, group: Arc<ShareGroup>, id: SessionId) -> Self {
-        ShareSession {
-            groups,
+    pub(super) fn begin(groups: &Arc<OpenGroups>, group_id: &str) -> Result<Arc<Self>, ErrorCode> {
+        let (group, id) = groups.begin_session(group_id)?;
+        Ok(Arc::new(ShareSession {
+            groups: groups.clone(),
             group,
             id,
             used: Mutex::new(Some(HashMap::new())),
-        }
+        }))
     }
 
     pub(super) fn group(&self) -> &Arc<ShareGroup> {

@@ -14,7 +14,8 @@ use tracing::warn;
 
 use super::context::ShareContext;
 use super::fetch::{Attempt, ShareFetch};
-use super::groups::ShareGroups;
+use super::led::PartitionOwner;
+use super::open_groups::OpenGroups;
 use super::pending_reply::PendingReply;
 use super::session::ShareSession;
 use super::stream_replies::{ReplyMemory, StreamReplies};
@@ -22,7 +23,7 @@ use crate::data::{QueryWake, RemoteOutcomes, RemoteRead, StreamDiskReads, Stream
 use crate::partition::Wake;
 
 pub(super) async fn serve(
-    groups: ShareGroups,
+    groups: Arc<OpenGroups>,
     mut requests: SplicedStream<ShareRequestHead>,
     sender: SplicedSender<ShareReplyHead>,
 ) {
@@ -68,7 +69,7 @@ struct ParkedFetch {
 }
 
 struct ShareStream {
-    groups: ShareGroups,
+    groups: Arc<OpenGroups>,
     disk_reads: StreamDiskReads,
     remote_reads: StreamRemoteReads,
     replies: StreamReplies,
@@ -124,7 +125,7 @@ impl ShareStream {
         if !head.begins_session {
             return Err(ErrorCode::ShareSessionNotFound);
         }
-        let session = self.groups.begin_session(&head.group_id)?;
+        let session = ShareSession::begin(&self.groups, &head.group_id)?;
         self.sessions.insert(head.session, session.clone());
         Ok(session)
     }
@@ -225,7 +226,7 @@ impl ShareStream {
                 fetch.finish_from_disk(attempt, memory, &waker)
             });
             // The group's last session may have ended while this fetch kept share partitions in use.
-            fetch.session.group().release_if_unused();
+            fetch.session.group().clone().release_if_unused();
             match attempt {
                 Some(Attempt::Answered) => wake.end(),
                 // If the stream has ended, nobody waits for the reply.

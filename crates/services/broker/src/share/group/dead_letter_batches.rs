@@ -7,9 +7,9 @@ use strom_records::{BatchBuilder, MAX_DECOMPRESSED_BYTES, NewRecord, Record, Rec
 use strom_share_partitions::{DeadLetterReason, DeadLetters};
 use strom_types::{ErrorCode, Offset};
 
-use super::batch_pieces::BatchPieces;
 use crate::data::{RemoteOutcomes, RemoteRead};
 use crate::partition::{Partition, PartitionRead, Source};
+use crate::share::batch_pieces::BatchPieces;
 
 /// A batch ends after about this many bytes.
 pub(super) const BATCH_BYTES: usize = 256 << 10;

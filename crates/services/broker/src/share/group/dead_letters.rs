@@ -18,10 +18,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
+use super::ShareGroup;
 use super::dead_letter_batches::{BATCH_BYTES, ReadLetters, read, remote_read};
-use super::group::ShareGroup;
-use super::led::LedSharePartition;
-use super::settings::DeadLetterTopic;
+use crate::share::led::{LedSharePartition, PartitionOwner};
+use crate::share::settings::DeadLetterTopic;
 
 /// As in Kafka, records are archived without a copy after this many attempts.
 const ATTEMPTS: u32 = 5;
@@ -51,18 +51,8 @@ enum CopyError {
 /// Records of one partition that wait to be copied.
 pub(super) type WaitingLetters = (Arc<LedSharePartition>, DeadLetters);
 
-impl ShareGroup {
-    pub(super) fn copy_dead_letters(self: &Arc<Self>, from: &Arc<LedSharePartition>, all: Vec<DeadLetters>) {
-        for letters in all {
-            if self.dead_letters.push((from.clone(), letters)) {
-                tokio::spawn(copy_all(self.clone()));
-            }
-        }
-    }
-}
-
 /// Records that arrive together share their attempts.
-async fn copy_all(group: Arc<ShareGroup>) {
+pub(super) async fn copy_all(group: Arc<ShareGroup>) {
     while let Some(mut left) = group.dead_letters.take(usize::MAX) {
         let mut pause = PAUSE;
         for attempt in 1..=ATTEMPTS {

@@ -12,10 +12,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
-use super::group::ShareGroup;
-use super::led::LedSharePartition;
+use super::ShareGroup;
 use crate::data::RemoteReads;
 use crate::partition::{OffsetLookup, Partition};
+use crate::share::led::{LedSharePartition, PartitionOwner};
 
 /// Pause before a failed read is repeated. It doubles with each failure.
 const READ_PAUSE: Duration = Duration::from_millis(50);
@@ -26,22 +26,8 @@ const PARTITIONS_MAX: usize = 100;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-impl ShareGroup {
-    pub(super) fn read_state(self: &Arc<Self>, partition: Arc<LedSharePartition>) {
-        if self.reads.push(partition) {
-            tokio::spawn(read_states(self.clone()));
-        }
-    }
-
-    pub(super) fn write_state(self: &Arc<Self>, partition: Arc<LedSharePartition>) {
-        if self.writes.push(partition) {
-            tokio::spawn(write_states(self.clone()));
-        }
-    }
-}
-
 /// Retries as long as the group has a session here and the broker leads the partition. Until then, its fetches wait.
-async fn read_states(group: Arc<ShareGroup>) {
+pub(super) async fn read_states(group: Arc<ShareGroup>) {
     let mut pause = READ_PAUSE;
     while let Some(partitions) = group.reads.take(PARTITIONS_MAX) {
         let led: Vec<_> = partitions
@@ -136,7 +122,7 @@ async fn start_offset(
     join(listed).await
 }
 
-async fn write_states(group: Arc<ShareGroup>) {
+pub(super) async fn write_states(group: Arc<ShareGroup>) {
     while let Some(partitions) = group.writes.take(PARTITIONS_MAX) {
         let begun = partitions.into_iter().filter_map(|partition| {
             let state = partition.begin_write()?;
