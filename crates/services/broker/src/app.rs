@@ -10,6 +10,15 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_broker_backups::{Backup, Restores};
+use strom_broker_core::broker::Broker;
+use strom_broker_core::broker_context::PartitionEvent;
+use strom_broker_core::config::deletes_old_data;
+use strom_broker_core::data::BrokerData;
+use strom_broker_core::partition::TransactionCoordinators;
+use strom_broker_core::replication::Replication;
+use strom_broker_core::transactions::TransactionTasks;
+use strom_broker_mirrors::BrokerMirrors;
 use strom_grpc_client::{ControllerClient, MetadataChange, MetadataWatcher, Peers};
 use strom_proto::splice::SplicedServer;
 use strom_proto::v1::broker_control_server::BrokerControlServer;
@@ -25,24 +34,14 @@ use tokio::time::timeout;
 use tonic::service::Routes;
 use tracing::{error, info, warn};
 
-use crate::backup::Backup;
-use crate::broker::Broker;
-use crate::broker_context::PartitionEvent;
-use crate::config::deletes_old_data;
-use crate::data::BrokerData;
 use crate::error::BrokerError;
 use crate::grpc::{Control, Groups, Mirrors, Transactions};
 use crate::lifecycle::{AlterPartitions, BrokerStatus, Heartbeat};
-use crate::mirror::BrokerMirrors;
-use crate::partition::TransactionCoordinators;
-use crate::replication::Replication;
-use crate::restore::Restores;
 use crate::tasks::{
     Cleaner, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records, report_health,
     run_coordinators, scrub, sort_partition_events, tick,
 };
 use crate::tiering::RemoteLogs;
-use crate::transactions::TransactionTasks;
 use remote_runtime::RemoteRuntime;
 
 /// The gRPC services that a broker offers.

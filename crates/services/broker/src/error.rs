@@ -1,11 +1,10 @@
 //! Errors that keep a broker from starting or make it stop.
 
+use strom_broker_core::config::InvalidRestoreTime;
 use strom_grpc_client::CallError;
 use strom_log::LogError;
 use strom_object_store::SettingsError;
 use thiserror::Error;
-
-use crate::config::InvalidRestoreTime;
 
 #[derive(Debug, Error)]
 pub enum BrokerError {

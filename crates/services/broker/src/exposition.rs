@@ -10,22 +10,22 @@ use std::sync::{Arc, Weak};
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
+use strom_broker_core::broker::Broker;
+use strom_broker_core::broker_context::{Images, images};
+use strom_broker_core::end_offsets::EndOffsets;
+use strom_broker_core::groups::GroupMetrics;
+use strom_broker_core::metrics::{Metrics, Traffic};
+use strom_broker_core::partition::Partition;
+use strom_broker_core::partitions::Partitions;
+use strom_broker_core::remote_log::RemoteStorage;
+use strom_broker_core::restore_progress::RestoreProgress;
 use strom_log::{LogDirs, LogExtent};
 use strom_metadata::{Image, PartitionState};
 use strom_runtime::admin::{DiskTraffic, IdleShare, SeriesWriter};
 use strom_types::{BrokerId, Offset};
 use tokio::runtime::Handle;
 
-use crate::broker::Broker;
-use crate::broker_context::{Images, images};
 use crate::disk_space::DiskSpace;
-use crate::end_offsets::EndOffsets;
-use crate::groups::GroupMetrics;
-use crate::metrics::{Metrics, Traffic};
-use crate::partition::Partition;
-use crate::partitions::Partitions;
-use crate::remote_log::RemoteStorage;
-use crate::restore_progress::RestoreProgress;
 use lag::ConsumerLag;
 
 /// A broker with more replicas than this exposes log sizes by topic instead of all series by partition. Otherwise a

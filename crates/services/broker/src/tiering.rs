@@ -12,6 +12,11 @@ mod upload;
 use std::mem::take;
 use std::sync::Arc;
 
+use strom_broker_core::broker::Broker;
+use strom_broker_core::broker_context::{Images, PartitionEvent};
+use strom_broker_core::partition::{Partition, TICK};
+use strom_broker_core::remote_log::RemoteStorage;
+use strom_broker_core::tick_queue::TickQueue;
 use strom_config::TieredStorageConfig;
 use strom_locks::Mutex;
 use strom_remote_log::{Effect, Event, LeaderTime};
@@ -22,11 +27,6 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::error;
 
-use crate::broker::Broker;
-use crate::broker_context::{Images, PartitionEvent};
-use crate::partition::{Partition, TICK};
-use crate::remote_log::RemoteStorage;
-use crate::tick_queue::TickQueue;
 use confirmed_metadata::ConfirmedMetadata;
 use requests::RequestSender;
 use upload::UploadLimits;

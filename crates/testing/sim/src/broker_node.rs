@@ -22,7 +22,7 @@ mod transactions;
 
 use std::collections::BTreeMap;
 
-use strom_broker::ClusterEvents;
+use strom_broker_core::groups::ClusterEvents;
 use strom_metadata::Image;
 use strom_replication::{Event, Lease, RoleKind, TimeWithLease};
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, FailedBatch, LeaderEpoch, ProducerId, TopicIdPartition};
@@ -71,7 +71,7 @@ struct BrokerProcess {
     /// Damaged logs that are out of service, with the last leader epoch in which they were used.
     damaged: BTreeMap<TopicIdPartition, LeaderEpoch>,
     /// The first refused batch of each idempotent producer, by gateway and partition, as in
-    /// `crates/services/broker/src/data/sequence_gate.rs`.
+    /// `crates/services/broker-core/src/data/sequence_gate.rs`.
     refused: BTreeMap<(Addr, TopicIdPartition, ProducerId), FailedBatch>,
     /// A controlled shutdown is in progress.
     stopping: bool,

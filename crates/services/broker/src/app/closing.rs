@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::join_all;
+use strom_broker_core::broker::Broker;
 use strom_log::{LogDir, LogError};
 use strom_replication::Event;
 use strom_runtime::join;
 use strom_types::BrokerEpoch;
 use tokio::time::sleep;
 
-use crate::broker::Broker;
 use crate::error::BrokerError;
 use crate::tasks::checkpoint_now;
 

@@ -3,6 +3,24 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use strom_broker_backups::{Backup, BackupStore};
+use strom_broker_core::append_backpressure::AppendBackpressure;
+use strom_broker_core::broker::{Broker, BrokerParts};
+use strom_broker_core::broker_context::{BrokerContext, Images, PartitionEvent, images};
+use strom_broker_core::config::{BrokerConfig, restore_time};
+use strom_broker_core::data::{BrokerData, RemoteReads};
+use strom_broker_core::end_offsets::EndOffsets;
+use strom_broker_core::groups::GroupMetrics;
+use strom_broker_core::log_events::LogEvents;
+use strom_broker_core::metrics::Metrics;
+use strom_broker_core::partition::TransactionCoordinators;
+use strom_broker_core::partitions::Partitions;
+use strom_broker_core::producer_ids::ProducerIds;
+use strom_broker_core::remote_log::RemoteStorage;
+use strom_broker_core::replication::{self, Replication};
+use strom_broker_core::share::{ShareGroupParts, ShareGroups, ShareMetrics};
+use strom_broker_core::transactions::{self, Cluster, RemoteCoordinators, TransactionMetrics};
+use strom_broker_mirrors::BrokerMirrors;
 use strom_grpc_client::{MetadataWatcher, Peers};
 use strom_log::{LogDirConfig, LogDirs};
 use strom_object_store::ObjectStore;
@@ -12,28 +30,10 @@ use tokio::sync::{Notify, mpsc};
 
 use super::remote_runtime::RemoteRuntime;
 use super::{App, COMPONENT, Environment};
-use crate::append_backpressure::AppendBackpressure;
-use crate::backup::{Backup, BackupStore};
-use crate::broker::{Broker, BrokerParts};
-use crate::broker_context::{BrokerContext, Images, PartitionEvent, images};
-use crate::config::{BrokerConfig, restore_time};
-use crate::data::{BrokerData, RemoteReads};
-use crate::end_offsets::EndOffsets;
 use crate::error::BrokerError;
 use crate::exposition;
-use crate::groups::GroupMetrics;
 use crate::lifecycle::register;
-use crate::log_events::LogEvents;
-use crate::metrics::Metrics;
-use crate::mirror::BrokerMirrors;
-use crate::partition::TransactionCoordinators;
-use crate::partitions::Partitions;
-use crate::producer_ids::ProducerIds;
-use crate::remote_log::RemoteStorage;
-use crate::replication::{self, Replication};
-use crate::share::{ShareGroupParts, ShareGroups, ShareMetrics};
 use crate::tiering::RemoteLogs;
-use crate::transactions::{self, Cluster, RemoteCoordinators, TransactionMetrics};
 
 /// The folder in a log directory for records from the object store.
 const REMOTE_CACHE_FOLDER: &str = "remote-cache";

@@ -5,12 +5,12 @@ use std::fmt;
 use std::time::Duration;
 
 use prometheus_client::metrics::gauge::Gauge;
+use strom_broker_core::metrics::Traffic;
 use strom_metadata::PartitionState;
 use strom_runtime::admin::MetricValue::{self, Counter, Share, Unknown};
 use strom_runtime::admin::{DiskTraffic, MetricRow, SeriesWriter};
 
 use super::{BrokerSnapshot, REPLICAS_MAX, Replica};
-use crate::metrics::Traffic;
 
 /// An open transaction is late when its timeout was exceeded by this much (Kafka's
 /// `ProducerStateManager.LATE_TRANSACTION_BUFFER_MS`).

@@ -12,15 +12,14 @@ use std::time::Duration;
 use futures::future::join_all;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
+use strom_broker_core::end_offsets::{EndOffsets, EndRequest};
+use strom_broker_core::groups::Coordinators;
 use strom_groups::GroupProgress;
 use strom_proto::v1;
 use strom_runtime::Clock;
 use strom_runtime::admin::SeriesWriter;
 use strom_types::Offset;
 use tokio::time::timeout;
-
-use crate::end_offsets::{EndOffsets, EndRequest};
-use crate::groups::Coordinators;
 
 /// Maximum time that a scrape waits for the coordinators.
 const ANSWER_MAX: Duration = Duration::from_secs(2);

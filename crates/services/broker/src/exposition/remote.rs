@@ -3,12 +3,12 @@
 
 use std::fmt;
 
+use strom_broker_core::metrics::Traffic;
 use strom_object_store::{ErrorKind, RequestKind, StoreMetrics};
 use strom_remote_log::{Lag, RemoteLog};
 use strom_runtime::admin::SeriesWriter;
 
 use super::{BrokerSnapshot, Replica};
-use crate::metrics::Traffic;
 
 type CountRow = (&'static str, &'static str, fn(&Traffic) -> u64);
 

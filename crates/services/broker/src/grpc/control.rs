@@ -4,6 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use strom_broker_backups::{Backup, BackupTopics};
+use strom_broker_core::broker::Broker;
+use strom_broker_core::partition::{Deletion, OffsetLookup, Partition};
+use strom_broker_mirrors::BrokerMirrors;
 use strom_proto::convert::{partition_key, service_error, topic_id_partition};
 use strom_proto::status::to_status;
 use strom_proto::v1::broker_control_server::BrokerControl;
@@ -15,11 +19,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Request, Response, Status};
 
 use super::{log_dirs, txn_markers};
-use crate::backup::Backup;
-use crate::broker::Broker;
-use crate::mirror::BrokerMirrors;
-use crate::partition::{Deletion, OffsetLookup, Partition};
-use crate::restore::BackupTopics;
 
 /// Time limit for AwaitMetadata.
 const AWAIT_METADATA_MAX: Duration = Duration::from_secs(10);

@@ -10,14 +10,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use strom_broker_core::groups::{Coordinators, GroupAdmission};
+use strom_broker_core::partition::TransactionCoordinators;
 use strom_groups::{Event, GroupFilter, Reply as CoreReply};
 use strom_proto::v1;
 use strom_proto::v1::group_coordinator_server::GroupCoordinator;
 use strom_types::{ErrorCode, TopicIdPartition};
 use tonic::{Request, Response, Status};
-
-use crate::groups::{Coordinators, GroupAdmission};
-use crate::partition::TransactionCoordinators;
 
 #[derive(Clone)]
 pub(crate) struct Groups {

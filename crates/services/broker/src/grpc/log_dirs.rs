@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use strom_broker_core::broker::Broker;
+use strom_broker_core::partition::Partition;
 use strom_log::LogDir;
 use strom_proto::convert::{partition_key, topic_id_partition};
 use strom_proto::v1;
 use strom_types::{ErrorCode, TopicIdPartition};
 
-use crate::broker::Broker;
 use crate::disk_space::DiskSpace;
-use crate::partition::Partition;
 
 /// Describes the log directories with the requested partitions. As in Kafka, an offline directory has only an error.
 pub(super) fn describe(

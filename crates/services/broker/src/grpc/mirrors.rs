@@ -1,10 +1,9 @@
 //! `strom.v1.BrokerMirrors`: how far this broker has copied other clusters.
 
+use strom_broker_mirrors::BrokerMirrors;
 use strom_proto::v1;
 use strom_proto::v1::broker_mirrors_server;
 use tonic::{Request, Response, Status};
-
-use crate::mirror::BrokerMirrors;
 
 pub(crate) struct Mirrors {
     mirrors: BrokerMirrors,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::join_all;
+use strom_broker_core::transactions::Coordinators;
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::transaction_coordinator_server::TransactionCoordinator;
@@ -12,8 +13,6 @@ use strom_transactions::{
 };
 use strom_types::{ErrorCode, ProducerEpoch, ProducerId, TopicId};
 use tonic::{Request, Response, Status};
-
-use crate::transactions::Coordinators;
 
 #[derive(Clone)]
 pub(crate) struct Transactions {

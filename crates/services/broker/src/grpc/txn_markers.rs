@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use strom_broker_core::groups::Coordinators;
+use strom_broker_core::partition::{Ack, AckResult, AckSink, Partition, TxnMarker};
 use strom_groups::{EndTransaction, Event, Producer, Reply};
 use strom_proto::v1::{self, PartitionKey};
 use strom_records::{ControlMarker, MarkerKind};
@@ -15,9 +17,6 @@ use strom_types::{
 };
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
-
-use crate::groups::Coordinators;
-use crate::partition::{Ack, AckResult, AckSink, Partition, TxnMarker};
 
 /// Forwards the outcomes of appends.
 struct OutcomeSink(mpsc::UnboundedSender<(usize, ErrorCode)>);

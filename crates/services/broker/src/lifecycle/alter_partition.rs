@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use strom_broker_core::broker::Broker;
 use strom_grpc_client::{ALTER_PARTITION, ControllerClient, alter_partition_outcomes};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
@@ -9,8 +10,6 @@ use strom_replication::{Event, IsrChange, RecoveryState};
 use strom_runtime::Shutdown;
 use strom_types::ErrorCode;
 use tokio::sync::mpsc;
-
-use crate::broker::Broker;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const BATCH_MAX: usize = 10_000;

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_broker_core::broker::Broker;
+use strom_broker_core::broker_context::CommittedMetadata;
 use strom_grpc_client::{BrokerSession, ControllerClient, HeartbeatAnswer, NoLeaderProof, is_refused};
 use strom_log::LogDir;
 use strom_metadata::SUPPORTED_FEATURES;
@@ -14,8 +16,6 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, tim
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::{debug, info};
 
-use crate::broker::Broker;
-use crate::broker_context::CommittedMetadata;
 use crate::error::BrokerError;
 use crate::lifecycle::registration::directory;
 

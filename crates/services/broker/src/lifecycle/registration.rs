@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use strom_broker_core::config::BrokerConfig;
 use strom_grpc_client::{CallError, ControllerClient, RetrySafety};
 use strom_log::{LogDir, LogDirs, MissingDir};
 use strom_metadata::SUPPORTED_FEATURES;
@@ -12,7 +13,6 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -16,6 +16,9 @@ use std::thread;
 use std::time::Duration;
 
 use futures::FutureExt;
+use strom_broker_core::broker::Broker;
+use strom_broker_core::partition::{FutureLog, MoveError, Partition};
+use strom_broker_core::throttle::Throttle;
 use strom_config::Effective;
 use strom_grpc_client::{CallError, RetrySafety};
 use strom_log::LogDir;
@@ -28,10 +31,6 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 use tracing::{info, warn};
-
-use crate::broker::Broker;
-use crate::partition::{FutureLog, MoveError, Partition};
-use crate::throttle::Throttle;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a failed move is retried.

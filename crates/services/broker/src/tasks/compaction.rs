@@ -7,6 +7,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use strom_broker_core::broker::Broker;
+use strom_broker_core::broker_context::{BrokerContext, Images, images};
+use strom_broker_core::partition::Partition;
+use strom_broker_core::partitions::Partitions;
+use strom_broker_core::throttle::Throttle;
 use strom_config::{Effective, TopicConfig};
 use strom_log::{
     CompactionConfig, CompactionControl, CompactionError, CompactionMemory, CompactionStats, CompactionTerms,
@@ -17,12 +22,6 @@ use strom_types::{Mono, TopicIdPartition};
 use tokio::task::{Id, JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, error, info, warn};
-
-use crate::broker::Broker;
-use crate::broker_context::{BrokerContext, Images, images};
-use crate::partition::Partition;
-use crate::partitions::Partitions;
-use crate::throttle::Throttle;
 
 /// Time until compaction of a failed log is retried.
 const UNCLEANABLE_FOR: Duration = Duration::from_secs(600);

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use strom_broker_core::broker::Broker;
 use strom_metadata::{Image, PartitionState, replica_is_online};
 use strom_runtime::{Health, Shutdown};
 use strom_types::BrokerId;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::broker::Broker;
 use crate::lifecycle::BrokerStatus;
 
 /// How often the disks are checked.

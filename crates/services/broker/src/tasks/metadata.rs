@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use strom_broker_core::broker::Broker;
 use strom_grpc_client::MetadataChange;
 use strom_runtime::{Shutdown, join};
 use strom_types::MetadataOffset;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
-
-use crate::broker::Broker;
 
 /// How often to retry opening logs for which no file handle was left.
 const OPEN_AGAIN_EVERY: Duration = Duration::from_secs(1);

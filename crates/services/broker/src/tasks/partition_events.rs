@@ -1,12 +1,12 @@
 //! Dispatches the events that partitions emit under their locks: ISR changes to the controllers, leadership changes
 //! to the coordinators.
 
+use strom_broker_core::broker::Broker;
+use strom_broker_core::broker_context::PartitionEvent;
 use strom_replication::IsrChange;
 use strom_runtime::Shutdown;
 use tokio::sync::mpsc;
 
-use crate::broker::Broker;
-use crate::broker_context::PartitionEvent;
 use crate::tiering::RemoteLogs;
 
 /// Sorts the events of all partitions by receiver, so that ISR changes do not wait for coordinators.

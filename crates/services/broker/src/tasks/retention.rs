@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_broker_core::broker::Broker;
+use strom_broker_core::partition::Partition;
 use strom_log::{Log, LogDirs, LogError};
 use strom_metadata::RETENTION_LEVEL;
 use strom_runtime::Shutdown;
@@ -11,9 +13,6 @@ use strom_types::WallMs;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
-
-use crate::broker::Broker;
-use crate::partition::Partition;
 
 /// Delay before the first check, as in Kafka, so that it does not slow down the start.
 const INITIAL_DELAY: Duration = Duration::from_secs(30);

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use strom_broker_core::broker::Broker;
 use strom_log::{LogDir, ScrubStep, Scrubber};
 use strom_runtime::Shutdown;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-
-use crate::broker::Broker;
 
 /// How often to check whether scrubbing has been switched on. After a panic the scrub also waits this long.
 const OFF_INTERVAL: Duration = Duration::from_secs(60);

@@ -3,14 +3,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use strom_broker_core::broker::Broker;
+use strom_broker_core::partition::TICK;
 use strom_log::LogDir;
 use strom_runtime::Shutdown;
 use tokio::task::yield_now;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;
-
-use crate::broker::Broker;
-use crate::partition::TICK;
 
 /// Number of partitions to tick before yielding to other tasks.
 const TICKS_PER_TURN: usize = 64;

@@ -1,9 +1,8 @@
 //! Until when this broker is known to have had all metadata. A leadership that the metadata still shows had not been
 //! replaced by then.
 
+use strom_broker_core::broker_context::CommittedMetadata;
 use strom_types::{MetadataOffset, Mono};
-
-use crate::broker_context::CommittedMetadata;
 
 #[derive(Default)]
 pub(super) struct ConfirmedMetadata {

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_broker_core::partition::Partition;
+use strom_broker_core::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode};
 use strom_config::TopicConfig;
 use strom_log::LogError;
 use strom_remote_log::{Config, Event, Leadership, RemoteLog, RemoteMode};
@@ -11,8 +13,6 @@ use strom_types::{LeaderEpoch, Offset};
 use tracing::{debug, warn};
 
 use super::{PartitionChange, RemoteLogs, local_log};
-use crate::partition::Partition;
-use crate::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode};
 
 impl RemoteLogs {
     /// Compares the changed partitions, or `all`, with what their remote logs know. May read the files of logs.

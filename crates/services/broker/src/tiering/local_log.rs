@@ -1,11 +1,10 @@
 //! The local logs of led partitions, as their remote logs see them.
 
+use strom_broker_core::partition::Partition;
+use strom_broker_core::remote_log::LocalLogPosition;
 use strom_log::LogError;
 use strom_remote_log::{LocalLog, LocalSegment};
 use strom_types::Offset;
-
-use crate::partition::Partition;
-use crate::remote_log::LocalLogPosition;
 
 /// The log's position and its last stable offset. Does not read the log's files.
 pub(super) fn position(partition: &Partition) -> (LocalLogPosition, Offset) {

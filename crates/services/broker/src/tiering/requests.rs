@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use strom_backup_reader::BackupError;
+use strom_broker_core::partition::Partition;
 use strom_log::{LogError, ReadError};
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_remote_log::{
@@ -16,7 +17,6 @@ use thiserror::Error;
 use tracing::{debug, warn};
 
 use super::RemoteLogs;
-use crate::partition::Partition;
 
 /// Time limit for a request with its retries. After that, the remote log decides when to try again.
 const REQUEST_MAX: Duration = Duration::from_secs(60);

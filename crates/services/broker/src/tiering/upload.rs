@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use strom_broker_core::partition::Partition;
 use strom_locks::Mutex;
 use strom_remote_log::{AbortedTransaction, Event, FOOTER_BYTES_MAX, SegmentIndexer, SegmentState, Upload};
 use strom_runtime::{join, memory_limit};
@@ -11,7 +12,6 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::requests::{RequestError, RequestSender};
-use crate::partition::Partition;
 
 /// Memory of one upload: the part that is being sent, and the next one.
 const UPLOAD_BYTES: u64 = 64 << 20;

@@ -1,4 +1,4 @@
-//! A broker's part in restore points, as in `crates/services/broker/src/backup` without tasks.
+//! A broker's part in restore points, as in `crates/services/broker-backups/src/backup` without tasks.
 
 mod part;
 

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use strom_broker::TransactionCore;
+use strom_broker_core::transactions::TransactionCore;
 use strom_grpc_client::{ALTER_PARTITION, CallError, LeaderSearch, RetrySafety, alter_partition_outcomes};
 use strom_metadata::{Reply, SUPPORTED_FEATURES};
 use strom_proto::convert::topic_id_bytes;

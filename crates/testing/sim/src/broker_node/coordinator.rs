@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::mpsc::Receiver;
 
-use strom_broker::{
-    ActiveCoordinator, ClusterEvents, CoordinatorCore, CurrentTime, GroupCore, TransactionCore,
-    TransactionTask, replay_record,
+use strom_broker_core::coordinator::{
+    ActiveCoordinator, Core as CoordinatorCore, CurrentTime, replay_record,
 };
+use strom_broker_core::groups::{ClusterEvents, GroupCore};
+use strom_broker_core::transactions::{Task as TransactionTask, TransactionCore};
 use strom_metadata::Image;
 use strom_replication::Event;
 use strom_types::{

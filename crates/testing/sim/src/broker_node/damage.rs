@@ -1,5 +1,5 @@
 //! Damaged logs: the broker reports them to the controllers and starts them again empty, as in
-//! `crates/services/broker/src/partitions/damaged.rs`.
+//! `crates/services/broker-core/src/partitions/damaged.rs`.
 
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;

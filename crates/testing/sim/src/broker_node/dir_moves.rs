@@ -1,4 +1,4 @@
-//! Moves of replicas to another log directory, as in `crates/services/broker/src/partition/dir_move.rs`, but without the
+//! Moves of replicas to another log directory, as in `crates/services/broker-core/src/partition/dir_move.rs`, but without the
 //! controllers.
 
 use strom_replication::{

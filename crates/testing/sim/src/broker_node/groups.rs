@@ -2,7 +2,9 @@
 
 use std::sync::mpsc::Receiver;
 
-use strom_broker::{ClusterEvents, CurrentTime, GroupCore, GroupMetrics, TransactionTask};
+use strom_broker_core::coordinator::CurrentTime;
+use strom_broker_core::groups::{ClusterEvents, GroupCore, GroupMetrics};
+use strom_broker_core::transactions::Task as TransactionTask;
 use strom_groups::{
     BoundedSetting, Config, ConsumerConfig, Event, FetchedOffset, Reply, RequestedOffset, ShareConfig,
     TxnOffsetCommit,

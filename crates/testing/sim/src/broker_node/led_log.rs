@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use strom_broker::{BatchKind, ClusterEvents, CoordinatorHost, CurrentTime, KeyValue};
+use strom_broker_core::coordinator::{BatchKind, CurrentTime, Host as CoordinatorHost, KeyValue};
+use strom_broker_core::groups::ClusterEvents;
 use strom_groups::{EndTransaction, Producer};
 use strom_records::MarkerKind;
 use strom_replication::{AckWait, Acks, AcksState, TimeWithLease};

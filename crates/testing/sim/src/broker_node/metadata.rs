@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_broker::{broker_state, metadata_applied};
+use strom_broker_core::partitions::{broker_state, metadata_applied};
 use strom_grpc_client::MetadataChange;
 use strom_metadata::{Delta, Image, PartitionState};
 use strom_replication::{Event, Removal, Replica, ReplicaConfig};

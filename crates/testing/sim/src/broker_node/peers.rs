@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_broker::TransactionCore;
+use strom_broker_core::transactions::TransactionCore;
 use strom_groups::TxnOffsetCommit;
 use strom_transactions::{Event, MarkerOutcome, MarkerToken, Reply, TopicPartition};
 use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, TopicIdPartition};

@@ -1,4 +1,4 @@
-//! Share partitions on the leaders, as in `crates/services/broker/src/share`. Fetches do not wait for records.
+//! Share partitions on the leaders, as in `crates/services/broker-core/src/share`. Fetches do not wait for records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

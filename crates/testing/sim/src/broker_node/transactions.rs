@@ -2,7 +2,8 @@
 
 use std::sync::mpsc::{Receiver, channel};
 
-use strom_broker::{GroupCore, TransactionCore, TransactionMetrics, TransactionTask};
+use strom_broker_core::groups::GroupCore;
+use strom_broker_core::transactions::{Task as TransactionTask, TransactionCore, TransactionMetrics};
 use strom_groups::EndTransaction;
 use strom_replication::{AckWait, Acks, Event as ReplicaEvent};
 use strom_transactions::{
@@ -130,7 +131,7 @@ impl RequestHandler<'_> {
     }
 
     /// Whether a batch has to wait until the transaction's coordinator has added the partition, as in
-    /// `crates/services/broker/src/data/verification.rs`.
+    /// `crates/services/broker-core/src/data/verification.rs`.
     pub(super) fn must_verify(&self, batch: &Batch) -> bool {
         let (Some(_), Some(producer)) = (batch.transaction, batch.producer) else {
             return false;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use strom_broker::KeyValue;
+use strom_broker_core::coordinator::KeyValue;
 use strom_types::{LeaderEpoch, Offset, ProducerBatch};
 
 /// Number of keys of the compacted topic in use at a time. There are few, so that values are soon replaced.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_broker_core::partition::{JoiningPartitions, PartitionJoin};
 use strom_groups::{Event, OffsetCommit, Producer, Reply as CoreReply, TxnOffsetCommit};
 use strom_proto::v1;
 use strom_types::{ErrorCode, ProducerEpoch, ProducerId};
@@ -10,7 +11,6 @@ use tokio::time::timeout;
 use tonic::Response;
 
 use super::{Groups, Reply, convert};
-use crate::partition::{JoiningPartitions, PartitionJoin};
 
 /// A transaction coordinator that takes longer counts as unavailable.
 const ANSWER_MAX: Duration = Duration::from_secs(10);

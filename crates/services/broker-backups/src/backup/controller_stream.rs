@@ -1,0 +1,132 @@
+//! The stream on which this broker takes part in the restore points of the active controller.
+
+use std::time::Duration;
+
+use strom_proto::v1;
+use strom_proto::v1::restore_point_command::Command;
+use strom_proto::v1::restore_point_report::Report;
+use strom_runtime::Shutdown;
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tracing::{debug, info};
+
+use super::Backup;
+use super::error::BackupError;
+
+/// The heartbeats find the active controller.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
+/// How often to check whether backups are enabled.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// How long to wait for a command before checking whether compaction still has to wait.
+const IDLE_MAX: Duration = Duration::from_secs(60);
+const REPORTS_AHEAD: usize = 16;
+
+/// Reports on one stream.
+#[derive(Clone)]
+struct Reports(mpsc::Sender<v1::RestorePointReport>);
+
+impl Reports {
+    async fn send(&self, hold: u64, report: Report) {
+        let report = v1::RestorePointReport {
+            hold,
+            report: Some(report),
+        };
+        // If the stream has ended, the controllers have given up this restore point.
+        let _ = self.0.send(report).await;
+    }
+
+    async fn failed(&self, hold: u64, error: &BackupError) {
+        self.send(hold, Report::Obstacle(error.to_string())).await;
+    }
+}
+
+impl Backup {
+    /// Takes part in restore points until the broker stops. Run this where heartbeats run, because all acknowledgements
+    /// wait for a restore point.
+    pub async fn run(self, stop: Shutdown) {
+        let follow = async {
+            loop {
+                if !self.is_enabled() {
+                    sleep(CHECK_INTERVAL).await;
+                    continue;
+                }
+                if let Err(reason) = self.follow_controller().await {
+                    debug!(%reason, "the stream for restore points broke");
+                }
+                self.release_compaction();
+                sleep(RECONNECT_PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = follow => {}
+        }
+    }
+
+    async fn follow_controller(&self) -> Result<(), String> {
+        let stub = self.inner.broker.controller().stub();
+        let mut stub = stub.map_err(|error| error.to_string())?;
+        let (sender, outgoing) = mpsc::channel(REPORTS_AHEAD);
+        let reports = Reports(sender);
+        let hello = v1::RestorePointHello {
+            broker_id: self.inner.broker.id().get(),
+            broker_epoch: self.inner.broker.epoch().get(),
+        };
+        reports.send(0, Report::Hello(hello)).await;
+        let opened = timeout(ANSWER_MAX, stub.restore_points(ReceiverStream::new(outgoing))).await;
+        let opened = opened.map_err(|_| "no answer".to_owned())?;
+        let mut commands = opened.map_err(|status| status.to_string())?.into_inner();
+        loop {
+            let Ok(next) = timeout(IDLE_MAX, commands.message()).await else {
+                self.release_compaction_if_late();
+                continue;
+            };
+            let next = next.map_err(|status| status.to_string())?;
+            let command = next.ok_or("the controller ended it")?;
+            match command.command {
+                Some(Command::Begin(begin)) => match self.hold(command.hold, begin).await {
+                    Ok(has_changes) => {
+                        let held = v1::HighWatermarksHeld { has_changes };
+                        reports.send(command.hold, Report::Held(held)).await;
+                    }
+                    Err(error) => reports.failed(command.hold, &error).await,
+                },
+                Some(Command::End(end)) => self.end_hold(command.hold, end.taken, &reports).await,
+                None => {}
+            }
+        }
+    }
+
+    /// Lets the high watermarks go on, and stores this broker's part of the restore point in the background.
+    async fn end_hold(&self, hold: u64, taken: Option<v1::TakenRestorePoint>, reports: &Reports) {
+        let held = self.release(hold).await;
+        let Some(taken) = taken else {
+            return;
+        };
+        let (Some(held), Some(store)) = (held, &self.inner.store) else {
+            return reports.failed(hold, &BackupError::HoldTooShort).await;
+        };
+        let (this, reports) = (self.clone(), reports.clone());
+        let upload = store.runtime.spawn(async move {
+            let is_writer = taken.writer == this.inner.broker.id().get();
+            let stored = match &this.inner.store {
+                Some(store) => this.store(store, &taken, held).await,
+                None => Err(BackupError::NoStore),
+            };
+            match stored {
+                Ok(()) if is_writer => {
+                    let stored = Report::Stored(v1::RestorePointStored {});
+                    reports.send(hold, stored).await;
+                }
+                Ok(()) => {}
+                Err(error) => {
+                    info!(%error, "cannot store a restore point");
+                    reports.failed(hold, &error).await;
+                }
+            }
+        });
+        self.inner.state.lock().upload = Some(upload.abort_handle());
+    }
+}

@@ -1,0 +1,43 @@
+//! Why a restore point cannot be stored. Operators see these errors in the health of the active controller.
+
+use strom_log::{LogError, ReadError};
+use strom_object_store::Error as StoreError;
+use strom_remote_log::backup::CompositionError;
+use strom_remote_log::{FormatError, IndexError};
+use thiserror::Error;
+
+#[derive(Debug, Error)]
+pub enum BackupError {
+    #[error("it has no strom.object.store.url")]
+    NoStore,
+    #[error("{0}")]
+    FirstPoint(String),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("cannot read {name}: {error}")]
+    Format { name: String, error: FormatError },
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Index(#[from] IndexError),
+    #[error("it lags behind the metadata")]
+    MetadataBehind,
+    #[error("its high watermarks did not stand still for long enough")]
+    HoldTooShort,
+    #[error("{mib} MiB of older records are still to be uploaded")]
+    Behind { mib: u64 },
+    #[error("the compacted log of {topic}-{partition} is still to be copied to the object store")]
+    NotCopied { topic: String, partition: i32 },
+    #[error("it has not read yet which records of {topic}-{partition} are in the object store")]
+    ManifestUnread { topic: String, partition: i32 },
+    #[error("it no longer leads {topic}-{partition}")]
+    LeadershipLost { topic: String, partition: i32 },
+    #[error(transparent)]
+    Composition(#[from] CompositionError),
+    #[error("it cannot reach broker {broker}, which writes the restore point: {reason}")]
+    WriterUnreachable { broker: i32, reason: String },
+    #[error("other brokers have not uploaded their records in time")]
+    PartsMissing,
+}

@@ -1,0 +1,103 @@
+//! The moment of a restore point: high watermarks stand still, and the ends of all led partitions are noted.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use strom_broker_core::partition::HeldEnd;
+use strom_metadata::restore_point_hold_max;
+use strom_proto::v1;
+use strom_runtime::join;
+use strom_types::{MetadataOffset, Mono, TopicIdPartition};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::error::BackupError;
+use super::{Backup, State};
+
+/// High watermarks go on after this many times the wait of the controllers, whatever happens.
+const HOLD_FACTOR: u32 = 2;
+/// Less than the controllers wait.
+const METADATA_MAX: Duration = Duration::from_millis(40);
+/// Partitions whose high watermarks go on at a time.
+const TICKS_PER_TURN: usize = 1_024;
+
+/// The partitions that this broker led when the high watermarks stood still.
+pub(super) struct HeldPartitions {
+    hold: u64,
+    since: Mono,
+    /// The last restore point in the object store.
+    pub(super) stored: Option<v1::StoredRestorePoint>,
+    pub(super) ends: BTreeMap<TopicIdPartition, HeldEnd>,
+}
+
+impl Backup {
+    /// Stops the high watermarks. Returns whether a partition has changed since the last restore point.
+    pub(super) async fn hold(&self, hold: u64, begin: v1::BeginHold) -> Result<bool, BackupError> {
+        let store = self.inner.store.as_ref().ok_or(BackupError::NoStore)?;
+        self.check_first_point(store)?;
+        self.follow_stored(begin.stored);
+        let index = MetadataOffset(begin.metadata_index);
+        let mut applied = self.inner.broker.applied().subscribe();
+        let reached = timeout(METADATA_MAX, applied.wait_for(|applied| *applied >= index)).await;
+        if !reached.is_ok_and(|reached| reached.is_ok()) {
+            return Err(BackupError::MetadataBehind);
+        }
+        let (context, image) = (self.inner.broker.context(), (self.inner.images)());
+        let since = self.inner.broker.clock().mono();
+        context.pause_high_watermarks(restore_point_hold_max(&image).saturating_mul(HOLD_FACTOR));
+        let (id, partitions) = (self.inner.broker.id(), self.inner.broker.partitions().clone());
+        let note_ends = move || -> BTreeMap<TopicIdPartition, HeldEnd> {
+            let led = image.partitions().filter(|(_, state)| state.leader == Some(id));
+            let ends = led.filter_map(|(key, _)| {
+                let partition = partitions.get(key)?;
+                Some((key, partition.held_end()?))
+            });
+            ends.collect()
+        };
+        let ends = join(spawn_blocking(note_ends)).await;
+        let mut state = self.inner.state.lock();
+        let has_changes = ends.iter().any(|(key, end)| state.has_changed(*key, end));
+        state.held = Some(HeldPartitions {
+            hold,
+            since,
+            stored: begin.stored,
+            ends,
+        });
+        Ok(has_changes)
+    }
+
+    /// Lets the high watermarks go on. Returns the partitions of this hold if they stood still until now.
+    pub(super) async fn release(&self, hold: u64) -> Option<HeldPartitions> {
+        let held = {
+            let mut state = self.inner.state.lock();
+            state.held.take_if(|held| held.hold == hold)?
+        };
+        let context = self.inner.broker.context();
+        let was_held = context.resume_high_watermarks();
+        let broker = self.inner.broker.clone();
+        // Acknowledgements wait for this.
+        join(spawn_blocking(move || {
+            loop {
+                let at = broker.context().now_with_lease();
+                let due = broker.context().tick_queue().take_due(at, TICKS_PER_TURN);
+                if due.is_empty() {
+                    return;
+                }
+                let due = due.into_iter().filter_map(|key| broker.partitions().get(key));
+                due.for_each(|partition| partition.tick());
+            }
+        }))
+        .await;
+        let now = self.inner.broker.clock().mono();
+        self.inner.broker.metrics().held(now.since(held.since));
+        was_held.then_some(held)
+    }
+}
+
+impl State {
+    fn has_changed(&self, key: TopicIdPartition, end: &HeldEnd) -> bool {
+        let known = self.progress.get(&key);
+        let known = known.filter(|known| known.leader_epoch == end.leader_epoch);
+        known.is_none_or(|known| !known.is_left_out && known.log != (end.log_start, end.end))
+    }
+}

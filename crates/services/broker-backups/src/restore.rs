@@ -1,0 +1,61 @@
+//! Restores partitions, topics and whole clusters from backups. `strom-backup-reader` reads them.
+//!
+//! A partition that is being restored has no leader and no replica. Its first broker in service fills a log, and then asks
+//! the controllers to make it the leader. The other brokers copy the records from there.
+
+mod backup_topics;
+mod cluster;
+mod filling;
+mod open_transactions;
+mod partitions;
+mod remote_segments;
+mod sources;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_broker_core::broker::Broker;
+use strom_broker_core::restore_progress::RestoreProgress;
+use strom_metadata::TopicRestore;
+use strom_runtime::Shutdown;
+
+use sources::BackupSources;
+
+pub use backup_topics::BackupTopics;
+
+/// Pause before something that has failed is tried again.
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Restores {
+    broker: Broker,
+    sources: Arc<BackupSources>,
+}
+
+impl Restores {
+    pub fn new(broker: Broker) -> Self {
+        let sources = Arc::new(BackupSources::new(&broker));
+        Restores { broker, sources }
+    }
+
+    pub async fn run(self, stop: Shutdown) {
+        let restore = async {
+            tokio::join!(self.restore_cluster(), self.restore_partitions());
+        };
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = restore => {}
+        }
+    }
+
+    /// Whether records that the backup lacks are left out.
+    fn may_miss(&self, restore: &TopicRestore) -> bool {
+        restore.allow_missing || self.broker.config().settings.bool("strom.restore.allow.missing")
+    }
+
+    fn progress(&self) -> &RestoreProgress {
+        self.broker.context().restore_progress()
+    }
+}

@@ -1,0 +1,189 @@
+//! Fills the log of one partition with the records of a backup.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use strom_backup_reader::{PartitionLog, PartitionLogs, StoredRecords};
+use strom_broker_core::append_backpressure::AppendBackpressure;
+use strom_log::{AppendError, FollowerAppend, Log, LogError, Mutation};
+use strom_records::{empty_batch, with_copied_producers};
+use strom_remote_log::backup::PartitionEnd;
+use strom_runtime::{Clock, join};
+use strom_types::{LeaderEpoch, Offset};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::remote_segments::RemoteEnd;
+use super::sources::RestoreError;
+
+/// Pause before an append is repeated that the disk has refused.
+const APPEND_PAUSE: Duration = Duration::from_millis(200);
+const SYNC_POLL: Duration = Duration::from_millis(20);
+/// More records than a partition gets between two restore points, and few enough for one batch.
+const OFFSETS_SKIPPED: Offset = 1 << 30;
+
+pub(super) struct LogFilling {
+    pub(super) log: Arc<Log>,
+    /// No record may have a newer leader epoch.
+    pub(super) epoch: LeaderEpoch,
+    pub(super) clock: Clock,
+    pub(super) backpressure: AppendBackpressure,
+    /// Leaves out damaged records.
+    pub(super) skips_damage: bool,
+    /// The original topic may still exist, with the same producers.
+    pub(super) is_copy: bool,
+    /// The log start in the backup.
+    pub(super) log_start: Offset,
+}
+
+/// If a partition had no leader at the restore point, its last records are missing, and consumers may have committed
+/// offsets after its end. They must not skip the records that are written next. So the log continues far behind them.
+fn continues_at(end: &PartitionEnd) -> Offset {
+    match end.is_outdated {
+        true => end.end.saturating_add(OFFSETS_SKIPPED),
+        false => end.end,
+    }
+}
+
+impl LogFilling {
+    /// Continues where an earlier attempt has stopped. With `begin`, an empty log begins there. When this returns, all
+    /// records are on the disk.
+    pub(super) async fn run(
+        &self,
+        source: &PartitionLog,
+        logs: &PartitionLogs,
+        begin: Option<RemoteEnd>,
+        on_bytes: impl Fn(u64),
+    ) -> Result<(), RestoreError> {
+        let extent = self.log.extent();
+        let from = match begin {
+            _ if extent.end > extent.start => extent.end,
+            Some(begin) => self.begin_at(begin).await?,
+            None => 0,
+        };
+        let mut records = source.records(logs, from);
+        loop {
+            match records.next_records().await {
+                Ok(Some(read)) => {
+                    self.backpressure.wait().await;
+                    let bytes = read.records.len() as u64;
+                    self.append(read).await?;
+                    on_bytes(bytes);
+                }
+                Ok(None) => break,
+                Err(error) if error.is_damage() && self.skips_damage => {
+                    warn!(partition = %self.log.id(), %error, "damaged records of the backup are left out");
+                    records.skip_piece();
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        self.finish(continues_at(&source.end)).await
+    }
+
+    async fn begin_at(&self, remote: RemoteEnd) -> Result<Offset, RestoreError> {
+        self.mutate(Mutation::RestartAt(remote.offset)).await?;
+        let log = self.log.clone();
+        let adopt = move || log.tiered().adopt_producers(&remote.producers);
+        // Without them, a retried batch could be appended twice.
+        match join(spawn_blocking(adopt)).await? {
+            true => Ok(remote.offset),
+            false => Err(RestoreError::Waiting(
+                "the producers in the backup cannot be read".to_owned(),
+            )),
+        }
+    }
+
+    async fn append(&self, read: StoredRecords) -> Result<(), RestoreError> {
+        // The first batch may begin before the log start. It begins later if records are missing.
+        self.begin_after(read.base_offset.min(self.log_start)).await?;
+        let all = match self.is_copy {
+            true => with_copied_producers(&read.records),
+            false => read.records,
+        };
+        loop {
+            let (log, records) = (self.log.clone(), all.clone());
+            let by = FollowerAppend {
+                leader_epoch: self.epoch,
+                now: self.clock.wall(),
+            };
+            let append = move || log.append_as_follower(&records, by).map(drop);
+            match join(spawn_blocking(append)).await {
+                Err(error) if error.is_temporary() => sleep(APPEND_PAUSE).await,
+                appended => return Ok(appended?),
+            }
+        }
+    }
+
+    /// Lets an empty log begin at this offset or later.
+    async fn begin_after(&self, offset: Offset) -> Result<(), LogError> {
+        let extent = self.log.extent();
+        match extent.start == extent.end && extent.end < offset {
+            true => self.mutate(Mutation::RestartAt(offset)).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Sets the log's bounds, and waits for the disk. Offsets never move back, so the log must not end earlier than it did,
+    /// also if its last records are missing or were removed by compaction.
+    async fn finish(&self, log_end: Offset) -> Result<(), RestoreError> {
+        let log_start = self.log_start;
+        self.begin_after(log_start).await?;
+        while let length @ 1.. = log_end - self.log.log_end_offset() {
+            let last_offset_delta = i32::try_from(length - 1).unwrap_or(i32::MAX);
+            let (base_offset, epoch) = (self.log.log_end_offset(), self.log.latest_epoch());
+            let gap = empty_batch(base_offset, last_offset_delta, epoch.max(LeaderEpoch(0)));
+            let gap = StoredRecords {
+                records: Bytes::copy_from_slice(&gap.encode()),
+                base_offset,
+                next_offset: gap.next_offset(),
+            };
+            self.append(gap).await?;
+        }
+        if self.log.log_start_offset() < log_start {
+            self.mutate(Mutation::AdvanceStart(log_start)).await?;
+        }
+        while self.log.durable_offset() < self.log.log_end_offset() {
+            if !self.log.is_in_service() {
+                return Err(AppendError::Log(LogError::Deleted(self.log.id())).into());
+            }
+            self.log.flush_soon();
+            sleep(SYNC_POLL).await;
+        }
+        Ok(())
+    }
+
+    async fn mutate(&self, mutation: Mutation) -> Result<(), LogError> {
+        let log = self.log.clone();
+        join(spawn_blocking(move || log.mutate(mutation))).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_records_follow_all_committed_offsets() {
+        let mut end = PartitionEnd {
+            log_start: 5,
+            end: 900,
+            last_epoch: LeaderEpoch(3),
+            first_increment: None,
+            is_compacted: false,
+            copy: None,
+            is_outdated: false,
+        };
+        assert_eq!(continues_at(&end), 900);
+        end.is_outdated = true;
+        assert!(continues_at(&end) > 100_000_000);
+        let gap = empty_batch(
+            end.end,
+            i32::try_from(OFFSETS_SKIPPED - 1).unwrap(),
+            end.last_epoch,
+        );
+        assert_eq!(gap.next_offset(), continues_at(&end), "one batch is enough");
+    }
+}

@@ -1,0 +1,247 @@
+//! The state that all partitions of one broker share, and the events that they emit for the broker's tasks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::time::Duration;
+
+use strom_grpc_client::{MetadataCache, MetadataChange};
+use strom_locks::RwLock;
+use strom_metadata::Image;
+use strom_replication::{IsrChange, Lease, TimeWithLease};
+use strom_runtime::Clock;
+use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition, WallMs};
+use tokio::sync::{mpsc, watch};
+
+use crate::damaged_logs::DamagedLogs;
+use crate::expiry_clock::ExpiryClock;
+use crate::fetch_outbox::FetchOutbox;
+use crate::metrics::Metrics;
+use crate::remote_log::RemoteStorage;
+use crate::replication_quota::ReplicationQuotas;
+use crate::restore_progress::RestoreProgress;
+use crate::tick_queue::TickQueue;
+
+/// Returns the current metadata image.
+pub type Images = Arc<dyn Fn() -> Arc<Image> + Send + Sync>;
+
+pub fn images(metadata: &MetadataCache) -> Images {
+    let metadata = metadata.clone();
+    Arc::new(move || metadata.image())
+}
+
+/// Work that a partition defers until its lock is released. Events of one partition are handled in order.
+#[derive(Debug)]
+pub enum PartitionEvent {
+    LeaderReady {
+        key: TopicIdPartition,
+        topic: Arc<str>,
+        epoch: LeaderEpoch,
+    },
+    LeadershipEnded {
+        key: TopicIdPartition,
+        topic: Arc<str>,
+    },
+    AlterPartition(IsrChange),
+    /// An empty follower can begin where the log in the object store ends.
+    EmptyFollower {
+        key: TopicIdPartition,
+        epoch: LeaderEpoch,
+    },
+    /// The configuration of a tiered partition was set.
+    TieringChanged {
+        key: TopicIdPartition,
+    },
+    /// DeleteRecords was called for a tiered partition.
+    RecordsDeleted {
+        key: TopicIdPartition,
+        before: Offset,
+    },
+    /// Is emitted before the leaderships that begin with the change.
+    MetadataChanged(MetadataChange),
+}
+
+/// How far the controllers had committed the metadata at one time.
+#[derive(Clone, Copy, Debug)]
+pub struct CommittedMetadata {
+    /// Everything that was committed before this time is below the index.
+    pub as_of: Mono,
+    pub index: MetadataOffset,
+}
+
+pub struct BrokerContext {
+    clock: Clock,
+    expiry_clock: ExpiryClock,
+    lease: RwLock<Lease>,
+    committed_metadata: watch::Sender<CommittedMetadata>,
+    restore_point_image: watch::Sender<Option<Arc<Image>>>,
+    /// The time of the last restore point that is known to be stored. 0 = there is none.
+    backed_up_ms: AtomicI64,
+    events: mpsc::UnboundedSender<PartitionEvent>,
+    metrics: Metrics,
+    fetch_outbox: FetchOutbox,
+    damaged_logs: DamagedLogs,
+    tick_queue: TickQueue,
+    replication_quotas: ReplicationQuotas,
+    restore_progress: Arc<RestoreProgress>,
+    remote_storage: Option<Arc<RemoteStorage>>,
+    /// High watermarks as of the last checkpoint before this start.
+    checkpointed: BTreeMap<TopicIdPartition, Offset>,
+    /// A high watermark has moved since the last checkpoint.
+    checkpoint_due: AtomicBool,
+}
+
+impl BrokerContext {
+    pub fn new(
+        clock: Clock,
+        metrics: Metrics,
+        checkpointed: BTreeMap<TopicIdPartition, Offset>,
+        remote_storage: Option<Arc<RemoteStorage>>,
+    ) -> (Arc<Self>, mpsc::UnboundedReceiver<PartitionEvent>) {
+        let (events, receiver) = mpsc::unbounded_channel();
+        let context = BrokerContext {
+            expiry_clock: ExpiryClock::new(clock.clone()),
+            clock,
+            lease: RwLock::new(Lease::NONE),
+            committed_metadata: watch::Sender::new(CommittedMetadata {
+                as_of: Mono(0),
+                index: MetadataOffset(0),
+            }),
+            restore_point_image: watch::Sender::new(None),
+            backed_up_ms: AtomicI64::new(0),
+            events,
+            metrics,
+            fetch_outbox: FetchOutbox::default(),
+            damaged_logs: DamagedLogs::default(),
+            tick_queue: TickQueue::default(),
+            replication_quotas: ReplicationQuotas::default(),
+            restore_progress: Arc::default(),
+            remote_storage,
+            checkpointed,
+            checkpoint_due: AtomicBool::new(false),
+        };
+        (Arc::new(context), receiver)
+    }
+
+    pub fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    /// The clock for everything that is deleted because of its age.
+    pub fn expiry_clock(&self) -> &ExpiryClock {
+        &self.expiry_clock
+    }
+
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    /// Positions that the followers on this broker have yet to send to their leaders.
+    pub fn fetch_outbox(&self) -> &FetchOutbox {
+        &self.fetch_outbox
+    }
+
+    pub fn damaged_logs(&self) -> &DamagedLogs {
+        &self.damaged_logs
+    }
+
+    pub fn tick_queue(&self) -> &TickQueue {
+        &self.tick_queue
+    }
+
+    pub fn replication_quotas(&self) -> &ReplicationQuotas {
+        &self.replication_quotas
+    }
+
+    pub fn restore_progress(&self) -> &Arc<RestoreProgress> {
+        &self.restore_progress
+    }
+
+    /// `None` without an object store.
+    pub fn remote_storage(&self) -> Option<&Arc<RemoteStorage>> {
+        self.remote_storage.as_ref()
+    }
+
+    /// The current time and lease.
+    pub fn now_with_lease(&self) -> TimeWithLease {
+        TimeWithLease {
+            now: self.clock.mono(),
+            lease: *self.lease.read(),
+        }
+    }
+
+    pub fn renew_lease(&self, sent_at: Mono, session_timeout: Duration) {
+        self.lease.write().renewed(sent_at, session_timeout);
+    }
+
+    /// Call this when it is proven that no controller led at `since`. See [`Lease::extended`].
+    pub fn extend_lease(&self, since: Mono) {
+        self.lease.write().extended(self.clock.mono(), since);
+    }
+
+    pub fn revoke_lease(&self) {
+        self.lease.write().revoked();
+    }
+
+    /// Stops the high watermarks of all leaders for a restore point, at most for `limit`.
+    pub fn pause_high_watermarks(&self, limit: Duration) {
+        let end = self.clock.mono() + limit;
+        self.lease.write().pause_high_watermarks(end);
+    }
+
+    /// Returns whether the pause has lasted until now.
+    pub fn resume_high_watermarks(&self) -> bool {
+        let mut lease = self.lease.write();
+        lease.resume_high_watermarks(self.clock.mono())
+    }
+
+    /// As the last heartbeat reply reports it.
+    pub fn committed_metadata(&self) -> watch::Receiver<CommittedMetadata> {
+        self.committed_metadata.subscribe()
+    }
+
+    pub fn set_committed_metadata(&self, committed: CommittedMetadata) {
+        self.committed_metadata.send_replace(committed);
+    }
+
+    /// The metadata at the last restore point.
+    pub fn restore_point_image(&self) -> watch::Receiver<Option<Arc<Image>>> {
+        self.restore_point_image.subscribe()
+    }
+
+    /// The time of the last restore point that is known to be stored.
+    pub(crate) fn backed_up_at(&self) -> Option<WallMs> {
+        let time = self.backed_up_ms.load(Ordering::Relaxed);
+        (time > 0).then_some(WallMs(time))
+    }
+
+    /// Call this for each metadata change, in order.
+    pub fn follow_restore_points(&self, image: &Arc<Image>) {
+        let Some(point) = image.restore_point() else {
+            return;
+        };
+        let stored_ms = point.stored.map_or(0, |stored| stored.time_ms);
+        self.backed_up_ms.store(stored_ms, Ordering::Relaxed);
+        if point.index == image.index {
+            self.restore_point_image.send_replace(Some(image.clone()));
+        }
+    }
+
+    pub(crate) fn emit(&self, event: PartitionEvent) {
+        // The receiver ends with the process.
+        let _ = self.events.send(event);
+    }
+
+    pub(crate) fn high_watermark_checkpoint(&self, key: TopicIdPartition) -> Offset {
+        self.checkpointed.get(&key).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn high_watermark_advanced(&self) {
+        self.checkpoint_due.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether a checkpoint is due, and resets that.
+    pub fn take_checkpoint_due(&self) -> bool {
+        self.checkpoint_due.swap(false, Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,150 @@
+//! Memory budget for the produce requests and fetch replies of all gateways.
+//!
+//! Memory for a reply is reserved before its records are read from disk, until it has been sent. So gateways that
+//! receive slowly can use up the budget, but not the machine's memory. Other queries then wait. A single gateway
+//! cannot use up the whole budget.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// A quarter of the budget is reserved for requests, however slowly replies are received.
+const REQUESTS_SHARE: usize = 4;
+/// Share of the replies' budget that may be queued on one stream, twice: for replies from memory and from disk, or, for
+/// share groups, in the queue and before it. A gateway has five fetch streams and four for share groups, so a quarter
+/// remains for others even if it receives nothing.
+const STREAM_SHARE: usize = 24;
+/// Replies up to this size need no reservation. The number of queries limits them.
+pub(crate) const SMALL_REPLY_BYTES: usize = 64 << 10;
+/// One reply may use at most this share of its stream's budget, so that several can be in flight.
+const REPLY_SHARE: usize = 4;
+/// The maximum size of a reply from disk is never smaller than this.
+const REPLY_BYTES_MIN: usize = 1 << 20;
+
+pub(crate) struct MemoryBudget {
+    replies: Arc<Semaphore>,
+    replies_bytes: usize,
+    requests_bytes: usize,
+    /// Bytes of requests that have not been appended yet.
+    requests: AtomicUsize,
+}
+
+impl MemoryBudget {
+    pub(super) fn new(bytes: usize) -> Self {
+        // One permit is one byte, and permits are counted in 32 bits.
+        let bytes = bytes.min(u32::MAX as usize);
+        let requests_bytes = bytes / REQUESTS_SHARE;
+        let replies_bytes = bytes - requests_bytes;
+        MemoryBudget {
+            replies: Arc::new(Semaphore::new(replies_bytes)),
+            replies_bytes,
+            requests_bytes,
+            requests: AtomicUsize::new(0),
+        }
+    }
+
+    /// Bytes of replies that may be queued on one stream.
+    pub(crate) fn stream_bytes(&self) -> u32 {
+        u32::try_from(self.replies_bytes / STREAM_SHARE).unwrap_or(u32::MAX)
+    }
+
+    /// Reserves memory for a reply whose records are already in memory. `None` = the budget is used up.
+    pub(crate) fn try_reserve_reply(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let permits = self.permits(bytes);
+        self.replies.clone().try_acquire_many_owned(permits).ok()
+    }
+
+    /// Waits until memory can be reserved for a reply that is to be read from disk. `bytes` is the maximum.
+    /// [`ReplyReservation::bytes`] can be less.
+    pub(crate) async fn reserve_reply(&self, bytes: usize) -> ReplyReservation {
+        let share = self.replies_bytes / STREAM_SHARE / REPLY_SHARE;
+        let bytes = bytes.min(share.max(REPLY_BYTES_MIN));
+        let permits = self.permits(bytes);
+        ReplyReservation {
+            bytes,
+            // The semaphore is never closed.
+            permit: self.replies.clone().acquire_many_owned(permits).await.ok(),
+        }
+    }
+
+    fn permits(&self, bytes: usize) -> u32 {
+        // A reply that is larger than the whole budget waits until no other reply is in flight.
+        u32::try_from(bytes.min(self.replies_bytes)).unwrap_or(u32::MAX)
+    }
+
+    /// Whether a stream with waiting requests may read another one.
+    pub(super) fn has_room_for_requests(&self) -> bool {
+        self.requests.load(Ordering::Relaxed) < self.requests_bytes
+    }
+
+    pub(super) fn add_request_bytes(&self, bytes: usize) {
+        self.requests.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn release_request_bytes(&self, bytes: usize) {
+        self.requests.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    #[cfg(any(test, feature = "test-hooks"))]
+    pub(super) fn used_by_replies(&self) -> usize {
+        self.replies_bytes - self.replies.available_permits()
+    }
+}
+
+/// See [`MemoryBudget::reserve_reply`].
+pub(crate) struct ReplyReservation {
+    pub(crate) bytes: usize,
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+impl ReplyReservation {
+    /// Releases the memory that a reply of `bytes` does not need.
+    pub(crate) fn shrink(mut self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        if let Some(permit) = &mut self.permit {
+            drop(permit.split(permit.num_permits().saturating_sub(bytes)));
+        }
+        self.permit
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    #[tokio::test]
+    async fn replies_hold_their_memory_until_they_are_sent() {
+        let memory = MemoryBudget::new(64 * MIB);
+        let first = memory.try_reserve_reply(47 * MIB).unwrap();
+        assert!(memory.try_reserve_reply(2 * MIB).is_none());
+        let read = memory.reserve_reply(50 * MIB).await;
+        assert_eq!(read.bytes, MIB, "only a share of the budget");
+        let kept = read.shrink(1000);
+        assert_eq!(memory.used_by_replies(), 47 * MIB + 1000);
+        drop(kept);
+        let more = memory.reserve_reply(MIB).await;
+        let mut waiting = std::pin::pin!(memory.reserve_reply(MIB));
+        assert!(futures::poll!(&mut waiting).is_pending());
+        drop((first, more));
+        waiting.await;
+        assert_eq!(memory.used_by_replies(), 0);
+        assert!(
+            memory.try_reserve_reply(100 * MIB).is_some(),
+            "a batch larger than the whole budget"
+        );
+    }
+
+    #[test]
+    fn requests_have_their_own_share() {
+        let memory = MemoryBudget::new(64 * MIB);
+        let _replies = memory.try_reserve_reply(100 * MIB).unwrap();
+        memory.add_request_bytes(15 * MIB);
+        assert!(memory.has_room_for_requests());
+        memory.add_request_bytes(MIB);
+        assert!(!memory.has_room_for_requests());
+        memory.release_request_bytes(MIB);
+        assert!(memory.has_room_for_requests());
+    }
+}

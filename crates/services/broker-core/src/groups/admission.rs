@@ -1,0 +1,9 @@
+//! Decides when a group may begin on this cluster.
+
+use strom_types::ErrorCode;
+
+#[tonic::async_trait]
+pub trait GroupAdmission: Send + Sync {
+    /// Call this when a member wants to join a group. After COORDINATOR_LOAD_IN_PROGRESS, the member tries again.
+    async fn admit(&self, group: &str) -> Result<(), ErrorCode>;
+}

@@ -1,0 +1,27 @@
+//! The core of a broker: replicas and their logs, produce and fetch, replication, and the coordinators of groups and
+//! transactions. See `OVERVIEW.md`.
+
+pub mod append_backpressure;
+pub mod broker;
+pub mod broker_context;
+pub mod config;
+pub mod coordinator;
+mod damaged_logs;
+pub mod data;
+pub mod end_offsets;
+mod expiry_clock;
+mod fetch_outbox;
+pub mod groups;
+pub mod log_events;
+pub mod metrics;
+pub mod partition;
+pub mod partitions;
+pub mod producer_ids;
+pub mod remote_log;
+pub mod replication;
+pub mod replication_quota;
+pub mod restore_progress;
+pub mod share;
+pub mod throttle;
+pub mod tick_queue;
+pub mod transactions;

@@ -1,0 +1,271 @@
+//! Produce: validates a batch without the partition's lock, then appends it under the lock.
+
+use bytes::Bytes;
+use strom_config::{TimestampType, TopicConfig};
+use strom_locks::MutexGuard;
+use strom_log::{AppendError, AppendInfo, LeaderAppend};
+use strom_records::{Batch, BatchHeader, InvalidBatch, ReceivedBatch};
+use strom_replication::{AckWait, Acks, AcksState, Event};
+use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs, is_internal_topic};
+
+use super::transactions::{InTransaction, PartitionJoin};
+use super::validator::BatchValidator;
+use super::verification::VerificationGuard;
+use super::{Ack, Inner, Partition};
+
+/// Options of a produce request that apply to all its partitions.
+#[derive(Clone, Copy, Debug)]
+pub struct ProduceOptions {
+    pub acks: Acks,
+    pub zstd_allowed: bool,
+    /// `None` = the request has no transactional id.
+    pub transaction: Option<PartitionJoin>,
+}
+
+/// A client's batch that has been validated.
+pub struct ValidatedBatch {
+    pub(super) batch: Batch,
+    options: AppendOptions,
+}
+
+impl ValidatedBatch {
+    pub(super) fn new(batch: Batch, options: ProduceOptions, now: WallMs, config: &TopicConfig) -> Self {
+        let joins = options.transaction.filter(|_| batch.header.is_transactional());
+        let options = AppendOptions {
+            acks: options.acks,
+            leader_epoch: None,
+            now,
+            log_append_time: config.timestamp_type == TimestampType::LogAppendTime,
+            transaction: joins.map(|joins| InTransaction { joins, guard: None }),
+        };
+        ValidatedBatch { batch, options }
+    }
+
+    /// `None` for a batch that is not part of a transaction.
+    pub(super) fn transactional_header(&self) -> Option<&BatchHeader> {
+        self.options.transaction.map(|_| &self.batch.header)
+    }
+
+    /// Call this when the coordinator has confirmed the batch's transaction.
+    pub(crate) fn set_verified(&mut self, guard: VerificationGuard) {
+        if let Some(transaction) = &mut self.options.transaction {
+            transaction.guard = Some(guard);
+        }
+    }
+}
+
+impl Partition {
+    /// Like [`validate_produced`](Self::validate_produced), but returns `None` if that would take long or read from
+    /// disk.
+    pub fn validate_if_short(
+        &self,
+        received: &ReceivedBatch,
+        options: ProduceOptions,
+    ) -> Option<Result<ValidatedBatch, ProduceError>> {
+        let is_loaded = self.log.local().is_loaded();
+        is_loaded.then(|| self.validator(options).validate_if_short(received))?
+    }
+
+    /// Validates a client's batch, and recompresses it if the topic is configured so. This can take a second. Also
+    /// reads the log's files if that has not happened yet, so that the append need not.
+    pub fn validate_produced(
+        &self,
+        received: &ReceivedBatch,
+        options: ProduceOptions,
+    ) -> Result<ValidatedBatch, ProduceError> {
+        // If the files cannot be read, the append returns the error.
+        let _ = self.log.local().preload();
+        self.validator(options).validate(received)
+    }
+
+    fn validator(&self, options: ProduceOptions) -> BatchValidator {
+        BatchValidator {
+            config: self.config(),
+            is_internal_topic: is_internal_topic(&self.topic),
+            options,
+            now: self.clock().wall(),
+        }
+    }
+
+    /// Appends a validated batch. `ack` is completed once the condition of its `acks` is met. `Err` = the batch was
+    /// rejected before anything was written, and `ack` is not completed.
+    pub fn append_produced(&self, batch: ValidatedBatch, ack: Ack) -> Result<(), ProduceError> {
+        let mut inner = self.inner.lock();
+        if inner.defers_writes() {
+            return Ok(self.defer_write(&mut inner, batch, ack)?);
+        }
+        inner.check_write_order(&batch.batch.header)?;
+        self.append(inner, batch, ack)?;
+        Ok(())
+    }
+
+    /// Appends a batch of a coordinator on this broker with acks=all, if this replica leads in `leader_epoch`. An
+    /// error means that the batch is not in the log.
+    pub fn append_as_coordinator(
+        &self,
+        batch: Bytes,
+        leader_epoch: LeaderEpoch,
+        ack: Ack,
+    ) -> Result<AppendInfo, ErrorCode> {
+        let options = AppendOptions {
+            leader_epoch: Some(leader_epoch),
+            ..AppendOptions::of_coordinator(self.context.clock().wall(), &self.config())
+        };
+        let batch = Batch::whole(batch).map_err(|_| ErrorCode::CorruptMessage)?;
+        self.append(self.inner.lock(), ValidatedBatch { batch, options }, ack)
+    }
+
+    /// The state of an append by [`Partition::append_as_coordinator`] that ends at `last_offset`.
+    pub(crate) fn coordinator_append_state(
+        &self,
+        leader_epoch: LeaderEpoch,
+        last_offset: Offset,
+    ) -> AcksState {
+        let wait = AckWait {
+            acks: Acks::All,
+            leader_epoch,
+            last_offset,
+        };
+        self.inner.lock().replica.acks_state(self.now_with_lease(), &wait)
+    }
+
+    fn append(
+        &self,
+        mut inner: MutexGuard<'_, Inner>,
+        batch: ValidatedBatch,
+        ack: Ack,
+    ) -> Result<AppendInfo, ErrorCode> {
+        let appended = self.admit_and_append(&mut inner, batch, ack)?;
+        drop(inner);
+        appended.map_err(|error| self.refused(&error))
+    }
+
+    /// The inner result is that of [`append_locked`](Self::append_locked).
+    pub(super) fn admit_and_append(
+        &self,
+        inner: &mut MutexGuard<'_, Inner>,
+        ValidatedBatch { batch, options }: ValidatedBatch,
+        ack: Ack,
+    ) -> Result<Result<AppendInfo, AppendError>, ErrorCode> {
+        let leader_epoch =
+            inner
+                .replica
+                .admit_produce(self.now_with_lease(), options.acks, options.leader_epoch)?;
+        inner.mirror.admit(&self.log.local(), &batch.header)?;
+        let joining = match options.transaction {
+            None => None,
+            Some(transaction) => {
+                Some(transaction.check(&batch.header, &self.log.local(), &inner.verifications)?)
+            }
+        };
+        let appended = self.append_locked(inner, leader_epoch, batch, options, ack);
+        if let (Some(batch), Ok(info)) = (joining, &appended)
+            && !info.duplicate
+        {
+            inner.verifications.begun(batch);
+        }
+        Ok(appended)
+    }
+
+    /// Appends records that were admitted under the lock. An error means that they are not in the log. Pass it to
+    /// [`refused`](Self::refused) after releasing the lock.
+    pub(super) fn append_locked(
+        &self,
+        inner: &mut MutexGuard<'_, Inner>,
+        leader_epoch: LeaderEpoch,
+        batch: Batch,
+        options: AppendOptions,
+        ack: Ack,
+    ) -> Result<AppendInfo, AppendError> {
+        let by = LeaderAppend {
+            leader_epoch,
+            now: options.now,
+            log_append_time: options.log_append_time,
+        };
+        let bytes = u64::try_from(batch.bytes.len()).unwrap_or(u64::MAX);
+        let mut info = self.log.local().append_batch_as_leader(batch, by)?;
+        info.log_start = self.remote().log_start(info.log_start).unwrap_or(-1);
+        let wait = AckWait {
+            acks: options.acks,
+            leader_epoch,
+            last_offset: info.last_offset,
+        };
+        inner.acks.push(wait, info, ack, self.clock().mono());
+        self.step_locked(inner, Event::LogAdvanced);
+        if info.duplicate || options.acks != Acks::All {
+            // The condition may already be met.
+            self.complete_acks(inner);
+        }
+        if !info.duplicate {
+            self.count(|traffic| {
+                traffic
+                    .records_in
+                    .add(records_len(info.base_offset, info.last_offset));
+                traffic.bytes_in.add(bytes);
+            });
+        }
+        Ok(info)
+    }
+
+    pub(super) fn refused(&self, error: &AppendError) -> ErrorCode {
+        tracing::debug!(topic = %self.topic, partition = self.key.partition, %error, "an append was rejected");
+        self.stop_if_damaged();
+        error.code()
+    }
+}
+
+/// The conditions of an append.
+#[derive(Clone, Copy)]
+pub(super) struct AppendOptions {
+    acks: Acks,
+    /// `None` = the current leader epoch.
+    leader_epoch: Option<LeaderEpoch>,
+    now: WallMs,
+    log_append_time: bool,
+    transaction: Option<InTransaction>,
+}
+
+impl AppendOptions {
+    /// For a coordinator's records, which all in-sync replicas must have.
+    pub(super) fn of_coordinator(now: WallMs, config: &TopicConfig) -> Self {
+        AppendOptions {
+            acks: Acks::All,
+            leader_epoch: None,
+            now,
+            log_append_time: config.timestamp_type == TimestampType::LogAppendTime,
+            transaction: None,
+        }
+    }
+}
+
+/// Why a batch was rejected. Nothing was written.
+#[derive(Debug)]
+pub enum ProduceError {
+    Invalid(InvalidBatch),
+    Refused(ErrorCode),
+}
+
+impl ProduceError {
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            ProduceError::Invalid(error) => error.code(),
+            ProduceError::Refused(code) => *code,
+        }
+    }
+}
+
+impl From<InvalidBatch> for ProduceError {
+    fn from(error: InvalidBatch) -> Self {
+        ProduceError::Invalid(error)
+    }
+}
+
+impl From<ErrorCode> for ProduceError {
+    fn from(code: ErrorCode) -> Self {
+        ProduceError::Refused(code)
+    }
+}
+
+fn records_len(base: i64, last: i64) -> u64 {
+    u64::try_from(last - base + 1).unwrap_or(0)
+}

@@ -1,0 +1,83 @@
+//! The part of the partition's log that is in the object store.
+
+use bytes::Bytes;
+use strom_log::ReadError;
+use strom_remote_log::{IndexError, SegmentIndexer};
+use strom_replication::{Event, RoleKind};
+use strom_types::{LeaderEpoch, Offset};
+use tracing::warn;
+
+use super::Partition;
+use crate::remote_log::{LedRemoteLog, RemotePartition};
+
+/// Size of a read for an upload.
+const PIECE_BYTES: usize = 4 << 20;
+
+impl Partition {
+    pub fn remote(&self) -> &RemotePartition {
+        self.log.remote()
+    }
+
+    /// The epoch in which this replica leads. `None` until it is ready.
+    pub fn led_epoch(&self) -> Option<LeaderEpoch> {
+        let inner = self.inner.lock();
+        let leads = inner.replica.role() == RoleKind::Leader;
+        leads.then(|| inner.replica.leader().1)
+    }
+
+    /// Returns `false` if the leadership has ended.
+    pub fn begin_remote_log(&self, led: LedRemoteLog) -> bool {
+        let inner = self.inner.lock();
+        let leads = inner.replica.role() == RoleKind::Leader && inner.replica.leader().1 == led.leader_epoch;
+        if leads {
+            self.log.remote().begin_leadership(led);
+        }
+        leads
+    }
+
+    /// The answer to [`Effect::FindRemoteEnd`](strom_replication::Effect::FindRemoteEnd): the end of a segment in the object
+    /// store, and the producers there.
+    pub fn begin_at_remote_end(&self, epoch: LeaderEpoch, found: Option<(Offset, Bytes)>) {
+        let end = found.as_ref().map(|(end, _)| *end);
+        let mut inner = self.inner.lock();
+        inner.remote_producers = found;
+        self.step_locked(&mut inner, Event::RemoteEndFound { epoch, end });
+    }
+
+    /// Call this when the log has restarted at `start`. Without the producers, this replica could append duplicates as the
+    /// leader.
+    pub(super) fn adopt_remote_producers(&self, start: Offset) {
+        let found = self.inner.lock().remote_producers.take();
+        let Some((_, producers)) = found.filter(|(end, _)| *end == start) else {
+            return;
+        };
+        let (topic, number) = (&self.topic, self.key.partition);
+        match self.log.local().tiered().adopt_producers(&producers) {
+            Ok(true) => {}
+            Ok(false) => {
+                warn!(%topic, partition = number, "the producers in the object store cannot be read");
+            }
+            Err(error) => {
+                warn!(%topic, partition = number, %error, "cannot take over the producers in the object store");
+            }
+        }
+    }
+
+    /// Reads and checks the next records below `end`. There are none if the log has only a gap left. Reads files.
+    pub fn read_for_upload<E>(
+        &self,
+        mut indexer: SegmentIndexer,
+        end: Offset,
+    ) -> Result<(SegmentIndexer, Bytes), E>
+    where
+        E: From<ReadError> + From<IndexError>,
+    {
+        let read = self.log().read(indexer.next_offset(), PIECE_BYTES, end, true);
+        if read.is_err() {
+            self.stop_if_damaged();
+        }
+        let records = read?.records;
+        indexer.push(&records)?;
+        Ok((indexer, records))
+    }
+}

@@ -1,0 +1,145 @@
+//! Retention: the leader deletes old records by the topic's configuration, and followers take over its log start
+//! offset. The leader of a tiered partition deletes only local copies here. The whole log expires in the object store.
+
+use strom_config::{RemoteLogMode, TopicConfig};
+use strom_log::{Log, LogError, Retention};
+use strom_types::{Offset, WallMs};
+
+use super::{Inner, Partition, UnifiedLog};
+use crate::broker_context::BrokerContext;
+
+/// A backup may delay the deletion of records for this long, until they are uploaded.
+const BACKUP_DELAY_MS: i64 = 3_600_000;
+/// But at most for this fraction of `retention.ms`, and for this fraction of `retention.bytes`.
+const BACKUP_DELAY_FRACTION: u8 = 4;
+
+/// What a replica may delete.
+#[derive(Clone, Copy, Default)]
+struct RetentionLimits {
+    /// Without limits, only files without remaining records are deleted.
+    keep: Retention,
+    /// Only records below this offset are deleted.
+    end: Offset,
+    /// What is deleted even if it is not uploaded for a backup yet.
+    keep_at_most: Option<Retention>,
+    /// Only complete segments can be uploaded, so the active one is completed when all its records are due.
+    needs_upload: bool,
+    high_watermark: Offset,
+}
+
+impl Partition {
+    /// Begins to move the log start offset if records are due for deletion, and returns whether they are. Otherwise it
+    /// may roll the active segment of an idle log. Reads and writes files, without the partition's lock.
+    pub fn check_retention(&self, now: WallMs) -> Result<bool, LogError> {
+        let (limits, is_compacted) = {
+            let inner = self.inner.lock();
+            let limits = RetentionLimits::of(&inner, &self.log, &self.context);
+            (limits, inner.config.cleanup_policy.compact)
+        };
+        if limits.prepare(&self.log(), now)? {
+            // Checked again under the lock, since the leadership may have ended.
+            let inner = self.inner.lock();
+            let limits = RetentionLimits::of(&inner, &self.log, &self.context);
+            if limits.retain(&self.log(), now).is_some() {
+                return Ok(true);
+            }
+        }
+        self.log().roll_if_due(is_compacted, now)?;
+        Ok(false)
+    }
+}
+
+impl RetentionLimits {
+    fn of(inner: &Inner, log: &UnifiedLog, context: &BrokerContext) -> Self {
+        let config = &inner.config;
+        let leads = inner.replica.admit_fetch(context.now_with_lease(), None).is_ok();
+        let is_tiered = config.remote_log == RemoteLogMode::Enabled;
+        if !leads || !deletes_records(config, inner.mirror.is_mirroring()) {
+            return RetentionLimits::default();
+        }
+        let high_watermark = inner.replica.deletable_end();
+        let keep = retention(config, is_tiered);
+        // Without these records, the backup would have a gap. But the live cluster comes first.
+        let store_works = context.remote_storage().is_some_and(|storage| storage.works());
+        let can_wait = store_works && !log.local().tiered().disk_is_full();
+        let backed_up_end = log.remote().backed_up_end().filter(|_| can_wait);
+        let remote_end = backed_up_end.unwrap_or_else(|| log.remote().local_deletion_end());
+        RetentionLimits {
+            keep,
+            end: high_watermark.min(remote_end),
+            keep_at_most: backed_up_end.map(|_| with_backup_delay(keep)),
+            needs_upload: is_tiered || backed_up_end.is_some(),
+            high_watermark,
+        }
+    }
+
+    /// Whether records may be due for deletion. Reads and writes files, so that [`retain`](Self::retain) need not.
+    fn prepare(&self, log: &Log, now: WallMs) -> Result<bool, LogError> {
+        let may_be_due = log.may_be_due(self.keep, now)?;
+        if may_be_due && self.needs_upload {
+            log.tiered()
+                .roll_if_expired(self.keep, self.high_watermark, now)?;
+        }
+        Ok(may_be_due)
+    }
+
+    /// Requests the new log start offset, and returns it.
+    fn retain(&self, log: &Log, now: WallMs) -> Option<Offset> {
+        let start = log.retain(self.keep, self.end, now);
+        let overdue = |keep| log.retain(keep, self.high_watermark, now);
+        start.max(self.keep_at_most.and_then(overdue))
+    }
+}
+
+/// Whether the leader deletes expired records from its disks. A mirror's log begins where that of its source does, so only
+/// its local copies of tiered records expire. As in Kafka, they are also deleted if the cleanup policy is empty.
+fn deletes_records(config: &TopicConfig, is_mirror: bool) -> bool {
+    let is_tiered = config.remote_log == RemoteLogMode::Enabled;
+    is_tiered || (config.cleanup_policy.delete && !is_mirror)
+}
+
+fn retention(config: &TopicConfig, is_tiered: bool) -> Retention {
+    let (ms, bytes) = match is_tiered {
+        true => (config.local_retention_ms, config.local_retention_bytes),
+        false => (config.retention_ms, config.retention_bytes),
+    };
+    Retention {
+        ms,
+        bytes: bytes.and_then(|bytes| u64::try_from(bytes).ok()),
+    }
+}
+
+fn with_backup_delay(keep: Retention) -> Retention {
+    let more_bytes = |bytes: u64| bytes.saturating_add(bytes / u64::from(BACKUP_DELAY_FRACTION));
+    let delay_ms = |ms: i64| BACKUP_DELAY_MS.min(ms / i64::from(BACKUP_DELAY_FRACTION));
+    Retention {
+        ms: keep.ms.map(|ms| ms.saturating_add(delay_ms(ms))),
+        bytes: keep.bytes.map(more_bytes),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_local_copies_of_a_mirror_expire() {
+        let of_mode = |remote_log| TopicConfig {
+            remote_log,
+            ..TopicConfig::default()
+        };
+        let cases = [
+            (RemoteLogMode::Disabled, false, true),
+            (RemoteLogMode::Disabled, true, false),
+            (RemoteLogMode::Enabled, false, true),
+            (RemoteLogMode::Enabled, true, true),
+        ];
+        for (mode, is_mirror, expires) in cases {
+            assert_eq!(
+                deletes_records(&of_mode(mode), is_mirror),
+                expires,
+                "{mode:?} {is_mirror}"
+            );
+        }
+    }
+}

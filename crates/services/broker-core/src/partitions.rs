@@ -1,0 +1,284 @@
+//! The partitions of which this broker has a replica. They follow the metadata.
+
+mod configs;
+mod damaged;
+mod dir_moves;
+mod directories;
+mod lost_metadata;
+mod mirrors;
+mod reassignments;
+mod recovery;
+mod replica_events;
+mod restoring_logs;
+mod strays;
+#[cfg(test)]
+mod testing;
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use strom_config::TopicConfig;
+use strom_grpc_client::MetadataChange;
+use strom_locks::{Mutex, RwLock};
+use strom_log::{Log, LogDirs};
+use strom_metadata::{Image, Mirrors, PartitionState};
+use strom_replication::{BrokerState, Event, Removal, ReplicaConfig};
+use strom_types::{BrokerEpoch, BrokerId, TopicId, TopicIdPartition};
+use tracing::{debug, error, warn};
+
+use crate::broker_context::{BrokerContext, PartitionEvent};
+use crate::config::BrokerConfig;
+use crate::partition::{MirrorRole, Partition};
+use dir_moves::DirMoves;
+use reassignments::Reassignments;
+pub use replica_events::{broker_state, metadata_applied};
+use restoring_logs::RestoringLogs;
+
+pub struct Partitions {
+    config: Arc<BrokerConfig>,
+    broker_epoch: BrokerEpoch,
+    dirs: Arc<LogDirs>,
+    context: Arc<BrokerContext>,
+    hosted: RwLock<HashMap<TopicIdPartition, Arc<Partition>>>,
+    /// Assigned partitions whose logs could not be opened yet because no file handle was left.
+    unopened: Mutex<BTreeSet<TopicIdPartition>>,
+    /// The logs have been recovered after a crash.
+    recovered: AtomicBool,
+    strays_swept: AtomicBool,
+    dir_moves: DirMoves,
+    reassignments: Reassignments,
+    restoring: RestoringLogs,
+    /// The mirrors whose states the partitions have.
+    mirrors: Mutex<Arc<Mirrors>>,
+}
+
+impl Partitions {
+    pub fn new(
+        config: Arc<BrokerConfig>,
+        broker_epoch: BrokerEpoch,
+        dirs: Arc<LogDirs>,
+        context: Arc<BrokerContext>,
+    ) -> Self {
+        Partitions {
+            config,
+            broker_epoch,
+            dirs,
+            context,
+            hosted: RwLock::default(),
+            unopened: Mutex::default(),
+            recovered: AtomicBool::new(false),
+            strays_swept: AtomicBool::new(false),
+            dir_moves: DirMoves::default(),
+            reassignments: Reassignments::default(),
+            restoring: RestoringLogs::default(),
+            mirrors: Mutex::default(),
+        }
+    }
+
+    pub fn config(&self) -> &BrokerConfig {
+        &self.config
+    }
+
+    pub fn dirs(&self) -> &LogDirs {
+        &self.dirs
+    }
+
+    pub fn get(&self, key: TopicIdPartition) -> Option<Arc<Partition>> {
+        self.hosted.read().get(&key).cloned()
+    }
+
+    /// Calls `visit` for every partition, in no particular order.
+    pub fn for_each(&self, mut visit: impl FnMut(&Arc<Partition>)) {
+        // Not under the lock, since a step may take long.
+        let all: Vec<_> = self.hosted.read().values().cloned().collect();
+        all.iter().for_each(&mut visit);
+    }
+
+    /// All partitions, ordered by key.
+    pub fn all(&self) -> Vec<Arc<Partition>> {
+        let mut all: Vec<_> = self.hosted.read().values().cloned().collect();
+        all.sort_by_key(|partition| partition.key());
+        all
+    }
+
+    /// Applies one metadata change to the replicas. Pass every change, in order.
+    pub fn apply(&self, change: &MetadataChange) {
+        let MetadataChange { image, delta } = change;
+        self.context.emit(PartitionEvent::MetadataChanged(change.clone()));
+        self.apply_mirrors(image);
+        self.track_reassignments(change);
+        self.remove_gone(change);
+        self.end_gone_restores(image);
+        self.stop_overrated_replicas(change);
+        self.recover_logs(image, &delta.partitions);
+        let mut configs: HashMap<TopicId, Arc<TopicConfig>> = HashMap::new();
+        for &key in &delta.partitions {
+            if let Some(state) = self.assigned(image, key) {
+                let config = configs
+                    .entry(key.topic_id)
+                    .or_insert_with(|| self.topic_config(image, key.topic_id));
+                self.assign(image, key, state, config);
+            }
+        }
+        if !delta.brokers.is_empty() {
+            self.brokers_changed(image, &delta.brokers);
+        }
+        self.configs_changed(image, delta);
+        self.replace_damaged(image);
+        self.retry_unopened(image);
+        self.sweep_strays(image);
+    }
+
+    /// Stops the replicas that a change takes from this broker, and deletes their logs. Deletion is synchronous,
+    /// since a later one could delete the new log of a partition that was created again. One durable write covers all
+    /// logs.
+    fn remove_gone(&self, change: &MetadataChange) {
+        let MetadataChange { image, delta } = change;
+        let topics: HashSet<TopicId> = delta.removed_topics.iter().map(|topic| topic.id).collect();
+        let is_deleted = |key: &&TopicIdPartition| topics.contains(&key.topic_id);
+        let deleted = match topics.is_empty() {
+            true => Vec::new(),
+            false => self.hosted.read().keys().filter(is_deleted).copied().collect(),
+        };
+        let is_unassigned = |key: &&TopicIdPartition| self.assigned(image, **key).is_none();
+        let unassigned: Vec<_> = delta.partitions.iter().filter(is_unassigned).copied().collect();
+        let mut gone = self.stop(&deleted, Removal::Deleted);
+        gone.extend(self.stop(&unassigned, Removal::Unassigned));
+        if delta.lost.is_some() {
+            self.keep_lost_logs(image, &gone);
+        } else {
+            self.delete_logs(&gone);
+        }
+    }
+
+    /// Stops the replicas of those `keys` that are hosted here, and returns their keys. Their logs remain.
+    fn stop(&self, keys: &[TopicIdPartition], removal: Removal) -> Vec<TopicIdPartition> {
+        let mut hosted = self.hosted.write();
+        let removed: Vec<_> = keys.iter().filter_map(|key| hosted.remove(key)).collect();
+        drop(hosted);
+        removed
+            .iter()
+            .for_each(|partition| partition.step(Event::Removed(removal)));
+        removed.iter().map(|partition| partition.key()).collect()
+    }
+
+    fn delete_logs(&self, keys: &[TopicIdPartition]) {
+        if keys.is_empty() {
+            return;
+        }
+        if let Err(error) = self.dirs.delete_logs(keys) {
+            warn!(logs = keys.len(), %error, "cannot delete logs");
+        }
+    }
+
+    /// Creates or updates a replica.
+    fn assign(
+        &self,
+        image: &Image,
+        key: TopicIdPartition,
+        state: &PartitionState,
+        config: &Arc<TopicConfig>,
+    ) {
+        // After a loss of metadata, a replica in `started_empty` may be the only copy, so it never starts over.
+        let is_compacted = config.cleanup_policy.compact && !self.dirs.keeps_strays();
+        let event = metadata_applied(image, state, is_compacted);
+        if let Some(partition) = self.get(key) {
+            self.follow_assigned_dir(&partition, state);
+            return partition.step(event);
+        }
+        if self.awaits_restore(key, state) {
+            return;
+        }
+        let topic = image
+            .topic(key.topic_id)
+            .map_or_else(|| Arc::from(""), |topic| topic.name.clone());
+        let Some(dir) = self.home(key, state) else {
+            debug!(%topic, partition = key.partition, "a replica's log directory is offline");
+            return;
+        };
+        let log = match dir.log(key, &topic, self.log_config(image, config)) {
+            Ok(log) => log,
+            Err(error) if error.is_resource_shortage() => {
+                warn!(%topic, partition = key.partition, %error, "cannot open a log yet; its replica waits");
+                self.unopened.lock().insert(key);
+                return;
+            }
+            Err(error) => {
+                error!(%topic, partition = key.partition, %error, "cannot open a log; its replica stays out of service");
+                return;
+            }
+        };
+        let partition = self.new_partition(key, topic, config.clone(), log);
+        partition.set_mirror_role(MirrorRole::of(image.mirrors(), key));
+        partition.set_moving(self.has_future_log(key));
+        self.hosted.write().insert(key, partition.clone());
+        if let Some(error) = partition.log().quarantined() {
+            partition.step(log_failed(&partition, &error));
+        } else if self.context.damaged_logs().contains(key) {
+            partition.step(Event::LogFailed);
+        }
+        partition.step(event);
+    }
+
+    pub fn has_unopened(&self) -> bool {
+        !self.unopened.lock().is_empty()
+    }
+
+    /// Retries to open logs for which no file handle was left. `image` is the metadata that the replicas have
+    /// applied.
+    pub fn retry_unopened(&self, image: &Image) {
+        let mut gone = Vec::new();
+        for key in std::mem::take(&mut *self.unopened.lock()) {
+            match self.assigned(image, key) {
+                Some(state) => {
+                    let config = self.topic_config(image, key.topic_id);
+                    self.assign(image, key, state, &config);
+                }
+                None => gone.push(key),
+            }
+        }
+        self.delete_logs(&gone);
+    }
+
+    /// The partition's state, if this broker has a replica of it.
+    fn assigned<'a>(&self, image: &'a Image, key: TopicIdPartition) -> Option<&'a Arc<PartitionState>> {
+        let state = image.partition(key);
+        state.filter(|state| state.replicas.contains(&self.config.broker_id))
+    }
+
+    fn new_partition(
+        &self,
+        key: TopicIdPartition,
+        topic: Arc<str>,
+        config: Arc<TopicConfig>,
+        log: Arc<Log>,
+    ) -> Arc<Partition> {
+        let replica = ReplicaConfig {
+            lag_time_max: self.config.replica_lag_time_max,
+            ..ReplicaConfig::new(key, self.config.broker_id, self.broker_epoch)
+        };
+        Partition::new(replica, topic, config, log, self.context.clone())
+    }
+
+    fn brokers_changed(&self, image: &Image, brokers: &[BrokerId]) {
+        let changed: Vec<BrokerState> = brokers.iter().map(|id| broker_state(image, *id)).collect();
+        for partition in self.all() {
+            let Some(state) = image.partition(partition.key()) else {
+                continue;
+            };
+            for broker in changed
+                .iter()
+                .filter(|broker| state.replicas.contains(&broker.id))
+            {
+                partition.step(Event::BrokerChanged(*broker));
+            }
+        }
+    }
+}
+
+fn log_failed(partition: &Partition, error: &dyn std::fmt::Display) -> Event {
+    let key = partition.key();
+    error!(topic = %partition.topic(), partition = key.partition, %error, "a log is damaged; its replica is out of service");
+    Event::LogFailed
+}

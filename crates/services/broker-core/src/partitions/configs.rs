@@ -1,0 +1,170 @@
+//! Applies configuration to the hosted partitions. Topic configs override the cluster's dynamic configs, which
+//! override this broker's static configuration.
+
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_config::{BrokerLayers, Durability, Effective, RemoteLogMode, TopicBackup, TopicConfig};
+use strom_log::LogConfig;
+use strom_metadata::{BACKUP_LEVEL, ConfigResource, Delta, Image, TopicImage};
+use strom_types::TopicId;
+
+use super::Partitions;
+use crate::config::deletes_old_data;
+
+impl Partitions {
+    pub(super) fn configs_changed(&self, image: &Image, delta: &Delta) {
+        let has_backups = || {
+            self.with_layers(image, |layers| {
+                Effective::broker(layers).bool("strom.backup.enable")
+            })
+        };
+        let all = delta.configs.iter().any(|r| match r {
+            ConfigResource::BrokerDefault => true,
+            ConfigResource::Broker(id) => *id == self.config.broker_id,
+            _ => false,
+        });
+        // Backups begin with a new feature level.
+        let all = all || delta.cluster && has_backups();
+        let mut topics: HashSet<TopicId> = delta
+            .configs
+            .iter()
+            .filter_map(|r| {
+                if let ConfigResource::Topic(id) = r {
+                    Some(*id)
+                } else {
+                    None
+                }
+            })
+            .collect();
+        if delta.cluster {
+            // A new feature level puts the configs for tiered storage into effect.
+            let tiered = image.topics().filter(|topic| topic.may_have_remote_data);
+            topics.extend(tiered.map(|topic| topic.id));
+        }
+        if all {
+            let reserve = self.with_layers(image, |layers| {
+                Effective::broker(layers).int("strom.disk.reserve.bytes")
+            });
+            let reserve = u64::try_from(reserve).unwrap_or(0);
+            self.dirs
+                .all()
+                .iter()
+                .for_each(|dir| dir.set_disk_reserve(reserve));
+            self.set_replication_quotas(image);
+        } else if topics.is_empty() {
+            return;
+        }
+        let mut configs: HashMap<TopicId, Arc<TopicConfig>> = HashMap::new();
+        for partition in self.all() {
+            let topic = partition.key().topic_id;
+            if all || topics.contains(&topic) {
+                let config = configs
+                    .entry(topic)
+                    .or_insert_with(|| self.topic_config(image, topic));
+                partition.log().set_config(self.log_config(image, config));
+                partition.set_config(config.clone());
+            }
+        }
+    }
+
+    fn set_replication_quotas(&self, image: &Image) {
+        let (leader, follower, mirror) = self.with_layers(image, |layers| {
+            let from = Effective::broker(layers);
+            let rate = |name| from.int(name);
+            (
+                rate("leader.replication.throttled.rate"),
+                rate("follower.replication.throttled.rate"),
+                rate("mirror.replication.throttled.rate"),
+            )
+        });
+        let quotas = self.context.replication_quotas();
+        quotas.leader.set_rate(leader);
+        quotas.follower.set_rate(follower);
+        quotas.mirror.set_rate(mirror);
+    }
+
+    /// Resolves the topic's configuration.
+    pub(super) fn topic_config(&self, image: &Image, topic: TopicId) -> Arc<TopicConfig> {
+        let own = image.config_map(&ConfigResource::Topic(topic));
+        // The mode is fixed in the topic's own config when the topic is created, since it decides which replicas may
+        // lead after a crash.
+        let durability = match image.is_page_cache_topic(topic) {
+            true => Durability::PageCache,
+            false => Durability::Durable,
+        };
+        let config = self.with_layers(image, |layers| TopicConfig::resolve(&own, layers));
+        // The metadata marks topics only at a feature level that includes tiered storage.
+        let is_marked = |topic: &TopicImage| topic.may_have_remote_data;
+        let remote_log = match image.topic(topic).is_some_and(is_marked) {
+            true => config.remote_log,
+            false => RemoteLogMode::Disabled,
+        };
+        let backup = TopicBackup {
+            has_backups: config.backup.has_backups && image.feature_level() >= BACKUP_LEVEL,
+            ..config.backup
+        };
+        let expires = deletes_old_data(&self.config.settings);
+        Arc::new(TopicConfig {
+            retention_ms: config.retention_ms.filter(|_| expires),
+            retention_bytes: config.retention_bytes.filter(|_| expires),
+            durability,
+            remote_log,
+            backup,
+            ..config
+        })
+    }
+
+    pub(super) fn log_config(&self, image: &Image, topic: &TopicConfig) -> LogConfig {
+        let size = |bytes: i64| u32::try_from(bytes).unwrap_or(u32::MAX);
+        LogConfig {
+            segment_bytes: size(topic.segment_bytes),
+            segment_ms: topic.max_segment_ms(),
+            segment_jitter_ms: topic.segment_jitter_ms,
+            file_delete_delay_ms: topic.file_delete_delay_ms,
+            index_interval_bytes: size(topic.index_interval_bytes),
+            segment_index_bytes: size(topic.segment_index_bytes),
+            producer_id_expiration_ms: match deletes_old_data(&self.config.settings) {
+                true => self.with_layers(image, |layers| {
+                    Effective::broker(layers).int("producer.id.expiration.ms")
+                }),
+                false => i64::MAX,
+            },
+            // `flush.messages=1` means durable, and durable logs share their flushes.
+            durable: topic.durability == Durability::Durable || topic.flush_messages == 1,
+            flush_messages: topic.flush_messages,
+            flush_ms: topic.flush_ms,
+            preallocate: topic.preallocate,
+        }
+    }
+
+    /// Whether `cordoned.log.dirs` contains the directory, either by its own path or by the path in `log.dirs`.
+    pub fn is_cordoned(&self, image: &Image, dir: &Path) -> bool {
+        let cordoned = self.with_layers(image, |layers| {
+            Effective::broker(layers).list("cordoned.log.dirs")
+        });
+        let names =
+            |path: &String| path == "*" || dir == Path::new(path) || dir.parent() == Some(Path::new(path));
+        cordoned.iter().any(names)
+    }
+
+    /// `strom.scrub.interval.ms`. Zero = off.
+    pub fn scrub_interval(&self, image: &Image) -> Duration {
+        let interval = self.with_layers(image, |layers| {
+            Effective::broker(layers).int("strom.scrub.interval.ms")
+        });
+        Duration::from_millis(u64::try_from(interval).unwrap_or(0))
+    }
+
+    pub fn with_layers<R>(&self, image: &Image, read: impl FnOnce(BrokerLayers<'_>) -> R) -> R {
+        let broker = image.config_map(&ConfigResource::Broker(self.config.broker_id));
+        let default = image.config_map(&ConfigResource::BrokerDefault);
+        read(BrokerLayers {
+            dynamic_broker: &broker,
+            dynamic_default: &default,
+            static_broker: self.config.settings.static_layer(),
+        })
+    }
+}

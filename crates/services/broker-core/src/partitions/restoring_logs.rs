@@ -1,0 +1,110 @@
+//! Logs that are being filled from a backup. Their partitions get a replica when the controllers have a leader for them,
+//! which has all records.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use strom_locks::Mutex;
+use strom_log::{Log, LogDir, LogError};
+use strom_metadata::{Image, PartitionState};
+use strom_types::TopicIdPartition;
+use tracing::warn;
+use uuid::Uuid;
+
+use super::Partitions;
+
+/// Marks an incomplete log as one from a backup, and not from another directory.
+const FROM_BACKUP: Uuid = Uuid::nil();
+
+/// The partitions without a replica here, according to the metadata that was applied last.
+#[derive(Default)]
+pub(super) struct RestoringLogs(Mutex<BTreeSet<TopicIdPartition>>);
+
+/// The log of a partition that is being restored.
+pub struct RestoringLog {
+    pub log: Arc<Log>,
+    /// All records are there. Only the controllers do not know it.
+    pub is_complete: bool,
+    /// The leader will read old records in the object store.
+    pub is_tiered: bool,
+}
+
+impl Partitions {
+    /// Returns whether the partition has no replica yet because its log is incomplete. Call this before its log is opened.
+    pub(super) fn awaits_restore(&self, key: TopicIdPartition, state: &PartitionState) -> bool {
+        let mut restoring = self.restoring.0.lock();
+        if state.restoring {
+            restoring.insert(key);
+            return true;
+        }
+        restoring.remove(&key);
+        // Another broker was faster, so this one copies the records from there.
+        let mut incomplete = self.dirs.online().filter(|dir| is_incomplete(dir, key));
+        let deleted = incomplete.try_for_each(|dir| dir.delete_logs(&[key]));
+        if let Err(error) = &deleted {
+            warn!(partition = %key, %error, "cannot delete an incomplete log of a backup; its replica waits");
+            self.unopened.lock().insert(key);
+        }
+        deleted.is_err()
+    }
+
+    /// Deletes the incomplete logs of partitions that this broker no longer has.
+    pub(super) fn end_gone_restores(&self, image: &Image) {
+        let mut restoring = self.restoring.0.lock();
+        let is_gone = |key: &&TopicIdPartition| self.assigned(image, **key).is_none();
+        let gone: Vec<_> = restoring.iter().filter(is_gone).copied().collect();
+        restoring.retain(|key| !gone.contains(key));
+        self.delete_logs(&gone);
+    }
+
+    /// The partitions of this broker that are being restored, here or on another broker, in ascending order.
+    pub fn restoring(&self) -> Vec<TopicIdPartition> {
+        self.restoring.0.lock().iter().copied().collect()
+    }
+
+    /// Opens the log to fill. An earlier attempt is resumed. `None` if the partition is not being restored any more, or if its
+    /// log directory is offline. Reads and writes files.
+    pub fn restoring_log(
+        &self,
+        image: &Image,
+        key: TopicIdPartition,
+    ) -> Result<Option<RestoringLog>, LogError> {
+        // Under the lock, so that it is never the log of a replica.
+        let restoring = self.restoring.0.lock();
+        let dir = self
+            .assigned(image, key)
+            .and_then(|state| self.assigned_dir(state));
+        let (Some(dir), Some(topic), true) = (dir, image.topic(key.topic_id), restoring.contains(&key))
+        else {
+            return Ok(None);
+        };
+        let topic_config = self.topic_config(image, key.topic_id);
+        let config = self.log_config(image, &topic_config);
+        if !dir.holds(key) {
+            dir.begin_future(key, FROM_BACKUP)?;
+        }
+        let mut log = dir.log(key, &topic.name, config)?;
+        if let Some(error) = log.quarantined() {
+            warn!(partition = %key, %error, "the log of a partition that is being restored is damaged and starts over");
+            dir.begin_future(key, FROM_BACKUP)?;
+            log = dir.log(key, &topic.name, config)?;
+        }
+        Ok(Some(RestoringLog {
+            log,
+            is_complete: !is_incomplete(dir, key),
+            is_tiered: topic_config.remote_log.is_readable(),
+        }))
+    }
+
+    /// The log has all records, durably. From now on, it is the replica's log.
+    pub fn complete_restored_log(&self, log: &Log) -> Result<(), LogError> {
+        match self.dirs.by_path(log.data_dir()) {
+            Some(dir) => dir.end_future(log.id()),
+            None => Ok(()),
+        }
+    }
+}
+
+fn is_incomplete(dir: &LogDir, key: TopicIdPartition) -> bool {
+    dir.future_source(key) == Some(FROM_BACKUP)
+}

@@ -1,0 +1,110 @@
+//! The object store of this cluster, and whether it works.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_locks::Mutex;
+use strom_object_store::{Error, ErrorKind, ObjectStore};
+use strom_runtime::Clock;
+use strom_types::Mono;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::throttle::Throttle;
+
+/// A store that fails now and then is logged this often.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// A throttled upload checks at this interval for a new rate.
+const SLEEP_MAX: Duration = Duration::from_secs(1);
+
+pub struct RemoteStorage {
+    pub store: ObjectStore,
+    pub cluster_id: Arc<str>,
+    failure: Mutex<Failure>,
+    uploads: Throttle,
+}
+
+#[derive(Default)]
+struct Failure {
+    /// `None` while the store works.
+    cause: Option<String>,
+    logged_at: Option<Mono>,
+}
+
+impl RemoteStorage {
+    pub fn new(store: ObjectStore, cluster_id: &str) -> Self {
+        RemoteStorage {
+            store,
+            cluster_id: cluster_id.into(),
+            failure: Mutex::default(),
+            uploads: Throttle::default(),
+        }
+    }
+
+    /// Waits until these bytes may be uploaded. Segments and copies of compacted logs share the rate.
+    pub async fn wait_for_rate(&self, mut bytes: u64, clock: &Clock, bytes_per_second: impl Fn() -> f64) {
+        loop {
+            let now = clock.mono();
+            let left = self.uploads.take(now, bytes, bytes_per_second()).since(now);
+            if left.is_zero() {
+                return;
+            }
+            sleep(left.min(SLEEP_MAX)).await;
+            bytes = 0;
+        }
+    }
+
+    /// Why the store does not work, for operators.
+    pub fn failure(&self) -> Option<String> {
+        self.failure.lock().cause.clone()
+    }
+
+    pub(crate) fn works(&self) -> bool {
+        self.failure.lock().cause.is_none()
+    }
+
+    /// Call this after each request.
+    pub fn succeeded(&self) {
+        let mut failure = self.failure.lock();
+        if failure.cause.take().is_some() {
+            info!(store = %self.store, "the object store works again");
+        }
+    }
+
+    /// Call this after each request. Returns `false` if the error concerns only one object.
+    pub fn failed(&self, error: &Error, now: Mono) -> bool {
+        let concerns_all = match error.kind() {
+            ErrorKind::Denied | ErrorKind::NoBucket | ErrorKind::Full | ErrorKind::Unavailable => true,
+            ErrorKind::NotFound | ErrorKind::Damaged | ErrorKind::TooLarge => false,
+        };
+        if concerns_all {
+            let mut failure = self.failure.lock();
+            let is_due = failure.logged_at.is_none_or(|at| now.since(at) >= LOG_INTERVAL);
+            if failure.cause.replace(error.to_string()).is_none() && is_due {
+                failure.logged_at = Some(now);
+                warn!(store = %self.store, %error, "the object store does not work; tiered records stay on the disks until it does, and there are no new restore points");
+            }
+        }
+        concerns_all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_failure_is_shown_until_a_request_succeeds() {
+        let storage = RemoteStorage::new(ObjectStore::in_memory(), "c");
+        let denied = Error::Denied {
+            cause: "no credentials".to_owned(),
+        };
+        assert!(storage.failed(&denied, Mono(1)));
+        assert_eq!(storage.failure(), Some(denied.to_string()));
+        let missing = Error::NotFound { name: "x".to_owned() };
+        assert!(!storage.failed(&missing, Mono(2)));
+        assert_eq!(storage.failure(), Some(denied.to_string()));
+        storage.succeeded();
+        assert_eq!(storage.failure(), None);
+    }
+}

@@ -1,0 +1,172 @@
+//! Runs the mirrors of the cluster's metadata on this broker.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use strom_broker_core::broker::Broker;
+use strom_broker_core::broker_context::images;
+use strom_broker_core::end_offsets::EndOffsets;
+use strom_broker_core::groups::GroupAdmission;
+use strom_broker_core::partition::Partition;
+use strom_groups::Coordinator;
+use strom_kafka_client::TopicPartition;
+use strom_kafka_client::offsets::Offsets;
+use strom_metadata::MirrorImage;
+use strom_metadata::MirrorPartitionState::{Copying, Promoting};
+use strom_proto::v1;
+use strom_runtime::Shutdown;
+use strom_types::{ErrorCode, Offset};
+use tokio::task::JoinSet;
+use tracing::info;
+
+use crate::copier::Copier;
+use crate::groups::GroupCopier;
+use crate::metrics::MirrorCollector;
+use crate::reverse_offsets::ReverseOffsets;
+use crate::running::{RunningMirror, RunningMirrors};
+use crate::state::MirrorState;
+use crate::topics::TopicFollower;
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct BrokerMirrors {
+    broker: Broker,
+    ends: EndOffsets,
+    running: RunningMirrors,
+}
+
+impl BrokerMirrors {
+    pub fn new(broker: Broker, ends: EndOffsets, metrics: &strom_runtime::Metrics) -> Self {
+        let running = RunningMirrors::default();
+        let collector = MirrorCollector {
+            running: Arc::clone(&running),
+            images: images(broker.metadata()),
+            broker: broker.id(),
+        };
+        metrics.register(|registry| registry.register_collector(Box::new(collector)));
+        BrokerMirrors {
+            broker,
+            ends,
+            running,
+        }
+    }
+
+    /// Runs the mirrors in the metadata until shutdown.
+    pub async fn run(self, stop: Shutdown) {
+        let (mut changes, mut tasks) = (self.broker.metadata().changes(), JoinSet::new());
+        loop {
+            self.follow_metadata(&mut tasks);
+            tokio::select! {
+                () = stop.cancelled() => break,
+                changed = changes.changed() => if changed.is_err() {
+                    break;
+                },
+                Some(Err(error)) = tasks.join_next() => if error.is_panic() {
+                    std::panic::resume_unwind(error.into_panic());
+                },
+            }
+        }
+        self.running.write().clear();
+    }
+
+    /// Starts and stops mirrors.
+    fn follow_metadata(&self, tasks: &mut JoinSet<()>) {
+        let image = self.broker.metadata().image();
+        let mirrors = image.mirrors();
+        let mut running = self.running.write();
+        running.retain(|name, mirror| mirrors.get(name) == Some(&mirror.state.settings));
+        for settings in mirrors.iter() {
+            if running.contains_key(&settings.name) {
+                continue;
+            }
+            info!(mirror = %settings.name, "copying from another cluster");
+            running.insert(Arc::clone(&settings.name), self.start(settings, tasks));
+        }
+    }
+
+    fn start(&self, settings: &Arc<MirrorImage>, tasks: &mut JoinSet<()>) -> RunningMirror {
+        let folder = self.broker.config().settings.text("strom.mirror.config.dir");
+        let state = MirrorState::new(settings, Path::new(&folder.unwrap_or_default()));
+        let state = Arc::new(state);
+        let (mirror, broker) = (|| Arc::clone(&state), || self.broker.clone());
+        let work: [BoxFuture<'static, ()>; 4] = [
+            Box::pin(Copier::new(mirror(), broker()).run()),
+            Box::pin(TopicFollower::new(mirror(), broker()).run()),
+            Box::pin(GroupCopier::new(mirror(), broker(), self.ends.clone()).run()),
+            Box::pin(ReverseOffsets::new(mirror(), broker()).run()),
+        ];
+        RunningMirror {
+            tasks: work.into_iter().map(|task| tasks.spawn(task)).collect(),
+            state,
+        }
+    }
+
+    /// Deletes the records of a copy's source before `offset`. Returns the source's log start offset.
+    pub async fn delete_at_source(&self, partition: &Partition, offset: Offset) -> Result<Offset, ErrorCode> {
+        partition.admit_read(None, None)?;
+        let image = self.broker.metadata().image();
+        if !matches!(
+            image.mirrors().partition(partition.key()),
+            Some(Copying | Promoting)
+        ) {
+            // The source may have another topic with this name.
+            return Err(ErrorCode::PolicyViolation);
+        }
+        let topic = image.mirrors().topic(partition.key().topic_id);
+        let mirror = topic.and_then(|topic| Some(Arc::clone(&self.running.read().get(&topic.mirror)?.state)));
+        let client = mirror.and_then(|mirror| mirror.source.client().ok());
+        let client = client.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let key = TopicPartition::new(partition.topic(), partition.key().partition);
+        let deleted = client
+            .delete_records(&Offsets::from([(key.clone(), offset)]))
+            .await;
+        match deleted.map(|mut starts| starts.remove(&key)) {
+            Ok(Some(Ok(start))) => Ok(start),
+            Ok(Some(Err(error))) | Err(error) => Err(match error.code() {
+                Some(
+                    code @ (ErrorCode::OffsetOutOfRange
+                    | ErrorCode::PolicyViolation
+                    | ErrorCode::TopicAuthorizationFailed),
+                ) => code,
+                _ => ErrorCode::RequestTimedOut,
+            }),
+            Ok(None) => Err(ErrorCode::RequestTimedOut),
+        }
+    }
+
+    /// `None` if the mirror does not run here.
+    pub fn describe(&self, name: &str) -> Option<v1::DescribeMirrorReply> {
+        let running = self.running.read();
+        running.get(name).map(|mirror| mirror.state.to_proto())
+    }
+}
+
+#[tonic::async_trait]
+impl GroupAdmission for BrokerMirrors {
+    /// A group of a mirrored cluster begins here with its last offsets there, once it has no members there any more.
+    async fn admit(&self, group: &str) -> Result<(), ErrorCode> {
+        let mut gates = Vec::new();
+        for mirror in self.broker.metadata().image().mirrors().iter() {
+            let running = self.running.read();
+            // It is about to start.
+            let mirror = running
+                .get(&mirror.name)
+                .ok_or(ErrorCode::CoordinatorLoadInProgress)?;
+            if mirror.state.group_filter.selects(group) {
+                gates.push(Arc::clone(&mirror.state));
+            }
+        }
+        if gates.is_empty() {
+            return Ok(());
+        }
+        let coordinators = self.broker.coordinators();
+        let (key, name) = (coordinators.partition_of(group)?, group.to_owned());
+        let members = move |core: &Coordinator| (core.has_had_members(&name), core.has_members(&name));
+        let (has_had_members, has_members) = coordinators.read_state(key, members).await?;
+        // If writes are forwarded, an empty group may have gone back to the source.
+        gates.retain(|mirror| !has_had_members || (mirror.settings.forwards_writes && !has_members));
+        let now = self.broker.clock().mono();
+        gates.iter().try_for_each(|mirror| mirror.gate.join(group, now))
+    }
+}

@@ -1,0 +1,222 @@
+//! The copies of partitions. They begin and end with this broker's leaderships, and follow the goals in the metadata.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_broker_core::partition::{MirrorLog, Partition, Wake};
+use strom_metadata::{Image, MirrorPartitionState};
+use strom_mirror::{BatchIdentity, MirrorEffect, MirrorGoal};
+use strom_types::{LeaderEpoch, TopicIdPartition};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::super::fetched_batches::FetchedBatches;
+use super::partition_copy::{CopyGoal, PartitionCopy};
+use super::{Copier, Reply};
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// A partition that this broker leads, and what should happen to its copy.
+struct LedCopy {
+    partition: Arc<Partition>,
+    leader_epoch: LeaderEpoch,
+    wanted: CopyGoal,
+}
+
+/// A copy whose last batch was read.
+pub(super) struct BegunCopy {
+    key: TopicIdPartition,
+    leader_epoch: LeaderEpoch,
+    last_batch: Result<Option<BatchIdentity>, String>,
+}
+
+impl Copier {
+    /// Begins and ends copies, and sets their goals.
+    pub(super) fn follow_metadata(&mut self) {
+        let image = self.broker.metadata().image();
+        // The partitions must have applied the change.
+        if image.index == self.applied || image.index > *self.broker.applied().borrow() {
+            return;
+        }
+        self.applied = image.index;
+        let led = self.led_partitions(&image);
+        let topics: BTreeSet<Arc<str>> = led.iter().map(|led| Arc::clone(led.partition.topic())).collect();
+        self.leaders.retain(&topics);
+        let keys: BTreeSet<TopicIdPartition> = led.iter().map(|led| led.partition.key()).collect();
+        self.copies.retain(|key, _| keys.contains(key));
+        for led in led {
+            let (key, now) = (led.partition.key(), self.now());
+            let known = self.copies.get_mut(&key);
+            let begins = match known.filter(|copy| copy.leader_epoch == led.leader_epoch) {
+                // The outcome of a report arrives only in this way.
+                Some(copy) => copy.wanted != led.wanted && copy.follow(now, led.wanted),
+                None => {
+                    self.add_copy(led);
+                    true
+                }
+            };
+            if begins {
+                self.read_last_batch(key, Duration::ZERO);
+            }
+        }
+    }
+
+    fn add_copy(&mut self, led: LedCopy) {
+        let (key, forwards) = (led.partition.key(), self.mirror.settings.forwards_writes);
+        let copy = PartitionCopy::new(self.now(), led.partition, led.leader_epoch, led.wanted, forwards);
+        if forwards {
+            copy.log().open_writes(&self.write_memory, self.wake.clone());
+        }
+        self.copies.insert(key, copy);
+    }
+
+    fn led_partitions(&self, image: &Image) -> Vec<LedCopy> {
+        let mut led = Vec::new();
+        for mirrored in image.mirrors().topics_of(&self.mirror.settings.name) {
+            let partitions = image
+                .topic(mirrored.id)
+                .into_iter()
+                .flat_map(|topic| &topic.partitions);
+            for (&index, state) in partitions {
+                let leads = state.leader == Some(self.broker.id());
+                let key = TopicIdPartition::new(mirrored.id, index);
+                let copies_back = self.mirror.settings.forwards_writes && !mirrored.is_failed_over;
+                let wanted = CopyGoal::of(mirrored.partition(index), mirrored.epoch, copies_back);
+                if let (true, Some(wanted)) = (leads, wanted)
+                    && let Some(partition) = self.broker.partitions().get(key)
+                {
+                    led.push(LedCopy {
+                        partition,
+                        leader_epoch: state.leader_epoch,
+                        wanted,
+                    });
+                }
+            }
+        }
+        led
+    }
+
+    /// Begins a copy. The log's last batch is read first, so that it can be compared with the source.
+    fn read_last_batch(&mut self, key: TopicIdPartition, delay: Duration) {
+        let Some(copy) = self.copies.get(&key) else {
+            return;
+        };
+        let (partition, leader_epoch) = (Arc::clone(&copy.partition), copy.leader_epoch);
+        self.in_flight.push(Box::pin(async move {
+            sleep(delay).await;
+            let read = spawn_blocking(move || {
+                let log = MirrorLog {
+                    partition: &partition,
+                    leader_epoch,
+                };
+                log.last_batch().map_err(|error| {
+                    partition.stop_if_damaged();
+                    error.to_string()
+                })
+            });
+            Reply::Begun(BegunCopy {
+                key,
+                leader_epoch,
+                last_batch: read.await.unwrap_or_else(|error| Err(error.to_string())),
+            })
+        }));
+    }
+
+    pub(super) fn begin(&mut self, begun: BegunCopy) {
+        let now = self.now();
+        let copy = self.copies.get_mut(&begun.key);
+        let Some(copy) = copy.filter(|copy| copy.leader_epoch == begun.leader_epoch && copy.is_beginning)
+        else {
+            return;
+        };
+        match begun.last_batch {
+            Ok(last_batch) => copy.begin(now, last_batch),
+            Err(error) => {
+                let topic = copy.partition.topic();
+                warn!(%topic, partition = begun.key.partition, %error, "cannot read the end of a copy");
+                self.read_last_batch(begun.key, RETRY_PAUSE);
+            }
+        }
+    }
+
+    /// Continues promotions and failovers.
+    pub(super) fn advance_promotions(&mut self) {
+        let now = self.now();
+        let ending = self.copies.iter().filter(|(_, copy)| {
+            let is_ending = matches!(copy.wanted.goal, MirrorGoal::Promote | MirrorGoal::FailOver);
+            is_ending && !copy.is_beginning
+        });
+        let keys: Vec<TopicIdPartition> = ending.map(|(key, _)| *key).collect();
+        for key in keys {
+            let mut effects = Vec::new();
+            if let Some(copy) = self.copies.get_mut(&key)
+                && let Some(position) = copy.position()
+            {
+                copy.core.on_progress(now, &position, &mut effects);
+            }
+            self.carry_out(key, effects, None);
+        }
+    }
+
+    /// Carries out the effects for one partition. `fetched` has the records that led to them.
+    pub(super) fn carry_out(
+        &mut self,
+        key: TopicIdPartition,
+        effects: Vec<MirrorEffect>,
+        fetched: Option<&FetchedBatches>,
+    ) {
+        for effect in effects {
+            let Some(copy) = self.copies.get_mut(&key) else {
+                return;
+            };
+            match effect {
+                MirrorEffect::Append { from } => {
+                    let appended = fetched.map_or(Ok(()), |fetched| copy.append(fetched, from));
+                    self.written(key, appended);
+                }
+                MirrorEffect::SkipTo(offset) => {
+                    let skipped = copy.log().skip_to(offset);
+                    self.written(key, skipped.map_err(|error| error.to_string()));
+                }
+                MirrorEffect::AbortTransactions => {
+                    copy.log().fail_uncopied_writes();
+                    let aborted = copy.log().abort_transactions();
+                    self.written(key, aborted.map_err(|error| error.to_string()));
+                }
+                MirrorEffect::AdvanceStart(offset) => copy.log().follow_start(offset),
+                MirrorEffect::Promote { offset } => {
+                    copy.log().fail_uncopied_writes();
+                    let topic = copy.partition.topic();
+                    info!(%topic, partition = key.partition, offset, "a copied partition is complete");
+                    self.report(key, &MirrorPartitionState::Promoted(offset));
+                }
+                MirrorEffect::Fail(failure) => {
+                    copy.log().fail_uncopied_writes();
+                    let topic = copy.partition.topic();
+                    warn!(%topic, partition = key.partition, %failure, "a partition can no longer be copied");
+                    self.report(key, &MirrorPartitionState::Failed(failure.to_string().into()));
+                }
+            }
+        }
+    }
+
+    /// Handles the result of a change of the log.
+    fn written(&mut self, key: TopicIdPartition, outcome: Result<(), String>) {
+        let (now, wake): (_, Arc<dyn Wake>) = (self.now(), self.wake.clone());
+        let Some(copy) = self.copies.get_mut(&key) else {
+            return;
+        };
+        match outcome {
+            Ok(()) => copy.log().wake_when_replicated(&wake),
+            Err(problem) => copy.core.on_unavailable(now, problem),
+        }
+    }
+
+    pub(super) fn report(&mut self, key: TopicIdPartition, state: &MirrorPartitionState) {
+        if let Some(copy) = self.copies.get(&key) {
+            self.reports.push(copy, state);
+        }
+    }
+}

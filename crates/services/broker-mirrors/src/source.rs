@@ -1,0 +1,75 @@
+//! The connection to the source cluster of a mirror, with the client properties in a file on this broker.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_kafka_client::{Client, Options, Properties};
+use strom_locks::Mutex;
+
+/// Limit for one request to the source, including its retries.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Reads the file again when it changes, so that a password can be replaced while the mirror runs.
+pub(crate) struct SourceCluster {
+    mirror: Arc<str>,
+    file: PathBuf,
+    /// The text of the file and the client that was created from it.
+    current: Mutex<Option<(String, Arc<Client>)>>,
+}
+
+impl SourceCluster {
+    pub(crate) fn new(folder: &Path, mirror: &Arc<str>) -> Self {
+        SourceCluster {
+            mirror: Arc::clone(mirror),
+            file: folder.join(format!("{mirror}.properties")),
+            current: Mutex::default(),
+        }
+    }
+
+    /// The same client until the file changes. The error is meant for operators.
+    pub(crate) fn client(&self) -> Result<Arc<Client>, String> {
+        let text = fs::read_to_string(&self.file)
+            .map_err(|error| format!("cannot read {}: {error}", self.file.display()))?;
+        let mut current = self.current.lock();
+        if let Some((known, client)) = &*current
+            && *known == text
+        {
+            return Ok(Arc::clone(client));
+        }
+        let client_id = format!("strom-mirror-{}", self.mirror);
+        let options = Options::of(&Properties::parse(&text), client_id, REQUEST_TIMEOUT);
+        let options = options.map_err(|error| format!("{}: {error}", self.file.display()))?;
+        let client = Arc::new(Client::new(options));
+        *current = Some((text, Arc::clone(&client)));
+        Ok(client)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_file_replaces_the_client() {
+        let folder = tempfile::tempdir().unwrap();
+        let source = SourceCluster::new(folder.path(), &Arc::from("old"));
+        let file = folder.path().join("old.properties");
+        assert!(source.client().unwrap_err().contains("cannot read"));
+        fs::write(&file, "security.protocol=PLAINTEXT").unwrap();
+        assert!(
+            source
+                .client()
+                .unwrap_err()
+                .ends_with("bootstrap.servers is missing")
+        );
+        fs::write(&file, "bootstrap.servers=kafka:9092").unwrap();
+        let first = source.client().unwrap();
+        assert!(Arc::ptr_eq(&first, &source.client().unwrap()));
+        fs::write(&file, "bootstrap.servers=kafka:9092\nsecurity.protocol=SASL_SSL").unwrap();
+        assert!(source.client().is_err(), "there is no password");
+        fs::write(&file, "bootstrap.servers=kafka:9093").unwrap();
+        assert!(!Arc::ptr_eq(&first, &source.client().unwrap()));
+    }
+}
