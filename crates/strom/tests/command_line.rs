@@ -1,13 +1,11 @@
 //! The command line as shells and people use it.
 
-mod node;
-
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use node::{Node, strom};
+use crate::node::{Node, strom};
 
 /// The words that bash offers to complete the last word of a line, with the completion script in a file.
 fn completed(script: &Path, words: &[&str]) -> Vec<String> {

@@ -1,7 +1,5 @@
 //! A follower pauses: `strom trace slow` names it as the cause of a slow request.
 
-mod node;
-
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -9,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use node::strom;
+use crate::node::strom;
 use serde_json::Value;
 use tempfile::TempDir;
 

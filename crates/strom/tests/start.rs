@@ -1,12 +1,10 @@
 //! Starts the binary with the configuration files, environment variables and networks that users have.
 
-mod node;
-
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use node::{Node, strom};
+use crate::node::{Node, strom};
 
 const BITNAMI: [(&str, &str); 6] = [
     ("ALLOW_PLAINTEXT_LISTENER", "yes"),

@@ -1,11 +1,9 @@
 //! A node starts with any values of the OpenTelemetry variables, and sends traces to a collector with TLS.
 
-mod node;
-
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::{Node, strom};
+use crate::node::{Node, strom};
 use rcgen::{CertificateParams, KeyPair};
 use rustls::ServerConfig;
 use rustls::pki_types::PrivateKeyDer;

@@ -1,6 +1,5 @@
 //! Tests of connections between services: which servers a client accepts, and certificates that are replaced at run
 //! time.
-#![allow(clippy::unwrap_used)]
 
 use std::fs::copy;
 

@@ -1,5 +1,4 @@
 //! End-to-end test of mirrors: one cluster copies the topics and groups of another one, and takes over.
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
 

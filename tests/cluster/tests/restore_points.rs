@@ -1,5 +1,4 @@
 //! Reads restore points back while brokers die and return. A folder serves as the object store.
-#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,4 @@
 //! End-to-end tests of share groups (KIP-932).
-#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
 

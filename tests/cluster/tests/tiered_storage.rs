@@ -1,6 +1,5 @@
 //! End-to-end test of tiered storage (KIP-405): most records of a topic are only in a folder that serves as the object
 //! store.
-#![allow(clippy::unwrap_used)]
 
 use std::path::Path;
 

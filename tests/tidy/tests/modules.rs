@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::sources::{production, sources};
 
-mod sources;
-
 /// Crates whose modules may depend on each other in both directions, and why.
 const CYCLIC: &[(&str, &str)] = &[];
 

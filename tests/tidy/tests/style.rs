@@ -7,8 +7,6 @@ use syn::visit::{self, Visit};
 
 use crate::sources::{production, sources};
 
-mod sources;
-
 const FILE_LINES_MAX: usize = 500;
 const FUNCTION_LINES_MAX: usize = 70;
 const LINE_CHARS_MAX: usize = 140;

@@ -1,13 +1,9 @@
 //! Invalid data from producers gets Kafka's error codes and never causes a panic.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::stored;
 use bytes::Bytes;
 use strom_records::*;
 use strom_types::{ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId, WallMs};
-use support::stored;
 
 const NOW: i64 = 1_700_000_000_000;
 

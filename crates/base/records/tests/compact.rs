@@ -1,7 +1,5 @@
 //! Compares filtered batches with a list of records, for every codec.
 
-#![allow(clippy::unwrap_used)]
-
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -1,12 +1,8 @@
 //! Batches written by Kafka 4.3.1 (`data/record-batches.tsv`) are read correctly, and rebuilt to the same bytes.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::stored;
 use bytes::Bytes;
 use strom_records::*;
-use support::stored;
 
 struct Row {
     name: &'static str,

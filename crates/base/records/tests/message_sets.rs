@@ -1,7 +1,5 @@
 //! Message sets of magic 0 and 1: comparison with Kafka 3.9.1, random round trips, damage and limits.
 
-#![allow(clippy::unwrap_used)]
-
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;

@@ -27,7 +27,7 @@ async fn child() {
 fn start() -> (Child, impl FnMut(&str)) {
     let exe = std::env::current_exe().expect("this test");
     let mut child = Command::new(exe)
-        .args(["--exact", "child", "--nocapture"])
+        .args(["--exact", "signals::child", "--nocapture"])
         .env(CHILD, "1")
         .stdout(Stdio::piped())
         .stderr(Stdio::null())

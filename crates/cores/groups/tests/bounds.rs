@@ -1,10 +1,8 @@
 //! Requests that are too large or too many are refused and leave no state behind.
 
-mod harness;
-
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, subscription};
 use bytes::Bytes;
-use harness::consumer::Cluster;
-use harness::{Shell, subscription};
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, Event, GroupFilter, JoinGroup, LeaveGroup, LeavingMember, Protocol, Reply,
 };

@@ -1,11 +1,9 @@
 //! Offsets of groups whose log does not show when they became empty.
 
-mod harness;
-
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness::{LogEntry, Shell};
+use crate::harness::{LogEntry, Shell};
 use strom_groups::{
     Config, ConsumerGroupRecord, GroupEpoch, OffsetCommitValue, OffsetKey, Record, TargetEpoch,
 };

@@ -1,13 +1,11 @@
 //! Large consumer groups must become stable within a few rounds, and the work must not grow with the square of the
 //! number of members.
 
-mod harness;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use harness::consumer::Cluster;
-use harness::{Shell, streams};
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, streams};
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, Event, Reply, ShareGroupHeartbeat, ShareGroupRequest,
     StreamsGroupHeartbeat, StreamsTask, TaskRole,

@@ -1,13 +1,11 @@
 //! Upgrades of classic groups to newer protocols that are refused or interrupted.
 
-mod harness;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, assignment, replay, streams, subscription};
 use bytes::Bytes;
-use harness::consumer::Cluster;
-use harness::{Shell, assignment, replay, streams, subscription};
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, Coordinator, Event, GroupState, JoinGroup, LeaveGroup, LeavingMember,
     MemberAssignment, OffsetCommit, OffsetCommitPartition, Protocol, Reply, StreamsGroupHeartbeat, SyncGroup,

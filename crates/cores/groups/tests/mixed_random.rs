@@ -1,14 +1,12 @@
 //! Model clients of both protocols in one group, with random crashes, restarts with the other protocol, lost replies,
 //! failovers, topic changes, and a log that delays and refuses appends. After a quiet period every partition must have
-//! exactly one reader. `SEED=n cargo test --test mixed_random` runs one seed.
-
-mod harness;
+//! exactly one reader. `SEED=n cargo test mixed_random::` runs one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::consumer::Cluster;
-use harness::{Shell, assignment, read_assignment, replay, subscription};
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, assignment, read_assignment, replay, subscription};
 use strom_datadriven::Random;
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, Coordinator, Event, GroupState, Heartbeat,

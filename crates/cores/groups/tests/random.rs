@@ -1,14 +1,12 @@
 //! Model clients, some with transactions, and random crashes, restarts, failovers, and a log that delays, refuses and
-//! blocks appends. After a quiet period all groups must be stable. `SEED=n cargo test --test random` runs one seed.
-
-mod harness;
+//! blocks appends. After a quiet period all groups must be stable. `SEED=n cargo test random::` runs one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::model::{Client, Phase};
-use harness::transactions::{Producers, check_epochs, committed_offsets};
-use harness::{Shell, replay, subscription};
+use crate::harness::model::{Client, Phase};
+use crate::harness::transactions::{Producers, check_epochs, committed_offsets};
+use crate::harness::{Shell, replay, subscription};
 use strom_datadriven::Random;
 use strom_groups::{
     Config, Coordinator, Event, FetchedOffset, GroupFilter, GroupState, Heartbeat, JoinGroup, LeaveGroup,

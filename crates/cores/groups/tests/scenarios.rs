@@ -1,7 +1,5 @@
 //! Datadriven scenarios: each file of `tests/scenarios` is a list of commands, each followed by what the coordinator
-//! did. `UPDATE=1 cargo test -p strom-groups --test scenarios` rewrites the outputs; read the diff.
-
-mod harness;
+//! did. `UPDATE=1 cargo test -p strom-groups scenarios::` rewrites the outputs; read the diff.
 
 use std::path::Path;
 
@@ -11,7 +9,7 @@ use strom_datadriven::check_scenarios;
 fn scenarios() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
     check_scenarios(&folder, || {
-        let mut runner = harness::script::Runner::new();
+        let mut runner = crate::harness::script::Runner::new();
         move |command| runner.run(command)
     });
 }

@@ -1,14 +1,12 @@
 //! A share group with members that crash and miss replies, partition leaders that replace one another, failovers, topic
 //! changes, and a log that delays and refuses appends. Leaders must never lose a write that was reported as committed,
-//! and after a quiet period every partition must have a reader. `SEED=n cargo test --test share_random` runs one seed.
-
-mod harness;
+//! and after a quiet period every partition must have a reader. `SEED=n cargo test share_random::` runs one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::consumer::Cluster;
-use harness::{Shell, share};
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, share};
 use strom_datadriven::Random;
 use strom_groups::{
     Config, Event, Reply, RequestId, ShareGroupHeartbeat, ShareGroupRequest, SharePartitionState,

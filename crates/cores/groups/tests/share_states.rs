@@ -1,11 +1,9 @@
 //! Share groups after a compaction of their log, and after the deletion of topics.
 
-mod harness;
-
 use std::time::Duration;
 
-use harness::consumer::Cluster;
-use harness::{LogEntry, Shell, share};
+use crate::harness::consumer::Cluster;
+use crate::harness::{LogEntry, Shell, share};
 use strom_groups::{
     Config, DeletedTopic, Event, Record, ShareGroupHeartbeat, ShareGroupRecord, ShareGroupRequest,
 };

@@ -1,14 +1,12 @@
 //! A Streams application whose instances crash and miss replies, with topics that grow or disappear, failovers, and a
 //! log that delays and refuses appends. No task must ever be processed twice at the same time, and after a quiet period
-//! every task must be processed. `SEED=n cargo test --test streams_random` runs one seed.
-
-mod harness;
+//! every task must be processed. `SEED=n cargo test streams_random::` runs one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::consumer::Cluster;
-use harness::{Shell, streams};
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, streams};
 use strom_datadriven::Random;
 use strom_groups::{
     Config, Event, Reply, RequestId, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsTask, TaskId,

@@ -1,13 +1,11 @@
 //! Random consumers, writes that fail or arrive late, failovers, compaction and retention, beside a simple model. After
-//! a quiet period, every record must be finished. `SEED=n cargo test --test random` runs one seed.
-
-mod harness;
+//! a quiet period, every record must be finished. `SEED=n cargo test random::` runs one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::log::Log;
-use harness::model::{Entry, Model};
+use crate::harness::log::Log;
+use crate::harness::model::{Entry, Model};
 use strom_datadriven::Random;
 use strom_share_partitions::{
     AcknowledgeRequest, AcknowledgementBatch, AcquireMode, AcquireRequest, AcquiredRecords, Config,

@@ -1,10 +1,8 @@
 //! Requests that are too large or too many are refused and leave no state behind.
 
-mod harness;
-
 use std::time::Duration;
 
-use harness::{Shell, partitions_of};
+use crate::harness::{Shell, partitions_of};
 use strom_transactions::{
     AddPartitionsToTxn, Config, EndTxn, Event, InitProducerId, MarkerOutcome, Producer, Reply,
     TopicPartition, TransactionFilter, TransactionVersion,

@@ -3,14 +3,12 @@
 //! with the same outcome in all its partitions, and with the one that its client received. `SEED=n cargo test --test
 //! random` runs one seed.
 
-mod harness;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::client::{Client, Phase};
-use harness::model::{History, Partition};
-use harness::{Shell, partitions_of, record};
+use crate::harness::client::{Client, Phase};
+use crate::harness::model::{History, Partition};
+use crate::harness::{Shell, partitions_of, record};
 use strom_datadriven::Random;
 use strom_transactions::{
     Config, Coordinator, Event, MarkerOutcome, Producer, Reply, RequestId, Rules, TopicPartition,

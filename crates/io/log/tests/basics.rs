@@ -1,14 +1,11 @@
 //! Appends, reads, segment rolls, restarts and deletion on a healthy disk.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
+use crate::support::*;
 use strom_log::*;
 use strom_records::{Batch, TimestampType};
 use strom_types::{BrokerEpoch, LeaderEpoch, WallMs};
-use support::*;
 
 #[test]
 fn append_read_restart() {

@@ -1,7 +1,4 @@
 //! Compaction of one log: what it keeps, when it is due, and what a crash at any step leaves.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -9,13 +6,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
+use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::{
     BatchBuilder, BatchHeader, BatchIter, Codec, Compression, MAX_DECOMPRESSED_BYTES, NewRecord,
 };
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
-use support::*;
 
 const MEMORY: CompactionMemory = CompactionMemory {
     keys_bytes_max: 1 << 20,

@@ -1,18 +1,15 @@
 //! Compares a compacted log with a list of records, some of them in transactions, under random operations and crashes.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::support::*;
 use proptest::prelude::*;
 use strom_log::*;
 use strom_records::{
     BatchBuilder, BatchIter, Codec, Compression, ControlMarker, MAX_DECOMPRESSED_BYTES, MarkerKind, NewRecord,
 };
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
-use support::*;
 
 #[derive(Clone, Debug)]
 enum Op {

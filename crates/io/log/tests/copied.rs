@@ -1,13 +1,10 @@
 //! Batches that a leader has copied from another cluster, whose log may begin at any offset.
-#![allow(clippy::unwrap_used)]
 
-mod support;
-
+use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::BatchBuilder;
 use strom_types::{LeaderEpoch, Offset};
-use support::*;
 
 const START: Offset = 5_000_000_000;
 

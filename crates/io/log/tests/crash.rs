@@ -1,15 +1,12 @@
 //! Loses power at every single operation of a workload. Nothing that was reported durable may be missing afterwards.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_types::{BrokerEpoch, LeaderEpoch, Offset};
-use support::*;
 
 const LOGS: u128 = 3;
 

@@ -1,15 +1,12 @@
 //! Several data directories: their indexes at a start, and the effect of a missing one on the others.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::support::{TestListener, manual};
 use strom_log::{LogDirConfig, LogDirs, LogError};
 use strom_types::{BrokerEpoch, DirectoryIndex};
-use support::{TestListener, manual};
 use tempfile::TempDir;
 
 /// Three disks, each mounted at its own directory.

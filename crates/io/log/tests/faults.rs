@@ -1,15 +1,12 @@
 //! Full and failing disks, and files that are damaged while the process is down.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, ErrorCode, LeaderEpoch};
-use support::gated::GatedStorage;
-use support::*;
 
 #[test]
 fn a_failed_sync_fails_the_directory() {

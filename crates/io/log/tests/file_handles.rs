@@ -1,14 +1,11 @@
 //! Processes that may open few files can write, read, change and recover more logs than that.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, LeaderEpoch, Offset};
-use support::gated::GatedStorage;
-use support::*;
 
 const LOGS: u128 = 100;
 /// Enough for the segments of all logs, for files that are open briefly, and for the directory's own files.

@@ -1,15 +1,12 @@
 //! Logs as compaction leaves them, with offsets missing inside batches, between them and between segments.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
+use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader, HEADER_LEN, compute_crc};
 use strom_types::{BrokerEpoch, LeaderEpoch, Offset};
-use support::*;
 
 /// First and last offsets of the leader's batches. Each has two records, and two batches fill a segment.
 const BATCHES: [(Offset, Offset); 9] = [

@@ -1,16 +1,13 @@
 //! The logs of three replicas, with idempotent producers that pipeline and retry while the leader changes and brokers
 //! stop, cleanly or not. Every log must know each producer's last batches and hold every record once and in order.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use crate::support::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader, BatchIter};
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId};
-use support::*;
 
 const IN_FLIGHT_MAX: usize = 5;
 const SEEDS: u64 = 60;

@@ -1,16 +1,13 @@
 //! Inspects files without a broker: undamaged files pass, and damage is reported at its position.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::support::*;
 use strom_log::LogDir;
 use strom_log::inspect::{Contents, VerifyReport, entries, open, partitions, topic_of, verify};
 use strom_types::BrokerEpoch;
-use support::*;
 use tempfile::TempDir;
 
 /// A log of several segments and one producer, after a clean stop.

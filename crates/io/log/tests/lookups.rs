@@ -1,16 +1,13 @@
 //! Lookups by time or offset read index files of old segments without blocking appends.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, Offset};
-use support::gated::GatedStorage;
-use support::*;
 
 const RECORDS: Offset = 12;
 

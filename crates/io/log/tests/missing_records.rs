@@ -1,16 +1,13 @@
 //! Missing records are damage, however they are noticed, because compaction leaves no gap between segments.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::support::*;
 use strom_log::*;
 use strom_records::BatchHeader;
 use strom_types::{BrokerEpoch, Offset, WallMs};
-use support::*;
 
 /// A disk after a clean stop, or after a checkpoint and a kill.
 fn stored(clean: bool) -> FaultStorage {

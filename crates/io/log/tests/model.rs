@@ -1,16 +1,13 @@
 //! Runs random operations on a log and compares what it returns with a plain list of batches.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
+use crate::support::*;
 use bytes::Bytes;
 use proptest::prelude::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader};
 use strom_types::{BrokerEpoch, LeaderEpoch, Offset, WallMs};
-use support::*;
 
 #[derive(Clone, Debug)]
 enum Op {

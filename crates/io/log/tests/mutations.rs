@@ -1,18 +1,15 @@
 //! Mutations of many logs at once need few syncs, delay no other operation, and are atomic in a crash.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 use strom_locks::Mutex;
 use strom_log::*;
 use strom_records::BatchBuilder;
 use strom_types::{LeaderEpoch, Offset};
-use support::gated::GatedStorage;
-use support::*;
 
 /// More logs than are synced one by one.
 const LOGS: u128 = 24;

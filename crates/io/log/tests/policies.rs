@@ -1,15 +1,12 @@
 //! Changes a topic's `cleanup.policy` between delete and compact while it is written and read.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 
+use crate::support::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchIter, MAX_DECOMPRESSED_BYTES, NewRecord};
 use strom_types::{Offset, WallMs};
-use support::*;
 
 const KEEP: Retention = Retention {
     ms: None,

@@ -1,12 +1,9 @@
 //! The producer state after truncations and crashes never comes from a snapshot of records that are gone, and is
 //! rebuilt without reading much.
-#![allow(clippy::unwrap_used)]
 
-mod support;
-
+use crate::support::*;
 use strom_log::*;
 use strom_types::{Offset, ProducerId};
-use support::*;
 
 const MIB: u64 = 1 << 20;
 

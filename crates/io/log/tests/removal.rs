@@ -1,14 +1,11 @@
 //! Removes logs on a disk that refuses some of the renames.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 use strom_log::*;
-use support::gated::GatedStorage;
-use support::*;
 
 #[test]
 fn a_log_whose_directory_cannot_be_renamed_stays_and_others_are_deleted() {

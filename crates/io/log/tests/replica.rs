@@ -1,14 +1,11 @@
 //! What replication and coordinators rely on: followers' appends, epochs, producers and transactions across restarts.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::time::Duration;
 
+use crate::support::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, ControlMarker, MarkerKind};
 use strom_types::{BrokerEpoch, ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId, WallMs};
-use support::*;
 
 fn at(offset: i64, epoch: i32, count: i64) -> Vec<u8> {
     let builder = BatchBuilder::new()

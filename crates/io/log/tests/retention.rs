@@ -1,17 +1,14 @@
 //! What happens to segments that a log no longer keeps: their files, closed logs, idle logs, many logs at once, and a
 //! full disk.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchIter, NO_TIMESTAMP};
 use strom_types::{BrokerEpoch, Offset, WallMs};
-use support::gated::GatedStorage;
-use support::*;
 
 const BY_AGE: Retention = Retention {
     ms: Some(100),

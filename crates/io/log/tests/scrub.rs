@@ -1,14 +1,11 @@
 //! The scrub reads complete segments from the disk, finds bit rot anywhere in them, and reports nothing else as damage.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, WallMs};
-use support::*;
 
 const INTERVAL: Duration = Duration::from_millis(1);
 const RECORDS: usize = 12;

@@ -1,15 +1,12 @@
 //! Many threads on a real disk: appends, reads, truncations, deletions and checkpoints at the same time.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::support::*;
 use strom_log::*;
 use strom_records::BatchIter;
 use strom_types::{BrokerEpoch, Offset};
-use support::*;
 
 /// Reads the log from its start and checks offsets and CRCs. Returns the number of batches.
 fn follow_log(log: &Log, stop: &AtomicBool) -> usize {

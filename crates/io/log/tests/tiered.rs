@@ -1,13 +1,10 @@
 //! What tiered storage copies of a log, and how it makes the newest records available for that.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
+use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, Offset, WallMs};
-use support::*;
 
 const BY_AGE: Retention = Retention {
     ms: Some(100),

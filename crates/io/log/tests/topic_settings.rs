@@ -1,13 +1,10 @@
 //! The effects of `flush.messages`, `flush.ms` and `preallocate`.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
+use crate::support::*;
 use strom_log::*;
-use support::*;
 
 const PAGE_CACHE: fn() -> LogConfig = || LogConfig {
     durable: false,

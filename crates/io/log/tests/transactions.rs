@@ -1,15 +1,12 @@
 //! Transactions in one log: what consumers see of them, what compaction keeps, and what a restart restores.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
+use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader, ControlMarker, MarkerKind, NewRecord};
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
-use support::*;
 
 const NOW: i64 = 10_000;
 const RETENTION_MS: i64 = 500;

@@ -1,13 +1,10 @@
 //! The write-ahead log: what it makes durable, what a replay must not restore, and how its room is released.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::path::PathBuf;
 
+use crate::support::*;
 use strom_log::*;
 use strom_types::BrokerEpoch;
-use support::*;
 
 /// A directory whose write-ahead log already has a file, and a log with one durable batch in its segment.
 fn prepared(disk: &FaultStorage) -> (LogDir, std::sync::Arc<Log>) {

@@ -1,12 +1,9 @@
 //! The write-ahead log on a completely full disk: logs can be deleted, and the next start succeeds.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 
+use crate::support::*;
 use strom_log::*;
-use support::*;
 
 const SEEDS: u64 = 20;
 

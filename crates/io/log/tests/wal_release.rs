@@ -1,16 +1,13 @@
 //! A checkpoint and the flusher release entries of the write-ahead log at the same time. No entry may be released
 //! before its log is synced.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::support::*;
 use strom_locks::Mutex;
 use strom_log::*;
-use support::*;
 
 type Hook = Box<dyn FnOnce() + Send>;
 

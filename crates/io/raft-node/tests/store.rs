@@ -1,7 +1,6 @@
 //! Tests of the RocksDB store: it behaves like the memory store, also after reopening, and detects damage and other
 //! processes.
 
-#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 #![allow(clippy::field_reassign_with_default, reason = "raft's messages are generated")]
 
 use std::ffi::OsStr;
@@ -305,7 +304,7 @@ fn a_running_process_of_an_older_version_is_detected() {
         .args([
             "--exact",
             "--nocapture",
-            "a_running_process_of_an_older_version_is_detected",
+            "store::a_running_process_of_an_older_version_is_detected",
         ])
         .env(HELD_BY_CHILD, dir.path())
         .stdin(Stdio::piped())

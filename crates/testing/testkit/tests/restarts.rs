@@ -1,5 +1,4 @@
 //! Processes of a test cluster can be stopped, killed and restarted.
-#![allow(clippy::unwrap_used)]
 
 use strom_testkit::{Cluster, Member, Wiring};
 

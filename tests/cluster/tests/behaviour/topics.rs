@@ -11,7 +11,7 @@ use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_kafka_codec::messages::MetadataRequest;
 use strom_testkit::{Cluster, Member, Wiring};
 
-use crate::refusals::{fetch_by_id, produce_by_id};
+use crate::behaviour::refusals::{fetch_by_id, produce_by_id};
 
 in_both_wirings!(
     a_recreated_topic_never_mixes_with_the_old_one,

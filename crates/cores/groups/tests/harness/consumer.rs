@@ -25,14 +25,14 @@ use super::script::topic_partition;
 
 /// The topics of the cluster by name. A topic that is created again gets another id.
 #[derive(Default)]
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub topics: Topics,
     ids: BTreeMap<TopicId, String>,
     current: BTreeMap<String, TopicId>,
 }
 
 impl Cluster {
-    pub fn set(&mut self, name: &str, partitions: usize, racks: &[&str]) {
+    pub(crate) fn set(&mut self, name: &str, partitions: usize, racks: &[&str]) {
         let known = self.current.get(name).copied();
         if partitions == 0 {
             self.current.remove(name);
@@ -55,12 +55,12 @@ impl Cluster {
         });
     }
 
-    pub fn partition(&self, topic: &str, partition: i32) -> TopicIdPartition {
+    pub(crate) fn partition(&self, topic: &str, partition: i32) -> TopicIdPartition {
         TopicIdPartition::new(self.current[topic], partition)
     }
 
     /// `topic:0+1+2 other:5`
-    pub fn print<'a>(&self, partitions: impl IntoIterator<Item = &'a TopicIdPartition>) -> String {
+    pub(crate) fn print<'a>(&self, partitions: impl IntoIterator<Item = &'a TopicIdPartition>) -> String {
         let mut by_topic: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for partition in partitions {
             let name = self.ids.get(&partition.topic_id).map_or("?", String::as_str);
@@ -81,7 +81,12 @@ impl Cluster {
     }
 }
 
-pub fn heartbeat(group: &str, who: &str, command: &Command<'_>, cluster: &Cluster) -> ConsumerGroupHeartbeat {
+pub(crate) fn heartbeat(
+    group: &str,
+    who: &str,
+    command: &Command<'_>,
+    cluster: &Cluster,
+) -> ConsumerGroupHeartbeat {
     let member_epoch = command.number("epoch", 0);
     let is_full = member_epoch == 0 || command.has_flag("full");
     let owned = match command.option("owned").as_deref() {
@@ -124,7 +129,7 @@ pub fn heartbeat(group: &str, who: &str, command: &Command<'_>, cluster: &Cluste
     }
 }
 
-pub fn group_config(command: &Command<'_>) -> GroupConfig {
+pub(crate) fn group_config(command: &Command<'_>) -> GroupConfig {
     let number = |key| command.option(key).map(|value| value.parse().expect("a number"));
     GroupConfig {
         session_timeout_ms: number("session"),
@@ -137,7 +142,7 @@ pub fn group_config(command: &Command<'_>) -> GroupConfig {
     }
 }
 
-pub fn print_reply(reply: &ConsumerGroupHeartbeatReply, cluster: &Cluster) -> String {
+pub(crate) fn print_reply(reply: &ConsumerGroupHeartbeatReply, cluster: &Cluster) -> String {
     if reply.error != ErrorCode::None {
         let message = reply.error_message.as_deref().unwrap_or("-");
         return format!("member {} ({message:.90})", reply.error);
@@ -152,7 +157,7 @@ pub fn print_reply(reply: &ConsumerGroupHeartbeatReply, cluster: &Cluster) -> St
     )
 }
 
-pub fn print_record(group: &str, record: &ConsumerGroupRecord, cluster: &Cluster) -> String {
+pub(crate) fn print_record(group: &str, record: &ConsumerGroupRecord, cluster: &Cluster) -> String {
     let gone = || "gone".to_owned();
     let text = match record {
         ConsumerGroupRecord::Metadata(value) => {
@@ -202,7 +207,7 @@ pub fn print_record(group: &str, record: &ConsumerGroupRecord, cluster: &Cluster
     format!("{group}: {text}")
 }
 
-pub fn describe(coordinator: &Coordinator, group: &str) -> Vec<String> {
+pub(crate) fn describe(coordinator: &Coordinator, group: &str) -> Vec<String> {
     let d = coordinator.describe_consumer_group(group);
     let head = format!(
         "  {} {} epoch={} assigned={} {} {}",

@@ -5,7 +5,7 @@ use strom_groups::{JoinGroupReply, MemberAssignment, RequestId};
 use strom_types::ErrorCode;
 
 #[derive(Clone, PartialEq, Debug)]
-pub enum Phase {
+pub(crate) enum Phase {
     Dead,
     /// The client must send JoinGroup.
     Out,
@@ -16,7 +16,7 @@ pub enum Phase {
     Settled,
 }
 
-pub struct Client {
+pub(crate) struct Client {
     pub group: &'static str,
     pub name: String,
     pub instance: Option<String>,
@@ -28,7 +28,7 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn joined(&mut self, join: &JoinGroupReply) {
+    pub(crate) fn joined(&mut self, join: &JoinGroupReply) {
         match join.error {
             ErrorCode::None => {
                 self.member_id = join.member_id.to_string();
@@ -55,7 +55,7 @@ impl Client {
     }
 
     /// How a consumer reacts to an error.
-    pub fn obey(&mut self, error: ErrorCode) {
+    pub(crate) fn obey(&mut self, error: ErrorCode) {
         match error {
             ErrorCode::None => return,
             ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId => {

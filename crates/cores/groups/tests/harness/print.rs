@@ -10,11 +10,11 @@ use super::consumer::{self, Cluster};
 use super::share;
 use super::streams;
 
-pub fn instance(id: Option<&Arc<str>>) -> String {
+pub(crate) fn instance(id: Option<&Arc<str>>) -> String {
     id.map_or_else(String::new, |id| format!("/{id}"))
 }
 
-pub fn text(bytes: &Bytes) -> String {
+pub(crate) fn text(bytes: &Bytes) -> String {
     format!("{:?}", String::from_utf8_lossy(bytes))
 }
 
@@ -23,7 +23,7 @@ fn codes(errors: &[ErrorCode]) -> String {
     names.join(" ")
 }
 
-pub fn print_reply(reply: &Reply, cluster: &Cluster) -> String {
+pub(crate) fn print_reply(reply: &Reply, cluster: &Cluster) -> String {
     match reply {
         Reply::JoinGroup(r) if r.error != ErrorCode::None => format!("join {} id={}", r.error, r.member_id),
         Reply::JoinGroup(r) => {
@@ -63,7 +63,7 @@ pub fn print_reply(reply: &Reply, cluster: &Cluster) -> String {
     }
 }
 
-pub fn print_record(record: &Record, cluster: &Cluster) -> String {
+pub(crate) fn print_record(record: &Record, cluster: &Cluster) -> String {
     match record {
         Record::OffsetCommit { key, value } => {
             let expires = match value.expire_timestamp {

@@ -41,7 +41,7 @@ use super::consumer::{self, Cluster};
 use super::print::{instance, print_record, print_reply, text};
 use super::{Shell, share, streams, subscription};
 
-pub struct Runner {
+pub(crate) struct Runner {
     shell: Shell,
     labels: BTreeMap<RequestId, String>,
     joins: u32,
@@ -52,7 +52,7 @@ pub struct Runner {
 
 const FLAGS: [&str; 6] = ["reqid", "skip", "full", "stable", "known", "shutdown"];
 
-pub fn topic_partition(text: &str) -> TopicPartition {
+pub(crate) fn topic_partition(text: &str) -> TopicPartition {
     let (topic, partition) = text.split_once(':').expect("topic:partition");
     TopicPartition {
         topic: topic.to_owned(),
@@ -61,7 +61,7 @@ pub fn topic_partition(text: &str) -> TopicPartition {
 }
 
 impl Runner {
-    pub fn new() -> Runner {
+    pub(crate) fn new() -> Runner {
         let config = Config {
             group_initial_rebalance_delay_ms: 0,
             ..Config::default()
@@ -76,7 +76,7 @@ impl Runner {
         }
     }
 
-    pub fn run(&mut self, line: &str) -> Vec<String> {
+    pub(crate) fn run(&mut self, line: &str) -> Vec<String> {
         self.shell.effects.clear();
         let command = Command::parse(line, &FLAGS);
         let mut out = Vec::new();

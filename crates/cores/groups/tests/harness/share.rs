@@ -23,7 +23,7 @@ use strom_types::{ErrorCode, LeaderEpoch, TopicIdPartition};
 use super::consumer::Cluster;
 use super::script::topic_partition;
 
-pub fn event(
+pub(crate) fn event(
     verb: &str,
     (group_id, who, rest): (String, &str, &[&str]),
     command: &Command<'_>,
@@ -118,7 +118,7 @@ fn parse_state(text: &str, leader_epoch: LeaderEpoch, command: &Command<'_>) -> 
     }
 }
 
-pub fn print_reply(reply: &Reply) -> String {
+pub(crate) fn print_reply(reply: &Reply) -> String {
     match reply {
         Reply::ShareStates(Ok(states)) => {
             let states = states.iter().map(|state| match state {
@@ -158,7 +158,7 @@ fn print_state(state: &SharePartitionState) -> String {
     )
 }
 
-pub fn print_record(group: &str, record: &ShareGroupRecord, cluster: &Cluster) -> String {
+pub(crate) fn print_record(group: &str, record: &ShareGroupRecord, cluster: &Cluster) -> String {
     let gone = || "gone".to_owned();
     let print = |partition: &TopicIdPartition| cluster.print([partition]);
     let text = match record {
@@ -196,7 +196,7 @@ pub fn print_record(group: &str, record: &ShareGroupRecord, cluster: &Cluster) -
     format!("{group}: {text}")
 }
 
-pub fn describe(coordinator: &Coordinator, group: &str) -> Vec<String> {
+pub(crate) fn describe(coordinator: &Coordinator, group: &str) -> Vec<String> {
     let d = coordinator.describe_share_group(group);
     let head = format!(
         "  {} {} epoch={} assigned={} {} {}",
@@ -219,7 +219,7 @@ pub fn describe(coordinator: &Coordinator, group: &str) -> Vec<String> {
         .collect()
 }
 
-pub fn offsets(coordinator: &Coordinator, group: &str) -> Vec<String> {
+pub(crate) fn offsets(coordinator: &Coordinator, group: &str) -> Vec<String> {
     let offsets: Result<_, ErrorCode> = coordinator.describe_share_offsets(group);
     let offsets = match offsets {
         Ok(offsets) => offsets,

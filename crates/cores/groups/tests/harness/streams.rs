@@ -21,9 +21,9 @@ use strom_groups::{
 };
 use strom_types::ErrorCode;
 
-pub const DEFAULT_TOPOLOGY: &str = "0:t";
+pub(crate) const DEFAULT_TOPOLOGY: &str = "0:t";
 
-pub fn topology(text: &str, epoch: i32) -> StreamsTopology {
+pub(crate) fn topology(text: &str, epoch: i32) -> StreamsTopology {
     let parts = text.split('/').filter(|part| !part.is_empty());
     let parts = parts.map(|part| {
         let (id, part) = part.split_once(':').expect("id:sources");
@@ -91,7 +91,7 @@ fn task(text: &str) -> StreamsTask {
     }
 }
 
-pub fn heartbeat(group: &str, who: &str, command: &Command<'_>) -> StreamsGroupHeartbeat {
+pub(crate) fn heartbeat(group: &str, who: &str, command: &Command<'_>) -> StreamsGroupHeartbeat {
     let member_epoch = command.number("epoch", 0);
     let is_joining = member_epoch == 0;
     let text = command.option("topology");
@@ -126,7 +126,7 @@ pub fn heartbeat(group: &str, who: &str, command: &Command<'_>) -> StreamsGroupH
     }
 }
 
-pub fn group_config(command: &Command<'_>) -> GroupConfig {
+pub(crate) fn group_config(command: &Command<'_>) -> GroupConfig {
     let number = |key| command.option(key).map(|value| value.parse().expect("a number"));
     GroupConfig {
         streams: StreamsGroupConfig {
@@ -141,7 +141,7 @@ pub fn group_config(command: &Command<'_>) -> GroupConfig {
 }
 
 /// `0_0+1 1_2 standby 0_3`
-pub fn print_tasks<'a>(tasks: impl IntoIterator<Item = &'a StreamsTask>) -> String {
+pub(crate) fn print_tasks<'a>(tasks: impl IntoIterator<Item = &'a StreamsTask>) -> String {
     let mut by_part: BTreeMap<(TaskRole, &str), Vec<String>> = BTreeMap::new();
     for task in tasks {
         let part = by_part.entry((task.role, &task.id.subtopology_id)).or_default();
@@ -164,7 +164,7 @@ pub fn print_tasks<'a>(tasks: impl IntoIterator<Item = &'a StreamsTask>) -> Stri
     }
 }
 
-pub fn print_reply(reply: &StreamsGroupHeartbeatReply) -> String {
+pub(crate) fn print_reply(reply: &StreamsGroupHeartbeatReply) -> String {
     if reply.error != ErrorCode::None {
         let message = reply.error_message.as_deref().unwrap_or("-");
         return format!("streams {} ({message:.120})", reply.error);
@@ -192,7 +192,7 @@ pub fn print_reply(reply: &StreamsGroupHeartbeatReply) -> String {
     text
 }
 
-pub fn print_record(group: &str, record: &StreamsGroupRecord) -> String {
+pub(crate) fn print_record(group: &str, record: &StreamsGroupRecord) -> String {
     let gone = || "gone".to_owned();
     let text = match record {
         StreamsGroupRecord::Metadata(value) => value.map_or_else(gone, |value| {
@@ -235,7 +235,7 @@ pub fn print_record(group: &str, record: &StreamsGroupRecord) -> String {
     format!("{group}: {text}")
 }
 
-pub fn describe(coordinator: &Coordinator, group: &str) -> Vec<String> {
+pub(crate) fn describe(coordinator: &Coordinator, group: &str) -> Vec<String> {
     let d = coordinator.describe_streams_group(group);
     let head = format!(
         "  {} {} epoch={} assigned={} {}",

@@ -25,7 +25,7 @@ struct Client {
     transaction: Transaction,
 }
 
-pub struct Producers {
+pub(crate) struct Producers {
     clients: Vec<Client>,
     /// Verified commits that have not arrived yet.
     commits: Vec<TxnOffsetCommit>,
@@ -40,7 +40,7 @@ fn next(epoch: ProducerEpoch) -> ProducerEpoch {
 }
 
 impl Producers {
-    pub fn new(count: i64) -> Producers {
+    pub(crate) fn new(count: i64) -> Producers {
         let clients = (0..count).map(|id| Client {
             producer: Producer {
                 id: ProducerId(id),
@@ -58,7 +58,7 @@ impl Producers {
         }
     }
 
-    pub fn act(&mut self, shell: &mut Shell, rng: &mut Random, commit: OffsetCommit) {
+    pub(crate) fn act(&mut self, shell: &mut Shell, rng: &mut Random, commit: OffsetCommit) {
         let index = usize::try_from(rng.below(self.clients.len() as u64)).expect("in range");
         match rng.below(10) {
             0..5 => self.commit(shell, index, commit),
@@ -126,7 +126,7 @@ impl Producers {
         shell.step(Event::EndTransaction(request, marker));
     }
 
-    pub fn take_reply(&mut self, request: RequestId, reply: &Reply) {
+    pub(crate) fn take_reply(&mut self, request: RequestId, reply: &Reply) {
         let (Some(index), Reply::EndTransaction(error)) = (self.markers.get(&request), reply) else {
             return;
         };
@@ -145,7 +145,7 @@ impl Producers {
 
     /// Delivers everything and ends every transaction. The caller has to handle the replies, and call this until it
     /// returns true.
-    pub fn come_to_rest(&mut self, shell: &mut Shell, rng: &mut Random) -> bool {
+    pub(crate) fn come_to_rest(&mut self, shell: &mut Shell, rng: &mut Random) -> bool {
         while !self.commits.is_empty() {
             self.deliver(shell, rng);
         }
@@ -156,13 +156,13 @@ impl Producers {
         clients.all(|client| client.transaction == Transaction::None)
     }
 
-    pub fn requests(&self) -> impl Iterator<Item = &RequestId> {
+    pub(crate) fn requests(&self) -> impl Iterator<Item = &RequestId> {
         self.commit_requests.iter().chain(self.markers.keys())
     }
 }
 
 /// The offsets of a group by partition, according to the log.
-pub fn committed_offsets(log: &[LogEntry], group: &str) -> BTreeMap<i32, i64> {
+pub(crate) fn committed_offsets(log: &[LogEntry], group: &str) -> BTreeMap<i32, i64> {
     let mut offsets = BTreeMap::new();
     // The offset and its position in the log, by producer and partition.
     let mut pending: BTreeMap<(ProducerId, i32), (usize, i64)> = BTreeMap::new();
@@ -197,7 +197,7 @@ pub fn committed_offsets(log: &[LogEntry], group: &str) -> BTreeMap<i32, i64> {
 }
 
 /// No record follows a marker of a later epoch.
-pub fn check_epochs(log: &[LogEntry]) {
+pub(crate) fn check_epochs(log: &[LogEntry]) {
     let mut epochs = BTreeMap::new();
     for logged in log {
         match logged {

@@ -10,7 +10,7 @@ use strom_types::ErrorCode;
 use super::model::Label;
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Phase {
+pub(crate) enum Phase {
     Dead,
     /// The client must send InitProducerId.
     Out,
@@ -23,7 +23,7 @@ pub enum Phase {
     Ending(bool),
 }
 
-pub struct Client {
+pub(crate) struct Client {
     pub id: &'static str,
     pub version: TransactionVersion,
     /// Grows when the client restarts without its memory.
@@ -40,7 +40,7 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new(id: &'static str, version: TransactionVersion, life: u64) -> Client {
+    pub(crate) fn new(id: &'static str, version: TransactionVersion, life: u64) -> Client {
         Client {
             id,
             version,
@@ -55,18 +55,18 @@ impl Client {
         }
     }
 
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.phase = Phase::Dead;
         self.expects.clear();
     }
 
     /// A new process without memory.
-    pub fn restart(&mut self, life: u64) {
+    pub(crate) fn restart(&mut self, life: u64) {
         *self = Client::new(self.id, self.version, life);
         self.phase = Phase::Out;
     }
 
-    pub fn begin(&mut self, label: Label, partitions: BTreeSet<TopicPartition>) {
+    pub(crate) fn begin(&mut self, label: Label, partitions: BTreeSet<TopicPartition>) {
         self.phase = Phase::Writing;
         self.label = label;
         self.left = partitions.into_iter().collect();
@@ -75,7 +75,7 @@ impl Client {
     }
 
     /// Whether nothing is left to write.
-    pub fn decide(&mut self, would_commit: bool) {
+    pub(crate) fn decide(&mut self, would_commit: bool) {
         self.phase = match (self.has_added, self.version) {
             // Whether the client knows of no transaction to end.
             (false, TransactionVersion::V0) => Phase::Idle,
@@ -84,7 +84,7 @@ impl Client {
         };
     }
 
-    pub fn init(&mut self) -> InitProducerId {
+    pub(crate) fn init(&mut self) -> InitProducerId {
         self.phase = Phase::Initializing;
         InitProducerId {
             transactional_id: self.id.to_owned(),
@@ -94,7 +94,7 @@ impl Client {
         }
     }
 
-    pub fn add(&self, partition: TopicPartition) -> AddPartitionsToTxn {
+    pub(crate) fn add(&self, partition: TopicPartition) -> AddPartitionsToTxn {
         AddPartitionsToTxn {
             transactional_id: self.id.to_owned(),
             producer: self.producer.expect("an identity"),
@@ -104,7 +104,7 @@ impl Client {
         }
     }
 
-    pub fn end(&mut self, committed: bool) -> EndTxn {
+    pub(crate) fn end(&mut self, committed: bool) -> EndTxn {
         self.phase = Phase::Ending(committed);
         EndTxn {
             transactional_id: self.id.to_owned(),
@@ -115,7 +115,7 @@ impl Client {
     }
 
     /// How a producer reacts to an error.
-    pub fn obey(&mut self, error: ErrorCode) {
+    pub(crate) fn obey(&mut self, error: ErrorCode) {
         self.phase = match (error, self.phase) {
             (ErrorCode::ProducerFenced | ErrorCode::InvalidProducerIdMapping, _) => return self.stop(),
             (error, Phase::Initializing) if error.is_retriable() => Phase::Out,

@@ -8,7 +8,7 @@ use strom_transactions::{
 use strom_types::{ErrorCode, ProducerId};
 
 /// A client's transaction. Labels are unique.
-pub type Label = u64;
+pub(crate) type Label = u64;
 
 /// The state of a producer id in one partition.
 struct Writer {
@@ -19,7 +19,7 @@ struct Writer {
 }
 
 #[derive(Default)]
-pub struct Partition {
+pub(crate) struct Partition {
     writers: BTreeMap<ProducerId, Writer>,
 }
 
@@ -34,12 +34,12 @@ impl Partition {
     }
 
     /// The guard for [`Partition::append`]. A marker makes it invalid.
-    pub fn guard(&mut self, id: ProducerId) -> u32 {
+    pub(crate) fn guard(&mut self, id: ProducerId) -> u32 {
         self.writer(id).markers
     }
 
     /// Returns whether the batch was appended.
-    pub fn append(&mut self, producer: Producer, label: Label, guard: u32) -> bool {
+    pub(crate) fn append(&mut self, producer: Producer, label: Label, guard: u32) -> bool {
         let writer = self.writer(producer.id);
         if producer.epoch.get() < writer.epoch || guard != writer.markers {
             return false;
@@ -54,7 +54,7 @@ impl Partition {
     }
 
     /// Returns the outcome, and the transaction that the marker has ended.
-    pub fn mark(&mut self, marker: &TxnMarker) -> (MarkerOutcome, Option<Label>) {
+    pub(crate) fn mark(&mut self, marker: &TxnMarker) -> (MarkerOutcome, Option<Label>) {
         let writer = self.writer(marker.producer.id);
         if writer.last_marker.is_some_and(|last| marker.token <= last) {
             return (MarkerOutcome::Written, None);
@@ -70,14 +70,14 @@ impl Partition {
         (MarkerOutcome::Written, writer.open.take())
     }
 
-    pub fn open(&self) -> Vec<Label> {
+    pub(crate) fn open(&self) -> Vec<Label> {
         self.writers.values().filter_map(|writer| writer.open).collect()
     }
 }
 
 /// What clients requested, which replies they got, and the outcomes.
 #[derive(Default)]
-pub struct History {
+pub(crate) struct History {
     /// Transactions that their client has asked to commit.
     pub commits_asked: BTreeSet<Label>,
     pub reported: BTreeMap<Label, bool>,
@@ -89,12 +89,12 @@ pub struct History {
 
 impl History {
     /// A producer id and epoch may belong to only one client process. Otherwise the older process would not be fenced.
-    pub fn give(&mut self, producer: Producer, life: u64) {
+    pub(crate) fn give(&mut self, producer: Producer, life: u64) {
         let holder = *self.holders.entry(producer).or_insert(life);
         assert_eq!(holder, life, "{producer} was given to two clients");
     }
 
-    pub fn ended(&mut self, label: Label, partition: &TopicPartition, committed: bool) {
+    pub(crate) fn ended(&mut self, label: Label, partition: &TopicPartition, committed: bool) {
         assert!(
             !committed || self.commits_asked.contains(&label),
             "transaction {label} is committed although its client never asked for it"
@@ -111,14 +111,14 @@ impl History {
         }
     }
 
-    pub fn forget_topic(&mut self, topic: &str) {
+    pub(crate) fn forget_topic(&mut self, topic: &str) {
         for written in self.written.values_mut() {
             written.retain(|partition| partition.topic != topic);
         }
     }
 
     /// Checks that every transaction has ended in all partitions that it has written to.
-    pub fn check_complete(&self) {
+    pub(crate) fn check_complete(&self) {
         for (label, partitions) in &self.written {
             let outcomes = self.outcomes.get(label);
             for partition in partitions {

@@ -3,7 +3,7 @@
 use strom_transactions::{Effect, Partitions, Producer, Record, Reply, TransactionVersion};
 use strom_types::ErrorCode;
 
-pub fn print_partitions(partitions: &Partitions) -> String {
+pub(crate) fn print_partitions(partitions: &Partitions) -> String {
     let topics = partitions.topics();
     let names = topics.flat_map(|(topic, partitions)| partitions.iter().map(move |p| format!("{topic}:{p}")));
     format!("[{}]", names.collect::<Vec<_>>().join(" "))
@@ -13,7 +13,7 @@ fn print_producer(answer: &Result<Producer, ErrorCode>) -> String {
     answer.map_or_else(|error| error.to_string(), |producer| producer.to_string())
 }
 
-pub fn print_reply(reply: &Reply) -> String {
+pub(crate) fn print_reply(reply: &Reply) -> String {
     match reply {
         Reply::InitProducerId(answer) => format!("init {}", print_producer(answer)),
         Reply::AddPartitionsToTxn(errors) => {
@@ -25,7 +25,7 @@ pub fn print_reply(reply: &Reply) -> String {
     }
 }
 
-pub fn print_record(record: &Record) -> String {
+pub(crate) fn print_record(record: &Record) -> String {
     match record {
         Record::Tombstone { transactional_id } => format!("{transactional_id} gone"),
         Record::Transaction {
@@ -48,7 +48,7 @@ pub fn print_record(record: &Record) -> String {
 }
 
 /// Prints an effect. Replies are printed by the caller, which knows the label of the request.
-pub fn print_effect(effect: &Effect) -> String {
+pub(crate) fn print_effect(effect: &Effect) -> String {
     match effect {
         Effect::Reply { request, reply } => format!("{request:?} <- {}", print_reply(reply)),
         Effect::Append { token, records } => {

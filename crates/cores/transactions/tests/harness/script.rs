@@ -23,7 +23,7 @@ use strom_types::{ProducerEpoch, ProducerId};
 use super::print::{print_effect, print_partitions, print_reply};
 use super::{Shell, partitions_of, record};
 
-pub struct Runner {
+pub(crate) struct Runner {
     shell: Shell,
     labels: BTreeMap<RequestId, String>,
     markers: Vec<TxnMarker>,
@@ -57,7 +57,7 @@ fn topic_partition(text: &str) -> TopicPartition {
 }
 
 impl Runner {
-    pub fn new() -> Runner {
+    pub(crate) fn new() -> Runner {
         Runner {
             shell: Shell::new(Config::default()),
             labels: BTreeMap::new(),
@@ -67,7 +67,7 @@ impl Runner {
         }
     }
 
-    pub fn run(&mut self, line: &str) -> Vec<String> {
+    pub(crate) fn run(&mut self, line: &str) -> Vec<String> {
         self.shell.effects.clear();
         let command = Command::parse(line, &FLAGS);
         let mut out = Vec::new();

@@ -11,7 +11,7 @@ use strom_locks::{Condvar, Mutex};
 use strom_log::{DirEntry, DurableFile, FaultStorage, Storage, StorageFile, StorageLock};
 
 #[derive(Clone, Debug, Default)]
-pub struct GatedStorage {
+pub(crate) struct GatedStorage {
     pub disk: FaultStorage,
     gate: Arc<Gate>,
 }
@@ -44,54 +44,54 @@ impl fmt::Debug for Act {
 }
 
 impl GatedStorage {
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.gate.state.lock().closed = Some(Instant::now());
     }
 
-    pub fn open_gate(&self) {
+    pub(crate) fn open_gate(&self) {
         self.gate.state.lock().closed = None;
         self.gate.changed.notify_all();
     }
 
     /// Number of syncs that are being delayed.
-    pub fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.gate.state.lock().waiting
     }
 
     /// Number of syncs so far, each of a file, a directory or everything.
-    pub fn syncs(&self) -> usize {
+    pub(crate) fn syncs(&self) -> usize {
         self.gate.state.lock().syncs
     }
 
     /// Runs an action right before the `n`-th sync from now on. The first one is 1.
-    pub fn before_sync(&self, n: usize, act: impl FnOnce() + Send + 'static) {
+    pub(crate) fn before_sync(&self, n: usize, act: impl FnOnce() + Send + 'static) {
         let mut state = self.gate.state.lock();
         state.act = Some((state.syncs + n, Act(Box::new(act))));
     }
 
     /// Cancels the action. Returns whether it had not run yet.
-    pub fn cancel_act(&self) -> bool {
+    pub(crate) fn cancel_act(&self) -> bool {
         let act = self.gate.state.lock().act.take();
         act.is_some()
     }
 
     /// Runs an action right before the next rename to a file whose name ends with `suffix`.
-    pub fn before_replacing(&self, suffix: &'static str, act: impl FnOnce() + Send + 'static) {
+    pub(crate) fn before_replacing(&self, suffix: &'static str, act: impl FnOnce() + Send + 'static) {
         self.gate.state.lock().before_replacing = Some((suffix, Act(Box::new(act))));
     }
 
     /// Runs an action right before the next file is opened whose name ends with `suffix`.
-    pub fn before_opening(&self, suffix: &'static str, act: impl FnOnce() + Send + 'static) {
+    pub(crate) fn before_opening(&self, suffix: &'static str, act: impl FnOnce() + Send + 'static) {
         self.gate.state.lock().before_opening = Some((suffix, Act(Box::new(act))));
     }
 
     /// Refuses to rename the file or directory with this name.
-    pub fn refuse_to_rename(&self, name: Option<String>) {
+    pub(crate) fn refuse_to_rename(&self, name: Option<String>) {
         self.gate.state.lock().unmovable = name;
     }
 
     /// Refuses to open files whose names end with `suffix`, as if no file handle were left.
-    pub fn refuse(&self, suffix: Option<&'static str>) {
+    pub(crate) fn refuse(&self, suffix: Option<&'static str>) {
         self.gate.state.lock().refused = suffix;
     }
 }

@@ -1,6 +1,6 @@
 //! Invalid messages from peers. None may cause a panic, and the node must keep working.
 
-use crate::world::{CLUSTER, Ledger, Random, tuning};
+use crate::deterministic::world::{CLUSTER, Ledger, Random, tuning};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
@@ -12,7 +12,7 @@ use strom_raft_node::{
 };
 use strom_types::NodeId;
 
-use crate::null_outbox::NullOutbox;
+use crate::deterministic::null_outbox::NullOutbox;
 
 fn storage(node: u64) -> StorageId {
     StorageId::from_u128(u128::from(node) + 100)

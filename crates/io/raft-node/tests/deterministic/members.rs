@@ -3,7 +3,7 @@
 use strom_raft_node::{MemberChange, MemberChangeError, RaftId};
 use strom_types::NodeId;
 
-use crate::world::{LinkFaults, World};
+use crate::deterministic::world::{LinkFaults, World};
 
 fn ids(world: &World) -> (Vec<u64>, Vec<u64>) {
     let quorum = world.node(world.leader().unwrap()).unwrap().describe();

@@ -11,8 +11,8 @@ use strom_raft_node::{
 };
 use strom_types::NodeId;
 
-use crate::hostile::{follower, incoming, message};
-use crate::null_outbox::NullOutbox;
+use crate::deterministic::hostile::{follower, incoming, message};
+use crate::deterministic::null_outbox::NullOutbox;
 
 /// Keeps all data. The old version rejects the record type "new" and panics on "odd".
 struct VersionedMachine {

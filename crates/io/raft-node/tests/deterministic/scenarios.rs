@@ -15,7 +15,7 @@ use strom_raft_node::{
 };
 use strom_types::NodeId;
 
-use crate::world::{CLUSTER, Ledger, LinkFaults, Oracle, World, tuning};
+use crate::deterministic::world::{CLUSTER, Ledger, LinkFaults, Oracle, World, tuning};
 
 fn calm(size: usize) -> World {
     let mut world = World::new(11, size, LinkFaults::CALM);

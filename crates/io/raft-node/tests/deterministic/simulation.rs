@@ -2,7 +2,7 @@
 
 use std::panic::catch_unwind;
 
-use crate::world::{LinkFaults, World};
+use crate::deterministic::world::{LinkFaults, World};
 
 const SEEDS: u64 = 150;
 const STEPS: u64 = 1500;

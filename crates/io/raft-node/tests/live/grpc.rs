@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::Code;
 
-use crate::{Running, TICK, Tally, leader, propose_entries, read_index, tuning, until};
+use crate::live::{Running, TICK, Tally, leader, propose_entries, read_index, tuning, until};
 
 const CLUSTER: &str = "grpc";
 

@@ -10,7 +10,7 @@ use strom_types::NodeId;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use crate::{
+use crate::live::{
     PATIENCE, POLL, Running, TICK, Tally, leader, propose, propose_entries, read_index, tuning, until,
 };
 

@@ -10,7 +10,7 @@ use strom_raft_node::{
 };
 use strom_types::NodeId;
 
-use crate::{PATIENCE, Running, Tally, propose, read_index, until};
+use crate::live::{PATIENCE, Running, Tally, propose, read_index, until};
 
 fn config(dir: &std::path::Path) -> RaftConfig {
     let mut config = RaftConfig::new(

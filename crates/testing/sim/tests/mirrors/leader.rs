@@ -7,9 +7,9 @@ use strom_mirror::{
 };
 use strom_types::{ErrorCode, Mono, OUTCOME_UNKNOWN, Offset, ProducerBatch};
 
-use crate::log::{Batch, Log};
-use crate::producers::Write;
-use crate::source::{Answer, Request};
+use crate::mirrors::log::{Batch, Log};
+use crate::mirrors::producers::Write;
+use crate::mirrors::source::{Answer, Request};
 
 const SOURCE_LEADER: SourceLeader = SourceLeader { broker: 1, epoch: 0 };
 const TRY_AGAIN: ErrorCode = ErrorCode::NotEnoughReplicas;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use strom_datadriven::Random;
 use strom_types::{ErrorCode, Offset, ProducerBatch, ProducerEpoch, ProducerId};
 
-use crate::log::Batch;
+use crate::mirrors::log::Batch;
 
 const PRODUCERS: usize = 4;
 const IN_FLIGHT_MAX: usize = 5;

@@ -7,8 +7,8 @@ use strom_datadriven::Random;
 use strom_mirror::ForwardedWrite;
 use strom_types::{ErrorCode, Mono, Offset, ProducerBatch};
 
-use crate::log::{Batch, Log};
-use crate::producers::Write;
+use crate::mirrors::log::{Batch, Log};
+use crate::mirrors::producers::Write;
 
 /// A request that has timed out can still arrive within this many milliseconds.
 const LATE_MS: u64 = 10_000;

@@ -1,6 +1,5 @@
 //! Code shared by the tests of damaged batches.
 // Each test uses a part of it.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
 
 use bytes::Bytes;
 use strom_records::*;
@@ -8,7 +7,7 @@ use strom_types::{LeaderEpoch, Offset};
 
 /// The batch with correct lengths and CRC, as a producer would send it, so that validation continues to the damaged
 /// part.
-pub fn sealed(mut bytes: Vec<u8>) -> Bytes {
+pub(crate) fn sealed(mut bytes: Vec<u8>) -> Bytes {
     if bytes.len() >= HEADER_LEN {
         let length = i32::try_from(bytes.len() - LOG_OVERHEAD).unwrap();
         bytes[..8].fill(0);
@@ -21,7 +20,7 @@ pub fn sealed(mut bytes: Vec<u8>) -> Bytes {
 }
 
 /// A validated batch as a log stores it.
-pub fn stored(batch: &Batch, base_offset: Offset, leader_epoch: LeaderEpoch) -> Bytes {
+pub(crate) fn stored(batch: &Batch, base_offset: Offset, leader_epoch: LeaderEpoch) -> Bytes {
     let header = batch.header.at(base_offset, leader_epoch).encode();
     [&header[..], &batch.body()[..]].concat().into()
 }

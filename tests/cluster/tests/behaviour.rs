@@ -1,5 +1,4 @@
 //! End-to-end tests of the behaviour that Kafka clients rely on.
-#![allow(clippy::unwrap_used)]
 
 /// Defines the tests `name::in_process` and `name::grpc`, which call `name(wiring)`.
 macro_rules! in_both_wirings {

@@ -1,6 +1,5 @@
 //! Simulates a partition of a mirror that forwards writes. An operator promotes and reverts it while producers write,
 //! leaders change, and a model of the source cluster loses and delays requests.
-#![allow(clippy::unwrap_used)]
 
 mod leader;
 mod log;

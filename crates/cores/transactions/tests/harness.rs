@@ -1,10 +1,9 @@
 //! Runs the coordinator in tests, with a clock, a log, pending markers and printed effects.
-#![allow(dead_code, unreachable_pub)] // Each test binary uses its own part.
 
-pub mod client;
-pub mod model;
-pub mod print;
-pub mod script;
+pub(crate) mod client;
+pub(crate) mod model;
+pub(crate) mod print;
+pub(crate) mod script;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,7 +15,7 @@ use strom_transactions::{
 };
 use strom_types::{ErrorCode, LeaderEpoch, Mono, ProducerId, WallMs};
 
-pub struct Shell {
+pub(crate) struct Shell {
     pub coordinator: Coordinator,
     pub config: Config,
     pub rules: Rules,
@@ -35,11 +34,11 @@ pub struct Shell {
 }
 
 impl Shell {
-    pub fn new(config: Config) -> Shell {
+    pub(crate) fn new(config: Config) -> Shell {
         Shell::with_rules(config, Rules::default())
     }
 
-    pub fn with_rules(config: Config, rules: Rules) -> Shell {
+    pub(crate) fn with_rules(config: Config, rules: Rules) -> Shell {
         let mut shell = Shell {
             coordinator: Coordinator::new(config.clone(), LeaderEpoch(0)),
             config,
@@ -59,16 +58,16 @@ impl Shell {
         shell
     }
 
-    pub fn wall(&self) -> WallMs {
+    pub(crate) fn wall(&self) -> WallMs {
         WallMs(i64::try_from(self.now.0 / 1_000_000).expect("in range") + 1_000_000)
     }
 
-    pub fn request(&mut self) -> RequestId {
+    pub(crate) fn request(&mut self) -> RequestId {
         self.next_request += 1;
         RequestId(self.next_request)
     }
 
-    pub fn step(&mut self, event: Event) {
+    pub(crate) fn step(&mut self, event: Event) {
         let mut effects = Vec::new();
         let wall = self.wall();
         self.coordinator.step(self.now, wall, event, &mut effects);
@@ -91,7 +90,7 @@ impl Shell {
         }
     }
 
-    pub fn give_ids(&mut self, count: usize) {
+    pub(crate) fn give_ids(&mut self, count: usize) {
         let ids = (0..count).map(|_| {
             self.next_producer_id += 1;
             ProducerId(self.next_producer_id - 1)
@@ -101,7 +100,7 @@ impl Shell {
     }
 
     /// Commits the oldest pending append. Returns `false` if there is none.
-    pub fn append_one(&mut self) -> bool {
+    pub(crate) fn append_one(&mut self) -> bool {
         let Some((token, records)) = self.in_flight.pop_front() else {
             return false;
         };
@@ -110,12 +109,12 @@ impl Shell {
         true
     }
 
-    pub fn append_all(&mut self) {
+    pub(crate) fn append_all(&mut self) {
         while self.append_one() {}
     }
 
     /// Fails the oldest pending append. Returns `false` if there is none.
-    pub fn fail_one(&mut self, error: ErrorCode) -> bool {
+    pub(crate) fn fail_one(&mut self, error: ErrorCode) -> bool {
         let Some((token, _)) = self.in_flight.pop_front() else {
             return false;
         };
@@ -123,7 +122,7 @@ impl Shell {
         true
     }
 
-    pub fn report(&mut self, marker: &TxnMarker, partitions: Vec<(TopicPartition, MarkerOutcome)>) {
+    pub(crate) fn report(&mut self, marker: &TxnMarker, partitions: Vec<(TopicPartition, MarkerOutcome)>) {
         self.step(Event::MarkersWritten {
             transactional_id: Arc::clone(&marker.transactional_id),
             token: marker.token,
@@ -132,7 +131,7 @@ impl Shell {
     }
 
     /// Moves the clock, with a tick at every deadline on the way.
-    pub fn advance(&mut self, by: Duration) {
+    pub(crate) fn advance(&mut self, by: Duration) {
         let end = self.now + by;
         while let Some(deadline) = self.coordinator.next_deadline().filter(|at| *at <= end) {
             self.now = self.now.max(deadline);
@@ -142,7 +141,7 @@ impl Shell {
     }
 
     /// Creates a new coordinator from the log, as after a failover.
-    pub fn reload(&mut self) {
+    pub(crate) fn reload(&mut self) {
         let mut effects = Vec::new();
         self.coordinator.unload(&mut effects);
         self.in_flight.clear();
@@ -157,8 +156,15 @@ impl Shell {
         self.take(effects);
     }
 
+    pub(crate) fn reply(&self, request: RequestId) -> Option<&Reply> {
+        let mut replies = self.replies.iter();
+        replies
+            .find(|(answered, _)| *answered == request)
+            .map(|(_, reply)| reply)
+    }
+
     /// Number of replies to each request.
-    pub fn answers(&self) -> BTreeMap<RequestId, usize> {
+    pub(crate) fn answers(&self) -> BTreeMap<RequestId, usize> {
         let mut answers = BTreeMap::new();
         for (request, _) in &self.replies {
             *answers.entry(*request).or_default() += 1;
@@ -168,7 +174,7 @@ impl Shell {
 }
 
 /// A record that an existing log may contain.
-pub fn record(
+pub(crate) fn record(
     id: &str,
     state: TransactionState,
     producer: Producer,
@@ -191,7 +197,7 @@ pub fn record(
     }
 }
 
-pub fn partitions_of(marker: &TxnMarker) -> Vec<TopicPartition> {
+pub(crate) fn partitions_of(marker: &TxnMarker) -> Vec<TopicPartition> {
     let topics = marker.partitions.topics();
     let partitions = topics.flat_map(|(topic, partitions)| {
         partitions.iter().map(|partition| TopicPartition {

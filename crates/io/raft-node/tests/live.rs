@@ -1,6 +1,5 @@
 //! Tests of the whole node with RocksDB, threads, real time and gRPC.
 
-#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 #![allow(clippy::field_reassign_with_default, reason = "raft's messages are generated")]
 
 mod grpc;

@@ -1,6 +1,5 @@
 //! Tests of the deterministic core, without threads, clocks and sockets.
 
-#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 #![allow(clippy::field_reassign_with_default, reason = "raft's messages are generated")]
 
 mod crash;

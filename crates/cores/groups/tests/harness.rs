@@ -1,13 +1,12 @@
 //! Runs the coordinator in tests, with a clock, a log and printed effects.
-#![allow(dead_code, unreachable_pub)] // Each test binary uses its own part.
 
-pub mod consumer;
-pub mod model;
-pub mod print;
-pub mod script;
-pub mod share;
-pub mod streams;
-pub mod transactions;
+pub(crate) mod consumer;
+pub(crate) mod model;
+pub(crate) mod print;
+pub(crate) mod script;
+pub(crate) mod share;
+pub(crate) mod streams;
+pub(crate) mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,13 +20,13 @@ use strom_types::{ErrorCode, Mono, WallMs};
 
 /// One entry of the log.
 #[derive(Clone, Debug)]
-pub enum LogEntry {
+pub(crate) enum LogEntry {
     Record(Record),
     InTransaction(Producer, Record),
     Marker(EndTransaction),
 }
 
-pub struct Shell {
+pub(crate) struct Shell {
     pub coordinator: Coordinator,
     pub config: Config,
     pub now: Mono,
@@ -42,7 +41,7 @@ pub struct Shell {
 }
 
 impl Shell {
-    pub fn new(config: Config) -> Shell {
+    pub(crate) fn new(config: Config) -> Shell {
         let mut shell = Shell {
             coordinator: Coordinator::new(config.clone()),
             config,
@@ -58,16 +57,16 @@ impl Shell {
         shell
     }
 
-    pub fn wall(&self) -> WallMs {
+    pub(crate) fn wall(&self) -> WallMs {
         WallMs(i64::try_from(self.now.0 / 1_000_000).expect("in range") + 1_000_000)
     }
 
-    pub fn request(&mut self) -> RequestId {
+    pub(crate) fn request(&mut self) -> RequestId {
         self.next_request += 1;
         RequestId(self.next_request)
     }
 
-    pub fn step(&mut self, event: Event) {
+    pub(crate) fn step(&mut self, event: Event) {
         let mut effects = Vec::new();
         let wall = self.wall();
         self.coordinator.step(self.now, wall, event, &mut effects);
@@ -102,7 +101,7 @@ impl Shell {
     }
 
     /// Commits the oldest pending append. Returns `false` if there is none.
-    pub fn append_one(&mut self) -> bool {
+    pub(crate) fn append_one(&mut self) -> bool {
         let Some((token, records)) = self.in_flight.pop_front() else {
             return false;
         };
@@ -111,12 +110,12 @@ impl Shell {
         true
     }
 
-    pub fn append_all(&mut self) {
+    pub(crate) fn append_all(&mut self) {
         while self.append_one() {}
     }
 
     /// Fails the oldest pending append. Returns `false` if there is none.
-    pub fn fail_one(&mut self, error: ErrorCode) -> bool {
+    pub(crate) fn fail_one(&mut self, error: ErrorCode) -> bool {
         let Some((token, _)) = self.in_flight.pop_front() else {
             return false;
         };
@@ -125,7 +124,7 @@ impl Shell {
     }
 
     /// Moves the clock, with a tick at every deadline on the way.
-    pub fn advance(&mut self, by: Duration) {
+    pub(crate) fn advance(&mut self, by: Duration) {
         let end = self.now + by;
         while let Some(deadline) = self.coordinator.next_deadline().filter(|at| *at <= end) {
             self.now = self.now.max(deadline);
@@ -135,7 +134,7 @@ impl Shell {
     }
 
     /// Creates a new coordinator from the log, as after a failover.
-    pub fn reload(&mut self) {
+    pub(crate) fn reload(&mut self) {
         let mut effects = Vec::new();
         self.coordinator.unload(&mut effects);
         self.in_flight.clear();
@@ -149,13 +148,13 @@ impl Shell {
         }
     }
 
-    pub fn tell_topics(&mut self, changed: &[&str]) {
+    pub(crate) fn tell_topics(&mut self, changed: &[&str]) {
         let topics = self.topics.clone();
         let changed = changed.iter().map(|name| (*name).to_owned()).collect();
         self.step(Event::TopicsChanged { topics, changed });
     }
 
-    pub fn reply(&self, request: RequestId) -> Option<&Reply> {
+    pub(crate) fn reply(&self, request: RequestId) -> Option<&Reply> {
         self.replies
             .iter()
             .find(|(answered, _)| *answered == request)
@@ -163,7 +162,7 @@ impl Shell {
     }
 
     /// Number of replies to each request.
-    pub fn answers(&self) -> BTreeMap<RequestId, usize> {
+    pub(crate) fn answers(&self) -> BTreeMap<RequestId, usize> {
         let mut answers = BTreeMap::new();
         for (request, _) in &self.replies {
             *answers.entry(*request).or_default() += 1;
@@ -172,7 +171,7 @@ impl Shell {
     }
 }
 
-pub fn replay(log: &[LogEntry], coordinator: &mut Coordinator) {
+pub(crate) fn replay(log: &[LogEntry], coordinator: &mut Coordinator) {
     for logged in log {
         match logged {
             LogEntry::Record(record) => coordinator.replay(record),
@@ -183,7 +182,7 @@ pub fn replay(log: &[LogEntry], coordinator: &mut Coordinator) {
 }
 
 /// `ConsumerProtocolAssignment` version 1.
-pub fn assignment(topics: &BTreeMap<&str, Vec<i32>>) -> Bytes {
+pub(crate) fn assignment(topics: &BTreeMap<&str, Vec<i32>>) -> Bytes {
     let mut out = BytesMut::new();
     out.put_i16(1);
     out.put_i32(i32::try_from(topics.len()).expect("in range"));
@@ -198,7 +197,7 @@ pub fn assignment(topics: &BTreeMap<&str, Vec<i32>>) -> Bytes {
 }
 
 /// Topics and partitions of an assignment. An empty assignment has none.
-pub fn read_assignment(mut from: &[u8]) -> Vec<(String, i32)> {
+pub(crate) fn read_assignment(mut from: &[u8]) -> Vec<(String, i32)> {
     let mut all = Vec::new();
     if from.is_empty() {
         return all;
@@ -216,7 +215,7 @@ pub fn read_assignment(mut from: &[u8]) -> Vec<(String, i32)> {
 }
 
 /// `ConsumerProtocolSubscription` version 1 with these topics.
-pub fn subscription(topics: &[&str]) -> Bytes {
+pub(crate) fn subscription(topics: &[&str]) -> Bytes {
     let mut out = BytesMut::new();
     out.put_i16(1);
     out.put_i32(i32::try_from(topics.len()).expect("in range"));

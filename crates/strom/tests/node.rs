@@ -1,7 +1,5 @@
 //! A running `strom` process that inherits no environment variables from the test.
 
-#![allow(dead_code)] // each test file uses what it needs
-
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;

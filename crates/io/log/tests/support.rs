@@ -1,7 +1,6 @@
 //! Helpers for the log's tests: batches, a listener that records events, and directories on a simulated disk.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
 
-pub mod gated;
+pub(crate) mod gated;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,7 +17,7 @@ use strom_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId, Topic
 use uuid::Uuid;
 
 #[derive(Default, Debug)]
-pub struct ReportedEvents {
+pub(crate) struct ReportedEvents {
     pub written: Vec<(TopicIdPartition, Offset)>,
     pub flushed: Vec<(TopicIdPartition, Offset)>,
     pub stalled: Vec<TopicIdPartition>,
@@ -27,7 +26,7 @@ pub struct ReportedEvents {
 }
 
 #[derive(Default, Debug)]
-pub struct TestListener(pub Mutex<ReportedEvents>);
+pub(crate) struct TestListener(pub Mutex<ReportedEvents>);
 
 impl LogListener for TestListener {
     fn written(&self, logs: &[(TopicIdPartition, Offset)]) {
@@ -53,7 +52,7 @@ impl LogListener for TestListener {
 
 impl TestListener {
     /// The newest durable offset that was reported.
-    pub fn durable(&self, id: TopicIdPartition) -> Offset {
+    pub(crate) fn durable(&self, id: TopicIdPartition) -> Offset {
         self.0
             .lock()
             .flushed
@@ -65,7 +64,7 @@ impl TestListener {
 }
 
 /// Mutations of one log that are done when these methods return.
-pub trait MutateNow {
+pub(crate) trait MutateNow {
     fn change(&self, mutation: Mutation) -> Result<Offset, LogError>;
 
     fn truncate_to(&self, offset: Offset) -> Result<Offset, LogError> {
@@ -91,11 +90,11 @@ impl MutateNow for Log {
     }
 }
 
-pub fn id(n: u128) -> TopicIdPartition {
+pub(crate) fn id(n: u128) -> TopicIdPartition {
     TopicIdPartition::new(TopicId(Uuid::from_u128(n + 1)), 0)
 }
 
-pub fn small() -> LogConfig {
+pub(crate) fn small() -> LogConfig {
     LogConfig {
         segment_bytes: 1_000,
         index_interval_bytes: 200,
@@ -103,7 +102,7 @@ pub fn small() -> LogConfig {
     }
 }
 
-pub fn manual() -> LogDirConfig {
+pub(crate) fn manual() -> LogDirConfig {
     LogDirConfig {
         cluster_id: Some("c1".to_owned()),
         node_id: 1,
@@ -116,7 +115,7 @@ pub fn manual() -> LogDirConfig {
 }
 
 /// The same with a write-ahead log of four small files.
-pub fn with_wal() -> LogDirConfig {
+pub(crate) fn with_wal() -> LogDirConfig {
     LogDirConfig {
         wal_bytes_max: 4 * 32 * 1024,
         wal_file_bytes: 32 * 1024,
@@ -125,7 +124,7 @@ pub fn with_wal() -> LogDirConfig {
 }
 
 /// The same with room for many logs.
-pub fn with_large_wal() -> LogDirConfig {
+pub(crate) fn with_large_wal() -> LogDirConfig {
     LogDirConfig {
         wal_bytes_max: 4 << 20,
         wal_file_bytes: 1 << 20,
@@ -133,27 +132,33 @@ pub fn with_large_wal() -> LogDirConfig {
     }
 }
 
-pub fn on(disk: &FaultStorage, config: LogDirConfig) -> (LogDir, Arc<TestListener>) {
+pub(crate) fn on(disk: &FaultStorage, config: LogDirConfig) -> (LogDir, Arc<TestListener>) {
     let ear = Arc::new(TestListener::default());
     let dir = LogDir::open_on(Arc::new(disk.clone()), &root(), config, ear.clone()).unwrap();
     (dir, ear)
 }
 
-pub fn root() -> PathBuf {
+pub(crate) fn root() -> PathBuf {
     PathBuf::from("/data")
 }
 
 /// `count` records of `size` bytes each, one millisecond apart. The first has `timestamp`.
-pub fn batch(count: i64, size: usize, timestamp: i64, fill: u8) -> Bytes {
+pub(crate) fn batch(count: i64, size: usize, timestamp: i64, fill: u8) -> Bytes {
     fill_batch(BatchBuilder::new(), count, size, timestamp, fill)
 }
 
-pub fn producer_batch(id: i64, epoch: i16, sequence: i32, count: i64) -> Bytes {
+pub(crate) fn producer_batch(id: i64, epoch: i16, sequence: i32, count: i64) -> Bytes {
     let builder = BatchBuilder::new().producer(ProducerId(id), ProducerEpoch(epoch), sequence);
     fill_batch(builder, count, 10, 1_000, 7)
 }
 
-pub fn fill_batch(mut builder: BatchBuilder, count: i64, size: usize, timestamp: i64, fill: u8) -> Bytes {
+pub(crate) fn fill_batch(
+    mut builder: BatchBuilder,
+    count: i64,
+    size: usize,
+    timestamp: i64,
+    fill: u8,
+) -> Bytes {
     let value = vec![fill; size];
     for i in 0..count {
         let record = NewRecord {
@@ -167,7 +172,7 @@ pub fn fill_batch(mut builder: BatchBuilder, count: i64, size: usize, timestamp:
     builder.build().unwrap()
 }
 
-pub fn lead(epoch: i32) -> LeaderAppend {
+pub(crate) fn lead(epoch: i32) -> LeaderAppend {
     LeaderAppend {
         leader_epoch: LeaderEpoch(epoch),
         now: WallMs(5_000),
@@ -175,26 +180,26 @@ pub fn lead(epoch: i32) -> LeaderAppend {
     }
 }
 
-pub fn follow(epoch: i32) -> FollowerAppend {
+pub(crate) fn follow(epoch: i32) -> FollowerAppend {
     FollowerAppend {
         leader_epoch: LeaderEpoch(epoch),
         now: WallMs(5_000),
     }
 }
 
-pub fn append(log: &Log, count: i64, size: usize) -> Result<AppendInfo, AppendError> {
+pub(crate) fn append(log: &Log, count: i64, size: usize) -> Result<AppendInfo, AppendError> {
     log.append_as_leader(batch(count, size, 1_000, 3), lead(0))
 }
 
 /// Writes and flushes everything.
-pub fn write_and_flush(dir: &LogDir) {
+pub(crate) fn write_and_flush(dir: &LogDir) {
     dir.write_round();
     dir.flush_round();
 }
 
 /// The base offset, last offset and bytes of all batches from the log's start to `bound`, read in pieces of
 /// `max_bytes`.
-pub fn read_all(log: &Log, bound: Offset, max_bytes: usize) -> Vec<(Offset, Offset, Bytes)> {
+pub(crate) fn read_all(log: &Log, bound: Offset, max_bytes: usize) -> Vec<(Offset, Offset, Bytes)> {
     let mut all = Vec::new();
     let mut from = log.log_start_offset();
     loop {
@@ -218,7 +223,7 @@ pub fn read_all(log: &Log, bound: Offset, max_bytes: usize) -> Vec<(Offset, Offs
     }
 }
 
-pub fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
+pub(crate) fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !done() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");

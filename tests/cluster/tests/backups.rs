@@ -1,5 +1,4 @@
 //! End-to-end tests of backups. A folder serves as the object store.
-#![allow(clippy::unwrap_used)]
 
 mod costs;
 mod history;

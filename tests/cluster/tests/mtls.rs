@@ -1,5 +1,4 @@
 //! Mutual TLS between services: a working cluster, and rejected clients.
-#![allow(clippy::unwrap_used)]
 
 mod callers;
 mod identities;

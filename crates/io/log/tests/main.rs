@@ -1,0 +1,33 @@
+//! The integration tests of logs and their directories.
+//! They share one binary, because each binary takes time to build.
+#![allow(clippy::unwrap_used)]
+
+mod basics;
+mod compaction;
+mod compaction_model;
+mod copied;
+mod crash;
+mod dirs;
+mod faults;
+mod file_handles;
+mod gaps;
+mod handover;
+mod inspect;
+mod lookups;
+mod missing_records;
+mod model;
+mod mutations;
+mod policies;
+mod producer_snapshots;
+mod removal;
+mod replica;
+mod retention;
+mod scrub;
+mod support;
+mod threads;
+mod tiered;
+mod topic_settings;
+mod transactions;
+mod wal;
+mod wal_full_disk;
+mod wal_release;

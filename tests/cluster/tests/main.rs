@@ -1,0 +1,12 @@
+//! The integration tests of whole clusters in one process.
+//! They share one binary, because each binary takes time to build.
+#![allow(clippy::unwrap_used)]
+
+mod backups;
+mod behaviour;
+mod certificates;
+mod mirrors;
+mod mtls;
+mod restore_points;
+mod share_groups;
+mod tiered_storage;
