@@ -1,271 +1,166 @@
-//! The layer rule: a crate depends on the crates this table names, and pure crates on nothing that acts.
+//! The folder of a crate is its layer, and the layer decides what the crate may depend on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use cargo_metadata::{CargoOpt, DependencyKind, MetadataCommand};
+use cargo_metadata::DependencyKind;
 
-/// Who depends on whom, lowest layer first. Every edge points to an earlier row.
-const EDGES: &[(&str, &[&str])] = &[
-    ("locks", &[]),
-    ("scheduling", &[]),
-    ("security", &[]),
-    ("types", &[]),
-    ("config", &[]),
-    ("certificates", &["config"]),
-    ("records", &["types"]),
-    ("kafka-codec", &[]),
-    ("proto", &["types"]),
-    ("runtime", &["locks", "types", "config"]),
-    ("metadata", &["types", "config", "proto", "security"]),
-    ("replication", &["types"]),
-    ("groups", &["types", "security"]),
-    ("transactions", &["types"]),
-    ("share-partitions", &["types"]),
-    ("remote-log", &["types", "records", "proto"]),
-    ("raft-node", &["locks", "types", "proto", "runtime"]),
-    ("log", &["locks", "types", "records"]),
-    ("object-store", &["locks", "types", "config"]),
-    (
-        "backup-reader",
-        &[
-            "types",
-            "records",
-            "proto",
-            "metadata",
-            "remote-log",
-            "object-store",
-        ],
-    ),
-    ("grpc-client", &["locks", "types", "proto", "runtime", "metadata"]),
-    (
-        "controller",
-        &["locks", "types", "proto", "runtime", "metadata", "raft-node"],
-    ),
-    (
-        "kafka-client",
-        &[
-            "types",
-            "config",
-            "records",
-            "kafka-codec",
-            "security",
-            "certificates",
-        ],
-    ),
-    // kafka-codec: only for the record schemas of __consumer_offsets, and to copy topics of other clusters with
-    // kafka-client.
-    (
-        "broker",
-        &[
-            "locks",
-            "types",
-            "config",
-            "records",
-            "kafka-codec",
-            "proto",
-            "runtime",
-            "metadata",
-            "replication",
-            "groups",
-            "transactions",
-            "share-partitions",
-            "remote-log",
-            "log",
-            "object-store",
-            "backup-reader",
-            "grpc-client",
-            "kafka-client",
-        ],
-    ),
-    (
-        "gateway",
-        &[
-            "locks",
-            "types",
-            "config",
-            "records",
-            "kafka-codec",
-            "proto",
-            "runtime",
-            "metadata",
-            "grpc-client",
-            "security",
-            "certificates",
-        ],
-    ),
-    ("http-clients", &["locks", "kafka-client"]),
-    ("kubernetes-client", &["certificates"]),
-    // log, backup: only to read stored files and objects.
-    (
-        "cli",
-        &[
-            "types",
-            "config",
-            "records",
-            "kafka-codec",
-            "log",
-            "backup-reader",
-            "security",
-            "kafka-client",
-            "http-clients",
-            "kubernetes-client",
-        ],
-    ),
-    (
-        "console",
-        &[
-            "locks",
-            "security",
-            "types",
-            "records",
-            "kafka-codec",
-            "runtime",
-            "kafka-client",
-            "http-clients",
-        ],
-    ),
-    (
-        "node",
-        &[
-            "types",
-            "controller",
-            "broker",
-            "gateway",
-            "grpc-client",
-            "proto",
-            "runtime",
-        ],
-    ),
-    ("strom", &["node", "cli", "console", "runtime", "scheduling"]),
-    (
-        "sim",
-        &[
-            "types",
-            "proto",
-            "records",
-            "metadata",
-            "replication",
-            "groups",
-            "transactions",
-            "share-partitions",
-            "remote-log",
-            "raft-node",
-            "grpc-client",
-            "controller",
-            "broker",
-        ],
-    ),
-    ("datadriven", &["types"]),
-    ("testkit", &["locks", "types", "gateway", "node", "runtime"]),
+use crate::sources::{crate_of, is_in, packages, production, sources};
+
+/// The folders of `crates`, and the other folders that their crates may depend on.
+const LAYERS: &[(&str, &[&str])] = &[
+    ("base", &[]),
+    ("cores", &["base"]),
+    ("io", &["base", "cores"]),
+    ("services", &["base", "cores", "io"]),
+    ("tools", &["base", "cores", "io"]),
+    ("strom", &["base", "services/node", "tools"]),
+    ("testing", &["base", "cores", "io", "services"]),
 ];
 
-/// Pure crates compute; whatever acts on the world is out of their reach.
+/// These crates only compute.
 const PURE: &[&str] = &[
-    "security",
-    "types",
-    "config",
-    "records",
-    "kafka-codec",
-    "metadata",
-    "replication",
-    "groups",
-    "transactions",
-    "share-partitions",
-    "remote-log",
+    "cores",
+    "base/config",
+    "base/kafka-codec",
+    "base/records",
+    "base/security",
+    "base/types",
 ];
-const ACTORS: &[&str] = &[
-    "tokio", "rocksdb", "raft", "rand", "rustix", "tracing", "axum", "hyper",
+/// Pure crates use its messages, but not its clients and servers.
+const MESSAGES: &str = "base/proto";
+/// Libraries and modules that act on the world or depend on it.
+const IMPURE_LIBRARIES: &[&str] = &[
+    "tokio", "tonic", "rocksdb", "raft", "rand", "rustix", "tracing", "axum", "hyper", "reqwest",
+];
+const IMPURE_MODULES: &[&str] = &["std::env", "std::fs", "std::process", "std::thread", "TcpStream"];
+
+/// Dependencies that only these crates and layers may have.
+const RESTRICTED: &[(&str, &[&str])] = &[
+    ("raft", &["io/raft-node"]),
+    ("libc", &["base/scheduling"]),
+    ("rocksdb", &["io/raft-node"]),
+    (
+        "crc32c",
+        &["base/records", "cores/remote-log", "io/log", "io/raft-node"],
+    ),
+    ("object_store", &["io/object-store"]),
+    ("kube", &["tools/operator"]),
+    ("k8s-openapi", &["tools/operator"]),
+    ("axum", &["base/runtime", "tools/console"]),
+    // Tools are ordinary Kafka clients. In a broker, only mirrors are.
+    ("strom-grpc-client", &["services", "testing"]),
+    ("strom-kafka-client", &["services/broker-mirrors", "tools"]),
+    (
+        "strom-backup-reader",
+        &["services/broker", "services/broker-backups", "tools/cli"],
+    ),
 ];
 
-/// Dependencies that stay behind the one crate that owns them.
-const OWNED: &[(&str, &str)] = &[
-    ("raft", "raft-node"),
-    ("libc", "scheduling"),
-    ("rocksdb", "raft-node"),
-    ("crc32c", "records raft-node log remote-log"),
-    ("object_store", "object-store"),
-    ("kube", "kubernetes-client"),
-    ("k8s-openapi", "kubernetes-client"),
-    ("axum", "runtime console"),
-];
-
-fn normal_dependencies() -> BTreeMap<String, BTreeSet<String>> {
-    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml");
-    let metadata = MetadataCommand::new()
-        .manifest_path(manifest)
-        .features(CargoOpt::AllFeatures)
-        .no_deps()
-        .exec();
-    let metadata = metadata.expect("cargo metadata");
-    let crates = metadata
-        .packages
-        .iter()
-        .filter(|p| p.manifest_path.as_str().contains("/crates/"));
-    crates
-        .map(|package| {
-            let dependencies = package
-                .dependencies
-                .iter()
-                .filter(|d| d.kind == DependencyKind::Normal);
-            (
-                folder(&package.name),
-                dependencies.map(|d| d.name.clone()).collect(),
-            )
-        })
-        .collect()
+/// A dependency of a crate's production code.
+struct Edge {
+    from: String,
+    package: String,
+    /// The folder of the dependency, if it is one of our crates.
+    to: Option<String>,
 }
 
-fn folder(package: &str) -> String {
-    package.strip_prefix("strom-").unwrap_or(package).to_owned()
+fn edges() -> Vec<Edge> {
+    let packages = packages();
+    let ours = packages
+        .iter()
+        .filter_map(|package| Some((package, crate_of(package)?)));
+    let folders: BTreeMap<_, _> = ours
+        .clone()
+        .map(|(package, krate)| (package.name.as_str(), krate))
+        .collect();
+    let mut edges = Vec::new();
+    for (package, from) in ours {
+        let normal = package
+            .dependencies
+            .iter()
+            .filter(|on| on.kind == DependencyKind::Normal);
+        edges.extend(normal.map(|on| Edge {
+            from: from.clone(),
+            package: on.name.clone(),
+            to: folders.get(on.name.as_str()).cloned(),
+        }));
+    }
+    assert!(
+        edges.iter().any(|edge| edge.to.is_some()),
+        "the crates were not found"
+    );
+    edges
+}
+
+fn assert_none(rule: &str, breaks: impl Fn(&Edge) -> bool) {
+    let wrong = edges().into_iter().filter(breaks);
+    let wrong: Vec<_> = wrong
+        .map(|edge| format!("{} depends on {}", edge.from, edge.package))
+        .collect();
+    assert!(wrong.is_empty(), "{rule}:\n{}", wrong.join("\n"));
+}
+
+fn may_depend(from: &str, to: &str) -> bool {
+    let layer = LAYERS.iter().find(|(layer, _)| is_in(from, &[layer]));
+    layer.is_some_and(|(layer, below)| is_in(to, &[layer]) || is_in(to, below))
+}
+
+/// The service that a crate belongs to, such as `broker` for `services/broker-core`.
+fn service(krate: &str) -> Option<&str> {
+    krate.strip_prefix("services/")?.split('-').next()
 }
 
 #[test]
-fn edges_only_point_downward() {
-    let allowed: BTreeMap<&str, &[&str]> = EDGES.iter().copied().collect();
-    let order: Vec<&str> = EDGES.iter().map(|(name, _)| *name).collect();
-    for (name, edges) in EDGES {
-        let own = order.iter().position(|o| o == name);
-        for edge in *edges {
-            assert!(
-                order.iter().position(|o| o == edge) < own,
-                "the table lets {name} depend upward on {edge}"
-            );
-        }
+fn every_crate_is_in_a_layer_and_named_after_its_folder() {
+    for package in packages() {
+        let Some(krate) = crate_of(&package) else { continue };
+        assert!(may_depend(&krate, &krate), "crates/{krate} is in no layer");
+        let name = krate
+            .split_once('/')
+            .map_or(krate.clone(), |(_, name)| format!("strom-{name}"));
+        assert_eq!(package.name.as_str(), name);
     }
-    for (name, dependencies) in normal_dependencies() {
-        let edges = allowed
-            .get(name.as_str())
-            .unwrap_or_else(|| panic!("crate {name} is not in the table"));
-        let ours = dependencies.iter().filter(|d| d.starts_with("strom-"));
-        let actual: BTreeSet<String> = ours.map(|d| folder(d)).collect();
-        let named: BTreeSet<String> = edges.iter().map(|edge| (*edge).to_owned()).collect();
-        assert_eq!(actual, named, "what {name} depends on, and what the table says");
-    }
+}
+
+#[test]
+fn dependencies_point_downward() {
+    assert!(may_depend("io/log", "base/types") && !may_depend("base/types", "io/log"));
+    assert!(!may_depend("tools/cli", "services/broker") && !may_depend("services/broker", "tools/cli"));
+    assert_none(
+        "a crate depends only on its own layer and on lower ones",
+        |edge| edge.to.as_ref().is_some_and(|to| !may_depend(&edge.from, to)),
+    );
+}
+
+#[test]
+fn services_meet_only_in_the_node() {
+    assert_none("services call each other through gRPC", |edge| {
+        let ends = service(&edge.from).zip(edge.to.as_deref().and_then(service));
+        ends.is_some_and(|(from, to)| from != to && from != "node")
+    });
 }
 
 #[test]
 fn pure_crates_do_not_act() {
-    let all = normal_dependencies();
-    for name in PURE {
-        for dependency in all.get(*name).into_iter().flatten() {
-            assert!(
-                !ACTORS.contains(&dependency.as_str()),
-                "{name} is pure and must not depend on {dependency}"
-            );
-        }
+    assert_none("pure crates only compute", |edge| {
+        let is_pure = match &edge.to {
+            Some(to) => is_in(to, PURE) || to == MESSAGES,
+            None => !IMPURE_LIBRARIES.contains(&edge.package.as_str()),
+        };
+        is_in(&edge.from, PURE) && !is_pure
+    });
+    for file in sources().iter().filter(|file| is_in(&file.krate, &["cores"])) {
+        let used = IMPURE_MODULES
+            .iter()
+            .find(|name| production(&file.text).contains(*name));
+        assert_eq!(used, None, "{} is part of a pure core", file.path.display());
     }
 }
 
 #[test]
-fn owned_dependencies_stay_with_their_owner() {
-    for (name, dependencies) in normal_dependencies() {
-        for (dependency, owners) in OWNED {
-            if dependencies.contains(*dependency) {
-                assert!(
-                    owners.split(' ').any(|o| o == name),
-                    "{dependency} is reached only through {owners}"
-                );
-            }
-        }
-    }
+fn restricted_dependencies_stay_with_their_users() {
+    assert_none("this dependency is restricted to other crates", |edge| {
+        let users = RESTRICTED.iter().find(|(name, _)| *name == edge.package);
+        users.is_some_and(|(_, users)| !is_in(&edge.from, users))
+    });
 }

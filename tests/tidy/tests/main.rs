@@ -1,8 +1,10 @@
-//! The integration tests of the repository's rules.
-//! They share one binary, because each binary takes time to build.
+//! Checks the rules of CONTRIBUTING.md that a program can check.
 
 mod layers;
+mod links;
 mod modules;
 mod sources;
 mod style;
+mod test_files;
+mod type_size;
 mod words;

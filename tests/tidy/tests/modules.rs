@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sources::{production, sources};
+use crate::sources::{SourceFile, production, sources};
 
 /// Crates whose modules may depend on each other in both directions, and why.
 const CYCLIC: &[(&str, &str)] = &[];
@@ -73,25 +73,20 @@ fn reexports(lib: &str) -> BTreeMap<String, String> {
 }
 
 /// For each top module of the crate, those that it names.
-fn dependencies(krate: &str) -> BTreeMap<String, Names> {
+fn dependencies(sources: &[SourceFile], krate: &str) -> BTreeMap<String, Names> {
     let mut needs: BTreeMap<String, Names> = BTreeMap::new();
     let mut exports = BTreeMap::new();
-    for file in sources().iter().filter(|file| file.krate == krate) {
-        let parts: Vec<String> = file
-            .path
-            .iter()
-            .skip_while(|part| *part != "src")
-            .skip(1)
-            .map(|part| part.to_string_lossy().trim_end_matches(".rs").to_owned())
-            .collect();
+    for file in sources.iter().filter(|file| file.krate == krate) {
         let code = without_comments(&file.text);
-        let Some(module) = parts.first() else { continue };
+        let Some(module) = file.module.first() else {
+            continue;
+        };
         if module == "lib" {
             exports = reexports(&code);
             continue;
         }
         let mut names = named_after(&code, "crate::");
-        if parts.len() == 1 || (parts.len() == 2 && parts[1] == "mod") {
+        if file.module.len() == 1 {
             // An inner module's `super` is this one.
             let outer = code.lines().filter(|line| !line.starts_with("    "));
             names.extend(named_after(&outer.collect::<Vec<_>>().join("\n"), "super::"));
@@ -124,10 +119,11 @@ fn reachable(needs: &BTreeMap<String, Names>, from: &str) -> Names {
 
 #[test]
 fn modules_depend_on_each_other_in_one_direction() {
-    let crates: BTreeSet<String> = sources().into_iter().map(|file| file.krate).collect();
+    let sources = sources();
+    let crates: BTreeSet<&str> = sources.iter().map(|file| file.krate.as_str()).collect();
     let mut wrong = Vec::new();
     for krate in crates {
-        let needs = dependencies(&krate);
+        let needs = dependencies(&sources, krate);
         let in_cycle: Names = needs
             .keys()
             .filter(|module| reachable(&needs, module).contains(*module))

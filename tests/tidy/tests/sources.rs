@@ -1,44 +1,97 @@
-//! The production sources that the rules apply to.
+//! The files and packages that the rules apply to.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use cargo_metadata::{MetadataCommand, Package};
+
 pub(crate) struct SourceFile {
+    /// The crate's folder below `crates`, such as `io/log`.
     pub(crate) krate: String,
+    /// The module in its crate, such as `["dir", "writer"]`.
+    pub(crate) module: Vec<String>,
     pub(crate) path: PathBuf,
     pub(crate) text: String,
 }
 
-/// Production sources: `crates/*/src`, without test modules in files of their own.
-pub(crate) fn sources() -> Vec<SourceFile> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates");
+pub(crate) fn root() -> &'static Path {
+    let mut above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    above.nth(2).expect("tests/tidy is in the repository")
+}
+
+/// Every file below a folder of the repository, without hidden folders and those that programs generate.
+pub(crate) fn files(folder: impl AsRef<Path>) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let folders = |path: &Path| fs::read_dir(path).expect("a folder").flatten();
-    let layers = folders(&root).filter(|layer| layer.file_name() != "strom");
-    let binary = folders(&root).filter(|layer| layer.file_name() == "strom");
-    for krate in layers.flat_map(|layer| folders(&layer.path())).chain(binary) {
-        let name = krate.file_name().to_string_lossy().into_owned();
-        let mut folders = vec![krate.path().join("src"), krate.path().join("build")];
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-                let path = entry.path();
-                let file = entry.file_name().to_string_lossy().into_owned();
-                if path.is_dir() {
-                    if file != "tests" && !file.ends_with("_tests") {
-                        folders.push(path);
-                    }
-                } else if file.ends_with(".rs") && file != "tests.rs" && !file.ends_with("_tests.rs") {
-                    let text = fs::read_to_string(&path).expect("a readable source file");
+    for entry in fs::read_dir(root().join(folder)).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if !entry.path().is_dir() {
+            found.push(entry.path());
+        } else if !name.starts_with('.') && !["target", "node_modules", "vendor"].contains(&name.as_str()) {
+            found.extend(files(entry.path()));
+        }
+    }
+    found.sort();
+    found
+}
+
+/// The files of the project: those of its top folders, and the documents in its root.
+pub(crate) fn project_files() -> Vec<PathBuf> {
+    let folders = [
+        ".github", "crates", "deploy", "docs", "helm", "proto", "scripts", "tests",
+    ];
+    let documents = ["README.md", "CONTRIBUTING.md", "ARCHITECTURE.md", "SECURITY.md"];
+    let mut found: Vec<_> = folders.into_iter().flat_map(files).collect();
+    found.extend(documents.map(|name| root().join(name)));
+    assert!(found.len() > 500, "the files were not found");
+    found
+}
+
+pub(crate) fn packages() -> Vec<Package> {
+    let mut command = MetadataCommand::new();
+    let metadata = command.manifest_path(root().join("Cargo.toml")).no_deps().exec();
+    metadata.expect("cargo metadata").packages
+}
+
+pub(crate) fn folder_of(package: &Package) -> &Path {
+    package.manifest_path.parent().expect("a folder").as_std_path()
+}
+
+/// The package's folder below `crates`. `None` for the packages in `tests`.
+pub(crate) fn crate_of(package: &Package) -> Option<String> {
+    let below = folder_of(package).strip_prefix(root().join("crates")).ok()?;
+    Some(below.to_string_lossy().into_owned())
+}
+
+/// Whether a crate is one of `places`, which are crates or layers.
+pub(crate) fn is_in(krate: &str, places: &[&str]) -> bool {
+    places.iter().any(|place| Path::new(krate).starts_with(place))
+}
+
+/// The production sources of all crates, without test modules in files of their own.
+pub(crate) fn sources() -> Vec<SourceFile> {
+    let is_test = |name: &String| name == "tests" || name.ends_with("_tests");
+    let mut found = Vec::new();
+    for package in packages() {
+        let Some(krate) = crate_of(&package) else { continue };
+        for top in ["src", "build"].map(|top| folder_of(&package).join(top)) {
+            for path in files(&top) {
+                let below = path.strip_prefix(&top).expect("a file below").with_extension("");
+                let module: Vec<_> = below
+                    .iter()
+                    .map(|name| name.to_string_lossy().into_owned())
+                    .collect();
+                if path.extension().is_some_and(|ending| ending == "rs") && !module.iter().any(is_test) {
                     found.push(SourceFile {
-                        krate: name.clone(),
+                        krate: krate.clone(),
+                        module,
+                        text: fs::read_to_string(&path).expect("a readable source file"),
                         path,
-                        text,
                     });
                 }
             }
         }
     }
-    assert!(found.len() > 50, "the sources were not found");
+    assert!(found.len() > 500, "the sources were not found");
     found
 }
 

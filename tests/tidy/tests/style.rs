@@ -1,60 +1,57 @@
 //! The style rules that a reader relies on: small files and functions, a sentence on top, no banned calls.
 
-use std::collections::BTreeMap;
-
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
-use crate::sources::{production, sources};
+use crate::sources::{is_in, production, sources};
 
 const FILE_LINES_MAX: usize = 500;
 const FUNCTION_LINES_MAX: usize = 70;
 const LINE_CHARS_MAX: usize = 140;
-/// Lines in all `impl` blocks of one type, wherever they are.
-const TYPE_LINES_MAX: usize = 1500;
 
-/// Calls with a better replacement, and the folders where they may stand.
+/// Calls with a better replacement, and the crates and layers that may use them.
 const BANNED: &[(&str, &str, &[&str])] = &[
     (
         "Instant::now()",
         "pass strom_types::Mono in, or use strom_runtime's Clock",
         &[
-            "runtime",
-            "grpc-client",
-            "kafka-client",
-            "cli",
-            "log",
-            "raft-node",
-            "gateway",
-            "broker",
-            "controller",
-            "node",
+            "base/runtime",
+            "io/grpc-client",
+            "io/kafka-client",
+            "io/log",
+            "io/raft-node",
+            "services",
+            "tools/cli",
             "strom",
-            "testkit",
+            "testing/testkit",
         ],
     ),
     // log: the age of what recovery finds is judged by the wall clock.
     (
         "SystemTime::now()",
         "use strom_runtime's Clock",
-        &["runtime", "cli", "log"],
+        &["base/runtime", "tools/cli", "io/log"],
     ),
     (
         "parking_lot",
         "use strom_locks: a contended lock must not yield the processor",
-        &["locks"],
+        &["base/locks"],
     ),
     ("block_in_place", "use a thread of its own", &[]),
-    ("process::exit", "return an error to main", &["strom", "runtime"]),
+    (
+        "process::exit",
+        "return an error to main",
+        &["strom", "base/runtime"],
+    ),
     (
         " println!",
         "log, or write to the output passed in",
-        &["strom", "cli", "sim"],
+        &["strom", "tools/cli", "testing/sim"],
     ),
     (
         " eprintln!",
         "log, or write to the output passed in",
-        &["strom", "cli", "runtime", "sim"],
+        &["strom", "tools/cli", "base/runtime", "testing/sim"],
     ),
 ];
 
@@ -126,46 +123,12 @@ fn functions_are_short() {
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
-/// The types that `impl` blocks belong to, with the lines of each block.
-#[derive(Default)]
-struct ImplBlocks(Vec<(String, usize)>);
-
-impl<'a> Visit<'a> for ImplBlocks {
-    fn visit_item_impl(&mut self, item: &'a syn::ItemImpl) {
-        if let syn::Type::Path(path) = &*item.self_ty
-            && let Some(name) = path.path.segments.last()
-        {
-            let lines = item.span().end().line - item.span().start().line + 1;
-            self.0.push((name.ident.to_string(), lines));
-        }
-        visit::visit_item_impl(self, item);
-    }
-}
-
-#[test]
-fn types_are_small() {
-    let mut types: BTreeMap<(String, String), usize> = BTreeMap::new();
-    for file in sources() {
-        let parsed = syn::parse_file(production(&file.text)).expect("a source file that parses");
-        let mut blocks = ImplBlocks::default();
-        blocks.visit_file(&parsed);
-        for (name, lines) in blocks.0 {
-            *types.entry((file.krate.clone(), name)).or_default() += lines;
-        }
-    }
-    types.retain(|_, lines| *lines > TYPE_LINES_MAX);
-    assert!(
-        types.is_empty(),
-        "more than {TYPE_LINES_MAX} lines in `impl` blocks: {types:#?}"
-    );
-}
-
 #[test]
 fn banned_calls_have_their_replacements() {
     let mut wrong = Vec::new();
     for file in sources() {
         for (call, instead, allowed) in BANNED {
-            if production(&file.text).contains(call) && !allowed.contains(&file.krate.as_str()) {
+            if production(&file.text).contains(call) && !is_in(&file.krate, allowed) {
                 wrong.push(format!("{}: {call}: {instead}", file.path.display()));
             }
         }

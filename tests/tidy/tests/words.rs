@@ -1,9 +1,11 @@
 //! Words that a reader stumbles over, in comments, docs and the names of types.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use syn::visit::{self, Visit};
+
+use crate::sources::{files, project_files};
 
 /// Phrases that must not appear in prose, and what to write.
 const PHRASES: &[(&str, &str)] = &[
@@ -87,28 +89,14 @@ const TYPE_NAMES: &[&str] = &[
 /// Past participles that do say it.
 const PARTICIPLES_ALLOWED: &[&str] = &["Cached", "Shared"];
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
-
-/// Every file below the folder that ends like this, without those that other projects wrote or programs make.
-fn files(folder: &Path, endings: &[&str], found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let path = entry.path();
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if path.is_dir() {
-            if !name.starts_with('.') && !["target", "node_modules", "vendor"].contains(&name.as_str()) {
-                files(&path, endings, found);
-            }
-        } else if endings.iter().any(|ending| name.ends_with(ending)) {
-            found.push(path);
-        }
-    }
+fn has_ending(path: &Path, endings: &[&str]) -> bool {
+    path.extension()
+        .is_some_and(|own| endings.iter().any(|ending| own == *ending))
 }
 
 /// What people read of a line: the comment and the texts of source code, all of a document.
 fn prose<'a>(path: &Path, line: &'a str) -> &'a str {
-    let is_code = path.extension().is_some_and(|ending| ending == "rs");
+    let is_code = has_ending(path, &["rs"]);
     let begins = [line.find("//"), line.find('"'), line.find("fn ")];
     match begins.into_iter().flatten().min() {
         Some(begin) => &line[begin..],
@@ -129,19 +117,9 @@ fn contains_phrase(line: &str, phrase: &str) -> bool {
 
 #[test]
 fn prose_uses_plain_words() {
-    let mut paths = Vec::new();
-    for folder in ["crates", "docs", "tests", "helm", "deploy", "proto", "scripts"] {
-        files(
-            &root().join(folder),
-            &[".rs", ".md", ".tsv", ".proto", ".yaml", ".txt"],
-            &mut paths,
-        );
-    }
-    paths.extend(
-        ["README.md", "CONTRIBUTING.md", "ARCHITECTURE.md", "SECURITY.md"].map(|name| root().join(name)),
-    );
-    paths.retain(|path| !path.ends_with(file!().rsplit('/').next().expect("a file name")));
-    assert!(paths.len() > 500, "the files were not found");
+    let mut paths = project_files();
+    paths.retain(|path| has_ending(path, &["rs", "md", "tsv", "proto", "yaml", "txt"]));
+    paths.retain(|path| !path.ends_with(file!()));
     let mut wrong = Vec::new();
     for path in paths {
         let text = fs::read_to_string(&path).expect("a text file");
@@ -198,8 +176,8 @@ impl<'a> Visit<'a> for VagueTypes {
 
 #[test]
 fn types_are_named_for_what_they_are() {
-    let mut paths = Vec::new();
-    files(&root().join("crates"), &[".rs"], &mut paths);
+    let mut paths = files("crates");
+    paths.retain(|path| has_ending(path, &["rs"]));
     let mut wrong = Vec::new();
     for path in paths {
         let text = fs::read_to_string(&path).expect("a source file");
