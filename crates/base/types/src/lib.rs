@@ -8,6 +8,7 @@ mod error_code;
 mod identity;
 mod ids;
 mod mirror_producers;
+mod plural;
 mod producer_order;
 mod rules;
 mod time;
@@ -24,6 +25,7 @@ pub use identity::{Identity, Role, UnknownIdentity};
 pub use ids::{
     BrokerId, DirectoryIndex, NodeId, ProducerEpoch, ProducerId, TopicId, TopicIdPartition, kafka_uuid,
 };
+pub use plural::quantity;
 pub use producer_order::{AdmittedBatch, FailedBatch, ProducerBatch, ProducerOrder, leaves_gap};
 pub use time::{Mono, WallMs};
 pub use topic_name::{TopicNameError, collision_key, validate_topic_name};

@@ -1,15 +1,9 @@
-//! Texts that count things, and list partitions.
+//! Texts that count and list partitions.
 
-use std::fmt::Display;
+use strom_types::quantity;
 
 /// Number of partitions that a message lists. JSON output has all of them.
 const LISTED_MAX: usize = 5;
-
-/// Such as `1 record` or `5 records`.
-pub fn quantity<T: Copy + Display + PartialEq + From<u8>>(count: T, noun: &str) -> String {
-    let plural = if count == T::from(1) { "" } else { "s" };
-    format!("{count} {noun}{plural}")
-}
 
 /// `1 partition` or `5 partitions`.
 pub fn counted(partitions: usize) -> String {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use strom_kafka_client::partition_names::quantity;
 use strom_locks::Mutex;
+use strom_types::quantity;
 
 /// Problems that the health lists.
 const SHOWN_MAX: usize = 3;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use strom_kafka_client::Client;
-use strom_kafka_client::partition_names::quantity;
 use strom_metadata::MirrorTopicImage;
+use strom_types::quantity;
 use tokio::time::timeout;
 
 use super::super::gate::Admission;

@@ -17,6 +17,7 @@ mod users;
 use std::path::PathBuf;
 
 use clap::Args;
+use strom_types::quantity;
 
 use self::cluster_state::{ClusterState, ExportedKind};
 use self::difference::Comparison;
@@ -26,7 +27,6 @@ use crate::args::ConnectionArgs;
 use crate::exit::{Error, ExitCode};
 use crate::kafka::Client;
 use crate::output::Output;
-use crate::verbs::partition_names::quantity;
 
 const EXAMPLES: &str = "\
 Examples:

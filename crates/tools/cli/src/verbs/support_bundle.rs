@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use clap::Args;
 use rustix::system::uname;
 use serde::Serialize;
+use strom_types::quantity;
 
 use self::archive::Archive;
 use self::bundle::Bundle;
@@ -24,7 +25,6 @@ use self::secrets::Scrubber;
 use super::admin_servers::AdminServers;
 use super::cluster::doctor::DoctorArgs;
 use super::config_check::KeyVerdict;
-use super::partition_names::quantity;
 use crate::args::ConnectionArgs;
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Number, Value, json};
 use strom_security::acl::{AclBinding, CLUSTER_NAME, PatternType, Permission, ResourceType, WILDCARD};
 use strom_security::scram::ScramMechanism;
+use strom_types::quantity;
 
 use super::cluster_state::{ClusterState, ExportedKind, Topic};
 use super::declarations::{Limits, QUOTA, TOPIC, USER};
@@ -13,7 +14,6 @@ use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::quotas::{self, QuotaEntity};
 use crate::output::{Format, Output};
-use crate::verbs::partition_names::quantity;
 
 const API_VERSION: &str = "kafka.strimzi.io/v1";
 

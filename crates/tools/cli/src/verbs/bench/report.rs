@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
+use strom_types::quantity;
 
 use super::machine::Machine;
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
 use crate::output::{Block, View, human_bytes};
-use crate::verbs::partition_names::quantity;
 
 /// The longest latency that is recorded exactly: an hour.
 const LATENCY_US_MAX: u64 = 3_600_000_000;

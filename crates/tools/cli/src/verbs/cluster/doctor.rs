@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, quantity};
 
 use self::addresses::AdvertisedCluster;
 use self::dial::DialOptions;
@@ -32,7 +32,6 @@ use crate::kafka::cluster::UnhealthyPartitions;
 use crate::output::{Block, Output, Table, Tone, View};
 use crate::verbs::admin_servers::{AdminArgs, AdminServers};
 use crate::verbs::local_node::{LocalNode, LocalNodeArgs, LocalNodeExaminer};
-use crate::verbs::partition_names::quantity;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -4,7 +4,7 @@ use clap::Args;
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use serde::Serialize;
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, quantity};
 
 use crate::exit::Error;
 use crate::kafka::group_lag::{PartitionLag, UncommittedRecords, partition_lags, sum_of_lags};
@@ -12,7 +12,7 @@ use crate::kafka::groups::streams::{MemberTasks, STREAMS, SubtopologyView};
 use crate::kafka::groups::{SHARE, describe_group, list_groups};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
-use crate::verbs::partition_names::{counted, quantity};
+use crate::verbs::partition_names::counted;
 
 /// Groups that are described at the same time.
 const CONCURRENT_REQUESTS: usize = 8;

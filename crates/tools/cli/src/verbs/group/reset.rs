@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
-use strom_types::{ErrorCode, Offset};
+use strom_types::{ErrorCode, Offset, quantity};
 
 use crate::datetime::Timestamp;
 use crate::exit::Error;
@@ -14,7 +14,7 @@ use crate::kafka::offsets::Offsets;
 use crate::kafka::share_groups::{store_offsets, stored_offsets};
 use crate::kafka::{Client, TopicPartition};
 use crate::output::{Block, Output, View, or_dash};
-use crate::verbs::partition_names::{named, quantity};
+use crate::verbs::partition_names::named;
 use crate::verbs::selection::{Selection, resolve};
 
 /// Reset the offsets of a group without members

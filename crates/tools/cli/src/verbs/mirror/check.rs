@@ -8,7 +8,7 @@ use clap::Args;
 use futures::StreamExt;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::{MirrorPartition, MirrorTopic};
-use strom_types::Offset;
+use strom_types::{Offset, quantity};
 
 use self::comparison::{Comparison, compare};
 use super::names::TopicFilter;
@@ -19,7 +19,6 @@ use crate::kafka::offsets::{EARLIEST, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;
-use crate::verbs::partition_names::quantity;
 
 /// Number of places in each partition that are compared without --full.
 const SAMPLES: i64 = 10;

@@ -3,6 +3,7 @@
 use clap::Args;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
+use strom_types::quantity;
 
 use super::topic_table::topic_table;
 use crate::exit::Error;
@@ -13,7 +14,6 @@ use crate::kafka::mirror_status::{
 use crate::kafka::mirrors::CopyState;
 use crate::kafka::partition_names::named;
 use crate::output::{Block, Output, View, or_dash};
-use crate::verbs::partition_names::quantity;
 
 /// Show the topics, groups and problems of mirrors
 #[derive(Args, Clone, Debug)]

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
+use strom_types::quantity;
 
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
@@ -9,7 +10,6 @@ use crate::kafka::Client;
 use crate::kafka::mirror_status::TopicStatus;
 use crate::kafka::mirrors::MirrorAction;
 use crate::output::{Block, Output, View, or_dash};
-use crate::verbs::partition_names::quantity;
 
 /// Make copies ordinary topics without the source cluster, with the records that are here
 ///

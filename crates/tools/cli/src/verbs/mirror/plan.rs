@@ -6,7 +6,7 @@ mod storage;
 use clap::Args;
 use serde::Serialize;
 use strom_config::{Scope, registry};
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, quantity};
 
 use self::storage::{free_bytes, topic_bytes};
 use super::names::MirroredArgs;
@@ -18,7 +18,6 @@ use crate::kafka::groups::list_groups;
 use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError, TopicView};
 use crate::output::{Block, Output, View, human_bytes};
-use crate::verbs::partition_names::quantity;
 
 /// Show what would be copied, and what has to be done by hand
 #[derive(Args, Clone, Debug)]

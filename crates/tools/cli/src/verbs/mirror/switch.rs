@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::{MirrorPartition, MirrorTopic};
+use strom_types::quantity;
 
 use super::names::TopicChoice;
 use super::topic_table::topic_table;
@@ -15,7 +16,6 @@ use crate::kafka::mirrors::{CopyState, MirrorAction, MirroredNames};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;
-use crate::verbs::partition_names::quantity;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Limit of partitions whose reasons are shown.

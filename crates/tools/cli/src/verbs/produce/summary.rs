@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use strom_types::quantity;
 
 use crate::kafka::producer::DeliveredBatch;
 use crate::output::{Block, View, human_bytes};
-use crate::verbs::partition_names::quantity;
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Summary {

@@ -7,13 +7,12 @@ use clap::Args;
 use futures::future::join_all;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_log_dirs_request::DescribableLogDirTopic;
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, quantity};
 use tokio::time::{Instant, sleep};
 
 use crate::args::{KeyValue, TimeSpan};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
-use crate::kafka::partition_names::quantity;
 use crate::kafka::topic_changes::{NewTopic, create_topic};
 use crate::kafka::{Client, KafkaError, TopicView};
 use crate::output::{Block, Output, View};

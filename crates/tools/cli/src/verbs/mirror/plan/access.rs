@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use strom_kafka_codec::messages::ListTransactionsRequest;
 use strom_security::acl::{AclBinding, AclFilter};
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, quantity};
 
 use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError};
-use crate::verbs::partition_names::quantity;
 
 /// What to do by hand.
 pub(super) async fn tasks(source: &Client, here: &Client) -> Result<Vec<String>, KafkaError> {
