@@ -25,6 +25,7 @@ pub mod mirrors;
 pub mod offsets;
 pub mod partition_names;
 pub mod partitioner;
+pub mod passwords;
 pub mod producer;
 pub mod profiles;
 mod properties;

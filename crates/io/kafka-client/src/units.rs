@@ -1,6 +1,7 @@
 //! Durations and sizes with units, such as `7d` and `10MiB`.
 
 use std::borrow::Cow;
+use std::str::FromStr;
 
 /// Parses a duration to milliseconds, which are also its default unit.
 pub fn milliseconds(text: &str) -> Option<u64> {
@@ -28,6 +29,22 @@ pub fn bytes(text: &str) -> Option<u64> {
         _ => return None,
     };
     number.checked_mul(1 << (10 * power))
+}
+
+/// The value of a quota: a number, or a size with a unit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct QuotaValue(pub f64);
+
+impl FromStr for QuotaValue {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let number = text.parse().ok().filter(|number: &f64| number.is_finite());
+        number
+            .or_else(|| bytes(text).map(|size| size as f64))
+            .map(Self)
+            .ok_or_else(|| format!("{text:?} is not a number: expected e.g. 20, 0.5, 10MiB"))
+    }
 }
 
 fn number_and_unit(text: &str) -> Option<(u64, String)> {
@@ -98,6 +115,21 @@ mod tests {
             ("99999999t", None),
         ] {
             assert_eq!(bytes(text), size, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn quotas_are_numbers_or_sizes() {
+        for (text, number) in [
+            ("10", 10.0),
+            ("0.5", 0.5),
+            ("10MiB", 10_485_760.0),
+            ("2g", 2_147_483_648.0),
+        ] {
+            assert_eq!(text.parse(), Ok(QuotaValue(number)), "{text}");
+        }
+        for bad in ["", "fast", "NaN", "inf", "-"] {
+            assert!(bad.parse::<QuotaValue>().is_err(), "{bad:?}");
         }
     }
 

@@ -12,6 +12,7 @@ use strom_kafka_codec::messages::{
 };
 use strom_security::scram::{self, ScramMechanism};
 
+use super::passwords::random_bytes;
 use super::{Client, Deadline, KafkaError, Target};
 
 /// A SCRAM credential, without its secret part.
@@ -32,8 +33,9 @@ pub struct NewCredential {
 }
 
 impl NewCredential {
-    pub fn new(mechanism: ScramMechanism, password: &str, iterations: u32, random: &[u8; 25]) -> Self {
-        let salt = scram::salt(random);
+    /// The salt is random.
+    pub fn new(mechanism: ScramMechanism, password: &str, iterations: u32) -> Self {
+        let salt = scram::salt(&random_bytes());
         NewCredential {
             mechanism,
             iterations,
@@ -41,6 +43,14 @@ impl NewCredential {
             salt,
         }
     }
+}
+
+/// The name of the mechanism with Kafka's code `mechanism`, for messages.
+pub fn mechanism_name(mechanism: i8) -> String {
+    ScramMechanism::from_code(mechanism).map_or_else(
+        || format!("unknown ({mechanism})"),
+        |mechanism| mechanism.name().to_owned(),
+    )
 }
 
 fn subject(user: &str) -> String {

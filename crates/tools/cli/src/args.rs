@@ -83,22 +83,6 @@ impl FromStr for ByteSize {
     }
 }
 
-/// The value of a quota: a number, or a size with a unit.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct QuotaValue(pub(crate) f64);
-
-impl FromStr for QuotaValue {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let number = text.parse().ok().filter(|number: &f64| number.is_finite());
-        number
-            .or_else(|| bytes(text).map(|size| size as f64))
-            .map(Self)
-            .ok_or_else(|| format!("{text:?} is not a number: expected e.g. 20, 0.5, 10MiB"))
-    }
-}
-
 /// `key=value`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyValue {
@@ -242,17 +226,6 @@ mod tests {
         }
         for bad in ["", "k", "-1", "2g", "1.5m"] {
             assert!(bad.parse::<ByteSize>().is_err(), "{bad:?}");
-        }
-        for (text, number) in [
-            ("10", 10.0),
-            ("0.5", 0.5),
-            ("10MiB", 10_485_760.0),
-            ("2g", 2_147_483_648.0),
-        ] {
-            assert_eq!(text.parse(), Ok(QuotaValue(number)), "{text}");
-        }
-        for bad in ["", "fast", "NaN", "inf", "-"] {
-            assert!(bad.parse::<QuotaValue>().is_err(), "{bad:?}");
         }
         let pair: KeyValue = "cleanup.policy=[compact,delete]".parse().unwrap();
         assert_eq!(pair.to_string(), "cleanup.policy=compact,delete");

@@ -5,6 +5,7 @@ use std::io;
 use thiserror::Error;
 
 use crate::kafka::KafkaError;
+use crate::kafka::passwords::PasswordFileError;
 use crate::kafka::profiles::ProfileError;
 
 /// The exit codes of all commands.
@@ -59,6 +60,8 @@ pub(crate) enum Error {
     Unhealthy(String),
     #[error("{what}: {source}")]
     Input { what: String, source: io::Error },
+    #[error(transparent)]
+    PasswordFile(#[from] PasswordFileError),
     #[error("cannot write the output: {0}")]
     Output(#[source] io::Error),
     /// `apply --dry-run --exit-code` found differences, which were shown.
@@ -87,9 +90,12 @@ impl Error {
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
             Self::Kafka(error) if error.is_timeout() => ExitCode::Timeout,
-            Self::Kafka(_) | Self::Failed { .. } | Self::Input { .. } | Self::Output(_) | Self::Differs => {
-                ExitCode::Failed
-            }
+            Self::Kafka(_)
+            | Self::Failed { .. }
+            | Self::Input { .. }
+            | Self::PasswordFile(_)
+            | Self::Output(_)
+            | Self::Differs => ExitCode::Failed,
             Self::Unknown(error) => match error.exit_code() {
                 ExitCode::Failed => ExitCode::Usage,
                 other => other,

@@ -16,12 +16,6 @@ pub(crate) fn read(path: &Path, what: &str) -> Result<String, Error> {
     Ok(decode_text(&bytes).into_owned())
 }
 
-/// Reads the first line, for files that contain only a password.
-pub(crate) fn first_line(path: &Path, what: &str) -> Result<String, Error> {
-    let text = read(path, what)?;
-    Ok(text.lines().next().unwrap_or_default().to_owned())
-}
-
 /// Whether the encoding can only be guessed, because it is neither UTF-8 nor UTF-16. ASCII characters have a zero
 /// byte in UTF-16.
 pub(crate) fn is_guessed(bytes: &[u8]) -> bool {

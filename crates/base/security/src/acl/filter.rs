@@ -71,6 +71,19 @@ impl PatternFilter {
 }
 
 impl AclFilter {
+    /// A filter that matches only this ACL.
+    pub fn exactly(acl: &AclBinding) -> Self {
+        AclFilter {
+            resource_type: Some(acl.resource_type),
+            resource_name: Some(acl.resource_name.clone()),
+            pattern: PatternFilter::Only(acl.pattern_type),
+            principal: Some(acl.principal.to_string()),
+            host: Some(acl.host.clone()),
+            operation: Some(acl.operation),
+            permission: Some(acl.permission),
+        }
+    }
+
     pub fn matches(&self, acl: &AclBinding) -> bool {
         let same = |wanted: &Option<String>, actual: &str| wanted.as_deref().is_none_or(|w| w == actual);
         self.resource_type

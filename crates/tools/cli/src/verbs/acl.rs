@@ -8,7 +8,6 @@ mod selection;
 
 use clap::{Args, Subcommand};
 
-pub(super) use self::selection::exactly;
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
 use crate::output::Output;

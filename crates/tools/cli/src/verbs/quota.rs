@@ -4,10 +4,11 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::Number;
 
-use crate::args::{Confirmation, ConnectionArgs, KeyValue, QuotaValue};
+use crate::args::{Confirmation, ConnectionArgs, KeyValue};
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::quotas::{CLIENT_ID, IP, QuotaEntity, USER, entity_name};
+use crate::kafka::units::QuotaValue;
 use crate::output::{Block, Output, Table, View, or_dash};
 use crate::verbs::outcome::Outcomes;
 

@@ -3,20 +3,17 @@
 use std::io::BufRead;
 use std::path::{Path, PathBuf};
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use strom_config::decode_text;
 use strom_security::scram::{ITERATIONS, ScramMechanism};
-use uuid::Uuid;
 
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
-use crate::kafka::users::{Credential, NewCredential};
+use crate::kafka::passwords::{generate_password, read_password};
+use crate::kafka::users::{Credential, NewCredential, mechanism_name};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
-use crate::text_file;
 use crate::verbs::outcome::Outcomes;
 use crate::verbs::similar_name::with_similar_name;
 
@@ -110,13 +107,6 @@ fn iterations(text: &str) -> Result<u32, String> {
     number.ok_or_else(|| format!("expected {} to {}", ITERATIONS.start(), ITERATIONS.end()))
 }
 
-pub(super) fn name_of(mechanism: i8) -> String {
-    ScramMechanism::from_code(mechanism).map_or_else(
-        || format!("unknown ({mechanism})"),
-        |mechanism| mechanism.name().to_owned(),
-    )
-}
-
 #[derive(Debug, Serialize)]
 struct CredentialRow {
     user: String,
@@ -177,7 +167,7 @@ pub(crate) async fn run(args: UserArgs, output: &mut Output) -> Result<(), Error
             let users = client.describe_users(&args.names).await?.into_iter();
             let listed = |credential: Credential| CredentialRow {
                 user: credential.user,
-                mechanism: name_of(credential.mechanism),
+                mechanism: mechanism_name(credential.mechanism),
                 iterations: credential.iterations,
             };
             output.show(&Users(users.map(listed).collect()))
@@ -205,7 +195,7 @@ async fn add(args: &AddArgs, client: &Client, output: &mut Output) -> Result<(),
     };
     let is_replaced = is_replaced(args, mechanisms, client, output).await?;
     for mechanism in mechanisms {
-        let new = NewCredential::new(*mechanism, &password, args.iterations, &random());
+        let new = NewCredential::new(*mechanism, &password, args.iterations);
         client.set_credential(&args.name, &new).await?;
     }
     if is_replaced {
@@ -262,7 +252,7 @@ async fn remove(args: &RemoveArgs, client: &Client, output: &mut Output) -> Resu
     }
     let names: Vec<String> = has
         .iter()
-        .map(|credential| name_of(credential.mechanism))
+        .map(|credential| mechanism_name(credential.mechanism))
         .collect();
     output.confirm(
         &format!(
@@ -282,7 +272,7 @@ async fn remove(args: &RemoveArgs, client: &Client, output: &mut Output) -> Resu
 
 fn password_from(file: &Path, output: &mut Output) -> Result<String, Error> {
     if file != Path::new("-") {
-        return text_file::first_line(file, "the password");
+        return Ok(read_password(file)?);
     }
     let mut line = Vec::new();
     output
@@ -297,29 +287,9 @@ fn password_from(file: &Path, output: &mut Output) -> Result<String, Error> {
     Ok(decode_text(line).trim_end_matches('\r').to_owned())
 }
 
-/// Generates 24 characters that need no quotes in a shell.
-pub(super) fn generate_password() -> String {
-    let bytes: [u8; 25] = random();
-    URL_SAFE_NO_PAD.encode(bytes.first_chunk::<18>().unwrap_or(&[0; 18]))
-}
-
-/// The random bytes of two random UUIDs, which have more than 128 random bits.
-pub(super) fn random() -> [u8; 25] {
-    let ids = [Uuid::new_v4(), Uuid::new_v4()];
-    let mut bytes = ids.iter().flat_map(|id| id.as_bytes().iter().copied());
-    std::array::from_fn(|_| bytes.next().unwrap_or_default())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn generated_passwords_differ() {
-        let (one, other) = (generate_password(), generate_password());
-        assert_eq!((one.len(), other.len()), (24, 24));
-        assert_ne!(one, other);
-    }
 
     #[test]
     fn mechanisms_and_iterations_have_kafkas_limits() {

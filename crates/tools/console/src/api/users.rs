@@ -8,7 +8,6 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use strom_kafka_client::users::NewCredential;
 use strom_security::scram::{ITERATIONS, ScramMechanism};
-use uuid::Uuid;
 
 use crate::app::App;
 use crate::error::{ApiError, ErrorKind, Json};
@@ -60,16 +59,10 @@ pub(super) async fn set(
         return Err(ApiError::bad_request("a user needs a name and a password"));
     }
     for mechanism in ScramMechanism::VALUES {
-        let credential = NewCredential::new(*mechanism, &new.password, *ITERATIONS.start(), &random());
+        let credential = NewCredential::new(*mechanism, &new.password, *ITERATIONS.start());
         session.client.set_credential(&new.user, &credential).await?;
     }
     Ok(StatusCode::NO_CONTENT)
-}
-
-fn random() -> [u8; 25] {
-    let ids = [Uuid::new_v4(), Uuid::new_v4()];
-    let mut bytes = ids.iter().flat_map(|id| id.as_bytes().iter().copied());
-    std::array::from_fn(|_| bytes.next().unwrap_or_default())
 }
 
 #[derive(Deserialize)]

@@ -4,7 +4,7 @@ use clap::Args;
 use strom_security::acl::{AclFilter, PatternFilter};
 
 use super::list::find;
-use super::selection::{Rules, Selection, exactly, pattern_filter};
+use super::selection::{Rules, Selection, pattern_filter};
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::acls::name_of;
@@ -40,7 +40,7 @@ pub(super) async fn run(args: &RemoveArgs, client: &Client, output: &mut Output)
     let named: Vec<String> = found.iter().map(name_of).collect();
     output.confirm(&format!("to remove:\n  {}", named.join("\n  ")), args.yes)?;
     // Delete exactly the ACLs that were shown, although others may have been added since.
-    let shown: Vec<AclFilter> = found.iter().map(exactly).collect();
+    let shown: Vec<AclFilter> = found.iter().map(AclFilter::exactly).collect();
     let removed = client.delete_acls(&shown).await?;
     output.show(&Rules::of(&removed))
 }

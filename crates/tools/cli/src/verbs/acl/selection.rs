@@ -82,19 +82,6 @@ fn narrow<T>(filters: &mut Vec<AclFilter>, values: &[T], set: impl Fn(&mut AclFi
     *filters = split.collect();
 }
 
-/// A filter that matches only this ACL.
-pub(in crate::verbs) fn exactly(acl: &AclBinding) -> AclFilter {
-    AclFilter {
-        resource_type: Some(acl.resource_type),
-        resource_name: Some(acl.resource_name.clone()),
-        pattern: PatternFilter::Only(acl.pattern_type),
-        principal: Some(acl.principal.to_string()),
-        host: Some(acl.host.clone()),
-        operation: Some(acl.operation),
-        permission: Some(acl.permission),
-    }
-}
-
 /// Parses how the resource name of a filter is compared with the names of ACLs.
 pub(super) fn pattern_filter(text: &str) -> Result<PatternFilter, String> {
     match text.to_ascii_lowercase().as_str() {

@@ -1,5 +1,6 @@
 //! Lets the cluster validate the steps of a plan, and then executes them.
 
+use strom_security::acl::AclFilter;
 use strom_security::scram::ITERATIONS;
 
 use super::declarations::{Declarations, Secret, Topic};
@@ -7,12 +8,10 @@ use super::fields::Location;
 use super::plan::{Call, Plan, Step};
 use crate::exit::Error;
 use crate::kafka::configs::Resource;
+use crate::kafka::passwords::read_password;
 use crate::kafka::topic_changes::{NewTopic, create_topic, delete_topic, set_partition_count};
 use crate::kafka::users::NewCredential;
 use crate::kafka::{Client, KafkaError};
-use crate::text_file;
-use crate::verbs::acl::exactly;
-use crate::verbs::user::random;
 
 /// The result of a change that has succeeded.
 pub(super) const DONE: &str = "done";
@@ -87,7 +86,7 @@ async fn run(call: &Call, validate_only: bool, client: &Client) -> Result<(), Er
             mechanism,
             password,
         } => {
-            let new = NewCredential::new(*mechanism, &password.read()?, *ITERATIONS.start(), &random());
+            let new = NewCredential::new(*mechanism, &password.read()?, *ITERATIONS.start());
             client.set_credential(user, &new).await?;
         }
         Call::RemovePassword { user, mechanism } => client.remove_credential(user, *mechanism).await?,
@@ -96,7 +95,7 @@ async fn run(call: &Call, validate_only: bool, client: &Client) -> Result<(), Er
             let results = client.create_acls(std::slice::from_ref(acl)).await?;
             results.into_iter().collect::<Result<(), KafkaError>>()?;
         }
-        Call::DeleteAcl(acl) => drop(client.delete_acls(&[exactly(acl)]).await?),
+        Call::DeleteAcl(acl) => drop(client.delete_acls(&[AclFilter::exactly(acl)]).await?),
     }
     Ok(())
 }
@@ -123,7 +122,7 @@ impl Secret {
                     "the environment variable {name} is not set; set it to the password: export {name}=…"
                 ))
             })?,
-            Secret::File(path) => text_file::first_line(path, "the password")?,
+            Secret::File(path) => read_password(path)?,
             Secret::Text(password) => password.clone(),
         };
         if password.is_empty() {

@@ -9,7 +9,7 @@ use super::difference::{Comparison, change, rule};
 use super::plan::{Action, Call, Change, Plan, Step};
 use crate::exit::Error;
 use crate::kafka::quotas::entity_name;
-use crate::verbs::user::name_of as mechanism_name;
+use crate::kafka::users::mechanism_name;
 
 /// A type of resources that `--prune` removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

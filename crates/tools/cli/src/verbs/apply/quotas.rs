@@ -2,9 +2,9 @@
 
 use super::declarations::{Declarations, Limits};
 use super::fields::{Field, Fields};
-use crate::args::QuotaValue;
 use crate::exit::Error;
 use crate::kafka::quotas::{CLIENT_ID, IP, USER};
+use crate::kafka::units::QuotaValue;
 
 /// The names in Strimzi and in Kafka.
 pub(super) const OF_CLIENTS: [(&str, &str); 4] = [

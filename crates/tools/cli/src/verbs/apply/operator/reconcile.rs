@@ -16,12 +16,12 @@ use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::mirror_status::state_of;
 use crate::kafka::mirrors::CopyState;
+use crate::kafka::passwords::generate_password;
 use crate::output::Output;
 use crate::verbs::apply::cluster_state::{self, ClusterState, ExportedKind};
 use crate::verbs::apply::declarations::Declarations;
 use crate::verbs::apply::execute;
 use crate::verbs::apply::plan::Plan;
-use crate::verbs::user::generate_password;
 
 /// Without Strimzi's operator, nothing else would remove this finalizer.
 const STRIMZI_FINALIZER: &str = "strimzi.io/topic-operator";

@@ -1,0 +1,50 @@
+//! Generates passwords, and reads them from files.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use strom_config::decode_text;
+use thiserror::Error;
+use uuid::Uuid;
+
+#[derive(Debug, Error)]
+#[error("cannot read the password from {}: {source}", .path.display())]
+pub struct PasswordFileError {
+    path: PathBuf,
+    source: io::Error,
+}
+
+/// Reads the first line of a file, in the encoding of the user's editor or shell.
+pub fn read_password(path: &Path) -> Result<String, PasswordFileError> {
+    let bytes = fs::read(path).map_err(|source| PasswordFileError {
+        path: path.to_owned(),
+        source,
+    })?;
+    let text = decode_text(&bytes);
+    Ok(text.lines().next().unwrap_or_default().to_owned())
+}
+
+/// Generates 24 characters that need no quotes in a shell.
+pub fn generate_password() -> String {
+    URL_SAFE_NO_PAD.encode(random_bytes::<18>())
+}
+
+/// Bytes of random UUIDs. Each UUID has 122 random bits.
+pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
+    let mut bytes = std::iter::repeat_with(Uuid::new_v4).flat_map(Uuid::into_bytes);
+    std::array::from_fn(|_| bytes.next().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generated_passwords_differ() {
+        let (one, other) = (generate_password(), generate_password());
+        assert_eq!((one.len(), other.len()), (24, 24));
+        assert_ne!(one, other);
+    }
+}
