@@ -79,6 +79,19 @@ pub(crate) enum Error {
     },
 }
 
+impl From<strom_declarations::Error> for Error {
+    fn from(error: strom_declarations::Error) -> Self {
+        match error {
+            strom_declarations::Error::Invalid(message) => Self::Usage(message),
+            strom_declarations::Error::Kafka(error) => Self::Kafka(error),
+            other => Self::Failed {
+                message: other.to_string(),
+                hint: other.hint().map(str::to_owned),
+            },
+        }
+    }
+}
+
 impl Error {
     pub(crate) fn failed(message: impl Into<String>, hint: impl Into<String>) -> Self {
         Self::Failed {

@@ -1,32 +1,18 @@
 //! `strom apply`: changes topics, users, ACLs and quotas to match declarations in files.
 
-mod cluster_state;
-mod declarations;
-mod difference;
-mod document;
-mod execute;
-mod export;
-mod fields;
 mod files;
 pub(crate) mod operator;
-mod plan;
-mod prune;
-mod quotas;
-mod users;
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
+use strom_declarations::{ClusterState, Comparison, ExportedKind, Plan, PruneKind};
 use strom_types::quantity;
 
-use self::cluster_state::{ClusterState, ExportedKind};
-use self::difference::Comparison;
-use self::plan::Plan;
-use self::prune::Kind;
 use crate::args::ConnectionArgs;
 use crate::exit::{Error, ExitCode};
 use crate::kafka::Client;
-use crate::output::Output;
+use crate::output::{Block, Format, Output, View};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -77,7 +63,7 @@ pub struct ApplyArgs {
     yes: bool,
     /// Types of resources to remove if no file declares them; internal topics always stay
     #[arg(long, value_enum, value_name = "KIND", value_delimiter = ',')]
-    prune: Vec<Kind>,
+    prune: Vec<PruneChoice>,
     /// Also set the passwords of existing users, which cannot be compared
     #[arg(long)]
     set_passwords: bool,
@@ -92,16 +78,73 @@ pub struct ApplyArgs {
         value_delimiter = ',',
         requires = "export"
     )]
-    only: Vec<ExportedKind>,
+    only: Vec<ExportChoice>,
     #[command(flatten)]
     connect: ConnectionArgs,
+}
+
+/// A value of `--prune`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum PruneChoice {
+    /// Topics, with their records
+    Topics,
+    /// Configs of declared topics that the files do not set
+    Configs,
+    /// Passwords of users
+    Users,
+    /// ACLs
+    Acls,
+    /// Quotas of clients
+    Quotas,
+}
+
+impl PruneChoice {
+    fn kind(self) -> PruneKind {
+        match self {
+            Self::Topics => PruneKind::Topics,
+            Self::Configs => PruneKind::Configs,
+            Self::Users => PruneKind::Users,
+            Self::Acls => PruneKind::Acls,
+            Self::Quotas => PruneKind::Quotas,
+        }
+    }
+}
+
+/// A value of `--only`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum ExportChoice {
+    /// Topics with their configs
+    Topics,
+    /// Users with a password, without the password
+    Users,
+    /// ACLs
+    Acls,
+    /// Quotas of clients
+    Quotas,
+}
+
+impl ExportChoice {
+    fn kind(self) -> ExportedKind {
+        match self {
+            Self::Topics => ExportedKind::Topics,
+            Self::Users => ExportedKind::Users,
+            Self::Acls => ExportedKind::Acls,
+            Self::Quotas => ExportedKind::Quotas,
+        }
+    }
+}
+
+impl View for Plan {
+    fn blocks(&self) -> Vec<Block> {
+        self.lines().into_iter().map(Block::Line).collect()
+    }
 }
 
 pub(crate) async fn run(args: ApplyArgs, output: &mut Output) -> Result<(), Error> {
     args.connect.apply(output);
     let client = args.connect.client();
     if args.export {
-        return export::run(&args.only, &client, output).await;
+        return export(&args.only, &client, output).await;
     }
     match plan(&args, &client, output).await {
         Ok(plan) if args.dry_run => {
@@ -120,24 +163,25 @@ pub(crate) async fn run(args: ApplyArgs, output: &mut Output) -> Result<(), Erro
 /// The changes to make, after the cluster has validated them.
 async fn plan(args: &ApplyArgs, client: &Client, output: &mut Output) -> Result<Plan, Error> {
     let declared = files::read(&args.files, output)?;
-    prune::check(&args.prune, &declared)?;
+    let prune: Vec<PruneKind> = args.prune.iter().map(|choice| choice.kind()).collect();
+    declared.check_prune(&prune)?;
     let current = ClusterState::fetch(client, &declared).await?;
     let comparison = Comparison {
         declared: &declared,
         current: &current,
-        prune: &args.prune,
+        prune: &prune,
         set_passwords: args.set_passwords,
     };
     let mut plan = comparison.plan();
-    execute::check(&mut plan, &declared, client).await;
+    plan.validate(&declared, client).await;
     if plan.refusals.is_empty() {
         if !plan.kept.is_empty() {
             output.note(&format!("not declared, but kept:\n  {}", plan.kept.join("\n  ")));
         }
         return Ok(plan);
     }
-    for refusal in &plan.refusals {
-        output.error(refusal);
+    for refusal in plan.refusals {
+        output.error(&refusal.into());
     }
     Err(Error::Usage(
         "nothing was changed because of these errors".to_owned(),
@@ -159,13 +203,13 @@ async fn apply(args: &ApplyArgs, mut plan: Plan, client: &Client, output: &mut O
         args.yes,
         "add --yes to apply these changes, or --dry-run to only show them",
     )?;
-    let failures = execute::execute(&mut plan, client).await;
+    let failures = plan.execute(client).await;
     if output.format.is_data() {
         output.show(&plan)?;
     }
     let (total, failed) = (plan.changes.len(), failures.len());
-    for failure in &failures {
-        output.error(failure);
+    for failure in failures {
+        output.error(&failure.into());
     }
     if failed > 0 {
         let code = ExitCode::Failed;
@@ -173,4 +217,28 @@ async fn apply(args: &ApplyArgs, mut plan: Plan, client: &Client, output: &mut O
     }
     output.note(&format!("applied {}", quantity(total, "change")));
     Ok(())
+}
+
+/// Without a type in `only`, prints all resources.
+async fn export(only: &[ExportChoice], client: &Client, output: &mut Output) -> Result<(), Error> {
+    let wants = |kind: ExportedKind| only.is_empty() || only.iter().any(|choice| choice.kind() == kind);
+    let current = ClusterState::fetch_all(client, wants).await?;
+    let resources = current.export();
+    if output.format == Format::Json {
+        // A JSON file can contain only one value.
+        output.item(&resources)?;
+    } else {
+        output.format = Format::Yaml;
+        for resource in &resources {
+            output.item(resource)?;
+        }
+    }
+    let others = current.acls.iter().filter(|acl| !acl.principal.is_user()).count();
+    if others > 0 {
+        output.note(&format!(
+            "left out: {} of principals that are not users",
+            quantity(others, "ACL")
+        ));
+    }
+    output.flush()
 }

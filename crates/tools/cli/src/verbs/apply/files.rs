@@ -3,13 +3,10 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use strom_config::decode_text;
+use strom_declarations::Declarations;
 
-use super::declarations::Declarations;
-use super::document::{Position, documents};
-use super::fields::Location;
 use crate::exit::Error;
 use crate::output::Output;
 use crate::text_file::is_guessed;
@@ -85,23 +82,15 @@ fn add(
         .take(FILE_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(|source| input(path, source))?;
-    let file: Arc<str> = path.display().to_string().into();
-    let wrong = |line: usize, what: &str| {
-        let location = Location {
-            file: Arc::clone(&file),
-            position: Position::Line(line),
-        };
-        location.wrong(what)
-    };
+    let file = path.display().to_string();
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(wrong(1, "more than 16 MiB; split it into several files"));
+        return Err(Error::Usage(format!(
+            "{file}:1: more than 16 MiB; split it into several files"
+        )));
     }
     if is_guessed(&bytes) {
         output.note(&format!("{file} is not UTF-8 and is read as ISO-8859-1"));
     }
-    let text = decode_text(&bytes);
-    for document in documents(&text).map_err(|error| wrong(error.line, &error.what))? {
-        declared.add(&file, &document)?;
-    }
+    declared.add_file(&file, &decode_text(&bytes))?;
     Ok(())
 }

@@ -1,9 +1,8 @@
 //! Strimzi's kinds of resources, and the label that assigns a resource to a cluster.
 
 use clap::ValueEnum;
+use strom_declarations::{TOPIC, USER};
 use strom_kubernetes_client::CustomKind;
-
-use crate::verbs::apply::declarations::{TOPIC, USER};
 
 pub(super) const CLUSTER_LABEL: &str = "strimzi.io/cluster";
 

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use strom_declarations::{ClusterState, Declarations, ExportedKind, Plan};
 use strom_kubernetes_client::{KubernetesClient, KubernetesError, Object, Secret};
 use strom_types::kafka_uuid;
 
@@ -12,16 +13,11 @@ use super::spec::{self, SecretSpec};
 use super::status::{Failure, Outcome, Reason};
 use super::task::{Policy, Task};
 use crate::datetime::{Timestamp, rfc3339};
-use crate::exit::Error;
-use crate::kafka::Client;
 use crate::kafka::mirror_status::state_of;
 use crate::kafka::mirrors::CopyState;
 use crate::kafka::passwords::generate_password;
+use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
-use crate::verbs::apply::cluster_state::{self, ClusterState, ExportedKind};
-use crate::verbs::apply::declarations::Declarations;
-use crate::verbs::apply::execute;
-use crate::verbs::apply::plan::Plan;
 
 /// Without Strimzi's operator, nothing else would remove this finalizer.
 const STRIMZI_FINALIZER: &str = "strimzi.io/topic-operator";
@@ -65,13 +61,12 @@ impl Reconciler<'_, '_> {
     }
 
     /// Fetches what the tasks for these topics or users need.
-    pub(super) async fn snapshot(&self, names: &BTreeSet<&str>) -> Result<ClusterSnapshot, Error> {
+    pub(super) async fn snapshot(&self, names: &BTreeSet<&str>) -> Result<ClusterSnapshot, KafkaError> {
         let mut snapshot = ClusterSnapshot::default();
         match self.kind {
             _ if names.is_empty() => {}
             ResourceKind::Topics => {
-                snapshot.state.topics =
-                    cluster_state::topics(&self.kafka, |name| names.contains(name)).await?;
+                snapshot.state = ClusterState::fetch_topics(&self.kafka, |name| names.contains(name)).await?;
                 snapshot.mirrors = self.mirrored_topics().await?;
             }
             ResourceKind::Users => {
@@ -82,7 +77,7 @@ impl Reconciler<'_, '_> {
         Ok(snapshot)
     }
 
-    async fn mirrored_topics(&self) -> Result<BTreeMap<String, String>, Error> {
+    async fn mirrored_topics(&self) -> Result<BTreeMap<String, String>, KafkaError> {
         let mut topics = BTreeMap::new();
         for mirror in self.kafka.all_mirrors().await? {
             for topic in &mirror.mirror_topics {
@@ -237,18 +232,14 @@ impl Reconciler<'_, '_> {
         declared: &Declarations,
     ) -> Result<(), Failure> {
         Reason::NotSupported.unless_empty(&plan.refusals)?;
-        execute::check(plan, declared, &self.kafka).await;
+        plan.validate(declared, &self.kafka).await;
         Reason::KafkaError.unless_empty(&plan.refusals)?;
         self.set_finalizer(resource, self.policy.deletes(self.kind)).await
     }
 
     async fn execute(&self, resource: &Object, mut plan: Plan) -> Result<(), Failure> {
-        let failures = execute::execute(&mut plan, &self.kafka).await;
-        for change in plan
-            .changes
-            .iter()
-            .filter(|change| change.result == Some(execute::DONE))
-        {
+        let failures = plan.execute(&self.kafka).await;
+        for change in plan.changes.iter().filter(|change| change.is_done()) {
             self.log(resource.name(), &change.summary());
         }
         Reason::KafkaError.unless_empty(&failures)

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use strom_declarations::USER;
 use strom_kubernetes_client::{ByteString, Object, OwnerReference, Secret};
 
 use super::kind::CLUSTER_LABEL;
 use super::spec::{SecretKey, SecretSpec};
 use super::status::{Failure, Reason};
-use crate::verbs::apply::declarations::USER;
 
 const PASSWORD: &str = "password";
 const JAAS_CONFIG: &str = "sasl.jaas.config";

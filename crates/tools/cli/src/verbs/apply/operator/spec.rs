@@ -1,10 +1,10 @@
 //! Translates a resource to the declarations of `strom apply`, and compares them with its part of the cluster.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
+use strom_declarations::{ClusterState, Comparison, Declarations, Plan, PruneKind};
 use strom_kubernetes_client::Object;
 use strom_security::Principal;
 
@@ -12,12 +12,6 @@ use super::kind::ResourceKind;
 use super::status::{Failure, Reason};
 use super::task::user_names;
 use crate::kafka::quotas::USER;
-use crate::verbs::apply::cluster_state::ClusterState;
-use crate::verbs::apply::declarations::Declarations;
-use crate::verbs::apply::difference::Comparison;
-use crate::verbs::apply::document::Node;
-use crate::verbs::apply::plan::Plan;
-use crate::verbs::apply::prune::Kind;
 
 /// Reassignments set these configs while they run.
 const THROTTLES: [&str; 2] = [
@@ -170,35 +164,23 @@ pub(super) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
 }
 
 fn declarations(kind: ResourceKind, resource: &Object) -> Result<Declarations, Failure> {
-    let document = json!({"kind": kind.name(), "metadata": {"name": resource.name()}, "spec": resource.spec});
-    let mut declared = Declarations {
-        accepts_any_acl: true,
-        ..Declarations::default()
-    };
-    let added = declared.add(&Arc::from(kind.name()), &Node::from_json(&document, ""));
-    added.map_err(|error| Reason::InvalidResource.because(error))?;
-    Ok(declared)
+    Declarations::of_resource(kind.name(), resource.name(), &resource.spec)
+        .map_err(|error| Reason::InvalidResource.because(error))
 }
 
 /// The changes after which the topic `name` has exactly what is declared. Without a declaration, it is deleted.
 pub(super) fn topic_plan(name: &str, declared: &Declarations, cluster: &ClusterState) -> Plan {
     let mut current = ClusterState::default();
     if let Some(mut topic) = cluster.topics.get(name).cloned() {
-        let is_declared = |key: &str| {
-            declared
-                .topics
-                .values()
-                .any(|topic| topic.value.configs.contains_key(key))
-        };
         topic
             .configs
-            .retain(|key, _| !THROTTLES.contains(&key.as_str()) || is_declared(key));
+            .retain(|key, _| !THROTTLES.contains(&key.as_str()) || declared.sets_config(key));
         current.topics.insert(name.to_owned(), topic);
     }
     let comparison = Comparison {
         declared,
         current: &current,
-        prune: &[Kind::Topics, Kind::Configs],
+        prune: &[PruneKind::Topics, PruneKind::Configs],
         set_passwords: false,
     };
     comparison.plan()
@@ -226,7 +208,7 @@ pub(super) fn user_plan(
     let comparison = Comparison {
         declared,
         current: &current,
-        prune: &[Kind::Users, Kind::Acls, Kind::Quotas],
+        prune: &[PruneKind::Users, PruneKind::Acls, PruneKind::Quotas],
         set_passwords,
     };
     comparison.plan()

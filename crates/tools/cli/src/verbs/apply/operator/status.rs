@@ -4,9 +4,8 @@ use std::fmt;
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use strom_declarations::Error;
 use strom_kubernetes_client::{KubernetesError, Object};
-
-use crate::exit::Error;
 
 /// Messages can quote the resource, which must not become too large to store.
 const MESSAGE_CHARS_MAX: usize = 2_000;

@@ -1,7 +1,10 @@
 //! Tasks, declarations, Secrets and statuses for given resources.
 
 use serde_json::{Value, json};
+use strom_declarations::{Change, ClusterState, Declarations, Plan, TopicState};
 use strom_kubernetes_client::{ByteString, Object, Secret};
+use strom_security::Principal;
+use strom_security::acl::{AclBinding, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use strom_security::scram::ScramMechanism;
 
 use super::kind::ResourceKind::{self, Topics, Users};
@@ -9,9 +12,6 @@ use super::status::{Failure, Outcome, Reason};
 use super::task::{Policy, Task};
 use super::{kubernetes_name, secret, spec};
 use crate::kafka::users::Credential;
-use crate::verbs::apply::cluster_state::{ClusterState, Topic};
-use crate::verbs::apply::declarations::Declarations;
-use crate::verbs::apply::plan::{Change, Plan};
 
 fn policy() -> Policy {
     Policy {
@@ -147,9 +147,9 @@ fn a_topic_gets_exactly_the_declared_configs_and_keeps_its_throttles() {
         ("preallocate", "true"),
         ("leader.replication.throttled.replicas", "*"),
     ];
-    let topic = Topic {
+    let topic = TopicState {
         configs: has.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
-        ..Topic::default()
+        ..TopicState::default()
     };
     let cluster = ClusterState {
         topics: ["orders", "other"]
@@ -183,13 +183,19 @@ fn a_user_loses_only_its_own_undeclared_rights() {
     };
     let mut cluster = ClusterState::default();
     for user in ["alice", "bob"] {
-        let has = rights(user, "scram-sha-512").declarations;
-        cluster.acls.extend(has.acls.into_keys());
-        cluster.quotas.extend(
-            has.quotas
-                .into_iter()
-                .map(|(entity, limits)| (entity, limits.value)),
-        );
+        cluster.acls.insert(AclBinding {
+            resource_type: ResourceType::Topic,
+            resource_name: "a".to_owned(),
+            pattern_type: PatternType::Prefixed,
+            principal: Principal::user(user),
+            host: WILDCARD.to_owned(),
+            operation: Operation::Read,
+            permission: Permission::Allow,
+        });
+        let entity = vec![("user".to_owned(), Some(user.to_owned()))];
+        cluster
+            .quotas
+            .insert(entity, [("producer_byte_rate".to_owned(), 5.0)].into());
         cluster.credentials.insert(Credential {
             user: user.to_owned(),
             mechanism: ScramMechanism::Sha512.code(),
@@ -233,7 +239,8 @@ fn acls_that_strimzi_accepts_are_accepted() {
         2020,
         &json!({"authorization": {"type": "simple", "acls": acls}}),
     ));
-    assert_eq!(user.unwrap().declarations.acls.len(), 3);
+    let plan = spec::user_plan("a", &user.unwrap().declarations, &ClusterState::default(), false);
+    assert_eq!(changes(&plan).len(), 3);
 }
 
 #[test]

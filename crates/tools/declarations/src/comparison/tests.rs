@@ -1,28 +1,21 @@
 //! Plans for declarations and an existing cluster.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
+use strom_kafka_client::users::Credential;
 use strom_security::acl::{Operation, PatternType, Permission, ResourceType};
 use strom_security::scram::ScramMechanism;
 
-use super::super::document::documents;
-use super::super::prune;
 use super::*;
-use crate::exit::Error;
-use crate::kafka::users::Credential;
-use crate::output::{Block, View};
+use crate::error::Error;
 
 fn declared(text: &str) -> Result<Declarations, Error> {
     let mut declared = Declarations::default();
-    let file: Arc<str> = "a.yaml".into();
-    for document in documents(text).unwrap_or_else(|error| panic!("{error:?}")) {
-        declared.add(&file, &document)?;
-    }
+    declared.add_file("a.yaml", text)?;
     Ok(declared)
 }
 
-fn plan(text: &str, current: &ClusterState, prune: &[Kind]) -> Plan {
+fn plan(text: &str, current: &ClusterState, prune: &[PruneKind]) -> Plan {
     let declared = declared(text).unwrap_or_else(|error| panic!("{error}"));
     let comparison = Comparison {
         declared: &declared,
@@ -30,17 +23,13 @@ fn plan(text: &str, current: &ClusterState, prune: &[Kind]) -> Plan {
         prune,
         set_passwords: false,
     };
-    prune::check(prune, &declared).unwrap();
+    declared.check_prune(prune).unwrap();
     comparison.plan()
 }
 
 fn shown(plan: &Plan) -> Vec<String> {
     assert!(plan.refusals.is_empty(), "{:?}", plan.refusals);
-    let line = |block| match block {
-        Block::Line(line) => line,
-        other => panic!("{other:?}"),
-    };
-    plan.blocks().into_iter().map(line).collect()
+    plan.lines()
 }
 
 fn acl(user: &str, operation: Operation) -> AclBinding {
@@ -57,7 +46,7 @@ fn acl(user: &str, operation: Operation) -> AclBinding {
 
 /// Two topics, an internal topic, and two users with ACLs and a quota.
 fn cluster() -> ClusterState {
-    let topic = |partitions, configs: &[(&str, &str)]| cluster_state::Topic {
+    let topic = |partitions, configs: &[(&str, &str)]| TopicState {
         partitions,
         replicas: 3,
         configs: configs
@@ -66,7 +55,7 @@ fn cluster() -> ClusterState {
             .collect(),
         ..Default::default()
     };
-    let internal = cluster_state::Topic {
+    let internal = TopicState {
         is_internal: true,
         ..topic(50, &[])
     };
@@ -162,7 +151,13 @@ fn only_differences_are_changed() {
 
 #[test]
 fn prune_removes_undeclared_resources() {
-    let all = [Kind::Topics, Kind::Configs, Kind::Users, Kind::Acls, Kind::Quotas];
+    let all = [
+        PruneKind::Topics,
+        PruneKind::Configs,
+        PruneKind::Users,
+        PruneKind::Acls,
+        PruneKind::Quotas,
+    ];
     let shown = shown(&plan(FILES, &cluster(), &all));
     let removed: Vec<&str> = shown
         .iter()
@@ -180,7 +175,7 @@ fn prune_removes_undeclared_resources() {
         ]
     );
     let topics_only = declared("kind: KafkaTopic\nmetadata: {name: a}").unwrap();
-    let refused = prune::check(&[Kind::Acls], &topics_only).unwrap_err();
+    let refused = topics_only.check_prune(&[PruneKind::Acls]).unwrap_err();
     assert!(refused.to_string().contains("declare no ACLs"));
 }
 

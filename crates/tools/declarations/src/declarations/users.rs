@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
+use strom_kafka_client::quotas::USER;
 use strom_security::Principal;
 use strom_security::acl::{
     AclBinding, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType, WILDCARD,
 };
 use strom_security::scram::ScramMechanism;
 
-use super::declarations::{Declarations, Login, Secret, named, once};
-use super::fields::{Field, Fields, WithLocation, same_word};
 use super::quotas::limits;
-use crate::exit::Error;
-use crate::kafka::quotas::USER;
+use super::{Declarations, Login, Secret, named, once};
+use crate::error::Error;
+use crate::fields::{Field, Fields, WithLocation, same_word};
 
 /// `template` is for secrets that Strimzi creates.
 const OF_USERS: [&str; 5] = [

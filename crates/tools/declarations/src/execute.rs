@@ -1,35 +1,51 @@
 //! Lets the cluster validate the steps of a plan, and then executes them.
 
+use strom_kafka_client::configs::Resource;
+use strom_kafka_client::passwords::read_password;
+use strom_kafka_client::topic_changes::{NewTopic, create_topic, delete_topic, set_partition_count};
+use strom_kafka_client::users::NewCredential;
+use strom_kafka_client::{Client, KafkaError};
 use strom_security::acl::AclFilter;
 use strom_security::scram::ITERATIONS;
 
-use super::declarations::{Declarations, Secret, Topic};
-use super::fields::Location;
-use super::plan::{Call, Plan, Step};
-use crate::exit::Error;
-use crate::kafka::configs::Resource;
-use crate::kafka::passwords::read_password;
-use crate::kafka::topic_changes::{NewTopic, create_topic, delete_topic, set_partition_count};
-use crate::kafka::users::NewCredential;
-use crate::kafka::{Client, KafkaError};
+use crate::declarations::{Declarations, Secret, Topic};
+use crate::error::Error;
+use crate::fields::Location;
+use crate::plan::{Call, DONE, Plan, Step};
 
-/// The result of a change that has succeeded.
-pub(super) const DONE: &str = "done";
-
-/// Finds the steps that would fail, without changing anything.
-pub(super) async fn check(plan: &mut Plan, declared: &Declarations, client: &Client) {
-    for step in plan.changes.iter().flat_map(|change| &change.steps) {
-        let result = match &step.call {
-            Call::SetPassword { password, .. } => password.read().map(drop),
-            // Kafka's protocol cannot validate these requests.
-            Call::DeleteTopic(_) | Call::RemovePassword { .. } | Call::CreateAcl(_) | Call::DeleteAcl(_) => {
-                Ok(())
+impl Plan {
+    /// Adds the steps that would fail to the refusals, without changing anything.
+    pub async fn validate(&mut self, declared: &Declarations, client: &Client) {
+        for step in self.changes.iter().flat_map(|change| &change.steps) {
+            let result = match &step.call {
+                Call::SetPassword { password, .. } => password.read().map(drop),
+                // Kafka's protocol cannot validate these requests.
+                Call::DeleteTopic(_)
+                | Call::RemovePassword { .. }
+                | Call::CreateAcl(_)
+                | Call::DeleteAcl(_) => Ok(()),
+                call => run(call, true, client).await,
+            };
+            if let Err(error) = result {
+                self.refusals.push(with_location(step, &error, declared));
             }
-            call => run(call, true, client).await,
-        };
-        if let Err(error) = result {
-            plan.refusals.push(with_location(step, &error, declared));
         }
+    }
+
+    /// Executes as many changes as possible. Returns the failures.
+    pub async fn execute(&mut self, client: &Client) -> Vec<Error> {
+        let mut failures = Vec::new();
+        for change in &mut self.changes {
+            change.result = Some(DONE);
+            for step in &change.steps {
+                if let Err(error) = run(&step.call, false, client).await {
+                    change.result = Some("failed");
+                    failures.push(error);
+                    break;
+                }
+            }
+        }
+        failures
     }
 }
 
@@ -47,26 +63,10 @@ fn with_location(step: &Step, error: &Error, declared: &Declarations) -> Error {
     let location: Option<&Location> = config
         .map(|(_, value)| &value.location)
         .or(step.location.as_ref());
-    Error::Failed {
+    Error::Step {
         message: location.map_or_else(|| message.clone(), |location| format!("{location}: {message}")),
-        hint: error.hint().map(str::to_owned),
+        hint: error.hint(),
     }
-}
-
-/// Executes as many changes as possible. Returns the failures.
-pub(super) async fn execute(plan: &mut Plan, client: &Client) -> Vec<Error> {
-    let mut failures = Vec::new();
-    for change in &mut plan.changes {
-        change.result = Some(DONE);
-        for step in &change.steps {
-            if let Err(error) = run(&step.call, false, client).await {
-                change.result = Some("failed");
-                failures.push(error);
-                break;
-            }
-        }
-    }
-    failures
 }
 
 async fn run(call: &Call, validate_only: bool, client: &Client) -> Result<(), Error> {
@@ -118,7 +118,7 @@ impl Secret {
     fn read(&self) -> Result<String, Error> {
         let password = match self {
             Secret::Variable(name) => std::env::var(name).map_err(|_| {
-                Error::Usage(format!(
+                Error::Invalid(format!(
                     "the environment variable {name} is not set; set it to the password: export {name}=…"
                 ))
             })?,
@@ -126,7 +126,7 @@ impl Secret {
             Secret::Text(password) => password.clone(),
         };
         if password.is_empty() {
-            return Err(Error::Usage("the password is empty".to_owned()));
+            return Err(Error::Invalid("the password is empty".to_owned()));
         }
         Ok(password)
     }

@@ -1,62 +1,66 @@
 //! The changes to make in the cluster, as they are shown and as they are executed.
 
 use serde::Serialize;
+use strom_kafka_client::configs::Alteration;
+use strom_kafka_client::quotas::QuotaEntity;
 use strom_security::acl::AclBinding;
 use strom_security::scram::ScramMechanism;
 
-use super::declarations::{Secret, Topic};
-use super::fields::Location;
-use crate::exit::Error;
-use crate::kafka::configs::Alteration;
-use crate::kafka::quotas::QuotaEntity;
-use crate::output::{Block, View};
+use crate::declarations::{Secret, Topic};
+use crate::error::Error;
+use crate::fields::Location;
 
+/// The result of a change that has succeeded.
+pub(crate) const DONE: &str = "done";
+
+/// The changes to make, in their order. Its serialized form is the output of `strom apply` for programs.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Plan {
-    pub(super) changes: Vec<Change>,
+pub struct Plan {
+    pub changes: Vec<Change>,
     /// Undeclared resources that stay.
-    pub(super) kept: Vec<String>,
+    pub kept: Vec<String>,
     /// Changes that are not possible. If there are any, no change is made.
     #[serde(skip)]
-    pub(super) refusals: Vec<Error>,
+    pub refusals: Vec<Error>,
 }
 
+/// The change of one topic, user, ACL or quota.
 #[derive(Debug, Serialize)]
-pub(super) struct Change {
-    pub(super) action: Action,
-    pub(super) kind: &'static str,
-    pub(super) name: String,
-    pub(super) fields: Vec<FieldChange>,
+pub struct Change {
+    pub(crate) action: Action,
+    pub(crate) kind: &'static str,
+    pub(crate) name: String,
+    pub(crate) fields: Vec<FieldChange>,
     /// `done` or `failed`; null before it was tried.
-    pub(super) result: Option<&'static str>,
+    pub(crate) result: Option<&'static str>,
     #[serde(skip)]
-    pub(super) steps: Vec<Step>,
+    pub(crate) steps: Vec<Step>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Action {
+pub(crate) enum Action {
     Create,
     Change,
     Delete,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub(super) struct FieldChange {
-    pub(super) field: String,
-    pub(super) from: Option<String>,
-    pub(super) to: Option<String>,
+pub(crate) struct FieldChange {
+    pub(crate) field: String,
+    pub(crate) from: Option<String>,
+    pub(crate) to: Option<String>,
 }
 
 /// A request to the cluster, and the line that declares it. Removals have no line.
 #[derive(Debug, PartialEq)]
-pub(super) struct Step {
-    pub(super) location: Option<Location>,
-    pub(super) call: Call,
+pub(crate) struct Step {
+    pub(crate) location: Option<Location>,
+    pub(crate) call: Call,
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Call {
+pub(crate) enum Call {
     CreateTopic {
         name: String,
         topic: Topic,
@@ -89,7 +93,7 @@ pub(super) enum Call {
 
 impl Plan {
     /// A summary such as `2 to create, 1 to change`.
-    pub(super) fn summary(&self) -> String {
+    fn summary(&self) -> String {
         let count = |action: Action, what: &str| {
             let changes = self.changes.iter().filter(|change| change.action == action);
             Some(changes.count())
@@ -107,10 +111,9 @@ impl Plan {
             false => counts.join(", "),
         }
     }
-}
 
-impl View for Plan {
-    fn blocks(&self) -> Vec<Block> {
+    /// The plan for people: the changes with their fields, and a summary.
+    pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for change in &self.changes {
             lines.push(change.heading());
@@ -122,11 +125,16 @@ impl View for Plan {
             );
         }
         lines.push(self.summary());
-        lines.into_iter().map(Block::Line).collect()
+        lines
     }
 }
 
 impl Change {
+    /// Whether the change was executed and has succeeded.
+    pub fn is_done(&self) -> bool {
+        self.result == Some(DONE)
+    }
+
     fn heading(&self) -> String {
         let sign = match self.action {
             Action::Create => '+',
@@ -137,7 +145,7 @@ impl Change {
     }
 
     /// The change in one line.
-    pub(super) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         let fields = self.fields.iter().map(FieldChange::summary);
         let parts: Vec<String> = [self.heading()].into_iter().chain(fields).collect();
         parts.join(", ")

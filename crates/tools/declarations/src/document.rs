@@ -9,7 +9,7 @@ const DEPTH_MAX: usize = 32;
 
 /// Where a node is in its document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Position {
+pub(crate) enum Position {
     /// Starts at 1.
     Line(usize),
     /// The field of a Kubernetes resource, which has no lines: `spec.acls[0]`. Empty for the whole resource.
@@ -17,13 +17,13 @@ pub(super) enum Position {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Node {
-    pub(super) position: Position,
-    pub(super) value: Value,
+pub(crate) struct Node {
+    pub(crate) position: Position,
+    pub(crate) value: Value,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Value {
+pub(crate) enum Value {
     /// The text as written, so that `1e3` stays unchanged. A quoted `null` is a string.
     Scalar {
         text: String,
@@ -34,22 +34,22 @@ pub(super) enum Value {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Entry {
-    pub(super) key: String,
-    pub(super) position: Position,
-    pub(super) value: Node,
+pub(crate) struct Entry {
+    pub(crate) key: String,
+    pub(crate) position: Position,
+    pub(crate) value: Node,
 }
 
 /// A syntax error and its line.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct SyntaxError {
-    pub(super) line: usize,
-    pub(super) what: String,
+pub(crate) struct SyntaxError {
+    pub(crate) line: usize,
+    pub(crate) what: String,
 }
 
 impl Node {
     /// The tree of the value at `path`, without entries whose value is null.
-    pub(super) fn from_json(json: &serde_json::Value, path: &str) -> Self {
+    pub(crate) fn from_json(json: &serde_json::Value, path: &str) -> Self {
         use serde_json::Value as Json;
         let scalar = |text: String| Value::Scalar {
             text,
@@ -91,7 +91,7 @@ impl Node {
     }
 
     /// Whether the value is `null`, `~` or empty.
-    pub(super) fn is_null(&self) -> bool {
+    pub(crate) fn is_null(&self) -> bool {
         let Value::Scalar { text, is_quoted } = &self.value else {
             return false;
         };
@@ -100,7 +100,7 @@ impl Node {
 }
 
 /// Parses a text into its documents, without empty ones.
-pub(super) fn documents(text: &str) -> Result<Vec<Node>, SyntaxError> {
+pub(crate) fn documents(text: &str) -> Result<Vec<Node>, SyntaxError> {
     let mut documents = Vec::new();
     let mut open: Vec<OpenNode> = Vec::new();
     for event in Parser::new_from_str(text) {

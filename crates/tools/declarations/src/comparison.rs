@@ -1,29 +1,35 @@
 //! Compares the declarations with the state of the cluster.
 
+mod prune;
+
 use std::collections::BTreeSet;
 
+use strom_kafka_client::acls::name_of;
+use strom_kafka_client::configs::{Alteration, ConfigChange};
+use strom_kafka_client::quotas::{QuotaEntity, entity_name};
 use strom_security::acl::{AclBinding, WILDCARD};
 
-use super::cluster_state::{self, ClusterState};
-use super::declarations::{Declarations, Limits, Login, Topic};
-use super::fields::{Location, WithLocation};
-use super::plan::{Action, Call, Change, FieldChange, Plan, Step};
-use super::prune::Kind;
-use crate::kafka::acls::name_of;
-use crate::kafka::configs::{Alteration, ConfigChange};
-use crate::kafka::quotas::{QuotaEntity, entity_name};
+pub use self::prune::PruneKind;
+use crate::cluster_state::{ClusterState, TopicState};
+use crate::declarations::{Declarations, Limits, Login, Topic};
+use crate::fields::{Location, WithLocation};
+use crate::plan::{Action, Call, Change, FieldChange, Plan, Step};
 
 const HIDDEN: &str = "(hidden)";
 
-pub(super) struct Comparison<'a> {
-    pub(super) declared: &'a Declarations,
-    pub(super) current: &'a ClusterState,
-    pub(super) prune: &'a [Kind],
-    pub(super) set_passwords: bool,
+/// Everything that a plan depends on.
+pub struct Comparison<'a> {
+    pub declared: &'a Declarations,
+    pub current: &'a ClusterState,
+    /// Resources of these types are removed unless they are declared.
+    pub prune: &'a [PruneKind],
+    /// Whether to set the passwords of existing users, which cannot be compared.
+    pub set_passwords: bool,
 }
 
 impl Comparison<'_> {
-    pub(super) fn plan(&self) -> Plan {
+    /// The changes after which the cluster has what is declared.
+    pub fn plan(&self) -> Plan {
         let mut plan = Plan::default();
         for (name, topic) in &self.declared.topics {
             match self.current.topics.get(name) {
@@ -48,17 +54,11 @@ impl Comparison<'_> {
         plan
     }
 
-    pub(super) fn prunes(&self, kind: Kind) -> bool {
+    fn prunes(&self, kind: PruneKind) -> bool {
         self.prune.contains(&kind)
     }
 
-    fn change_topic(
-        &self,
-        name: &str,
-        topic: &WithLocation<Topic>,
-        present: &cluster_state::Topic,
-        plan: &mut Plan,
-    ) {
+    fn change_topic(&self, name: &str, topic: &WithLocation<Topic>, present: &TopicState, plan: &mut Plan) {
         let (mut fields, mut steps) = (Vec::new(), Vec::new());
         if let Some(partitions) = &topic.value.partitions {
             let (has, wanted) = (present.partitions, usize::try_from(partitions.value).unwrap_or(0));
@@ -111,7 +111,7 @@ impl Comparison<'_> {
         &self,
         name: &str,
         topic: &WithLocation<Topic>,
-        present: &cluster_state::Topic,
+        present: &TopicState,
         fields: &mut Vec<FieldChange>,
         plan: &mut Plan,
     ) -> Vec<Alteration> {
@@ -125,7 +125,7 @@ impl Comparison<'_> {
         }
         let others = present.configs.iter();
         for (key, has) in others.filter(|(key, _)| !topic.value.configs.contains_key(*key)) {
-            if self.prunes(Kind::Configs) {
+            if self.prunes(PruneKind::Configs) {
                 fields.push(field(key, Some(has.clone()), None));
                 alterations.push((ConfigChange::Delete, key.clone(), None));
             } else {
@@ -181,7 +181,7 @@ impl Comparison<'_> {
             .iter()
             .filter(|(limit, _)| !limits.value.contains_key(*limit))
         {
-            if self.prunes(Kind::Quotas) {
+            if self.prunes(PruneKind::Quotas) {
                 fields.push(field(limit, Some(has.to_string()), None));
                 changes.push((limit.clone(), None));
             } else {
@@ -252,7 +252,7 @@ fn step(location: &Location, call: Call) -> Step {
     }
 }
 
-pub(super) fn change(
+fn change(
     action: Action,
     kind: &'static str,
     name: String,
@@ -269,7 +269,7 @@ pub(super) fn change(
     }
 }
 
-pub(super) fn rule(acl: &AclBinding) -> String {
+fn rule(acl: &AclBinding) -> String {
     match acl.host.as_str() {
         WILDCARD => name_of(acl),
         host => format!("{} from {host}", name_of(acl)),

@@ -1,24 +1,25 @@
 //! Quotas of users, clients and IP addresses.
 
-use super::declarations::{Declarations, Limits};
-use super::fields::{Field, Fields};
-use crate::exit::Error;
-use crate::kafka::quotas::{CLIENT_ID, IP, USER};
-use crate::kafka::units::QuotaValue;
+use strom_kafka_client::quotas::{CLIENT_ID, IP, USER};
+use strom_kafka_client::units::QuotaValue;
+
+use super::{Declarations, Limits};
+use crate::error::Error;
+use crate::fields::{Field, Fields};
 
 /// The names in Strimzi and in Kafka.
-pub(super) const OF_CLIENTS: [(&str, &str); 4] = [
+pub(crate) const OF_CLIENTS: [(&str, &str); 4] = [
     ("producerByteRate", "producer_byte_rate"),
     ("consumerByteRate", "consumer_byte_rate"),
     ("requestPercentage", "request_percentage"),
     ("controllerMutationRate", "controller_mutation_rate"),
 ];
-pub(super) const OF_ADDRESSES: [(&str, &str); 1] = [("connectionCreationRate", "connection_creation_rate")];
+pub(crate) const OF_ADDRESSES: [(&str, &str); 1] = [("connectionCreationRate", "connection_creation_rate")];
 
 /// The fields that select clients, and Kafka's names for them.
-pub(super) const PARTS: [(&str, &str); 3] = [("clientId", CLIENT_ID), ("ip", IP), ("user", USER)];
+pub(crate) const PARTS: [(&str, &str); 3] = [("clientId", CLIENT_ID), ("ip", IP), ("user", USER)];
 /// Selects all clients without a quota of their own.
-pub(super) const DEFAULT: &str = "<default>";
+pub(crate) const DEFAULT: &str = "<default>";
 
 pub(super) fn add(declared: &mut Declarations, resource: &Fields<'_>) -> Result<(), Error> {
     let spec = resource

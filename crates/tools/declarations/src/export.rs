@@ -1,76 +1,47 @@
-//! `strom apply --export`: prints the existing resources in the format that `strom apply` reads.
+//! Converts the existing resources to the format of the files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Number, Value, json};
+use strom_kafka_client::quotas::{self, QuotaEntity};
 use strom_security::acl::{AclBinding, CLUSTER_NAME, PatternType, Permission, ResourceType, WILDCARD};
 use strom_security::scram::ScramMechanism;
-use strom_types::quantity;
 
-use super::cluster_state::{ClusterState, ExportedKind, Topic};
-use super::declarations::{Limits, QUOTA, TOPIC, USER};
-use super::quotas::{DEFAULT, OF_ADDRESSES, OF_CLIENTS, PARTS};
-use crate::exit::Error;
-use crate::kafka::Client;
-use crate::kafka::quotas::{self, QuotaEntity};
-use crate::output::{Format, Output};
+use crate::cluster_state::{ClusterState, TopicState};
+use crate::declarations::quotas::{DEFAULT, OF_ADDRESSES, OF_CLIENTS, PARTS};
+use crate::declarations::{Limits, QUOTA, TOPIC, USER};
 
 const API_VERSION: &str = "kafka.strimzi.io/v1";
 
-/// Without a type in `only`, prints all resources.
-pub(super) async fn run(only: &[ExportedKind], client: &Client, output: &mut Output) -> Result<(), Error> {
-    let wants = |kind| only.is_empty() || only.contains(&kind);
-    let current = ClusterState::fetch_all(client, wants).await?;
-    let resources = resources(&current);
-    if output.format == Format::Json {
-        // A JSON file can contain only one value.
-        output.item(&resources)?;
-    } else {
-        output.format = Format::Yaml;
-        for resource in &resources {
-            output.item(resource)?;
-        }
-    }
-    let others = current.acls.iter().filter(|acl| !acl.principal.is_user()).count();
-    if others > 0 {
-        output.note(&format!(
-            "left out: {} of principals that are not users",
-            quantity(others, "ACL")
-        ));
-    }
-    output.flush()
-}
-
-fn resources(current: &ClusterState) -> Vec<Value> {
-    let topics = current.topics.iter().filter(|(_, topic)| !topic.is_internal);
-    let mut resources: Vec<Value> = topics.map(|(name, topic)| of_topic(name, topic)).collect();
-    let of_one_user = |entity: &QuotaEntity| match entity.as_slice() {
-        [(kind, Some(name))] if kind == quotas::USER && name != DEFAULT => Some(name.clone()),
-        _ => None,
-    };
-    let rules = current.acls.iter().filter(|acl| acl.principal.is_user());
-    let mut users: BTreeSet<String> = rules.map(|acl| acl.principal.name().to_owned()).collect();
-    users.extend(
-        current
-            .credentials
+impl ClusterState {
+    /// The resources that declare this state. Internal topics, passwords, and ACLs of principals that are not users are
+    /// left out.
+    pub fn export(&self) -> Vec<Value> {
+        let topics = self.topics.iter().filter(|(_, topic)| !topic.is_internal);
+        let mut resources: Vec<Value> = topics.map(|(name, topic)| of_topic(name, topic)).collect();
+        let of_one_user = |entity: &QuotaEntity| match entity.as_slice() {
+            [(kind, Some(name))] if kind == quotas::USER && name != DEFAULT => Some(name.clone()),
+            _ => None,
+        };
+        let rules = self.acls.iter().filter(|acl| acl.principal.is_user());
+        let mut users: BTreeSet<String> = rules.map(|acl| acl.principal.name().to_owned()).collect();
+        users.extend(self.credentials.iter().map(|credential| credential.user.clone()));
+        users.extend(self.quotas.keys().filter_map(of_one_user));
+        resources.extend(users.iter().map(|name| of_user(name, self)));
+        let others = self
+            .quotas
             .iter()
-            .map(|credential| credential.user.clone()),
-    );
-    users.extend(current.quotas.keys().filter_map(of_one_user));
-    resources.extend(users.iter().map(|name| of_user(name, current)));
-    let others = current
-        .quotas
-        .iter()
-        .filter(|(entity, _)| of_one_user(entity).is_none());
-    resources.extend(others.map(|(entity, limits)| of_quota(entity, limits)));
-    resources
+            .filter(|(entity, _)| of_one_user(entity).is_none());
+        resources.extend(others.map(|(entity, limits)| of_quota(entity, limits)));
+        resources
+    }
 }
 
 fn resource(kind: &str, name: &str, spec: Map<String, Value>) -> Value {
     json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": Value::Object(spec)})
 }
 
-fn of_topic(name: &str, topic: &Topic) -> Value {
+fn of_topic(name: &str, topic: &TopicState) -> Value {
     let mut spec = Map::new();
     spec.insert("partitions".to_owned(), topic.partitions.into());
     spec.insert("replicas".to_owned(), topic.replicas.into());

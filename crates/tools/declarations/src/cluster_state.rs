@@ -2,53 +2,52 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clap::ValueEnum;
+use strom_kafka_client::quotas::QuotaEntity;
+use strom_kafka_client::users::Credential;
+use strom_kafka_client::{Client, KafkaError, TopicView};
 use strom_security::acl::{AclBinding, AclFilter};
 use strom_types::ErrorCode;
 use uuid::Uuid;
 
-use super::declarations::{Declarations, Limits};
-use crate::kafka::quotas::QuotaEntity;
-use crate::kafka::users::Credential;
-use crate::kafka::{Client, KafkaError, TopicView};
+use crate::declarations::{Declarations, Limits};
 
-/// A type of resources for `--export`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum ExportedKind {
-    /// Topics with their configs
+/// A type of resources that can be fetched and exported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExportedKind {
+    /// Topics with their configs.
     Topics,
-    /// Users with a password, without the password
+    /// Users with a password, without the password.
     Users,
-    /// ACLs
     Acls,
-    /// Quotas of clients
     Quotas,
 }
 
+/// What a cluster has, or the part of it that was fetched.
 #[derive(Debug, Default)]
-pub(super) struct ClusterState {
-    pub(super) topics: BTreeMap<String, Topic>,
-    pub(super) credentials: BTreeSet<Credential>,
-    pub(super) acls: BTreeSet<AclBinding>,
-    pub(super) quotas: BTreeMap<QuotaEntity, Limits>,
+pub struct ClusterState {
+    pub topics: BTreeMap<String, TopicState>,
+    pub credentials: BTreeSet<Credential>,
+    pub acls: BTreeSet<AclBinding>,
+    pub quotas: BTreeMap<QuotaEntity, Limits>,
 }
 
+/// An existing topic.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Topic {
-    pub(super) id: Uuid,
+pub struct TopicState {
+    pub id: Uuid,
     /// Kafka's internal topics, and topics whose names start with two underscores, where tools store their state.
-    pub(super) is_internal: bool,
-    pub(super) partitions: usize,
+    pub is_internal: bool,
+    pub partitions: usize,
     /// The largest number of replicas of a partition.
-    pub(super) replicas: usize,
+    pub replicas: usize,
     /// The configs that are set for this topic.
-    pub(super) configs: BTreeMap<String, String>,
+    pub configs: BTreeMap<String, String>,
 }
 
-impl Topic {
+impl TopicState {
     fn of(view: &TopicView, configs: BTreeMap<String, String>) -> Self {
         let replicas = view.partitions.values().map(|partition| partition.replicas.len());
-        Topic {
+        TopicState {
             id: view.id,
             is_internal: view.internal || view.name.starts_with("__"),
             partitions: view.partitions.len(),
@@ -60,7 +59,7 @@ impl Topic {
 
 impl ClusterState {
     /// Fetches only the types of resources that are declared, since not every cluster has users and ACLs.
-    pub(super) async fn fetch(client: &Client, declared: &Declarations) -> Result<Self, KafkaError> {
+    pub async fn fetch(client: &Client, declared: &Declarations) -> Result<Self, KafkaError> {
         let mut current = ClusterState::default();
         if !declared.topics.is_empty() {
             current.topics = topics(client, |name| declared.topics.contains_key(name)).await?;
@@ -78,7 +77,7 @@ impl ClusterState {
     }
 
     /// Fetches all resources of some types.
-    pub(super) async fn fetch_all(
+    pub async fn fetch_all(
         client: &Client,
         wants: impl Fn(ExportedKind) -> bool,
     ) -> Result<Self, KafkaError> {
@@ -100,13 +99,23 @@ impl ClusterState {
         }
         Ok(current)
     }
+
+    /// Fetches all topics, and the configs of some.
+    pub async fn fetch_topics(
+        client: &Client,
+        with_configs: impl Fn(&str) -> bool,
+    ) -> Result<Self, KafkaError> {
+        Ok(ClusterState {
+            topics: topics(client, with_configs).await?,
+            ..ClusterState::default()
+        })
+    }
 }
 
-/// Fetches all topics, and the configs of some.
-pub(super) async fn topics(
+async fn topics(
     client: &Client,
     with_configs: impl Fn(&str) -> bool,
-) -> Result<BTreeMap<String, Topic>, KafkaError> {
+) -> Result<BTreeMap<String, TopicState>, KafkaError> {
     let all = client.all_topics().await?;
     let names: Vec<String> = all
         .iter()
@@ -116,7 +125,7 @@ pub(super) async fn topics(
     let mut configs = client.topics_own_configs(&names).await?;
     let topic = |view: &TopicView| {
         let own = configs.remove(&view.name).unwrap_or_default();
-        (view.name.clone(), Topic::of(view, own))
+        (view.name.clone(), TopicState::of(view, own))
     };
     Ok(all.iter().map(topic).collect())
 }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use strom_config::suggest;
 
-use super::document::{Entry, Node, Position, Value};
-use crate::exit::Error;
+use crate::document::{Entry, Node, Position, Value};
+use crate::error::Error;
 
 /// The file and position of a declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Location {
-    pub(super) file: Arc<str>,
-    pub(super) position: Position,
+pub(crate) struct Location {
+    pub(crate) file: Arc<str>,
+    pub(crate) position: Position,
 }
 
 impl fmt::Display for Location {
@@ -27,67 +27,67 @@ impl fmt::Display for Location {
 }
 
 impl Location {
-    pub(super) fn wrong(&self, what: impl fmt::Display) -> Error {
-        Error::Usage(format!("{self}: {what}"))
+    pub(crate) fn wrong(&self, what: impl fmt::Display) -> Error {
+        Error::Invalid(format!("{self}: {what}"))
     }
 }
 
 /// A value and its location.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct WithLocation<T> {
-    pub(super) location: Location,
-    pub(super) value: T,
+pub(crate) struct WithLocation<T> {
+    pub(crate) location: Location,
+    pub(crate) value: T,
 }
 
 /// A node of a file.
 #[derive(Clone, Copy)]
-pub(super) struct Field<'a> {
+pub(crate) struct Field<'a> {
     file: &'a Arc<str>,
     node: &'a Node,
 }
 
 impl<'a> Field<'a> {
-    pub(super) fn new(file: &'a Arc<str>, node: &'a Node) -> Self {
+    pub(crate) fn new(file: &'a Arc<str>, node: &'a Node) -> Self {
         Field { file, node }
     }
 
-    pub(super) fn location(&self) -> Location {
+    pub(crate) fn location(&self) -> Location {
         Location {
             file: Arc::clone(self.file),
             position: self.node.position.clone(),
         }
     }
 
-    pub(super) fn text(&self) -> Result<&'a str, Error> {
+    pub(crate) fn text(&self) -> Result<&'a str, Error> {
         match &self.node.value {
             Value::Scalar { text, .. } if !self.node.is_null() => Ok(text),
             _ => Err(self.location().wrong("expected a string")),
         }
     }
 
-    pub(super) fn parsed<T: FromStr<Err: fmt::Display>>(&self) -> Result<T, Error> {
+    pub(crate) fn parsed<T: FromStr<Err: fmt::Display>>(&self) -> Result<T, Error> {
         let text = self.text()?;
         let wrong = |error| self.location().wrong(format!("{text:?}: {error}"));
         text.parse().map_err(wrong)
     }
 
-    pub(super) fn items(&self) -> Result<Vec<Field<'a>>, Error> {
+    pub(crate) fn items(&self) -> Result<Vec<Field<'a>>, Error> {
         match &self.node.value {
             Value::List(items) => Ok(items.iter().map(|node| Field::new(self.file, node)).collect()),
             _ => Err(self.location().wrong("expected a list")),
         }
     }
 
-    pub(super) fn is_list(&self) -> bool {
+    pub(crate) fn is_list(&self) -> bool {
         matches!(self.node.value, Value::List(_))
     }
 
-    pub(super) fn is_map(&self) -> bool {
+    pub(crate) fn is_map(&self) -> bool {
         matches!(self.node.value, Value::Map(_))
     }
 
     /// All entries of a map, with any keys.
-    pub(super) fn entries(&self) -> Result<Vec<(&'a Entry, Field<'a>)>, Error> {
+    pub(crate) fn entries(&self) -> Result<Vec<(&'a Entry, Field<'a>)>, Error> {
         let field = |entry: &'a Entry| (entry, Field::new(self.file, &entry.value));
         match &self.node.value {
             Value::Map(entries) => Ok(entries.iter().map(field).collect()),
@@ -97,7 +97,7 @@ impl<'a> Field<'a> {
     }
 
     /// The entries of a map that may have only these keys. `topicName` and `topic_name` are the same key.
-    pub(super) fn fields(&self, known: &[&'static str]) -> Result<Fields<'a>, Error> {
+    pub(crate) fn fields(&self, known: &[&'static str]) -> Result<Fields<'a>, Error> {
         let mut fields = Vec::new();
         for (entry, field) in self.entries()? {
             let name = known.iter().find(|name| same_word(name, &entry.key));
@@ -115,7 +115,7 @@ impl<'a> Field<'a> {
     }
 }
 
-pub(super) fn unknown(key: &str, known: &[&str]) -> String {
+pub(crate) fn unknown(key: &str, known: &[&str]) -> String {
     let lower: Vec<String> = known.iter().map(|name| name.to_ascii_lowercase()).collect();
     let near = suggest(key, lower.iter().map(String::as_str));
     let near = known
@@ -128,7 +128,7 @@ pub(super) fn unknown(key: &str, known: &[&str]) -> String {
 }
 
 /// Whether two names are equal, ignoring case, `-` and `_`.
-pub(super) fn same_word(a: &str, b: &str) -> bool {
+pub(crate) fn same_word(a: &str, b: &str) -> bool {
     let letters = |text: &str| -> String {
         let letters = text.chars().filter(|c| !matches!(c, '-' | '_'));
         letters.map(|c| c.to_ascii_lowercase()).collect()
@@ -136,30 +136,30 @@ pub(super) fn same_word(a: &str, b: &str) -> bool {
     letters(a) == letters(b)
 }
 
-pub(super) struct Fields<'a> {
-    pub(super) location: Location,
+pub(crate) struct Fields<'a> {
+    pub(crate) location: Location,
     fields: Vec<(&'static str, Field<'a>)>,
 }
 
 impl<'a> Fields<'a> {
     /// The field with this name, unless it is null.
-    pub(super) fn get(&self, name: &str) -> Option<Field<'a>> {
+    pub(crate) fn get(&self, name: &str) -> Option<Field<'a>> {
         let found = self.fields.iter().find(|(known, _)| *known == name);
         found
             .map(|(_, field)| *field)
             .filter(|field| !field.node.is_null())
     }
 
-    pub(super) fn require(&self, name: &str) -> Result<Field<'a>, Error> {
+    pub(crate) fn require(&self, name: &str) -> Result<Field<'a>, Error> {
         self.get(name)
             .ok_or_else(|| self.location.wrong(format!("{name} is missing")))
     }
 
-    pub(super) fn text(&self, name: &str) -> Result<Option<&'a str>, Error> {
+    pub(crate) fn text(&self, name: &str) -> Result<Option<&'a str>, Error> {
         self.get(name).map(|field| field.text()).transpose()
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&'static str, Field<'a>)> + '_ {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&'static str, Field<'a>)> + '_ {
         self.fields.iter().copied()
     }
 }

@@ -1,23 +1,28 @@
 //! The resources that the files declare, validated as far as possible without a cluster.
 
+pub(crate) mod quotas;
+mod users;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use serde_json::{Value, json};
+use strom_kafka_client::quotas::{QuotaEntity, entity_name};
+use strom_kafka_client::units::config_value as config_value_of;
 use strom_security::acl::AclBinding;
 use strom_security::scram::ScramMechanism;
 
-use super::document::Node;
-use super::fields::{Field, Fields, Location, WithLocation, same_word, unknown};
-use super::{quotas, users};
-use crate::exit::Error;
-use crate::kafka::quotas::{QuotaEntity, entity_name};
-use crate::kafka::units::config_value as config_value_of;
+use crate::document::{Node, Position, documents};
+use crate::error::Error;
+use crate::fields::{Field, Fields, Location, WithLocation, same_word, unknown};
 
-pub(super) const TOPIC: &str = "KafkaTopic";
-pub(super) const USER: &str = "KafkaUser";
+/// The `kind` of topics.
+pub const TOPIC: &str = "KafkaTopic";
+/// The `kind` of users.
+pub const USER: &str = "KafkaUser";
 /// Strimzi has only quotas of users. Kafka also has quotas of clients and IP addresses.
-pub(super) const QUOTA: &str = "KafkaQuota";
+pub(crate) const QUOTA: &str = "KafkaQuota";
 /// The kinds of lists that `kubectl get -o yaml` prints.
 const LISTS: [&str; 3] = ["List", "KafkaTopicList", "KafkaUserList"];
 
@@ -25,46 +30,70 @@ const LISTS: [&str; 3] = ["List", "KafkaTopicList", "KafkaUserList"];
 const OF_RESOURCES: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
 const OF_TOPICS: [&str; 4] = ["partitions", "replicas", "config", "topicName"];
 
+/// The declared topics, users, ACLs and quotas.
 #[derive(Debug, Default)]
-pub(super) struct Declarations {
-    pub(super) topics: BTreeMap<String, WithLocation<Topic>>,
-    pub(super) users: BTreeMap<String, WithLocation<Login>>,
-    pub(super) acls: BTreeMap<AclBinding, Location>,
-    pub(super) quotas: BTreeMap<QuotaEntity, WithLocation<Limits>>,
+pub struct Declarations {
+    pub(crate) topics: BTreeMap<String, WithLocation<Topic>>,
+    pub(crate) users: BTreeMap<String, WithLocation<Login>>,
+    pub(crate) acls: BTreeMap<AclBinding, Location>,
+    pub(crate) quotas: BTreeMap<QuotaEntity, WithLocation<Limits>>,
     /// Whether ACLs are accepted that Strimzi accepts, although they look like mistakes: with an operation that does
     /// not apply to the resource, or with a name for the cluster.
-    pub(super) accepts_any_acl: bool,
+    accepts_any_acl: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Topic {
-    pub(super) partitions: Option<WithLocation<i32>>,
-    pub(super) replicas: Option<WithLocation<i16>>,
-    pub(super) configs: BTreeMap<String, WithLocation<String>>,
+pub(crate) struct Topic {
+    pub(crate) partitions: Option<WithLocation<i32>>,
+    pub(crate) replicas: Option<WithLocation<i16>>,
+    pub(crate) configs: BTreeMap<String, WithLocation<String>>,
 }
 
 /// How a user logs in.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Login {
-    pub(super) mechanism: ScramMechanism,
-    pub(super) password: Option<WithLocation<Secret>>,
+pub(crate) struct Login {
+    pub(crate) mechanism: ScramMechanism,
+    pub(crate) password: Option<WithLocation<Secret>>,
 }
 
 /// The source of a password, which is never in the file itself.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Secret {
+pub(crate) enum Secret {
     Variable(String),
     File(PathBuf),
     /// The password itself, from a Secret of Kubernetes.
     Text(String),
 }
 
-pub(super) type Limits = BTreeMap<String, f64>;
+pub(crate) type Limits = BTreeMap<String, f64>;
 
 impl Declarations {
-    /// Adds a document, which is a resource or a list of resources.
-    pub(super) fn add(&mut self, file: &Arc<str>, document: &Node) -> Result<(), Error> {
-        self.add_field(Field::new(file, document))
+    /// Adds the YAML or JSON documents of a file. Each is a resource or a list of resources. Errors name the `file`,
+    /// and paths of password files are relative to it.
+    pub fn add_file(&mut self, file: &str, text: &str) -> Result<(), Error> {
+        let file: Arc<str> = file.into();
+        let documents = documents(text).map_err(|error| {
+            let location = Location {
+                file: Arc::clone(&file),
+                position: Position::Line(error.line),
+            };
+            location.wrong(error.what)
+        })?;
+        for document in &documents {
+            self.add_field(Field::new(&file, document))?;
+        }
+        Ok(())
+    }
+
+    /// What one resource of Kubernetes declares. Errors name the field. All ACLs that Strimzi accepts are accepted.
+    pub fn of_resource(kind: &str, name: &str, spec: &Value) -> Result<Self, Error> {
+        let document = json!({"kind": kind, "metadata": {"name": name}, "spec": spec});
+        let mut declared = Declarations {
+            accepts_any_acl: true,
+            ..Declarations::default()
+        };
+        declared.add_field(Field::new(&Arc::from(kind), &Node::from_json(&document, "")))?;
+        Ok(declared)
     }
 
     fn add_field(&mut self, field: Field<'_>) -> Result<(), Error> {
@@ -132,12 +161,7 @@ impl Declarations {
         )
     }
 
-    pub(super) fn add_limits(
-        &mut self,
-        entity: QuotaEntity,
-        location: &Location,
-        limits: Limits,
-    ) -> Result<(), Error> {
+    fn add_limits(&mut self, entity: QuotaEntity, location: &Location, limits: Limits) -> Result<(), Error> {
         let name = format!("the limits of {}", entity_name(&entity));
         let limits = WithLocation {
             location: location.clone(),
@@ -148,7 +172,7 @@ impl Declarations {
     }
 
     /// Gives the login of a user its password.
-    pub(super) fn set_password(&mut self, user: &str, password: &str) {
+    pub fn set_password(&mut self, user: &str, password: &str) {
         if let Some(login) = self.users.get_mut(user) {
             login.value.password = Some(WithLocation {
                 location: login.location.clone(),
@@ -157,13 +181,20 @@ impl Declarations {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// Whether a declared topic sets this config.
+    pub fn sets_config(&self, key: &str) -> bool {
+        self.topics
+            .values()
+            .any(|topic| topic.value.configs.contains_key(key))
+    }
+
+    pub fn is_empty(&self) -> bool {
         self.topics.is_empty() && self.users.is_empty() && self.acls.is_empty() && self.quotas.is_empty()
     }
 }
 
 /// The name in Kafka if it is set, otherwise the name of the resource.
-pub(super) fn named(resource: &Fields<'_>, in_kafka: Option<&str>) -> Result<String, Error> {
+fn named(resource: &Fields<'_>, in_kafka: Option<&str>) -> Result<String, Error> {
     if let Some(name) = in_kafka {
         return Ok(name.to_owned());
     }
@@ -174,7 +205,7 @@ pub(super) fn named(resource: &Fields<'_>, in_kafka: Option<&str>) -> Result<Str
     name.text().map(str::to_owned)
 }
 
-pub(super) fn once(what: &str, before: Option<Location>, now: &Location) -> Result<(), Error> {
+fn once(what: &str, before: Option<Location>, now: &Location) -> Result<(), Error> {
     before.map_or(Ok(()), |before| {
         Err(now.wrong(format!("{what} is declared twice, first in {before}")))
     })

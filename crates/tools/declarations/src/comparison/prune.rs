@@ -2,27 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use clap::ValueEnum;
+use strom_kafka_client::quotas::entity_name;
+use strom_kafka_client::users::mechanism_name;
 
-use super::declarations::Declarations;
-use super::difference::{Comparison, change, rule};
-use super::plan::{Action, Call, Change, Plan, Step};
-use crate::exit::Error;
-use crate::kafka::quotas::entity_name;
-use crate::kafka::users::mechanism_name;
+use super::{Comparison, change, rule};
+use crate::declarations::Declarations;
+use crate::error::Error;
+use crate::plan::{Action, Call, Change, Plan, Step};
 
 /// A type of resources that `--prune` removes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Kind {
-    /// Topics, with their records
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PruneKind {
+    /// Topics, with their records.
     Topics,
-    /// Configs of declared topics that the files do not set
+    /// Configs of declared topics that the files do not set.
     Configs,
-    /// Passwords of users
+    /// Passwords of users.
     Users,
-    /// ACLs
     Acls,
-    /// Quotas of clients
     Quotas,
 }
 
@@ -32,14 +29,14 @@ impl Comparison<'_> {
         let (declared, current) = (self.declared, self.current);
         let principals: BTreeSet<_> = declared.acls.keys().map(|acl| &acl.principal).collect();
         for acl in current.acls.iter().filter(|acl| !declared.acls.contains_key(acl)) {
-            if self.prunes(Kind::Acls) {
+            if self.prunes(PruneKind::Acls) {
                 plan.changes
                     .push(delete("acl", rule(acl), Call::DeleteAcl(acl.clone())));
             } else if principals.contains(&acl.principal) {
                 plan.kept.push(format!("{} (--prune acls)", rule(acl)));
             }
         }
-        if self.prunes(Kind::Quotas) {
+        if self.prunes(PruneKind::Quotas) {
             for (entity, limits) in &current.quotas {
                 if !declared.quotas.contains_key(entity) {
                     let call = Call::Limit {
@@ -50,7 +47,7 @@ impl Comparison<'_> {
                 }
             }
         }
-        if self.prunes(Kind::Users) {
+        if self.prunes(PruneKind::Users) {
             for has in &current.credentials {
                 if !declared.users.contains_key(&has.user) {
                     let call = Call::RemovePassword {
@@ -62,7 +59,7 @@ impl Comparison<'_> {
                 }
             }
         }
-        if self.prunes(Kind::Topics) {
+        if self.prunes(PruneKind::Topics) {
             let topics = current.topics.iter().filter(|(_, topic)| !topic.is_internal);
             for (name, _) in topics.filter(|(name, _)| !declared.topics.contains_key(*name)) {
                 plan.changes
@@ -72,23 +69,25 @@ impl Comparison<'_> {
     }
 }
 
-/// Fails if the files declare no resource of a type to prune. That is more likely a wrong folder than the intention
-/// to remove all of them.
-pub(super) fn check(prune: &[Kind], declared: &Declarations) -> Result<(), Error> {
-    for kind in prune {
-        let (is_empty, what) = match kind {
-            Kind::Topics | Kind::Configs => (declared.topics.is_empty(), "topics"),
-            Kind::Users => (declared.users.is_empty(), "users"),
-            Kind::Acls => (declared.acls.is_empty(), "ACLs"),
-            Kind::Quotas => (declared.quotas.is_empty(), "quotas"),
-        };
-        if is_empty {
-            return Err(Error::Usage(format!(
-                "the files declare no {what}, so --prune would remove all of them; declare those to keep"
-            )));
+impl Declarations {
+    /// Fails if the files declare no resource of a type to prune. That is more likely a wrong folder than the intention
+    /// to remove all of them.
+    pub fn check_prune(&self, prune: &[PruneKind]) -> Result<(), Error> {
+        for kind in prune {
+            let (is_empty, what) = match kind {
+                PruneKind::Topics | PruneKind::Configs => (self.topics.is_empty(), "topics"),
+                PruneKind::Users => (self.users.is_empty(), "users"),
+                PruneKind::Acls => (self.acls.is_empty(), "ACLs"),
+                PruneKind::Quotas => (self.quotas.is_empty(), "quotas"),
+            };
+            if is_empty {
+                return Err(Error::Invalid(format!(
+                    "the files declare no {what}, so --prune would remove all of them; declare those to keep"
+                )));
+            }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 fn delete(kind: &'static str, name: String, call: Call) -> Change {
