@@ -23,6 +23,7 @@ pub(crate) mod local_node;
 pub(crate) mod log;
 pub(crate) mod mirror;
 mod node_ids;
+pub(crate) mod operator;
 mod outcome;
 pub(crate) mod produce;
 pub(crate) mod profile;

@@ -1,7 +1,6 @@
 //! `strom apply`: changes topics, users, ACLs and quotas to match declarations in files.
 
 mod files;
-pub(crate) mod operator;
 
 use std::path::PathBuf;
 

@@ -7,8 +7,8 @@ use kube::core::{ListMeta, ObjectMeta, Request};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::client::{KubernetesClient, patch_params};
-use crate::error::{KubernetesError, if_found};
+use super::client::{KubernetesClient, patch_params};
+use super::error::{KubernetesError, if_found};
 
 const OBJECTS_PER_PAGE: u32 = 150;
 /// The server ends a watch after this time. A connection that broke silently is noticed a little later.
@@ -17,28 +17,27 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(270);
 
 /// A kind of custom resources.
 #[derive(Clone, Copy, Debug)]
-pub struct CustomKind {
-    pub group: &'static str,
+pub(crate) struct CustomKind {
+    pub(crate) group: &'static str,
     /// The first one that the server has is used.
-    pub versions: &'static [&'static str],
-    pub plural: &'static str,
+    pub(crate) versions: &'static [&'static str],
+    pub(crate) plural: &'static str,
 }
 
 /// An object whose `spec` and `status` may have any content. They are null if they are missing.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Object {
-    pub api_version: String,
-    pub kind: String,
-    pub metadata: ObjectMeta,
-    pub spec: Value,
-    pub status: Value,
+pub(crate) struct Object {
+    pub(crate) api_version: String,
+    pub(crate) metadata: ObjectMeta,
+    pub(crate) spec: Value,
+    pub(crate) status: Value,
 }
 
 /// All objects of a kind at one moment.
 #[derive(Debug)]
-pub struct Listing {
-    pub objects: Vec<Object>,
+pub(crate) struct Listing {
+    pub(crate) objects: Vec<Object>,
     collection: Request,
     resource_version: String,
 }
@@ -50,28 +49,28 @@ struct Page {
 }
 
 impl Object {
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         self.metadata.name.as_deref().unwrap_or_default()
     }
 
-    pub fn uid(&self) -> &str {
+    pub(crate) fn uid(&self) -> &str {
         self.metadata.uid.as_deref().unwrap_or_default()
     }
 
-    pub fn label(&self, key: &str) -> Option<&str> {
+    pub(crate) fn label(&self, key: &str) -> Option<&str> {
         self.metadata.labels.as_ref()?.get(key).map(String::as_str)
     }
 
-    pub fn annotation(&self, key: &str) -> Option<&str> {
+    pub(crate) fn annotation(&self, key: &str) -> Option<&str> {
         self.metadata.annotations.as_ref()?.get(key).map(String::as_str)
     }
 
-    pub fn finalizers(&self) -> &[String] {
+    pub(crate) fn finalizers(&self) -> &[String] {
         self.metadata.finalizers.as_deref().unwrap_or_default()
     }
 
     /// Whether the object is deleted, and only waits for its finalizers.
-    pub fn is_terminating(&self) -> bool {
+    pub(crate) fn is_terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
 }
@@ -86,7 +85,7 @@ impl KubernetesClient {
     }
 
     /// Returns `None` if the kind is not defined.
-    pub async fn list(&self, kind: CustomKind) -> Result<Option<Listing>, KubernetesError> {
+    pub(crate) async fn list(&self, kind: CustomKind) -> Result<Option<Listing>, KubernetesError> {
         for version in kind.versions {
             let collection = self.collection(&format!("{}/{version}", kind.group), kind);
             if let Some(listing) = if_found(self.list_pages(collection).await)? {
@@ -114,7 +113,7 @@ impl KubernetesClient {
     }
 
     /// Waits until the listing may be outdated: an object has changed, or the server has ended the watch.
-    pub async fn wait_for_change(&self, listing: &Listing) -> Result<(), KubernetesError> {
+    pub(crate) async fn wait_for_change(&self, listing: &Listing) -> Result<(), KubernetesError> {
         let params = WatchParams::default().timeout(WATCH_S).disable_bookmarks();
         let request = listing.collection.watch(&params, &listing.resource_version)?;
         self.send(request, WATCH_TIMEOUT).await?.chunk().await?;
@@ -122,7 +121,7 @@ impl KubernetesClient {
     }
 
     /// Replaces the finalizers of an object, and updates `object`.
-    pub async fn set_finalizers(
+    pub(crate) async fn set_finalizers(
         &self,
         kind: CustomKind,
         object: &mut Object,
@@ -137,7 +136,7 @@ impl KubernetesClient {
     }
 
     /// Merges fields into the status of an object, and updates `object`. Null removes a field.
-    pub async fn merge_status(
+    pub(crate) async fn merge_status(
         &self,
         kind: CustomKind,
         object: &mut Object,
@@ -152,7 +151,7 @@ impl KubernetesClient {
     }
 
     /// Whether Kubernetes is deleting all objects of a kind, because their namespace or their definition is deleted.
-    pub async fn is_deleting_all(&self, kind: CustomKind) -> Result<bool, KubernetesError> {
+    pub(crate) async fn is_deleting_all(&self, kind: CustomKind) -> Result<bool, KubernetesError> {
         let definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
         let definition = format!("{}.{}", kind.plural, kind.group);
         for (collection, name) in [

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 const DEPTH_MAX: usize = 32;
 
 /// Replaces values below [`DEPTH_MAX`] levels with null. Otherwise one such object would make a whole list unreadable.
-pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, serde_json::Error> {
+pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, serde_json::Error> {
     let mut text = serde_json::Deserializer::from_slice(bytes);
     let value = LevelsLeft(DEPTH_MAX).deserialize(&mut text)?;
     text.end()?;

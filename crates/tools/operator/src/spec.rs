@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 use strom_declarations::{ClusterState, Comparison, Declarations, Plan, PruneKind};
-use strom_kubernetes_client::Object;
+use strom_kafka_client::quotas::USER;
 use strom_security::Principal;
 
-use super::kind::ResourceKind;
-use super::status::{Failure, Reason};
-use super::task::user_names;
-use crate::kafka::quotas::USER;
+use crate::kind::ResourceKind;
+use crate::kubernetes::Object;
+use crate::status::{Failure, Reason};
+use crate::task::user_names;
 
 /// Reassignments set these configs while they run.
 const THROTTLES: [&str; 2] = [
@@ -69,37 +69,37 @@ struct SecretTemplate {
 
 /// A value in a Secret.
 #[derive(Debug, Deserialize, PartialEq, Eq)]
-pub(super) struct SecretKey {
-    pub(super) name: String,
-    pub(super) key: String,
+pub(crate) struct SecretKey {
+    pub(crate) name: String,
+    pub(crate) key: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct SecretMetadata {
-    pub(super) labels: BTreeMap<String, String>,
-    pub(super) annotations: BTreeMap<String, String>,
+pub(crate) struct SecretMetadata {
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) annotations: BTreeMap<String, String>,
 }
 
 /// The Secret of a user with a password.
 #[derive(Debug)]
-pub(super) struct SecretSpec {
+pub(crate) struct SecretSpec {
     /// Without a source, the password is generated.
-    pub(super) source: Option<SecretKey>,
-    pub(super) metadata: SecretMetadata,
+    pub(crate) source: Option<SecretKey>,
+    pub(crate) metadata: SecretMetadata,
 }
 
 /// What a `KafkaUser` declares.
 #[derive(Debug)]
-pub(super) struct DeclaredUser {
+pub(crate) struct DeclaredUser {
     /// The name in Kafka.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The login has no password yet.
-    pub(super) declarations: Declarations,
-    pub(super) secret: Option<SecretSpec>,
+    pub(crate) declarations: Declarations,
+    pub(crate) secret: Option<SecretSpec>,
 }
 
-pub(super) fn topic(resource: &Object) -> Result<Declarations, Failure> {
+pub(crate) fn topic(resource: &Object) -> Result<Declarations, Failure> {
     if resource
         .spec
         .get("topicName")
@@ -110,7 +110,7 @@ pub(super) fn topic(resource: &Object) -> Result<Declarations, Failure> {
     declarations(ResourceKind::Topics, resource)
 }
 
-pub(super) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
+pub(crate) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
     if resource
         .spec
         .pointer("/authentication/type")
@@ -169,7 +169,7 @@ fn declarations(kind: ResourceKind, resource: &Object) -> Result<Declarations, F
 }
 
 /// The changes after which the topic `name` has exactly what is declared. Without a declaration, it is deleted.
-pub(super) fn topic_plan(name: &str, declared: &Declarations, cluster: &ClusterState) -> Plan {
+pub(crate) fn topic_plan(name: &str, declared: &Declarations, cluster: &ClusterState) -> Plan {
     let mut current = ClusterState::default();
     if let Some(mut topic) = cluster.topics.get(name).cloned() {
         topic
@@ -187,7 +187,7 @@ pub(super) fn topic_plan(name: &str, declared: &Declarations, cluster: &ClusterS
 }
 
 /// The changes after which the user of the resource `name` has exactly what is declared, under both of its names.
-pub(super) fn user_plan(
+pub(crate) fn user_plan(
     name: &str,
     declared: &Declarations,
     cluster: &ClusterState,

@@ -4,12 +4,12 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use strom_kubernetes_client::{Listing, Object};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::reconcile::Reconciler;
-use super::status::Reason;
-use super::task::Task;
+use crate::kubernetes::{Listing, Object};
+use crate::reconcile::Reconciler;
+use crate::status::Reason;
+use crate::task::Task;
 
 /// Number of resources that are reconciled at the same time.
 const RESOURCES_AT_ONCE: usize = 8;
@@ -33,7 +33,7 @@ struct Attempt {
 type Attempts = HashMap<String, Attempt>;
 
 /// Never returns. Errors are logged and retried.
-pub(super) async fn run(reconciler: Reconciler<'_, '_>, resync_interval: Duration) {
+pub(crate) async fn run(reconciler: Reconciler<'_>, resync_interval: Duration) {
     let (kubernetes, kind) = (reconciler.kubernetes, reconciler.kind.in_kubernetes());
     let subject = format!("resources in namespace {}", kubernetes.namespace());
     reconciler.log(
@@ -85,7 +85,7 @@ pub(super) async fn run(reconciler: Reconciler<'_, '_>, resync_interval: Duratio
 }
 
 /// Reconciles the resources that have changed since their last attempt, or have none.
-async fn reconcile_due(reconciler: &Reconciler<'_, '_>, listing: &mut Listing, attempts: &mut Attempts) {
+async fn reconcile_due(reconciler: &Reconciler<'_>, listing: &mut Listing, attempts: &mut Attempts) {
     let tasks = reconciler.policy.tasks(reconciler.kind, &listing.objects);
     let mut earlier = std::mem::take(attempts);
     let mut due: Vec<(&mut Object, &Task)> = Vec::new();

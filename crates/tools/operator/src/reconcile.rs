@@ -4,38 +4,38 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use strom_declarations::{ClusterState, Declarations, ExportedKind, Plan};
-use strom_kubernetes_client::{KubernetesClient, KubernetesError, Object, Secret};
-use strom_types::kafka_uuid;
+use strom_kafka_client::mirror_status::state_of;
+use strom_kafka_client::mirrors::CopyState;
+use strom_kafka_client::passwords::generate_password;
+use strom_kafka_client::{Client, KafkaError};
+use strom_types::datetime::rfc3339;
+use strom_types::{WallMs, kafka_uuid};
 
-use super::kind::ResourceKind;
-use super::secret;
-use super::spec::{self, SecretSpec};
-use super::status::{Failure, Outcome, Reason};
-use super::task::{Policy, Task};
-use crate::datetime::{Timestamp, rfc3339};
-use crate::kafka::mirror_status::state_of;
-use crate::kafka::mirrors::CopyState;
-use crate::kafka::passwords::generate_password;
-use crate::kafka::{Client, KafkaError};
-use crate::output::Output;
+use crate::kind::ResourceKind;
+use crate::kubernetes::{KubernetesClient, KubernetesError, Object, Secret};
+use crate::secret;
+use crate::spec::{self, SecretSpec};
+use crate::status::{Failure, Outcome, Reason};
+use crate::task::{Policy, Task};
 
 /// Without Strimzi's operator, nothing else would remove this finalizer.
 const STRIMZI_FINALIZER: &str = "strimzi.io/topic-operator";
 
 /// Applies the resources of one kind.
-pub(super) struct Reconciler<'a, 'o> {
-    pub(super) kind: ResourceKind,
-    pub(super) policy: &'a Policy,
-    pub(super) kubernetes: &'a KubernetesClient,
-    pub(super) kafka: Client,
+pub(crate) struct Reconciler<'a> {
+    pub(crate) kind: ResourceKind,
+    pub(crate) policy: &'a Policy,
+    pub(crate) kubernetes: &'a KubernetesClient,
+    pub(crate) kafka: Client,
     /// The passwords that were set, by user. The cluster does not return them.
-    pub(super) passwords: RefCell<HashMap<String, String>>,
-    pub(super) output: &'a RefCell<&'o mut Output>,
+    pub(crate) passwords: RefCell<HashMap<String, String>>,
+    pub(crate) clock: fn() -> WallMs,
+    pub(crate) log_line: &'a dyn Fn(&str),
 }
 
 /// What the cluster has, fetched once for many tasks.
 #[derive(Debug, Default)]
-pub(super) struct ClusterSnapshot {
+pub(crate) struct ClusterSnapshot {
     state: ClusterState,
     /// The mirror of each topic that is not promoted yet.
     mirrors: BTreeMap<String, String>,
@@ -52,16 +52,18 @@ impl ClusterSnapshot {
     }
 }
 
-impl Reconciler<'_, '_> {
-    pub(super) fn log(&self, subject: &str, text: &str) {
-        let (now, kind) = (rfc3339(Timestamp::now().0), self.kind.name());
-        self.output
-            .borrow_mut()
-            .note(&format!("{now} {kind} {subject}: {text}"));
+impl Reconciler<'_> {
+    fn now(&self) -> String {
+        rfc3339((self.clock)().0)
+    }
+
+    pub(crate) fn log(&self, subject: &str, text: &str) {
+        let (now, kind) = (self.now(), self.kind.name());
+        (self.log_line)(&format!("{now} {kind} {subject}: {text}"));
     }
 
     /// Fetches what the tasks for these topics or users need.
-    pub(super) async fn snapshot(&self, names: &BTreeSet<&str>) -> Result<ClusterSnapshot, KafkaError> {
+    pub(crate) async fn snapshot(&self, names: &BTreeSet<&str>) -> Result<ClusterSnapshot, KafkaError> {
         let mut snapshot = ClusterSnapshot::default();
         match self.kind {
             _ if names.is_empty() => {}
@@ -91,7 +93,7 @@ impl Reconciler<'_, '_> {
     }
 
     /// Carries out the task and reports the result. Updates `resource`. Returns whether to try again soon.
-    pub(super) async fn reconcile(
+    pub(crate) async fn reconcile(
         &self,
         resource: &mut Object,
         task: &Task,
@@ -107,7 +109,7 @@ impl Reconciler<'_, '_> {
             }
             Err(failure) => Outcome::Failed(failure),
         };
-        if let Some(status) = outcome.status_change(resource, &rfc3339(Timestamp::now().0)) {
+        if let Some(status) = outcome.status_change(resource, &self.now()) {
             match self
                 .kubernetes
                 .merge_status(self.kind.in_kubernetes(), resource, &status)

@@ -2,16 +2,16 @@
 
 use serde_json::{Value, json};
 use strom_declarations::{Change, ClusterState, Declarations, Plan, TopicState};
-use strom_kubernetes_client::{ByteString, Object, Secret};
+use strom_kafka_client::users::Credential;
 use strom_security::Principal;
 use strom_security::acl::{AclBinding, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use strom_security::scram::ScramMechanism;
 
-use super::kind::ResourceKind::{self, Topics, Users};
-use super::status::{Failure, Outcome, Reason};
-use super::task::{Policy, Task};
-use super::{kubernetes_name, secret, spec};
-use crate::kafka::users::Credential;
+use crate::kind::ResourceKind::{self, Topics, Users};
+use crate::kubernetes::{ByteString, Object, Secret};
+use crate::status::{Failure, Outcome, Reason};
+use crate::task::{Policy, Task};
+use crate::{secret, spec};
 
 fn policy() -> Policy {
     Policy {
@@ -362,12 +362,4 @@ fn the_status_changes_only_with_the_outcome_or_the_generation() {
         failed.status_change(&user, "friday").unwrap()["conditions"][0],
         json!({"type": "Ready", "status": "False", "lastTransitionTime": "friday", "reason": "KafkaError", "message": "no"})
     );
-}
-
-#[test]
-fn names_are_those_that_kubernetes_accepts() {
-    assert!(kubernetes_name("my-cluster.1").is_ok());
-    for bad in ["", "-a", "a/b", "a b", &"a".repeat(64)] {
-        assert!(kubernetes_name(bad).is_err(), "{bad}");
-    }
 }

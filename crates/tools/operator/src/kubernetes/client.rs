@@ -11,8 +11,8 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, Response};
 use serde::de::DeserializeOwned;
 
-use crate::error::KubernetesError;
-use crate::json;
+use super::error::KubernetesError;
+use super::json;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Enough for a page of a list whose objects all have the largest size that etcd stores.
@@ -22,18 +22,18 @@ const NAME: &str = "strom";
 
 /// A client for one namespace.
 #[derive(Debug)]
-pub struct KubernetesClient {
+pub(crate) struct KubernetesClient {
     http: Client,
     /// `https://HOST:PORT`
     server: String,
     token_file: PathBuf,
-    pub(crate) namespace: String,
+    pub(super) namespace: String,
 }
 
 impl KubernetesClient {
     /// `service_account` is a folder with `token` and `ca.crt`, as Kubernetes mounts it into pods. The default
     /// namespace is the one in its file `namespace`.
-    pub fn new(
+    pub(crate) fn new(
         host: &str,
         port: u16,
         service_account: &Path,
@@ -61,12 +61,12 @@ impl KubernetesClient {
         })
     }
 
-    pub fn namespace(&self) -> &str {
+    pub(crate) fn namespace(&self) -> &str {
         &self.namespace
     }
 
     /// Returns the body of the response.
-    pub(crate) async fn call<T: DeserializeOwned>(
+    pub(super) async fn call<T: DeserializeOwned>(
         &self,
         request: http::Request<Vec<u8>>,
     ) -> Result<T, KubernetesError> {
@@ -75,7 +75,7 @@ impl KubernetesClient {
     }
 
     /// Returns the response if it is a success. `timeout` also applies to its body.
-    pub(crate) async fn send(
+    pub(super) async fn send(
         &self,
         request: http::Request<Vec<u8>>,
         timeout: Duration,
@@ -107,7 +107,7 @@ impl KubernetesClient {
 }
 
 /// The parameters of all patches. Other definitions of a resource may lack some fields of the status.
-pub(crate) fn patch_params() -> PatchParams {
+pub(super) fn patch_params() -> PatchParams {
     PatchParams::default().validation_ignore()
 }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use strom_declarations::USER;
-use strom_kubernetes_client::{ByteString, Object, OwnerReference, Secret};
 
-use super::kind::CLUSTER_LABEL;
-use super::spec::{SecretKey, SecretSpec};
-use super::status::{Failure, Reason};
+use crate::kind::CLUSTER_LABEL;
+use crate::kubernetes::{ByteString, Object, OwnerReference, Secret};
+use crate::spec::{SecretKey, SecretSpec};
+use crate::status::{Failure, Reason};
 
 const PASSWORD: &str = "password";
 const JAAS_CONFIG: &str = "sasl.jaas.config";
@@ -20,12 +20,12 @@ fn text<'a>(secret: Option<&'a Secret>, key: &str) -> Option<&'a str> {
 }
 
 /// The password in the Secret of the user.
-pub(super) fn stored_password(secret: Option<&Secret>) -> Option<String> {
+pub(crate) fn stored_password(secret: Option<&Secret>) -> Option<String> {
     text(secret, PASSWORD).map(str::to_owned)
 }
 
 /// The password in the Secret that `valueFrom` names.
-pub(super) fn given_password(source: &SecretKey, secret: Option<&Secret>) -> Result<String, Failure> {
+pub(crate) fn given_password(source: &SecretKey, secret: Option<&Secret>) -> Result<String, Failure> {
     let SecretKey { name, key } = source;
     text(secret, key).map(str::to_owned).ok_or_else(|| {
         Reason::PasswordMissing.because(match secret {
@@ -37,7 +37,7 @@ pub(super) fn given_password(source: &SecretKey, secret: Option<&Secret>) -> Res
 
 /// The Secret as it should be. A Secret that somebody else has created gets additional keys, but it keeps its password
 /// and is not deleted with the user.
-pub(super) fn with_password(
+pub(crate) fn with_password(
     user: &Object,
     spec: &SecretSpec,
     existing: Option<&Secret>,
@@ -80,7 +80,7 @@ pub(super) fn with_password(
 }
 
 /// The Secret without the reference that makes Kubernetes delete it with the user. `None` if it has no such reference.
-pub(super) fn detached(user: &Object, mut secret: Secret) -> Option<Secret> {
+pub(crate) fn detached(user: &Object, mut secret: Secret) -> Option<Secret> {
     let owners = secret.metadata.owner_references.as_mut()?;
     owners.remove(owners.iter().position(|owner| owner.uid == user.uid())?);
     Some(secret)

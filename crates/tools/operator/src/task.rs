@@ -3,26 +3,28 @@
 use std::collections::HashMap;
 
 use serde_json::Value;
-use strom_kubernetes_client::Object;
 
-use super::kind::{CLUSTER_LABEL, ResourceKind};
-use super::status::{Failure, Reason};
+use crate::kind::{CLUSTER_LABEL, ResourceKind};
+use crate::kubernetes::Object;
+use crate::status::{Failure, Reason};
 
 const MANAGED: &str = "strimzi.io/managed";
 const PAUSED: &str = "strimzi.io/pause-reconciliation";
 
 /// Which resources the operator applies, and what it must not change.
 #[derive(Debug)]
-pub(super) struct Policy {
-    /// The value of [`CLUSTER_LABEL`].
-    pub(super) cluster: String,
-    pub(super) deletes_topics: bool,
-    pub(super) reserved_users: Vec<String>,
+pub struct Policy {
+    /// The value of the label `strimzi.io/cluster`.
+    pub cluster: String,
+    /// Whether a topic is deleted with its resource.
+    pub deletes_topics: bool,
+    /// Users that no resource may change.
+    pub reserved_users: Vec<String>,
 }
 
 /// What a resource needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Task {
+pub(crate) enum Task {
     /// Change the topic or user with this name to match the spec.
     Apply(String),
     /// The resource is deleted. Delete the topic or user with this name, too.
@@ -37,27 +39,27 @@ pub(super) enum Task {
 }
 
 /// The names of a `KafkaUser` in Kafka: without and with a certificate.
-pub(super) fn user_names(name: &str) -> [String; 2] {
+pub(crate) fn user_names(name: &str) -> [String; 2] {
     [name.to_owned(), format!("CN={name}")]
 }
 
 impl Policy {
     /// Contains the cluster, because the operators of several clusters can share a namespace.
-    pub(super) fn finalizer(&self) -> String {
+    pub(crate) fn finalizer(&self) -> String {
         format!("operator.strom/{}", self.cluster)
     }
 
     /// Whether a topic or user is deleted with its resource. Only then does the resource need the finalizer.
-    pub(super) fn deletes(&self, kind: ResourceKind) -> bool {
+    pub(crate) fn deletes(&self, kind: ResourceKind) -> bool {
         kind == ResourceKind::Users || self.deletes_topics
     }
 
-    pub(super) fn selects(&self, resource: &Object) -> bool {
+    pub(crate) fn selects(&self, resource: &Object) -> bool {
         resource.label(CLUSTER_LABEL) == Some(self.cluster.as_str())
     }
 
     /// The tasks of all resources of a kind, in the same order.
-    pub(super) fn tasks(&self, kind: ResourceKind, resources: &[Object]) -> Vec<Task> {
+    pub(crate) fn tasks(&self, kind: ResourceKind, resources: &[Object]) -> Vec<Task> {
         let owners = match kind {
             ResourceKind::Topics => self.topic_owners(resources),
             ResourceKind::Users => HashMap::new(),

@@ -5,14 +5,15 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::{Value, json};
 use strom_declarations::Error;
-use strom_kubernetes_client::{KubernetesError, Object};
+
+use crate::kubernetes::{KubernetesError, Object};
 
 /// Messages can quote the resource, which must not become too large to store.
 const MESSAGE_CHARS_MAX: usize = 2_000;
 
 /// The `reason` of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(super) enum Reason {
+pub(crate) enum Reason {
     InvalidResource,
     NotSupported,
     ResourceConflict,
@@ -26,14 +27,14 @@ pub(super) enum Reason {
 
 /// Why a resource is not ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Failure {
-    pub(super) reason: Reason,
-    pub(super) message: String,
+pub(crate) struct Failure {
+    pub(crate) reason: Reason,
+    pub(crate) message: String,
 }
 
 /// What the status of a resource reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     Topic { name: String, id: String },
     User { name: String, secret: Option<String> },
     Paused,
@@ -42,7 +43,7 @@ pub(super) enum Outcome {
 }
 
 impl Reason {
-    pub(super) fn because(self, message: impl fmt::Display) -> Failure {
+    pub(crate) fn because(self, message: impl fmt::Display) -> Failure {
         Failure {
             reason: self,
             message: message.to_string().chars().take(MESSAGE_CHARS_MAX).collect(),
@@ -50,7 +51,7 @@ impl Reason {
     }
 
     /// Fails if there are errors.
-    pub(super) fn unless_empty(self, errors: &[Error]) -> Result<(), Failure> {
+    pub(crate) fn unless_empty(self, errors: &[Error]) -> Result<(), Failure> {
         let messages: Vec<String> = errors.iter().map(Error::to_string).collect();
         match messages.is_empty() {
             true => Ok(()),
@@ -59,7 +60,7 @@ impl Reason {
     }
 
     /// Whether the cause can disappear without a change of the resources.
-    pub(super) fn is_retriable(self) -> bool {
+    pub(crate) fn is_retriable(self) -> bool {
         !matches!(self, Self::InvalidResource | Self::NotSupported)
     }
 }
@@ -83,7 +84,7 @@ impl fmt::Display for Outcome {
 
 impl Outcome {
     /// The fields to merge into the status, or `None` if it has them already.
-    pub(super) fn status_change(&self, resource: &Object, now: &str) -> Option<Value> {
+    pub(crate) fn status_change(&self, resource: &Object, now: &str) -> Option<Value> {
         let condition = |kind: &str, status: &str| {
             let since = transition_time(resource, kind, status).unwrap_or(now);
             let mut condition = json!({"type": kind, "status": status, "lastTransitionTime": since});

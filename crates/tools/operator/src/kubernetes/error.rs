@@ -4,7 +4,7 @@ use thiserror::Error;
 
 /// Why a request to Kubernetes failed.
 #[derive(Debug, Error)]
-pub enum KubernetesError {
+pub(crate) enum KubernetesError {
     #[error("cannot use the service account: {0}")]
     ServiceAccount(String),
     #[error("invalid request to Kubernetes: {0}")]
@@ -33,7 +33,7 @@ impl From<reqwest::Error> for KubernetesError {
 }
 
 /// Turns [`KubernetesError::NotFound`] into `None`.
-pub(crate) fn if_found<T>(result: Result<T, KubernetesError>) -> Result<Option<T>, KubernetesError> {
+pub(super) fn if_found<T>(result: Result<T, KubernetesError>) -> Result<Option<T>, KubernetesError> {
     match result {
         Err(KubernetesError::NotFound) => Ok(None),
         other => other.map(Some),

@@ -1,31 +1,14 @@
 //! `strom operator`: applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace continuously.
-//!
-//! `watch` lists the resources of a kind whenever one changes. `task` decides what each one needs, `spec` translates it
-//! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. These four do no I/O.
-//! `reconcile` carries the tasks out.
-
-mod kind;
-mod reconcile;
-mod secret;
-mod spec;
-mod status;
-mod task;
-mod watch;
-
-#[cfg(test)]
-mod tests;
 
 use std::cell::RefCell;
 use std::path::PathBuf;
 
-use clap::Args;
-use futures::future::join_all;
-use strom_kubernetes_client::KubernetesClient;
+use clap::{Args, ValueEnum};
+use strom_operator::{Config, Policy, ResourceKind};
+use strom_types::WallMs;
 
-use self::kind::ResourceKind;
-use self::reconcile::Reconciler;
-use self::task::Policy;
 use crate::args::{ConnectionArgs, TimeSpan};
+use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::output::Output;
@@ -52,7 +35,7 @@ pub struct OperatorArgs {
     namespace: Option<String>,
     /// Kind of resources to apply [default: both]
     #[arg(long, value_enum, value_name = "KIND")]
-    only: Option<ResourceKind>,
+    only: Option<KindChoice>,
     /// Delete a topic and its records when its KafkaTopic is deleted
     #[arg(long)]
     delete_topics: bool,
@@ -90,6 +73,24 @@ pub struct OperatorArgs {
     connect: ConnectionArgs,
 }
 
+/// A value of `--only`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum KindChoice {
+    /// KafkaTopic resources
+    Topics,
+    /// KafkaUser resources
+    Users,
+}
+
+impl KindChoice {
+    fn kind(self) -> ResourceKind {
+        match self {
+            Self::Topics => ResourceKind::Topics,
+            Self::Users => ResourceKind::Users,
+        }
+    }
+}
+
 /// Accepts the values of labels, which include all names of namespaces.
 fn kubernetes_name(text: &str) -> Result<String, &'static str> {
     let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
@@ -105,14 +106,6 @@ fn kubernetes_name(text: &str) -> Result<String, &'static str> {
 pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), Error> {
     args.connect.apply(output);
     let mut interrupts = Interrupts::listen()?;
-    let (host, port) = (&args.kubernetes_host, args.kubernetes_port);
-    let kubernetes =
-        KubernetesClient::new(host, port, &args.service_account, args.namespace).map_err(|error| {
-            Error::failed(
-                error.to_string(),
-                "run this command in a pod, or set --service-account",
-            )
-        })?;
     let mut reserved_users = args.reserved_users;
     reserved_users.extend(
         args.connect
@@ -120,31 +113,43 @@ pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), E
             .credentials()
             .map(|(user, _)| user.to_owned()),
     );
-    let policy = Policy {
-        cluster: args.cluster,
-        deletes_topics: args.delete_topics,
-        reserved_users,
+    let config = Config {
+        kubernetes_host: args.kubernetes_host,
+        kubernetes_port: args.kubernetes_port,
+        service_account: args.service_account,
+        namespace: args.namespace,
+        only: args.only.map(KindChoice::kind),
+        policy: Policy {
+            cluster: args.cluster,
+            deletes_topics: args.delete_topics,
+            reserved_users,
+        },
+        resync_interval: args.resync_interval.0,
     };
     let output = RefCell::new(output);
-    // Each kind has its own loop and connections, so that one does not delay the other.
-    let kinds = [ResourceKind::Topics, ResourceKind::Users].into_iter();
-    let loops = kinds
-        .filter(|kind| args.only.is_none_or(|only| only == *kind))
-        .map(|kind| {
-            let reconciler = Reconciler {
-                kind,
-                policy: &policy,
-                kubernetes: &kubernetes,
-                kafka: args.connect.client(),
-                passwords: RefCell::default(),
-                output: &output,
-            };
-            Box::pin(watch::run(reconciler, args.resync_interval.0))
-        });
-    // Every step can be repeated, so stopping in the middle is safe.
+    let operator = strom_operator::run(
+        config,
+        || args.connect.client(),
+        || WallMs(Timestamp::now().0),
+        |line| output.borrow_mut().note(line),
+    );
     tokio::select! {
-        _ = join_all(loops) => {}
-        () = interrupts.recv() => {}
+        result = operator => result.map_err(|error| {
+            Error::failed(error.to_string(), "run this command in a pod, or set --service-account")
+        }),
+        () = interrupts.recv() => Ok(()),
     }
-    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_those_that_kubernetes_accepts() {
+        assert!(kubernetes_name("my-cluster.1").is_ok());
+        for bad in ["", "-a", "a/b", "a b", &"a".repeat(64)] {
+            assert!(kubernetes_name(bad).is_err(), "{bad}");
+        }
+    }
 }

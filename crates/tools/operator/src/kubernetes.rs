@@ -12,9 +12,10 @@ mod json;
 mod objects;
 mod secrets;
 
-pub use client::KubernetesClient;
-pub use error::KubernetesError;
-pub use k8s_openapi::ByteString;
-pub use k8s_openapi::api::core::v1::Secret;
-pub use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-pub use objects::{CustomKind, Listing, Object};
+pub(crate) use k8s_openapi::ByteString;
+pub(crate) use k8s_openapi::api::core::v1::Secret;
+pub(crate) use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+
+pub(crate) use self::client::KubernetesClient;
+pub(crate) use self::error::KubernetesError;
+pub(crate) use self::objects::{CustomKind, Listing, Object};

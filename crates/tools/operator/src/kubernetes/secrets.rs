@@ -6,20 +6,20 @@ use kube::core::params::{GetParams, PostParams};
 use kube::core::request::Error::SerializeBody;
 use serde::de::IgnoredAny;
 
-use crate::client::KubernetesClient;
-use crate::error::{KubernetesError, if_found};
+use super::client::KubernetesClient;
+use super::error::{KubernetesError, if_found};
 
 impl KubernetesClient {
     fn secrets(&self) -> Request {
         Request::new(format!("/api/v1/namespaces/{}/secrets", self.namespace))
     }
 
-    pub async fn secret(&self, name: &str) -> Result<Option<Secret>, KubernetesError> {
+    pub(crate) async fn secret(&self, name: &str) -> Result<Option<Secret>, KubernetesError> {
         if_found(self.call(self.secrets().get(name, &GetParams::default())?).await)
     }
 
     /// Replaces a Secret that was read before, or creates a new one.
-    pub async fn write_secret(&self, secret: &Secret) -> Result<(), KubernetesError> {
+    pub(crate) async fn write_secret(&self, secret: &Secret) -> Result<(), KubernetesError> {
         let (params, body) = (
             PostParams::default(),
             serde_json::to_vec(secret).map_err(SerializeBody)?,

@@ -1,0 +1,88 @@
+//! Applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace to a Kafka cluster continuously.
+//!
+//! `watch` lists the resources of a kind whenever one changes. `task` decides what each one needs, `spec` translates it
+//! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. These four do no I/O.
+//! `reconcile` carries the tasks out, and `kubernetes` calls the API server.
+//!
+//! The resources are listed after each change instead of being cached, so that a topic is never deleted because of an
+//! outdated view. `tests/deploy/operator/run` tests the operator with a real API server.
+
+mod kind;
+mod kubernetes;
+mod reconcile;
+mod secret;
+mod spec;
+mod status;
+mod task;
+mod watch;
+
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures::future::join_all;
+use strom_kafka_client::Client;
+use strom_types::WallMs;
+
+pub use kind::ResourceKind;
+pub use task::Policy;
+
+use kubernetes::{KubernetesClient, KubernetesError};
+use reconcile::Reconciler;
+
+/// Where the operator finds its resources, and which of them it applies.
+#[derive(Debug)]
+pub struct Config {
+    pub kubernetes_host: String,
+    pub kubernetes_port: u16,
+    /// The directory with the files `token`, `ca.crt` and `namespace`.
+    pub service_account: PathBuf,
+    /// `None` selects the namespace of the service account.
+    pub namespace: Option<String>,
+    /// `None` selects both kinds.
+    pub only: Option<ResourceKind>,
+    pub policy: Policy,
+    /// Time between two comparisons of all resources with the cluster.
+    pub resync_interval: Duration,
+}
+
+/// The operator cannot start, usually because it cannot read its service account.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct Error(KubernetesError);
+
+/// Runs the operator until the future is dropped. That is safe at any time, because every step can be repeated.
+///
+/// `connect` creates a client of the cluster. `log_line` receives each change and each error, with the time in front.
+/// The future is not `Send`.
+pub async fn run(
+    config: Config,
+    connect: impl Fn() -> Client,
+    clock: fn() -> WallMs,
+    log_line: impl Fn(&str),
+) -> Result<(), Error> {
+    let (host, port) = (&config.kubernetes_host, config.kubernetes_port);
+    let kubernetes =
+        KubernetesClient::new(host, port, &config.service_account, config.namespace).map_err(Error)?;
+    // Each kind has its own loop and connections, so that one does not delay the other.
+    let kinds = [ResourceKind::Topics, ResourceKind::Users].into_iter();
+    let loops = kinds
+        .filter(|kind| config.only.is_none_or(|only| only == *kind))
+        .map(|kind| {
+            let reconciler = Reconciler {
+                kind,
+                policy: &config.policy,
+                kubernetes: &kubernetes,
+                kafka: connect(),
+                passwords: RefCell::default(),
+                clock,
+                log_line: &log_line,
+            };
+            Box::pin(watch::run(reconciler, config.resync_interval))
+        });
+    join_all(loops).await;
+    Ok(())
+}
