@@ -3,8 +3,8 @@
 use std::fs;
 use std::sync::Arc;
 
-use rustls::ClientConfig;
 use rustls::crypto::CryptoProvider;
+use rustls::{ClientConfig, RootCertStore};
 
 use crate::keystore::{KeyChain, authorities, key_chain};
 use crate::{ServerCheck, Trust, identity};
@@ -33,6 +33,16 @@ pub fn client_config<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<Client
             config.with_client_cert_resolver(identity)
         }
     })
+}
+
+/// A configuration that trusts no server. reqwest needs one, even if all URLs use plain HTTP.
+pub fn without_authorities() -> Result<ClientConfig, String> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| error.to_string())?;
+    Ok(builder
+        .with_root_certificates(RootCertStore::empty())
+        .with_no_client_auth())
 }
 
 /// The truststore of Kafka's or librdkafka's key, or else the authorities that this machine trusts.

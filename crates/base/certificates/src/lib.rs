@@ -17,7 +17,7 @@ mod trust;
 mod unsupported;
 
 pub use client_check::{ClientAuth, ClientCheck};
-pub use client_config::client_config;
+pub use client_config::{client_config, without_authorities};
 pub use identity::identity;
 pub use keystore::{KeyChain, authorities, key_chain};
 pub use path::Refusal;

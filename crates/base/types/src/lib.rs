@@ -1,6 +1,7 @@
 //! Ids, epochs, offsets, time and error codes that several crates share. There is no I/O here.
 
 mod append_queue;
+mod causes;
 mod coordinator;
 pub mod datetime;
 mod epochs;
@@ -15,6 +16,7 @@ mod time;
 mod topic_name;
 
 pub use append_queue::AppendQueue;
+pub use causes::root_cause;
 pub use coordinator::{
     AppendToken, GROUP_MEMBER_BYTES_MAX, GROUP_METADATA_TOPIC, RequestId, TRANSACTION_STATE_TOPIC,
     client_error, coordinator_partition, is_internal_topic, java_hash,

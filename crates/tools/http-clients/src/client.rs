@@ -1,6 +1,5 @@
 //! Sends requests to the servers of one service, with deadlines and limits.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Client, Response};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strom_types::root_cause;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -141,12 +141,7 @@ fn failure(server: &str, error: &reqwest::Error) -> RestError {
     if !error.is_connect() && !error.is_builder() {
         return RestError::NoResponse;
     }
-    // Only the last cause says what has happened.
-    let mut cause: &dyn Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    RestError::Unreachable(format!("{server}: {cause}"))
+    RestError::Unreachable(format!("{server}: {}", root_cause(error)))
 }
 
 async fn read(mut response: Response, bytes_max: usize) -> Result<Bytes, RestError> {

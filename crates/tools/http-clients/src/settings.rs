@@ -1,13 +1,12 @@
 //! Addresses and credentials of a service, in the properties that Confluent's clients use.
 
-use std::sync::Arc;
-
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
 use reqwest::Client;
 use reqwest::redirect::Policy;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
+use strom_certificates::without_authorities;
 use strom_kafka_client::Properties;
 
 use crate::client::RestClient;
@@ -59,16 +58,6 @@ impl RestClient {
         }
         Ok(Some(RestClient::new(http, servers, authorization)))
     }
-}
-
-/// reqwest needs a TLS configuration, even if all URLs use plain HTTP.
-fn without_authorities() -> Result<ClientConfig, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|error| error.to_string())?;
-    Ok(builder
-        .with_root_certificates(RootCertStore::empty())
-        .with_no_client_auth())
 }
 
 /// Returns the URL without a trailing slash, and the name and password that it contains.

@@ -1,6 +1,5 @@
 //! HTTP requests to the identity provider.
 
-use std::error::Error;
 use std::time::Duration;
 
 use http::StatusCode;
@@ -8,6 +7,7 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder};
 use rustls::ClientConfig;
+use strom_types::root_cause;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -74,9 +74,5 @@ fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return format!("no response within {TIMEOUT:?}");
     }
-    let mut cause: &dyn Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
+    root_cause(error).to_string()
 }

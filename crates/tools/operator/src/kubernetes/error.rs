@@ -1,5 +1,6 @@
 //! Errors of requests to the API server.
 
+use strom_types::root_cause;
 use thiserror::Error;
 
 /// Why a request to Kubernetes failed.
@@ -26,9 +27,7 @@ pub(crate) enum KubernetesError {
 impl From<reqwest::Error> for KubernetesError {
     /// Keeps the innermost cause, which says what went wrong.
     fn from(error: reqwest::Error) -> Self {
-        let outermost: &(dyn std::error::Error + 'static) = &error;
-        let causes = std::iter::successors(Some(outermost), |&error| error.source());
-        Self::Unreachable(causes.last().unwrap_or(outermost).to_string())
+        Self::Unreachable(root_cause(&error).to_string())
     }
 }
 
