@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use strom_types::datetime::parse;
-pub(crate) use strom_types::datetime::{http_date, rfc3339};
+pub(crate) use strom_types::datetime::rfc3339;
 use thiserror::Error;
 
 use crate::kafka::units::milliseconds;

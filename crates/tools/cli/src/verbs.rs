@@ -1,7 +1,6 @@
 //! The administration commands, with a file or folder for each top-level command.
 
 pub(crate) mod acl;
-mod admin_http;
 mod admin_servers;
 pub(crate) mod api_versions;
 pub(crate) mod apply;

@@ -3,23 +3,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
-use http::header::{AUTHORIZATION, HOST};
-use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
+use strom_http_clients::Limits;
+use strom_http_clients::admin::{self, AdminError};
 use strom_kafka_client::Address;
 use strom_runtime::admin::{GatewayReports, Report};
-use tokio::net::{TcpStream, lookup_host};
-use tokio::time::timeout;
+use tokio::net::lookup_host;
 
 use crate::error::{ApiError, ErrorKind};
 
-const TIMEOUT: Duration = Duration::from_secs(5);
-const REPORT_BYTES_MAX: usize = 32 << 20;
+const LIMITS: Limits = Limits {
+    time: Duration::from_secs(5),
+    bytes: 32 << 20,
+};
 
 /// Where the console finds the reports of the gateways.
 #[derive(Clone, Default)]
@@ -122,9 +119,8 @@ impl Gateways {
         for is_ipv4 in [true, false] {
             let of_family = resolved.iter().filter(|address| address.is_ipv4() == is_ipv4);
             let requests = of_family.map(|address| async {
-                let reply = timeout(TIMEOUT, get(*address, kind.path(), self.token.as_deref())).await;
-                let body = reply.map_err(|_| "no reply in time".to_owned())??;
-                let report = serde_json::from_slice(&body).map_err(|error| format!("invalid reply: {error}"));
+                let body = get(*address, kind.path(), self.token.as_deref()).await?;
+                let report = serde_json::from_str(&body).map_err(|error| format!("invalid reply: {error}"));
                 report.map(|report| (Some(*address), report))
             });
             let mut found = Vec::new();
@@ -142,30 +138,17 @@ impl Gateways {
     }
 }
 
-async fn get(server: SocketAddr, path: &str, token: Option<&str>) -> Result<Bytes, String> {
-    let text = |error: &dyn std::error::Error| error.to_string();
-    let mut request = Request::get(path).header(HOST, server.to_string());
-    if let Some(token) = token {
-        request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+async fn get(server: SocketAddr, path: &str, token: Option<&str>) -> Result<String, String> {
+    let reply = admin::get(&server.to_string(), path, token, LIMITS).await;
+    let reply = reply.map_err(|error| match error {
+        AdminError::Timeout(_) => "no reply in time".to_owned(),
+        other => other.to_string(),
+    })?;
+    match reply.status {
+        200 if reply.is_truncated => Err("length limit exceeded".to_owned()),
+        200 => Ok(reply.body),
+        401 => Err("it requires its strom.admin.token".to_owned()),
+        404 => Err("it is not a gateway, or runs an older version".to_owned()),
+        status => Err(format!("it replied with status {status} {}", reply.reason)),
     }
-    let request = request
-        .body(Empty::<Bytes>::new())
-        .map_err(|error| text(&error))?;
-    let socket = TcpStream::connect(server).await.map_err(|error| text(&error))?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(socket))
-        .await
-        .map_err(|error| text(&error))?;
-    // This task ends when `sender` is dropped or the connection fails. `send_request` reports the error.
-    tokio::spawn(async move { connection.await.ok() });
-    let response = sender.send_request(request).await.map_err(|error| text(&error))?;
-    match response.status() {
-        StatusCode::OK => {}
-        StatusCode::UNAUTHORIZED => return Err("it requires its strom.admin.token".to_owned()),
-        StatusCode::NOT_FOUND => return Err("it is not a gateway, or runs an older version".to_owned()),
-        status => return Err(format!("it replied with status {status}")),
-    }
-    let body = Limited::new(response.into_body(), REPORT_BYTES_MAX)
-        .collect()
-        .await;
-    Ok(body.map_err(|error| error.to_string())?.to_bytes())
 }

@@ -8,7 +8,9 @@ use bytes::{Bytes, BytesMut};
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderValue, Method};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::{Client, Response};
+use reqwest::redirect::Policy;
+use reqwest::{Client, ClientBuilder, Response};
+use rustls::ClientConfig;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strom_types::root_cause;
@@ -134,6 +136,15 @@ impl RestClient {
         let body = read(response, ERROR_BYTES_MAX).await.unwrap_or_default();
         Err(RestError::Refused(status, ErrorBody::parse(&body)))
     }
+}
+
+/// A client that only calls the given URLs. Redirects could leak credentials to another host, and a proxy is another
+/// host.
+pub(crate) fn direct(tls: ClientConfig) -> ClientBuilder {
+    Client::builder()
+        .tls_backend_preconfigured(tls)
+        .redirect(Policy::none())
+        .no_proxy()
 }
 
 /// A request that could not be sent is `Unreachable`. Otherwise, the server may have received it.

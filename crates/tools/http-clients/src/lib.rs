@@ -1,8 +1,9 @@
-//! Clients for the services beside a Kafka cluster that have a REST interface: schema registries and Kafka Connect.
+//! HTTP clients for schema registries, Kafka Connect, and the admin ports of Strom's nodes.
 //!
 //! They only call the configured addresses. Every request has a deadline and a limit for its response, because these
 //! services may hang or return more than fits into memory.
 
+pub mod admin;
 mod client;
 pub mod connect;
 mod error;

@@ -3,13 +3,11 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
-use reqwest::Client;
-use reqwest::redirect::Policy;
 use rustls::ClientConfig;
 use strom_certificates::without_authorities;
 use strom_kafka_client::Properties;
 
-use crate::client::RestClient;
+use crate::client::{RestClient, direct};
 
 const TOKEN: &str = "bearer.auth.token";
 
@@ -39,13 +37,7 @@ impl RestClient {
             true => ClientConfig::clone(tls.tls()?.config()),
             false => without_authorities()?,
         };
-        // Redirects could leak the password to another host, and a proxy is another host.
-        let http = Client::builder()
-            .tls_backend_preconfigured(config)
-            .redirect(Policy::none())
-            .no_proxy()
-            .build()
-            .map_err(|error| error.to_string())?;
+        let http = direct(config).build().map_err(|error| error.to_string())?;
         let authorization = match (user, properties.get(TOKEN)) {
             (Some(user), _) => Some(format!("Basic {}", BASE64_STANDARD.encode(user))),
             (None, token) => token.map(|token| format!("Bearer {token}")),

@@ -1,15 +1,16 @@
 //! Requests to the admin HTTP servers of nodes, and the metrics they return.
 
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use futures::{StreamExt, stream};
+use strom_http_clients::Limits;
+use strom_http_clients::admin::{AdminError, AdminReply, get};
 
-use super::admin_http::{AdminRequest, Reply, get};
 use crate::admin_token;
 use crate::args::{Addresses, ChosenProfile, CommandLineOptions};
+use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::kafka::Address;
 use crate::kafka::profiles::Profile;
@@ -45,7 +46,12 @@ pub(crate) struct AdminServers {
 }
 
 /// The reply of one admin server.
-pub(crate) type AdminReply = (Address, io::Result<Reply>);
+pub(crate) struct NodeReply {
+    pub(crate) address: Address,
+    pub(crate) reply: Result<AdminReply, AdminError>,
+    /// The time of the local clock when the reply arrived.
+    pub(crate) received: Timestamp,
+}
 
 impl AdminArgs {
     /// The servers that the options name, or else those of the profile.
@@ -69,29 +75,19 @@ impl AdminArgs {
 }
 
 impl AdminServers {
-    /// Fetches `path` from each server, and returns the replies in the order of the servers.
-    pub(crate) async fn fetch(
-        &self,
-        path: &'static str,
-        bytes_max: usize,
-        limit: Duration,
-    ) -> Vec<AdminReply> {
-        let asked = self.addresses.iter().map(|address| {
-            let (of, token) = (address.clone(), self.token.clone());
-            let question = move || {
-                let question = AdminRequest {
-                    path,
-                    token: token.as_deref(),
-                    bytes_max,
-                };
-                get(&of, question, limit)
-            };
-            async move {
-                let answer = tokio::task::spawn_blocking(question).await;
-                (
-                    address.clone(),
-                    answer.unwrap_or_else(|error| Err(io::Error::other(error))),
-                )
+    /// Fetches `path` from each server, and returns the replies in the order of the servers. A body is cut off
+    /// after `bytes_max`.
+    pub(crate) async fn fetch(&self, path: &str, bytes_max: usize, limit: Duration) -> Vec<NodeReply> {
+        let limits = Limits {
+            time: limit,
+            bytes: bytes_max,
+        };
+        let asked = self.addresses.iter().map(|address| async move {
+            let reply = get(&address.to_string(), path, self.token.as_deref(), limits).await;
+            NodeReply {
+                address: address.clone(),
+                reply,
+                received: Timestamp::now(),
             }
         });
         stream::iter(asked).buffered(CONCURRENT_REQUESTS).collect().await

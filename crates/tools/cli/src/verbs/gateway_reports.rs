@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::de::DeserializeOwned;
+use strom_http_clients::admin::AdminReply;
 
-use super::admin_http::Reply;
-use super::admin_servers::{AdminArgs, default_admin};
+use super::admin_servers::{AdminArgs, NodeReply, default_admin};
 use crate::args::{ProfileArgs, TimeSpan};
 use crate::exit::{Error, ExitCode};
 use crate::kafka::Address;
@@ -52,8 +52,8 @@ impl GatewayArgs {
             reports: Vec::new(),
             silent: Vec::new(),
         };
-        for (address, answer) in answers.await {
-            match answer
+        for NodeReply { address, reply, .. } in answers.await {
+            match reply
                 .map_err(|error| format!("does not reply on its admin port: {error}"))
                 .and_then(|reply| read(&reply))
             {
@@ -98,7 +98,7 @@ fn asked(servers: &[Address], is_default: bool) -> String {
 }
 
 /// Parses a reply. The error is the reason why there is no report.
-pub(crate) fn read<T: DeserializeOwned>(reply: &Reply) -> Result<T, String> {
+fn read<T: DeserializeOwned>(reply: &AdminReply) -> Result<T, String> {
     match reply.status {
         200 => {}
         401 => return Err("requires its strom.admin.token: set --admin-token-file".to_owned()),
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn missing_reports_are_explained() {
         let why = |status| {
-            let reply = Reply {
+            let reply = AdminReply {
                 status,
                 body: "<html>".to_owned(),
                 ..Default::default()

@@ -1,17 +1,16 @@
 //! `strom healthcheck`: sends one HTTP request to the admin port of a node.
 
+mod probe;
+
 use clap::Args;
 use serde::Serialize;
 
-use super::admin_http::{AdminRequest, connect, get};
+use self::probe::{connect, get};
 use super::admin_servers::default_admin;
 use crate::args::{Addresses, TimeSpan};
 use crate::exit::Error;
 use crate::kafka::{Address, Deadline};
 use crate::output::{Block, Format, Output, View};
-
-/// Larger than the reply of any probe.
-const REPLY_BYTES_MAX: usize = 64 * 1024;
 
 /// Check whether a node is ready: exit code 0 if it is, 3 if not
 #[derive(Args, Clone, Debug)]
@@ -94,13 +93,8 @@ pub(crate) fn run(args: &HealthcheckArgs, output: &mut Output) -> Result<(), Err
             args.path
         )));
     }
-    let question = AdminRequest {
-        path: &args.path,
-        token: None,
-        bytes_max: REPLY_BYTES_MAX,
-    };
     let admin = args.admin()?;
-    let reply = get(&admin, question, args.timeout.0).map_err(|error| {
+    let reply = get(&admin, &args.path, args.timeout.0).map_err(|error| {
         Error::Unhealthy(format!(
             "no reply from the admin port {admin}: {error}; check that the node is up and that strom.admin.listener has this address"
         ))

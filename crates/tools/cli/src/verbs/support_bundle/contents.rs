@@ -1,18 +1,17 @@
 //! Collects the files of the archive.
 
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::Value;
+use strom_http_clients::admin::{AdminError, AdminReply};
 
 use super::archive::FILE_BYTES_MAX;
 use super::bundle::{Bundle, Text, missing};
 use super::{SupportBundleArgs, logs, machine, parts};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::verbs::admin_http::Reply;
-use crate::verbs::admin_servers::AdminServers;
+use crate::verbs::admin_servers::{AdminServers, NodeReply};
 use crate::verbs::cluster::doctor::examine;
 use crate::verbs::local_node::LocalNode;
 
@@ -65,7 +64,7 @@ impl Bundle<'_> {
         }
         for (path, file) in REPORTS {
             let asked = admin.fetch(path, FILE_BYTES_MAX, NODE_TIMEOUT).await;
-            for (number, (address, reply)) in (1..).zip(asked) {
+            for (number, NodeReply { address, reply, .. }) in (1..).zip(asked) {
                 // Only gateways have all reports.
                 if reply.as_ref().is_ok_and(|reply| reply.status == NOT_FOUND) {
                     continue;
@@ -143,7 +142,7 @@ impl Bundle<'_> {
     }
 }
 
-fn body_of(reply: io::Result<Reply>) -> Result<String, Error> {
+fn body_of(reply: Result<AdminReply, AdminError>) -> Result<String, Error> {
     match reply {
         Ok(reply) if reply.is_success() => Ok(reply.body),
         Ok(reply) => Err(missing(format!(

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
+use strom_http_clients::admin::{AdminError, AdminReply};
 
 use super::clocks::Clock;
 use super::{Findings, Verdict};
 use crate::datetime::Timestamp;
 use crate::output::human_bytes;
-use crate::verbs::admin_http::Reply;
 use crate::verbs::admin_servers::{AdminServers, samples, value};
 
 /// Enough for the metrics of more than ten thousand partitions.
@@ -59,12 +59,12 @@ impl Findings {
         let mut builds: BTreeMap<String, Vec<String>> = BTreeMap::new();
         let metrics = admin.fetch("/metrics", METRICS_BYTES_MAX, limit).await;
         // Both lists are in the order of the addresses.
-        for ((address, status), (_, metrics)) in statuses.into_iter().zip(metrics) {
-            let subject = address.to_string();
-            let Some(status) = self.usable_reply(&subject, status) else {
+        for (status, metrics) in statuses.into_iter().zip(metrics) {
+            let (subject, received) = (status.address.to_string(), metrics.received);
+            let Some(status) = self.usable_reply(&subject, status.reply) else {
                 continue;
             };
-            let Some(metrics) = self.usable_reply(&subject, metrics) else {
+            let Some(metrics) = self.usable_reply(&subject, metrics.reply) else {
                 continue;
             };
             let before = self.0.len();
@@ -84,9 +84,9 @@ impl Findings {
             if let Some(version) = version {
                 builds.entry(version).or_default().push(subject.clone());
             }
-            clocks.extend(metrics.clock_ahead_ms.map(|ahead_ms| Clock {
+            clocks.extend(metrics.date_ms.map(|date_ms| Clock {
                 whose: subject,
-                ahead_ms,
+                ahead_ms: date_ms.saturating_sub(received.0),
             }));
         }
         self.builds(&builds);
@@ -94,7 +94,7 @@ impl Findings {
     }
 
     /// Returns a successful reply, and adds a finding for all others.
-    fn usable_reply(&mut self, subject: &str, reply: std::io::Result<Reply>) -> Option<Reply> {
+    fn usable_reply(&mut self, subject: &str, reply: Result<AdminReply, AdminError>) -> Option<AdminReply> {
         let (detail, advice) = match reply {
             Ok(reply) if reply.is_success() => return Some(reply),
             Ok(reply) if reply.status == UNAUTHORIZED => {

@@ -1,40 +1,30 @@
-//! HTTP GET requests to the admin server of a node. They need no async runtime, so that health checks start fast.
+//! A blocking HTTP GET request. reqwest needs an async runtime, which health checks avoid so that they start fast.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use crate::datetime::{Timestamp, http_date};
 use crate::kafka::{Address, Deadline};
 
-/// A request to an admin server.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct AdminRequest<'a> {
-    pub(crate) path: &'a str,
-    /// The admin token, if the server requires one.
-    pub(crate) token: Option<&'a str>,
-    /// A longer reply is cut off.
-    pub(crate) bytes_max: usize,
-}
+/// Larger than the reply of any probe. A longer reply is cut off.
+const REPLY_BYTES_MAX: usize = 64 * 1024;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Reply {
-    pub(crate) status: u16,
+#[derive(Debug)]
+pub(super) struct Reply {
+    pub(super) status: u16,
     /// The reason phrase after the status code.
-    pub(crate) reason: String,
-    /// How far the server's clock is ahead of the local clock. It is precise to a second.
-    pub(crate) clock_ahead_ms: Option<i64>,
-    pub(crate) body: String,
+    pub(super) reason: String,
+    pub(super) body: String,
 }
 
 impl Reply {
-    pub(crate) fn is_success(&self) -> bool {
+    pub(super) fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
     }
 }
 
 /// Connects to the first address of the host that accepts the connection.
-pub(crate) fn connect(address: &Address, deadline: Deadline) -> io::Result<TcpStream> {
+pub(super) fn connect(address: &Address, deadline: Deadline) -> io::Result<TcpStream> {
     let mut refused = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
     for candidate in (address.host.as_str(), address.port).to_socket_addrs()? {
         match TcpStream::connect_timeout(&candidate, deadline.socket_timeout()?) {
@@ -45,25 +35,19 @@ pub(crate) fn connect(address: &Address, deadline: Deadline) -> io::Result<TcpSt
     Err(refused)
 }
 
-pub(crate) fn get(address: &Address, question: AdminRequest<'_>, limit: Duration) -> io::Result<Reply> {
+pub(super) fn get(address: &Address, path: &str, limit: Duration) -> io::Result<Reply> {
     let deadline = Deadline::after(limit);
     let mut stream = connect(address, deadline)?;
     stream.set_write_timeout(Some(deadline.socket_timeout()?))?;
-    let path = question.path;
-    let authorization = question
-        .token
-        .map_or_else(String::new, |token| format!("Authorization: Bearer {token}\r\n"));
-    let request =
-        format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n{authorization}Connection: close\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes())?;
-    let reply = read_all(&mut stream, question.bytes_max, deadline)?;
-    parse(&reply, Timestamp::now())
+    parse(&read_all(&mut stream, deadline)?)
 }
 
-fn read_all(stream: &mut TcpStream, bytes_max: usize, deadline: Deadline) -> io::Result<Vec<u8>> {
+fn read_all(stream: &mut TcpStream, deadline: Deadline) -> io::Result<Vec<u8>> {
     let mut reply = Vec::new();
     let mut buffer = [0; 4096];
-    while reply.len() < bytes_max {
+    while reply.len() < REPLY_BYTES_MAX {
         stream.set_read_timeout(Some(deadline.socket_timeout()?))?;
         match stream.read(&mut buffer) {
             Ok(0) => break,
@@ -80,7 +64,7 @@ fn read_all(stream: &mut TcpStream, bytes_max: usize, deadline: Deadline) -> io:
 }
 
 /// Parses the parts of HTTP/1.1 that admin servers use.
-fn parse(reply: &[u8], now: Timestamp) -> io::Result<Reply> {
+fn parse(reply: &[u8]) -> io::Result<Reply> {
     let text = String::from_utf8_lossy(reply);
     let wrong = || io::Error::new(io::ErrorKind::InvalidData, "the reply is not HTTP");
     let mut words = text.lines().next().unwrap_or_default().split(' ');
@@ -92,18 +76,13 @@ fn parse(reply: &[u8], now: Timestamp) -> io::Result<Reply> {
         .and_then(|word| word.parse().ok())
         .ok_or_else(wrong)?;
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
-    let header = |wanted: &str| {
-        let mut headers = head.lines().skip(1).filter_map(|line| line.split_once(':'));
-        let value = headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted))?.1;
-        Some(value.trim())
-    };
-    let chunked = header("transfer-encoding").is_some_and(|coding| coding.eq_ignore_ascii_case("chunked"));
+    let mut headers = head.lines().skip(1).filter_map(|line| line.split_once(':'));
+    let chunked = headers.any(|(name, value)| {
+        name.eq_ignore_ascii_case("transfer-encoding") && value.trim().eq_ignore_ascii_case("chunked")
+    });
     Ok(Reply {
         status,
         reason: words.collect::<Vec<_>>().join(" "),
-        clock_ahead_ms: header("date")
-            .and_then(http_date)
-            .map(|date| date.saturating_sub(now.0)),
         body: if chunked { joined(body) } else { body.to_owned() },
     })
 }
@@ -133,12 +112,6 @@ mod tests {
 
     use super::*;
 
-    const PROBE: AdminRequest<'_> = AdminRequest {
-        path: "/readyz",
-        token: None,
-        bytes_max: 1024,
-    };
-
     fn address_of(listener: &TcpListener, host: &str) -> Address {
         Address {
             host: host.to_owned(),
@@ -148,9 +121,8 @@ mod tests {
 
     #[test]
     fn replies_are_read() {
-        let now = Timestamp(784_111_770_000);
         let parsed = |text: &str| {
-            let reply = parse(text.as_bytes(), now).ok()?;
+            let reply = parse(text.as_bytes()).ok()?;
             Some((reply.status, reply.body))
         };
         assert_eq!(
@@ -170,12 +142,8 @@ mod tests {
         for bad in ["", "SSH-2.0-x", "HTTP/1.1", "HTTP/1.1 abc", "\0\0\0\x05"] {
             assert_eq!(parsed(bad), None, "{bad:?}");
         }
-        let dated = b"HTTP/1.1 503 Service Unavailable\r\nDate: Sun, 06 Nov 1994 08:49:37 GMT\r\n\r\n";
-        let dated = parse(dated, now).unwrap();
-        assert_eq!(
-            (dated.reason.as_str(), dated.clock_ahead_ms),
-            ("Service Unavailable", Some(7_000))
-        );
+        let unavailable = parse(b"HTTP/1.1 503 Service Unavailable\r\n\r\n").unwrap();
+        assert_eq!(unavailable.reason, "Service Unavailable");
     }
 
     #[test]
@@ -183,7 +151,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = address_of(&listener, "127.0.0.1");
         let holder = thread::spawn(move || listener.accept());
-        let error = get(&address, PROBE, Duration::from_millis(100)).unwrap_err();
+        let error = get(&address, "/readyz", Duration::from_millis(100)).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         drop(holder.join());
     }
