@@ -3,14 +3,16 @@
 use std::fs::write;
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rcgen::{CertificateParams, KeyPair};
 use rustls::ServerConfig;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use strom_locks::Mutex;
 use strom_runtime::SecurityProtocol;
 use strom_runtime::config::{Sources, load};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
-use tokio::net::TcpListener;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
@@ -158,9 +160,10 @@ async fn proxies_get_the_whole_url() {
     );
     let request = proxy.requests().remove(0);
     assert!(
-        request.starts_with("get http://127.0.0.1:9/certs http/1.1\r\nhost: 127.0.0.1:9\r\n"),
+        request.starts_with("get http://127.0.0.1:9/certs http/1.1\r\n"),
         "{request}"
     );
+    assert!(request.contains("\r\nhost: 127.0.0.1:9\r\n"), "{request}");
 }
 
 #[tokio::test]
