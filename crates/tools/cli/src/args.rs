@@ -2,6 +2,8 @@
 
 mod command_line_options;
 mod connection;
+pub(crate) mod node_ids;
+pub(crate) mod partition_selection;
 mod service;
 
 use std::fmt;

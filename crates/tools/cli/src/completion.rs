@@ -9,10 +9,10 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 use self::line::{Candidate, Line, Names, Offer, join_split_words};
 use crate::args::ConnectionArgs;
 use crate::exit::{Error, ExitCode};
+use crate::hints::similar_name::{group_names, topic_names, user_names};
 use crate::kafka::Client;
 use crate::kafka::profiles::Profiles;
 use crate::output::Output;
-use crate::verbs::similar_name::{group_names, topic_names, user_names};
 
 /// A person waits for the names.
 const CLUSTER_TIMEOUT: Duration = Duration::from_millis(1000);

@@ -17,13 +17,16 @@
 //! }
 //! ```
 
-mod admin_token;
+mod admin_port;
 mod args;
+mod changes;
 mod completion;
 mod datetime;
 mod exit;
+mod hints;
 mod interrupt;
 mod kafka_tools;
+mod local_node;
 mod output;
 mod progress;
 mod text_file;
@@ -35,14 +38,15 @@ mod tests;
 
 use clap::Subcommand;
 
-pub use admin_token::admin_token;
+pub use admin_port::token::admin_token;
 pub use exit::ExitCode;
 pub use kafka_tools::{KafkaToolArgs, translate_kafka_tool};
+pub use local_node::{
+    CheckedKey, ConfigReport, KeyVerdict, LocalNode, LocalNodeExaminer, NamedFile, Secrets,
+};
 pub use output::{Format, Output};
 pub use usage_error::explain_usage;
 pub use verbs::broker::BrokerVerb;
-pub use verbs::config_check::{CheckedKey, ConfigReport, KeyVerdict};
-pub use verbs::local_node::{LocalNode, LocalNodeExaminer, NamedFile, Secrets};
 
 use exit::Error;
 use strom_kafka_client as kafka;

@@ -1,7 +1,6 @@
 //! The administration commands, with a file or folder for each top-level command.
 
 pub(crate) mod acl;
-mod admin_servers;
 pub(crate) mod api_versions;
 pub(crate) mod apply;
 pub(crate) mod backup;
@@ -10,34 +9,22 @@ pub(crate) mod broker;
 pub(crate) mod client;
 pub(crate) mod cluster;
 pub(crate) mod config;
-pub(crate) mod config_check;
-mod config_plan;
 pub(crate) mod connector;
 pub(crate) mod consume;
 pub(crate) mod features;
-mod gateway_reports;
 pub(crate) mod group;
 pub(crate) mod healthcheck;
-pub(crate) mod local_node;
 pub(crate) mod log;
 pub(crate) mod mirror;
-mod node_ids;
 pub(crate) mod operator;
-mod outcome;
 pub(crate) mod produce;
 pub(crate) mod profile;
 pub(crate) mod quorum;
 pub(crate) mod quota;
-pub(crate) mod reassign;
 pub(crate) mod schema;
-mod selection;
-mod service_error;
-pub(crate) mod similar_name;
 pub(crate) mod support_bundle;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod trace;
 pub(crate) mod txn;
 pub(crate) mod user;
-
-use crate::kafka::partition_names;

@@ -8,12 +8,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use strom_kafka_codec::messages::describe_cluster_response::DescribeClusterBroker;
 
+use crate::changes::reassign::Throttle;
 use crate::exit::Error;
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Block, Output, joined};
 use crate::text_file;
 use crate::verbs::broker::{describe_cluster, registered};
-use crate::verbs::reassign::Throttle;
 
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("action").required(true).args(["generate", "execute", "verify", "cancel", "list"]))]

@@ -3,7 +3,7 @@
 
 use clap::{Args, Subcommand};
 
-use super::gateway_reports::GatewayArgs;
+use crate::admin_port::gateway_reports::GatewayArgs;
 use crate::exit::Error;
 use crate::kafka::connected_clients::{ClientInstance, ConnectedClient, ConnectedClients};
 use crate::output::{Block, Format, Output, Table, View, joined, or_dash};

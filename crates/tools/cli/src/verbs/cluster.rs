@@ -9,8 +9,8 @@ use clap::{Args, Subcommand};
 
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
+use crate::local_node::LocalNodeExaminer;
 use crate::output::Output;
-use crate::verbs::local_node::LocalNodeExaminer;
 
 /// Check the health of the cluster, find problems, rebalance and scale
 #[derive(Args, Clone, Debug)]

@@ -1,18 +1,20 @@
 //! `strom config`: shows and changes the configs of topics, brokers and groups, and checks configuration files.
 
+mod check;
+
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Serialize;
 
+use self::check::CheckArgs;
 use crate::args::{Confirmation, ConnectionArgs, KeyValue};
+use crate::changes::config_plan::config_plan;
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
+use crate::hints::similar_name::with_similar_name;
 use crate::kafka::Client;
 use crate::kafka::configs::{Alteration, ConfigChange, ConfigEntry, Resource, ResourceKind};
+use crate::local_node::LocalNodeExaminer;
 use crate::output::{Block, Output, Table, View, or_dash};
-use crate::verbs::config_check::{self, CheckArgs};
-use crate::verbs::config_plan::config_plan;
-use crate::verbs::local_node::LocalNodeExaminer;
-use crate::verbs::outcome::Outcomes;
-use crate::verbs::similar_name::with_similar_name;
 
 /// Show and change configs of topics, brokers and groups, or check a node's configuration files
 #[derive(Args, Clone, Debug)]
@@ -215,7 +217,7 @@ pub(crate) async fn run(
     let result = match args.verb {
         ConfigVerb::Describe(args) => describe(&args, &client, output).await,
         ConfigVerb::Alter(args) => alter(&args, &client, output).await,
-        ConfigVerb::Check(args) => config_check::run(&args, examiner, output),
+        ConfigVerb::Check(args) => check::run(&args, examiner, output),
     };
     with_similar_name(&client, result).await
 }

@@ -11,9 +11,9 @@ use strom_http_clients::connect::{Action, ConnectAddress, ConnectCluster};
 
 use crate::args::ServiceArgs;
 use crate::exit::Error;
+use crate::hints::service_error::{service_error, with_similar_name};
 use crate::kafka::Properties;
 use crate::output::Output;
-use crate::verbs::service_error::{service_error, with_similar_name};
 
 const EXAMPLES: &str = "\
 Examples:

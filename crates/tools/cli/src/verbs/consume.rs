@@ -15,15 +15,15 @@ use tokio::time::Instant;
 pub(crate) use self::format::text_of;
 use self::format::{Template, write_item, write_line};
 use self::start::Start;
+use crate::args::partition_selection::no_partition;
 use crate::args::{ConnectionArgs, TimeSpan, TopicNames};
 use crate::exit::Error;
+use crate::hints::similar_name::with_similar_name;
 use crate::interrupt::Interrupts;
 use crate::kafka::fetch::{FetchSettings, FetchedPartition, Fetcher};
 use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Format, Output};
-use crate::verbs::selection::no_partition;
-use crate::verbs::similar_name::with_similar_name;
 
 /// Print records, with or without a consumer group
 ///

@@ -11,10 +11,10 @@ use strom_kafka_codec::messages::{
 };
 
 use crate::args::{CLIENT_ID, Confirmation, ConnectionArgs};
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::{Client, Deadline, KafkaError, Target};
 use crate::output::{Block, Output, View, or_dash};
-use crate::verbs::outcome::Outcomes;
 
 /// The feature that gates changes in Strom's own formats and protocols.
 pub(super) const STROM_VERSION: &str = "strom.version";

@@ -12,8 +12,8 @@ pub(crate) use describe::describe;
 
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
+use crate::hints::similar_name::with_similar_name;
 use crate::output::Output;
-use crate::verbs::similar_name::with_similar_name;
 
 /// Show groups and their lag, reset offsets, and delete groups
 #[derive(Args, Clone, Debug)]

@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Serialize;
 
 use self::probe::{connect, get};
-use super::admin_servers::default_admin;
+use crate::admin_port::servers::default_admin;
 use crate::args::{Addresses, TimeSpan};
 use crate::exit::Error;
 use crate::kafka::{Address, Deadline};

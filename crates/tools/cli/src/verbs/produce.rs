@@ -13,14 +13,14 @@ use tokio::time::Instant;
 
 use self::line::{parse, read_lines};
 use self::summary::{Summary, Tally};
+use crate::args::partition_selection::no_partition;
 use crate::args::{ByteSize, ConnectionArgs, Delay, KeyValue, TopicName};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
+use crate::hints::similar_name::with_similar_name;
 use crate::kafka::producer::{DeliveredBatch, Producer, ProducerSettings};
 use crate::output::Output;
 use crate::progress::Progress;
-use crate::verbs::selection::no_partition;
-use crate::verbs::similar_name::with_similar_name;
 
 /// Reading pauses while more bytes than this are unacknowledged.
 const BUFFER_BYTES: usize = 32 << 20;

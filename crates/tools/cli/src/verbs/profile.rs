@@ -5,7 +5,7 @@ use std::path::{self, PathBuf};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use crate::admin_token;
+use crate::admin_port::token;
 use crate::args::Addresses;
 use crate::exit::Error;
 use crate::kafka::profiles::{
@@ -206,7 +206,7 @@ impl AddArgs {
             set(ADMIN_SERVERS, joined(&admin));
         }
         if let Some(path) = &self.admin_token_file {
-            let token = admin_token::read(Some(path))?;
+            let token = token::read(Some(path))?;
             set(ADMIN_TOKEN, token.unwrap_or_default());
         }
         Ok(properties)

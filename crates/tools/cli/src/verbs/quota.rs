@@ -5,12 +5,12 @@ use serde::Serialize;
 use serde_json::Number;
 
 use crate::args::{Confirmation, ConnectionArgs, KeyValue};
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::quotas::{CLIENT_ID, IP, QuotaEntity, USER, entity_name};
 use crate::kafka::units::QuotaValue;
 use crate::output::{Block, Output, Table, View, or_dash};
-use crate::verbs::outcome::Outcomes;
 
 const OF_CLIENTS: [&str; 4] = [
     "producer_byte_rate",

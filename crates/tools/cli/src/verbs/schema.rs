@@ -11,8 +11,8 @@ use strom_http_clients::registry::SchemaRegistry;
 
 use crate::args::ServiceArgs;
 use crate::exit::Error;
+use crate::hints::service_error::{service_error, with_similar_name};
 use crate::output::Output;
-use crate::verbs::service_error::{service_error, with_similar_name};
 
 const EXAMPLES: &str = "\
 Examples:

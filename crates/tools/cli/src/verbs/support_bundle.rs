@@ -22,14 +22,13 @@ use self::archive::Archive;
 use self::bundle::Bundle;
 use self::names::{Kind, Names};
 use self::secrets::Scrubber;
-use super::admin_servers::AdminServers;
 use super::cluster::doctor::DoctorArgs;
-use super::config_check::KeyVerdict;
+use crate::admin_port::servers::AdminServers;
 use crate::args::ConnectionArgs;
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
+use crate::local_node::{KeyVerdict, LocalNode, LocalNodeExaminer};
 use crate::output::{Block, Output, View, human_bytes};
-use crate::verbs::local_node::{LocalNode, LocalNodeExaminer};
 
 /// The folder in the archive.
 const FOLDER: &str = "strom-support";

@@ -16,8 +16,8 @@ pub(crate) use self::elect_leader::prefer_leaders;
 
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
+use crate::hints::similar_name::with_similar_name;
 use crate::output::Output;
-use crate::verbs::similar_name::with_similar_name;
 
 /// Create, show, change and delete topics
 #[derive(Args, Clone, Debug)]

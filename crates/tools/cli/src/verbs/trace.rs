@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::gateway_reports::GatewayArgs;
+use crate::admin_port::gateway_reports::GatewayArgs;
 use crate::datetime::rfc3339;
 use crate::exit::Error;
 use crate::kafka::slow_requests::{SlowRequest, SlowRequests, human_ms};

@@ -12,8 +12,8 @@ pub(crate) use find_hanging::hanging;
 
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
+use crate::hints::similar_name::with_similar_name;
 use crate::output::Output;
-use crate::verbs::similar_name::with_similar_name;
 
 const EXAMPLES: &str = "\
 Examples:

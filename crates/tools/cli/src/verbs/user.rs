@@ -9,13 +9,13 @@ use strom_config::decode_text;
 use strom_security::scram::{ITERATIONS, ScramMechanism};
 
 use crate::args::ConnectionArgs;
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
+use crate::hints::similar_name::with_similar_name;
 use crate::kafka::passwords::{generate_password, read_password};
 use crate::kafka::users::{Credential, NewCredential, mechanism_name};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
-use crate::verbs::outcome::Outcomes;
-use crate::verbs::similar_name::with_similar_name;
 
 const EXAMPLES: &str = "\
 Examples:

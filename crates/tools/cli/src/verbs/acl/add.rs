@@ -7,11 +7,11 @@ use strom_security::acl::{
 };
 
 use super::resources::{Resources, principal};
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::acls::name_of;
 use crate::output::Output;
-use crate::verbs::outcome::Outcomes;
 
 /// Add ACLs; existing ones stay unchanged
 #[derive(Args, Clone, Debug)]

@@ -3,14 +3,14 @@
 use clap::Args;
 
 use super::{named_brokers, registered};
+use crate::args::node_ids::{NodeIds, Nodes, resolve};
 use crate::args::{Confirmation, ConnectionArgs};
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::configs::Resource;
 use crate::kafka::reassign::{CORDONED as KEY, cordon, uncordon};
 use crate::output::Output;
-use crate::verbs::node_ids::{NodeIds, Nodes, resolve};
-use crate::verbs::outcome::Outcomes;
 
 #[derive(Args, Clone, Debug)]
 pub struct CordonArgs {

@@ -6,17 +6,17 @@ use clap::Args;
 use serde::Serialize;
 
 use super::{assigned, registered};
+use crate::args::node_ids::{NodeIds, Nodes, resolve};
 use crate::args::{ByteSize, Confirmation, ConnectionArgs};
-use crate::exit::Error;
-use crate::kafka::Client;
-use crate::kafka::reassign::cordon;
-use crate::output::{Block, Output, View, joined};
-use crate::verbs::node_ids::{NodeIds, Nodes, resolve};
-use crate::verbs::outcome::report_failures;
-use crate::verbs::partition_names::counted;
-use crate::verbs::reassign::{
+use crate::changes::outcome::report_failures;
+use crate::changes::reassign::{
     End, Obstacle, Plan, PlannedMove, ROUND, Rounds, Throttle, confirm_moves, drain, survey,
 };
+use crate::exit::Error;
+use crate::kafka::Client;
+use crate::kafka::partition_names::counted;
+use crate::kafka::reassign::cordon;
+use crate::output::{Block, Output, View, joined};
 
 #[derive(Args, Clone, Debug)]
 pub struct DrainArgs {

@@ -9,13 +9,13 @@ use strom_types::ErrorCode;
 use tokio::time::sleep;
 
 use super::{assigned, named_brokers, registered};
+use crate::args::node_ids::{NodeIds, Nodes, resolve};
 use crate::args::{Confirmation, ConnectionArgs};
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
+use crate::kafka::partition_names::{counted, named};
 use crate::kafka::{Client, Deadline, KafkaError, Target};
 use crate::output::Output;
-use crate::verbs::node_ids::{NodeIds, Nodes, resolve};
-use crate::verbs::outcome::Outcomes;
-use crate::verbs::partition_names::{counted, named};
 
 const PAUSE: Duration = Duration::from_millis(500);
 

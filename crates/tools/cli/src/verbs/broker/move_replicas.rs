@@ -9,13 +9,13 @@ use strom_kafka_codec::messages::alter_replica_log_dirs_request::{
 };
 use strom_kafka_codec::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
+use crate::args::partition_selection::{Selection, resolve};
 use crate::args::{Confirmation, ConnectionArgs};
+use crate::changes::outcome::report_failures;
 use crate::exit::Error;
 use crate::kafka::KafkaError;
+use crate::kafka::partition_names::counted;
 use crate::output::{Block, Output, View, or_dash};
-use crate::verbs::outcome::report_failures;
-use crate::verbs::partition_names::counted;
-use crate::verbs::selection::{Selection, resolve};
 
 #[derive(Args, Clone, Debug)]
 pub struct MoveReplicasArgs {

@@ -25,13 +25,13 @@ use strom_types::{ErrorCode, quantity};
 
 use self::addresses::AdvertisedCluster;
 use self::dial::DialOptions;
+use crate::admin_port::servers::{AdminArgs, AdminServers};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::kafka::KafkaError;
 use crate::kafka::cluster::UnhealthyPartitions;
+use crate::local_node::{LocalNode, LocalNodeArgs, LocalNodeExaminer};
 use crate::output::{Block, Output, Table, Tone, View};
-use crate::verbs::admin_servers::{AdminArgs, AdminServers};
-use crate::verbs::local_node::{LocalNode, LocalNodeArgs, LocalNodeExaminer};
 
 const EXAMPLES: &str = "\
 Examples:

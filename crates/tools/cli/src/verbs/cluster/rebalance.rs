@@ -6,13 +6,13 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::args::{ByteSize, Confirmation, ConnectionArgs};
-use crate::exit::Error;
-use crate::output::{Block, Output, View, human_bytes, or_dash};
-use crate::verbs::outcome::report_failures;
-use crate::verbs::partition_names::counted;
-use crate::verbs::reassign::{
+use crate::changes::outcome::report_failures;
+use crate::changes::reassign::{
     self, End, Plan, PlannedMove, Rounds, Survey, Throttle, confirm_moves, rebalance, survey,
 };
+use crate::exit::Error;
+use crate::kafka::partition_names::counted;
+use crate::output::{Block, Output, View, human_bytes, or_dash};
 use crate::verbs::topic::prefer_leaders;
 
 /// Spread replicas, bytes and leaders evenly over racks and brokers with few moves; cordoned brokers are left out

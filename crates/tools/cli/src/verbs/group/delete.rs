@@ -4,11 +4,11 @@ use clap::Args;
 use strom_types::ErrorCode;
 
 use crate::args::GroupNames;
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::group_changes::delete_group;
 use crate::output::Output;
-use crate::verbs::outcome::Outcomes;
 
 /// Delete groups without members, and their committed offsets
 #[derive(Args, Clone, Debug)]

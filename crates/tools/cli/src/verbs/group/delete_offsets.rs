@@ -2,11 +2,11 @@
 
 use clap::Args;
 
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::share_groups::delete_share_offsets;
 use crate::output::Output;
-use crate::verbs::outcome::Outcomes;
 
 /// Delete the offsets of a share group without members in some topics
 #[derive(Args, Clone, Debug)]

@@ -10,9 +10,9 @@ use crate::exit::Error;
 use crate::kafka::group_lag::{PartitionLag, UncommittedRecords, partition_lags, sum_of_lags};
 use crate::kafka::groups::streams::{MemberTasks, STREAMS, SubtopologyView};
 use crate::kafka::groups::{SHARE, describe_group, list_groups};
+use crate::kafka::partition_names::counted;
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
-use crate::verbs::partition_names::counted;
 
 /// Groups that are described at the same time.
 const CONCURRENT_REQUESTS: usize = 8;

@@ -4,6 +4,7 @@ use clap::Args;
 use serde::Serialize;
 use strom_types::{ErrorCode, Offset, quantity};
 
+use crate::args::partition_selection::{Selection, resolve};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::kafka::group_changes::{
@@ -11,11 +12,10 @@ use crate::kafka::group_changes::{
 };
 use crate::kafka::groups::{GroupView, SHARE, describe_group};
 use crate::kafka::offsets::Offsets;
+use crate::kafka::partition_names::named;
 use crate::kafka::share_groups::{store_offsets, stored_offsets};
 use crate::kafka::{Client, TopicPartition};
 use crate::output::{Block, Output, View, or_dash};
-use crate::verbs::partition_names::named;
-use crate::verbs::selection::{Selection, resolve};
 
 /// Reset the offsets of a group without members
 ///

@@ -13,12 +13,12 @@ use strom_types::ErrorCode;
 use uuid::Uuid;
 
 use crate::args::Confirmation;
+use crate::args::node_ids::{NodeIds, Nodes, resolve};
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::cluster::{METADATA_TOPIC, describe, state_of};
 use crate::kafka::{Client, Deadline, KafkaError, Target};
 use crate::output::Output;
-use crate::verbs::node_ids::{NodeIds, Nodes, resolve};
-use crate::verbs::outcome::Outcomes;
 
 const PREFERRED: i8 = 0;
 

@@ -9,11 +9,11 @@ use strom_http_clients::admin::{AdminError, AdminReply};
 use super::archive::FILE_BYTES_MAX;
 use super::bundle::{Bundle, Text, missing};
 use super::{SupportBundleArgs, logs, machine, parts};
+use crate::admin_port::servers::{AdminServers, NodeReply};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::verbs::admin_servers::{AdminServers, NodeReply};
+use crate::local_node::LocalNode;
 use crate::verbs::cluster::doctor::examine;
-use crate::verbs::local_node::LocalNode;
 
 /// Time limit for one report of a node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,8 +8,8 @@ use std::path::Path;
 use rustix::fs::statvfs;
 use serde_json::{Value, json};
 
+use crate::local_node::LocalNode;
 use crate::output::human_bytes;
-use crate::verbs::local_node::LocalNode;
 
 const FACT_BYTES_MAX: u64 = 16 << 10;
 /// Maximum number of nodes. A machine rarely has more than one.

@@ -3,13 +3,13 @@
 use clap::Args;
 
 use crate::args::{Confirmation, KeyValue, TopicNames};
+use crate::changes::config_plan::config_plan;
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::configs::{Alteration, ConfigChange, Resource};
 use crate::kafka::topic_changes::set_partition_count;
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
-use crate::verbs::config_plan::config_plan;
-use crate::verbs::outcome::Outcomes;
 
 /// Add partitions to topics, or change their configs
 #[derive(Args, Clone, Debug)]

@@ -5,11 +5,11 @@ use serde::Serialize;
 use strom_types::{ErrorCode, kafka_uuid};
 
 use crate::args::{KeyValue, TopicNames};
+use crate::changes::outcome::report_failures;
 use crate::exit::Error;
 use crate::kafka::topic_changes::{NewTopic, create_topic};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, Table, View, or_dash};
-use crate::verbs::outcome::report_failures;
 
 /// Create topics
 #[derive(Args, Clone, Debug)]

@@ -4,11 +4,11 @@ use clap::Args;
 use strom_types::ErrorCode;
 
 use crate::args::TopicNames;
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::topic_changes::delete_topic;
 use crate::output::Output;
-use crate::verbs::outcome::Outcomes;
 
 /// Delete topics and all their records
 #[derive(Args, Clone, Debug)]

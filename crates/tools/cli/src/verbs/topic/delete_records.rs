@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
+use crate::args::partition_selection::{Selection, resolve};
+use crate::changes::outcome::report_failures;
 use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::kafka::offsets::{LATEST, OffsetSpecs, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Block, Output, View, or_dash};
 use crate::text_file;
-use crate::verbs::outcome::report_failures;
-use crate::verbs::selection::{Selection, resolve};
 
 /// Delete the oldest records of topics, for all consumers
 #[derive(Args, Clone, Debug)]

@@ -8,9 +8,9 @@ use crate::args::TopicNames;
 use crate::exit::Error;
 use crate::kafka::configs::Resource;
 use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use crate::kafka::partition_names::counted;
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
-use crate::verbs::partition_names::counted;
 
 /// Show the leader, replicas and ISR of each partition, and the configs of topics that differ from their defaults
 #[derive(Args, Clone, Debug)]

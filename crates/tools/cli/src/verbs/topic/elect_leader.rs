@@ -8,10 +8,10 @@ use strom_kafka_codec::messages::elect_leaders_request::TopicPartitions;
 use strom_kafka_codec::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use strom_types::ErrorCode;
 
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::{Client, Deadline, KafkaError, Target, TopicPartition};
 use crate::output::Output;
-use crate::verbs::outcome::Outcomes;
 
 /// The election types of the protocol.
 const PREFERRED: i8 = 0;

@@ -3,12 +3,12 @@
 use clap::Args;
 use serde::Serialize;
 
+use crate::args::partition_selection::{Selection, resolve};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs};
 use crate::output::{Block, Output, View, or_dash};
-use crate::verbs::selection::{Selection, resolve};
 
 /// Show the start and end offsets of partitions
 #[derive(Args, Clone, Debug)]

@@ -4,12 +4,12 @@
 use clap::Args;
 
 use super::open::{CoordinatedTransactions, OpenTransaction, open};
+use crate::args::partition_selection::no_partition;
+use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::transactions::MarkedProducer;
 use crate::kafka::{Client, TopicPartition};
 use crate::output::Output;
-use crate::verbs::outcome::Outcomes;
-use crate::verbs::selection::no_partition;
 
 /// Abort a hanging transaction in a partition; read_committed consumers then skip its records
 #[derive(Args, Clone, Debug)]

@@ -8,10 +8,10 @@ use serde::Serialize;
 use super::open::{CoordinatedTransactions, OpenTransaction, open};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
+use crate::kafka::partition_names::counted;
 use crate::kafka::units::milliseconds;
 use crate::kafka::{Client, TopicPartition, TopicView};
 use crate::output::{Block, Output, View};
-use crate::verbs::partition_names::counted;
 
 /// Find hanging transactions, which block read_committed consumers until you abort them
 #[derive(Args, Clone, Debug)]

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rustix::process::geteuid;
 
-use crate::verbs::local_node::LocalNode;
+use crate::local_node::LocalNode;
 
 const ROOT: u32 = 0;
 /// The configuration folder and the user of the Debian package.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Findings, Verdict};
+use crate::admin_port::servers::value;
 use crate::kafka::configs::ConfigEntry;
-use crate::verbs::admin_servers::value;
-use crate::verbs::partition_names::named;
+use crate::kafka::partition_names::named;
 
 const RESTORE_FROM: &str = "strom.restore.from";
 const INTERVAL: &str = "strom.backup.interval.ms";

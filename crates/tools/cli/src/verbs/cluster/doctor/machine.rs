@@ -9,9 +9,8 @@ use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use super::accounts::{Accounts, User};
 use super::{Findings, Verdict};
+use crate::local_node::{KeyVerdict, LocalNode, NamedFile};
 use crate::output::human_bytes;
-use crate::verbs::config_check::KeyVerdict;
-use crate::verbs::local_node::{LocalNode, NamedFile};
 
 const READ: u32 = 4;
 const ALL: u32 = 7;

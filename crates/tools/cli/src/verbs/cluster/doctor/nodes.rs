@@ -8,9 +8,9 @@ use strom_http_clients::admin::{AdminError, AdminReply};
 
 use super::clocks::Clock;
 use super::{Findings, Verdict};
+use crate::admin_port::servers::{AdminServers, samples, value};
 use crate::datetime::Timestamp;
 use crate::output::human_bytes;
-use crate::verbs::admin_servers::{AdminServers, samples, value};
 
 /// Enough for the metrics of more than ten thousand partitions.
 const METRICS_BYTES_MAX: usize = 64 << 20;

@@ -9,8 +9,8 @@ use super::{Findings, Verdict};
 use crate::exit::Error;
 use crate::kafka::groups::list_groups_at;
 use crate::kafka::offsets::{EARLIEST, OffsetSpecs, Offsets};
+use crate::kafka::partition_names::{counted, named};
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
-use crate::verbs::partition_names::{counted, named};
 use crate::verbs::txn::hanging;
 
 /// Groups to check, since each needs two requests.

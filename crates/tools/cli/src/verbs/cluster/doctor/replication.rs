@@ -7,7 +7,7 @@ use strom_kafka_codec::messages::DescribeClusterResponse;
 use super::{Findings, Verdict};
 use crate::kafka::TopicView;
 use crate::kafka::cluster::UnhealthyPartitions;
-use crate::verbs::partition_names::{counted, named};
+use crate::kafka::partition_names::{counted, named};
 
 const MISSING_COPIES: &str = "start the brokers that are down (`strom broker list`), and their replicas catch up; \
      if a broker was removed permanently, `strom broker drain ID` creates its replicas on other brokers";

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Findings, Verdict};
 use crate::kafka::cluster::MIN_ISR;
 use crate::kafka::configs::ConfigEntry;
+use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError, TopicView};
-use crate::verbs::partition_names::named;
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
 const REPLICATION: &str = "default.replication.factor";

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use strom_types::ErrorCode;
 
 use super::{ScaleArgs, ScaleIn, Scaling, TargetIds};
+use crate::changes::reassign::Throttle;
 use crate::exit::Error;
 use crate::kafka::configs::{ConfigChange, Resource};
 use crate::kafka::reassign::{CORDONED, uncordon};
@@ -12,7 +13,6 @@ use crate::kafka::reassignments::Reassignment;
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
 use crate::verbs::broker::{assigned, describe_cluster, empty, registered, unregister, with_replicas};
-use crate::verbs::reassign::Throttle;
 
 /// The value of `cordoned.log.dirs` that this command sets, so that a later run recognizes it. It has the same effect
 /// as `*`, which an operator sets and which this command keeps.

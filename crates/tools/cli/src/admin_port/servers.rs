@@ -8,7 +8,7 @@ use futures::{StreamExt, stream};
 use strom_http_clients::Limits;
 use strom_http_clients::admin::{AdminError, AdminReply, get};
 
-use crate::admin_token;
+use super::token;
 use crate::args::{Addresses, ChosenProfile, CommandLineOptions};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
@@ -68,7 +68,7 @@ impl AdminArgs {
         let of_profile = profile.and_then(Profile::admin_token);
         let token = match (&self.options.admin_token_file, of_profile) {
             (None, Some(token)) => Some(token.to_owned()),
-            (file, _) => admin_token::read(file.as_deref())?,
+            (file, _) => token::read(file.as_deref())?,
         };
         Ok(AdminServers { addresses, token })
     }

@@ -6,7 +6,7 @@ use strom_http_clients::RestError;
 use crate::exit::Error;
 
 /// `service` begins the message, such as "the schema registry".
-pub(super) fn service_error(service: &str, error: RestError) -> Error {
+pub(crate) fn service_error(service: &str, error: RestError) -> Error {
     let (message, hint) = match error {
         RestError::Refused(status, body) => {
             let message = match body.message.as_str() {
@@ -29,7 +29,7 @@ pub(super) fn service_error(service: &str, error: RestError) -> Error {
 }
 
 /// Suggests the most similar name if the service has refused a request about `name`, and does not have this name.
-pub(super) async fn with_similar_name(
+pub(crate) async fn with_similar_name(
     result: Result<(), Error>,
     name: Option<&str>,
     names: impl Future<Output = Result<Vec<String>, RestError>>,

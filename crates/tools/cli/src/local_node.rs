@@ -5,8 +5,7 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use clap::Args;
-
-use super::config_check::ConfigReport;
+use serde::Serialize;
 
 /// The configuration file that the Debian package installs.
 const PACKAGED: &str = "/etc/strom/server.properties";
@@ -49,6 +48,33 @@ pub struct LocalNode {
     pub disk_reserve_bytes: u64,
     pub named_files: Vec<NamedFile>,
     pub secrets: Secrets,
+}
+
+/// The result of checking configuration files.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct ConfigReport {
+    pub keys: Vec<CheckedKey>,
+    /// Why a node does not start with these files, apart from invalid keys.
+    pub problem: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct CheckedKey {
+    pub key: String,
+    /// `None` if the value is secret.
+    pub value: Option<String>,
+    pub verdict: KeyVerdict,
+    pub reason: Option<String>,
+    pub file: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum KeyVerdict {
+    Honoured,
+    Ignored,
+    Unknown,
+    Wrong,
 }
 
 /// A file whose path is set in the configuration.

@@ -9,12 +9,12 @@ use tokio::time::sleep;
 use super::{Move, ROUND, Throttle};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
+use crate::kafka::cluster::describe_cluster;
+use crate::kafka::partition_names::counted;
 use crate::kafka::reassignments::Reassignment;
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::Output;
 use crate::progress::Progress;
-use crate::verbs::broker::describe_cluster;
-use crate::verbs::partition_names::counted;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Longer than a restart takes. If a broker is down for longer, the moves to it need a new plan.

@@ -8,7 +8,7 @@ use crate::output::{Block, Output, View};
 
 /// The result for one resource.
 #[derive(Debug, Serialize)]
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     name: String,
     /// The change that was made, such as `deleted`, or `failed`.
     result: String,
@@ -18,7 +18,7 @@ pub(super) struct Outcome {
 /// The results of one command, in order.
 #[derive(Debug, Default, Serialize)]
 #[serde(transparent)]
-pub(super) struct Outcomes {
+pub(crate) struct Outcomes {
     list: Vec<Outcome>,
     #[serde(skip)]
     failures: Vec<KafkaError>,
@@ -42,7 +42,7 @@ fn table<'a>(outcomes: impl Iterator<Item = &'a Outcome>) -> Vec<Block> {
 
 impl Outcomes {
     /// Records that `name` was `done`, or the error.
-    pub(super) fn add(&mut self, name: &str, done: &str, result: Result<(), KafkaError>) {
+    pub(crate) fn add(&mut self, name: &str, done: &str, result: Result<(), KafkaError>) {
         let name = name.to_owned();
         match result {
             Ok(()) => self.list.push(Outcome {
@@ -62,14 +62,14 @@ impl Outcomes {
     }
 
     /// Shows the results. Fails if there was an error.
-    pub(super) fn finish(self, output: &mut Output) -> Result<(), Error> {
+    pub(crate) fn finish(self, output: &mut Output) -> Result<(), Error> {
         output.show(&self)?;
         report_failures(self.list.len(), self.failures, output)
     }
 }
 
 /// Reports the failures, those with the same cause together. Returns an error if there is at least one.
-pub(super) fn report_failures(
+pub(crate) fn report_failures(
     total: usize,
     failures: Vec<KafkaError>,
     output: &mut Output,

@@ -3,45 +3,17 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use serde::Serialize;
 
 use crate::exit::Error;
+use crate::local_node::{CheckedKey, ConfigReport, KeyVerdict, LocalNodeExaminer};
 use crate::output::{Block, Output, View, or_dash};
-use crate::verbs::local_node::LocalNodeExaminer;
 
 /// Check a node's configuration files without starting the node
 #[derive(Args, Clone, Debug)]
-pub(crate) struct CheckArgs {
+pub(super) struct CheckArgs {
     /// Configuration files: server.properties, or TOML with the suffix .toml; later files take precedence
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-}
-
-/// The result of checking configuration files.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct ConfigReport {
-    pub keys: Vec<CheckedKey>,
-    /// Why a node does not start with these files, apart from invalid keys.
-    pub problem: Option<String>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct CheckedKey {
-    pub key: String,
-    /// `None` if the value is secret.
-    pub value: Option<String>,
-    pub verdict: KeyVerdict,
-    pub reason: Option<String>,
-    pub file: String,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum KeyVerdict {
-    Honoured,
-    Ignored,
-    Unknown,
-    Wrong,
 }
 
 impl KeyVerdict {
@@ -73,7 +45,7 @@ impl View for ConfigReport {
 }
 
 /// Fails if a node would not start with these files.
-pub(crate) fn run(
+pub(super) fn run(
     args: &CheckArgs,
     examiner: Option<&dyn LocalNodeExaminer>,
     output: &mut Output,

@@ -8,7 +8,7 @@ use crate::kafka::groups::list_groups;
 use crate::kafka::{Client, KafkaError};
 
 /// Adds the most similar name to the error.
-pub(super) async fn with_similar_name(client: &Client, result: Result<(), Error>) -> Result<(), Error> {
+pub(crate) async fn with_similar_name(client: &Client, result: Result<(), Error>) -> Result<(), Error> {
     match result {
         Err(Error::Kafka(error)) => Err(explained(client, error).await.into()),
         other => other,

@@ -4,11 +4,11 @@ use serde::Serialize;
 
 use super::Plan;
 use crate::exit::Error;
+use crate::kafka::partition_names::{counted, named};
 use crate::output::{Block, Output, human_bytes, joined};
-use crate::verbs::partition_names::{counted, named};
 
 #[derive(Debug, Serialize)]
-pub(in crate::verbs) struct PlannedMove {
+pub(crate) struct PlannedMove {
     partition: String,
     from: Vec<i32>,
     to: Vec<i32>,
@@ -17,7 +17,7 @@ pub(in crate::verbs) struct PlannedMove {
 }
 
 impl PlannedMove {
-    pub(in crate::verbs) fn all_of(plan: &Plan) -> Vec<Self> {
+    pub(crate) fn all_of(plan: &Plan) -> Vec<Self> {
         let moves = plan.moves.iter().map(|planned| Self {
             partition: planned.key.to_string(),
             from: planned.from.clone(),
@@ -27,7 +27,7 @@ impl PlannedMove {
         moves.collect()
     }
 
-    pub(in crate::verbs) fn table(moves: &[Self]) -> Block {
+    pub(crate) fn table(moves: &[Self]) -> Block {
         let row = |planned: &Self| {
             vec![
                 planned.partition.clone(),
@@ -44,7 +44,7 @@ impl PlannedMove {
 }
 
 /// Shows the size of the plan and asks for confirmation.
-pub(in crate::verbs) fn confirm_moves(plan: &Plan, yes: bool, output: &mut Output) -> Result<(), Error> {
+pub(crate) fn confirm_moves(plan: &Plan, yes: bool, output: &mut Output) -> Result<(), Error> {
     if plan.moves.is_empty() && plan.stuck.is_empty() {
         return Ok(());
     }

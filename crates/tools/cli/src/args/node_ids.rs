@@ -6,7 +6,7 @@ use std::str::FromStr;
 use crate::exit::Error;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct NodeIds {
+pub(crate) struct NodeIds {
     first: i32,
     /// `None` if the range is open.
     last: Option<i32>,
@@ -30,13 +30,13 @@ impl FromStr for NodeIds {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Nodes {
+pub(crate) enum Nodes {
     Brokers,
     Controllers,
 }
 
 /// The known nodes that the ids and ranges select. A single id must exist.
-pub(super) fn resolve(
+pub(crate) fn resolve(
     named: &[NodeIds],
     known: &BTreeSet<i32>,
     nodes: Nodes,

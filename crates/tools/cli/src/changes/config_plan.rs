@@ -7,7 +7,7 @@ use crate::kafka::units::config_value;
 use crate::output::with_unit;
 
 /// The lines of a plan, such as `  retention.ms: 86400000 → 604800000`. Fails if the cluster rejects a change.
-pub(super) async fn config_plan(
+pub(crate) async fn config_plan(
     client: &Client,
     resource: &Resource,
     alterations: &[Alteration],

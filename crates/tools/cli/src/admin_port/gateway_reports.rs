@@ -6,7 +6,7 @@ use clap::Args;
 use serde::de::DeserializeOwned;
 use strom_http_clients::admin::AdminReply;
 
-use super::admin_servers::{AdminArgs, NodeReply, default_admin};
+use super::servers::{AdminArgs, NodeReply, default_admin};
 use crate::args::{ProfileArgs, TimeSpan};
 use crate::exit::{Error, ExitCode};
 use crate::kafka::Address;
