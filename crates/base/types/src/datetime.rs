@@ -1,6 +1,8 @@
 //! Dates and times as text: RFC 3339, and those of HTTP headers. All numbers are milliseconds since the Unix epoch.
+//!
+//! chrono has the calendar. Its parsers are not used, because they accept other texts, such as `2026-1-1`.
 
-const DAY_MS: i64 = 86_400_000;
+use chrono::{DateTime, Datelike, NaiveDate, NaiveTime, SecondsFormat};
 
 /// Parses a date, with or without a time: `2026-01-31`, `2026-01-31T08:30:00.250+02:00`. Without a zone it is in UTC, as in
 /// Kafka's tools.
@@ -15,9 +17,7 @@ pub fn parse(text: &str) -> Option<i64> {
         number(parts.next()?, 2)?,
         number(parts.next()?, 2)?,
     );
-    let days = days_from_civil(year, month, day)?;
-    let ms = time.map_or(Some(0), time_of_day)?;
-    days.checked_mul(DAY_MS)?.checked_add(ms)
+    Some(midnight(year, month, day)? + time.map_or(Some(0), time_of_day)?)
 }
 
 /// Parses the date of an HTTP header, such as `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, section 5.6.7), to
@@ -31,8 +31,7 @@ pub fn http_date(text: &str) -> Option<i64> {
         return None;
     };
     let month = (1..).zip(MONTHS).find(|(_, name)| name == month)?.0;
-    let days = days_from_civil(number(year, 4)?, month, number(day, 2)?)?;
-    days.checked_mul(DAY_MS)?.checked_add(time_of_day(time)?)
+    Some(midnight(number(year, 4)?, month, number(day, 2)?)? + time_of_day(time)?)
 }
 
 /// Parses a time to milliseconds since midnight UTC. A time without a zone is in UTC, as in Kafka's tools.
@@ -69,55 +68,22 @@ fn number(text: &str, digits: usize) -> Option<i64> {
     (text.len() == digits && text.bytes().all(|b| b.is_ascii_digit())).then(|| text.parse().ok())?
 }
 
-/// Days since 1970-01-01 (Howard Hinnant's algorithm).
-fn days_from_civil(year: i64, month: i64, day: i64) -> Option<i64> {
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let length = match month {
-        1 | 3 | 5 | 7 | 8 | 10 | 12 => 31,
-        4 | 6 | 9 | 11 => 30,
-        2 => 28 + i64::from(leap),
-        _ => return None,
-    };
-    if day < 1 || day > length {
-        return None;
-    }
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year - era * 400;
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    Some(era * 146_097 + day_of_era - 719_468)
+/// The start of a day in UTC, if the day exists.
+fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
+    let date = NaiveDate::from_ymd_opt(
+        year.try_into().ok()?,
+        month.try_into().ok()?,
+        day.try_into().ok()?,
+    )?;
+    Some(date.and_time(NaiveTime::MIN).and_utc().timestamp_millis())
 }
 
 /// Formats a timestamp as `2026-01-31T08:30:00.250Z`. Negative values and years after 9999 give `-`.
 pub fn rfc3339(ms: i64) -> String {
-    let days = ms.div_euclid(DAY_MS);
-    if ms < 0 || days > 2_932_896 {
-        return "-".to_owned();
+    match DateTime::from_timestamp_millis(ms) {
+        Some(time) if ms >= 0 && time.year() <= 9999 => time.to_rfc3339_opts(SecondsFormat::Millis, true),
+        _ => "-".to_owned(),
     }
-    let of_day = ms.rem_euclid(DAY_MS);
-    let (year, month, day) = civil_from_days(days);
-    let (hour, minute, second) = (of_day / 3_600_000, of_day / 60_000 % 60, of_day / 1000 % 60);
-    format!(
-        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z",
-        of_day % 1000
-    )
-}
-
-fn civil_from_days(days: i64) -> (i64, i64, i64) {
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 {
-        shifted_month + 3
-    } else {
-        shifted_month - 9
-    };
-    (year_of_era + era * 400 + i64::from(month <= 2), month, day)
 }
 
 #[cfg(test)]
@@ -151,5 +117,15 @@ mod tests {
         assert_eq!(rfc3339(1_769_848_200_250), "2026-01-31T08:30:00.250Z");
         assert_eq!(rfc3339(951_868_740_000), "2000-02-29T23:59:00.000Z");
         assert_eq!((rfc3339(-1), rfc3339(i64::MAX)), ("-".to_owned(), "-".to_owned()));
+    }
+
+    #[test]
+    fn years_have_four_digits() {
+        let last = 253_402_300_799_999;
+        assert_eq!(parse("0000-01-01"), Some(-62_167_219_200_000));
+        assert_eq!(parse("9999-12-31T23:59:59.999Z"), Some(last));
+        assert_eq!(rfc3339(last), "9999-12-31T23:59:59.999Z");
+        assert_eq!(rfc3339(last + 1), "-");
+        assert_eq!(rfc3339(i64::MIN), "-");
     }
 }
