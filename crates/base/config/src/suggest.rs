@@ -1,11 +1,14 @@
 //! Suggests the most similar known name for a typo.
 
+use strsim::osa_distance;
+
 /// The most similar of `names`, if at most a quarter of its letters differ.
 pub fn suggest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     nearest(&wrong.to_ascii_lowercase().replace(['_', '-'], "."), names)
 }
 
-/// The name that `wrong` most likely is a typo of, for names with any characters.
+/// The name that `wrong` most likely is a typo of, for names with any characters. A swap of two neighbours counts as
+/// one edit.
 pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     // The cost grows with the product of both lengths, and no name is that long.
     if wrong.len() > 250 {
@@ -16,32 +19,10 @@ pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Opt
     names
         .into_iter()
         .filter(is_similar_in_length)
-        .map(|name| (distance(wrong, name), name))
+        .map(|name| (osa_distance(wrong, name), name))
         .filter(|(edits, name)| *edits <= edits_max(name))
         .min()
         .map(|(_, name)| name)
-}
-
-/// Insertions, deletions, replacements and swaps of neighbours (optimal string alignment).
-fn distance(from: &str, to: &str) -> usize {
-    let from: Vec<char> = from.chars().collect();
-    let to: Vec<char> = to.chars().collect();
-    let mut before: Vec<usize> = Vec::new();
-    let mut last: Vec<usize> = (0..=to.len()).collect();
-    for (row, a) in from.iter().enumerate() {
-        let mut next = Vec::with_capacity(to.len() + 1);
-        next.push(row + 1);
-        for (column, b) in to.iter().enumerate() {
-            let replaced = last[column] + usize::from(a != b);
-            let mut best = replaced.min(last[column + 1] + 1).min(next[column] + 1);
-            if row > 0 && column > 0 && from[row - 1] == *b && to[column - 1] == *a {
-                best = best.min(before[column - 1] + 1);
-            }
-            next.push(best);
-        }
-        before = std::mem::replace(&mut last, next);
-    }
-    last.last().copied().unwrap_or(from.len())
 }
 
 #[cfg(test)]
@@ -70,9 +51,9 @@ mod tests {
 
     #[test]
     fn distances() {
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("abc", ""), 3);
-        assert_eq!(distance("kitten", "sitting"), 3);
-        assert_eq!(distance("ab", "ba"), 1);
+        assert_eq!(osa_distance("", "abc"), 3);
+        assert_eq!(osa_distance("abc", ""), 3);
+        assert_eq!(osa_distance("kitten", "sitting"), 3);
+        assert_eq!(osa_distance("ab", "ba"), 1);
     }
 }
