@@ -24,4 +24,17 @@ impl Random {
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
+
+    pub fn chance_per_mille(&mut self, per_mille: u64) -> bool {
+        self.below(1000) < per_mille
+    }
+
+    pub fn one_in(&mut self, n: u64) -> bool {
+        self.below(n) == 0
+    }
+
+    /// A number in `from..to`, which must not be empty.
+    pub fn range(&mut self, from: u64, to: u64) -> u64 {
+        from + self.below(to - from)
+    }
 }

@@ -5,9 +5,9 @@ use uuid::Uuid;
 
 use crate::ByteStr;
 
-/// A seeded source of randomness (SplitMix64).
+/// A seeded source of randomness.
 pub(super) struct Gen {
-    state: u64,
+    numbers: strom_datadriven::Random,
     /// Maximum length of an array. Each level of nesting halves it.
     breadth: u64,
 }
@@ -15,21 +15,17 @@ pub(super) struct Gen {
 impl Gen {
     pub(super) fn new(seed: u64) -> Self {
         Self {
-            state: seed,
+            numbers: strom_datadriven::Random(seed),
             breadth: 5,
         }
     }
 
     pub(super) fn next(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.state;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.numbers.next_u64()
     }
 
     pub(super) fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
+        self.numbers.below(bound.max(1))
     }
 
     pub(super) fn optional<T: Random>(&mut self, v: i16, nullable: bool) -> Option<T> {

@@ -1,9 +1,10 @@
 //! Invalid messages from peers. None may cause a panic, and the node must keep working.
 
-use crate::deterministic::world::{CLUSTER, Ledger, Random, tuning};
+use crate::deterministic::world::{CLUSTER, Ledger, tuning};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
+use strom_datadriven::Random;
 use strom_proto::v1::RaftEnvelope;
 use strom_raft_node::store::{MemoryDisk, MemoryStore};
 use strom_raft_node::{
@@ -256,7 +257,7 @@ fn a_follower_does_not_pass_on_the_reads_of_others() {
 fn odd(random: &mut Random) -> u64 {
     match random.below(10) {
         0 => u64::MAX,
-        1 => random.next(),
+        1 => random.next_u64(),
         2 => 1 << random.below(63),
         _ => random.below(8),
     }
@@ -271,19 +272,23 @@ fn random_messages_do_not_panic() {
             let kind =
                 <MessageType as protobuf::ProtobufEnum>::values()[usize::try_from(random.below(19)).unwrap()];
             let mut message = message(kind, 2 + random.below(2), odd(&mut random));
-            if random.chance(700) {
+            if random.chance_per_mille(700) {
                 message.term = driver.status().term + random.below(2);
             }
             message.index = odd(&mut random);
             message.log_term = odd(&mut random);
             message.commit = odd(&mut random);
             message.commit_term = odd(&mut random);
-            message.reject = random.chance(300);
+            message.reject = random.chance_per_mille(300);
             message.reject_hint = odd(&mut random);
-            message.request_snapshot = if random.chance(100) { odd(&mut random) } else { 0 };
+            message.request_snapshot = if random.chance_per_mille(100) {
+                odd(&mut random)
+            } else {
+                0
+            };
             message.context = vec![7; usize::try_from(random.below(20)).unwrap()].into();
             let count = random.below(4);
-            let base = if random.chance(800) {
+            let base = if random.chance_per_mille(800) {
                 message.index
             } else {
                 odd(&mut random)
@@ -292,7 +297,11 @@ fn random_messages_do_not_panic() {
                 .map(|offset| {
                     entry(
                         base.wrapping_add(offset),
-                        if random.chance(800) { 2 } else { odd(&mut random) },
+                        if random.chance_per_mille(800) {
+                            2
+                        } else {
+                            odd(&mut random)
+                        },
                     )
                 })
                 .collect();
@@ -301,14 +310,16 @@ fn random_messages_do_not_panic() {
                 let metadata = message.mut_snapshot().mut_metadata();
                 metadata.index = 5 + random.below(20);
                 metadata.term = 1 + random.below(3);
-                metadata.mut_conf_state().set_voters(if random.chance(800) {
-                    vec![1, 2, 3]
-                } else {
-                    vec![1]
-                });
+                metadata
+                    .mut_conf_state()
+                    .set_voters(if random.chance_per_mille(800) {
+                        vec![1, 2, 3]
+                    } else {
+                        vec![1]
+                    });
             }
             send(&mut driver, &message);
-            if random.chance(300) {
+            if random.chance_per_mille(300) {
                 driver.tick().unwrap();
                 turn(&mut driver);
             }

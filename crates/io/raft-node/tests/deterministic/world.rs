@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use strom_datadriven::Random;
 use strom_locks::Mutex;
 use strom_raft_node::store::{FailAt, FailingStore, MemoryDisk, MemoryStore};
 use strom_raft_node::{Driver, DriverConfig, RaftId, RaftRole, StorageId, Tuning};
@@ -19,27 +20,6 @@ use operator::Operator;
 pub(crate) use oracle::{Ledger, Oracle};
 
 pub(crate) const CLUSTER: &str = "world";
-
-/// SplitMix64.
-pub(crate) struct Random(pub(crate) u64);
-
-impl Random {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound
-    }
-
-    pub(crate) fn chance(&mut self, per_mille: u64) -> bool {
-        self.below(1000) < per_mille
-    }
-}
 
 type Node = Driver<Ledger, FailingStore<MemoryStore>>;
 
@@ -144,7 +124,7 @@ impl World {
             values: 0,
         };
         for _ in 0..size {
-            let storage = StorageId::from_u128(u128::from(world.random.next()));
+            let storage = StorageId::from_u128(u128::from(world.random.next_u64()));
             world.machines.push(Machine {
                 disk: new_disk(link_faults),
                 storage,
@@ -170,7 +150,7 @@ impl World {
             .collect();
         let machine = &mut self.machines[at];
         machine.starts += 1;
-        let seed = self.random.next();
+        let seed = self.random.next_u64();
         let config = DriverConfig {
             node_id: NodeId(i32::try_from(at).unwrap()),
             cluster_id: CLUSTER.into(),
@@ -182,7 +162,7 @@ impl World {
             tuning: tuning(),
             features: Default::default(),
         };
-        let fail = if self.random.chance(500) {
+        let fail = if self.random.chance_per_mille(500) {
             FailAt::Before
         } else {
             FailAt::After
@@ -221,7 +201,7 @@ impl World {
         self.crash(at);
         self.machines[at].disk = new_disk(self.link_faults);
         self.machines[at].replaced = true;
-        self.machines[at].storage = StorageId::from_u128(u128::from(self.random.next()) << 64);
+        self.machines[at].storage = StorageId::from_u128(u128::from(self.random.next_u64()) << 64);
     }
 
     fn size(&self) -> usize {
@@ -280,7 +260,7 @@ impl World {
         for at in 0..self.machines.len() {
             if self.machines[at].node.is_none() {
                 if self.machines[at].restart_at <= self.now {
-                    let writes = if self.link_faults.crash > 0 && self.random.chance(300) {
+                    let writes = if self.link_faults.crash > 0 && self.random.chance_per_mille(300) {
                         1 + self.random.below(40)
                     } else {
                         u64::MAX
@@ -289,23 +269,23 @@ impl World {
                 }
                 continue;
             }
-            if self.random.chance(950) {
+            if self.random.chance_per_mille(950) {
                 self.act(at, |node| node.tick());
             }
-            if self.random.chance(self.link_faults.propose) {
+            if self.random.chance_per_mille(self.link_faults.propose) {
                 self.propose(at);
             }
-            if self.random.chance(self.link_faults.read) {
+            if self.random.chance_per_mille(self.link_faults.read) {
                 self.read(at);
             }
-            if self.random.chance(self.link_faults.crash) {
+            if self.random.chance_per_mille(self.link_faults.crash) {
                 self.crash(at);
             }
         }
         if self.cut.is_some_and(|(_, until)| until <= self.now) {
             self.cut = None;
         }
-        if self.cut.is_none() && self.random.chance(self.link_faults.cut) {
+        if self.cut.is_none() && self.random.chance_per_mille(self.link_faults.cut) {
             let at = usize::try_from(self.random.below(u64::try_from(self.machines.len()).unwrap())).unwrap();
             self.cut = Some((at, self.now + 20 + self.random.below(100)));
         }
@@ -401,7 +381,7 @@ impl World {
     }
 
     fn post(&mut self, from: usize, to: usize, packet: Packet, cut: bool) {
-        if cut || self.random.chance(self.link_faults.drop) {
+        if cut || self.random.chance_per_mille(self.link_faults.drop) {
             if let Packet::Snapshot(snapshot) = &packet {
                 let to = strom_raft_node::RaftId::from_raft(snapshot.envelope.to).unwrap();
                 let due = self.now + 10;
@@ -409,7 +389,7 @@ impl World {
             }
             return;
         }
-        if self.random.chance(self.link_faults.repeat)
+        if self.random.chance_per_mille(self.link_faults.repeat)
             && let Packet::Envelope(envelope) = &packet
         {
             let due = self.now + 1 + self.random.below(self.link_faults.delay_max * 4);

@@ -1,30 +1,15 @@
 //! Properties of all plans, checked on random clusters.
 
+use strom_datadriven::Random;
+
 use super::*;
 
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (z ^ (z >> 31)) % bound
-    }
-
-    fn chance(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-
-    /// `count` different ids.
-    fn pick(&mut self, ids: &[i32], count: usize) -> Vec<i32> {
-        let mut left = ids.to_vec();
-        (0..count.min(ids.len()))
-            .map(|_| left.swap_remove(self.below(left.len() as u64) as usize))
-            .collect()
-    }
+/// `count` different ids.
+fn pick(random: &mut Random, ids: &[i32], count: usize) -> Vec<i32> {
+    let mut left = ids.to_vec();
+    (0..count.min(ids.len()))
+        .map(|_| left.swap_remove(random.index(left.len())))
+        .collect()
 }
 
 fn broker(id: i32, rack: Option<&str>) -> Broker {
@@ -72,7 +57,12 @@ fn random_cluster(seed: u64) -> (Vec<Broker>, Vec<Partition>) {
             };
             partitions.push(Partition {
                 has_leader: !random.chance(3),
-                ..partition(&format!("t{topic}"), index, random.pick(&ids, factor), bytes)
+                ..partition(
+                    &format!("t{topic}"),
+                    index,
+                    pick(&mut random, &ids, factor),
+                    bytes,
+                )
             });
         }
     }
@@ -146,7 +136,7 @@ fn a_drain_moves_only_the_replicas_of_drained_brokers() {
         let mut random = Random(seed + 1_000_000);
         let ids: Vec<i32> = brokers.iter().map(|broker| broker.id).collect();
         let count = 1 + random.below(2) as usize;
-        let leaving = random.pick(&ids, count);
+        let leaving = pick(&mut random, &ids, count);
         for broker in brokers.iter_mut().filter(|broker| leaving.contains(&broker.id)) {
             broker.takes_replicas = false;
         }

@@ -94,7 +94,7 @@ impl World {
             let _ = self.change(&admission);
         } else if !self.is_settled(&quorum) {
             // Only one loss at a time, because the leader notices a lost disk only after a while.
-        } else if self.random.chance(500) {
+        } else if self.random.chance_per_mille(500) {
             self.operator.removed += u64::from(self.change(&MemberChange::Remove(own)).is_ok());
         } else if quorum.voters.len() >= 3 {
             self.wipe(at);

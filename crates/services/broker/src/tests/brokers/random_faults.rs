@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use strom_datadriven::Random;
 use strom_replication::{Acks, RoleKind};
 use tokio::time::{Instant, sleep};
 
@@ -12,19 +13,6 @@ use super::writing::Writer;
 
 const PARTITIONS: i32 = 5;
 const SEEDS: u64 = 8;
-
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % bound
-    }
-}
 
 struct World {
     cluster: Cluster,
