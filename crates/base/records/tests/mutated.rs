@@ -7,6 +7,7 @@
 mod support;
 
 use bytes::Bytes;
+use strom_datadriven::Random;
 use strom_records::*;
 use strom_types::{LeaderEpoch, WallMs};
 use support::{sealed, stored};
@@ -15,42 +16,26 @@ const CAP: usize = 1 << 20;
 const ROUNDS: u64 = 20_000;
 const RSS_KIB_MAX: u64 = 300 << 10;
 
-/// Xorshift, so that the damage is the same in every run.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % u64::try_from(bound.max(1)).unwrap()).unwrap()
-    }
-
-    /// Overwrites, flips, removes, repeats or inserts some bytes.
-    fn damage(&mut self, bytes: &mut Vec<u8>) {
-        const ODD: [u8; 8] = [0, 1, 2, 0x7f, 0x80, 0xfe, 0xff, 0x0f];
-        for _ in 0..=self.below(3) {
-            let at = self.below(bytes.len());
-            match self.below(6) {
-                _ if bytes.is_empty() => bytes.push(0),
-                0 => bytes[at] = ODD[self.below(ODD.len())],
-                1 => bytes[at] ^= 1 << self.below(8),
-                2 => bytes.truncate(at),
-                3 => {
-                    let end = (at + self.below(16)).min(bytes.len());
-                    let again = bytes[at..end].to_vec();
-                    bytes.splice(at..at, again);
-                }
-                4 => {
-                    let end = (at + self.below(16)).min(bytes.len());
-                    bytes.drain(at..end);
-                }
-                _ => bytes.splice(at..at, [0xff; 5]).for_each(drop),
+/// Overwrites, flips, removes, repeats or inserts some bytes.
+fn damage(random: &mut Random, bytes: &mut Vec<u8>) {
+    const ODD: [u8; 8] = [0, 1, 2, 0x7f, 0x80, 0xfe, 0xff, 0x0f];
+    for _ in 0..=random.index(3) {
+        let at = random.index(bytes.len().max(1));
+        match random.index(6) {
+            _ if bytes.is_empty() => bytes.push(0),
+            0 => bytes[at] = ODD[random.index(ODD.len())],
+            1 => bytes[at] ^= 1 << random.index(8),
+            2 => bytes.truncate(at),
+            3 => {
+                let end = (at + random.index(16)).min(bytes.len());
+                let again = bytes[at..end].to_vec();
+                bytes.splice(at..at, again);
             }
+            4 => {
+                let end = (at + random.index(16)).min(bytes.len());
+                bytes.drain(at..end);
+            }
+            _ => bytes.splice(at..at, [0xff; 5]).for_each(drop),
         }
     }
 }
@@ -68,7 +53,7 @@ fn golden() -> Vec<Bytes> {
 
 /// Damages the batch, its compressed stream or its records.
 fn mutated(random: &mut Random, golden: &[Bytes]) -> Bytes {
-    let original = &golden[random.below(golden.len())];
+    let original = &golden[random.index(golden.len())];
     let header = BatchHeader::parse(original).unwrap();
     // Control bits and timestamps are refused before the records are read.
     let header = BatchHeader {
@@ -79,22 +64,22 @@ fn mutated(random: &mut Random, golden: &[Bytes]) -> Bytes {
     let (codec, body) = (header.codec().unwrap(), &original[HEADER_LEN..]);
     let mut head = header.encode().to_vec();
     let mut body = body.to_vec();
-    match random.below(3) {
+    match random.index(3) {
         0 => {
-            random.damage(&mut head);
+            damage(random, &mut head);
             head.resize(HEADER_LEN, 0);
         }
-        1 => random.damage(&mut body),
+        1 => damage(random, &mut body),
         _ if header.record_count > 0 => {
             let mut records = decompress(codec, &body, CAP).unwrap();
-            random.damage(&mut records);
+            damage(random, &mut records);
             body = compress(codec, None, &records).unwrap();
         }
         _ => {}
     }
-    if random.below(2) == 0 {
+    if random.index(2) == 0 {
         // Besides random counts, this includes those that are nearly right.
-        let count = header.record_count + i32::try_from(random.below(3)).unwrap() - 1;
+        let count = header.record_count + i32::try_from(random.index(3)).unwrap() - 1;
         head[57..61].copy_from_slice(&count.to_be_bytes());
         head[23..27].copy_from_slice(&(count - 1).to_be_bytes());
     }
@@ -155,11 +140,11 @@ fn damaged_batches_never_panic_and_what_is_accepted_can_be_read() {
     let mut accepted = 0u64;
     for _ in 0..rounds {
         let records = mutated(&mut random, &golden);
-        let recompress = (random.below(4) == 0)
-            .then(|| Codec::ALL[random.below(Codec::ALL.len())])
+        let recompress = (random.index(4) == 0)
+            .then(|| Codec::ALL[random.index(Codec::ALL.len())])
             .map(Compression::of);
         let policy = ProducePolicy {
-            compacted: random.below(4) == 0,
+            compacted: random.index(4) == 0,
             recompress,
             ..plain
         };

@@ -5,7 +5,6 @@ mod checks;
 mod controller;
 mod net;
 mod node;
-mod rng;
 mod shell;
 mod world;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::support::gated::GatedStorage;
 use crate::support::*;
+use strom_datadriven::Random;
 use strom_log::*;
 use strom_types::{BrokerEpoch, ErrorCode, LeaderEpoch};
 
@@ -230,14 +231,9 @@ fn damaged_files_never_give_wrong_bytes() {
         let (intact, all) = prepared(clean);
         for path in files(&intact) {
             let good = intact.open(&path, false).unwrap().read_at(0, 1 << 20).unwrap();
-            let mut random = 88_172_645_463_325_252u64;
+            let mut random = Random(1);
             let noise: Vec<u8> = (0..good.len())
-                .map(|_| {
-                    random ^= random << 13;
-                    random ^= random >> 7;
-                    random ^= random << 17;
-                    random.to_be_bytes()[0]
-                })
+                .map(|_| random.next_u64().to_be_bytes()[0])
                 .collect();
             let half = &good[..good.len() / 2];
             let mut flipped = good.clone();

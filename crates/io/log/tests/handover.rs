@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::support::*;
+use strom_datadriven::Random;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader, BatchIter};
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId};
@@ -12,18 +13,6 @@ use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId};
 const IN_FLIGHT_MAX: usize = 5;
 const SEEDS: u64 = 60;
 const STEPS: usize = 400;
-
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, n: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % n
-    }
-}
 
 struct Replica {
     disk: FaultStorage,

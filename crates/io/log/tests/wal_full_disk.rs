@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::support::*;
+use strom_datadriven::Random;
 use strom_log::*;
 
 const SEEDS: u64 = 20;
@@ -26,23 +27,17 @@ fn all_durable(logs: &[Arc<Log>]) -> bool {
 
 /// Appends as `seed` decides until the disk is full and the write-ahead log accepts nothing more.
 fn filled(seed: u64) -> (FaultStorage, LogDir, Vec<Arc<Log>>) {
-    let mut random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let mut next = |below: usize| {
-        random ^= random << 13;
-        random ^= random >> 7;
-        random ^= random << 17;
-        usize::try_from(random >> 33).unwrap() % below
-    };
+    let mut random = Random(seed);
     let disk = FaultStorage::default();
     disk.set_block_bytes(4_096);
     let (dir, _) = on(&disk, config());
-    let mut logs: Vec<_> = (0..=next(10)).map(|n| log(&dir, n)).collect();
-    let bytes = [10, 1_000, 9_000][next(3)];
+    let mut logs: Vec<_> = (0..=random.index(10)).map(|n| log(&dir, n)).collect();
+    let bytes = [10, 1_000, 9_000][random.index(3)];
     append(&logs[0], 1, bytes).unwrap();
     write_and_flush(&dir);
-    for _ in 0..next(200) {
-        let at = next(logs.len());
-        match next(20) {
+    for _ in 0..random.index(200) {
+        let at = random.index(logs.len());
+        match random.index(20) {
             0 => dir.flush_round(),
             1 => dir.housekeep().unwrap(),
             2 => drop(logs[at].truncate_to(logs[at].log_end_offset() / 2).unwrap()),

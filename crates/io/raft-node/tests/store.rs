@@ -11,20 +11,10 @@ use std::process::{Command, Stdio};
 use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState};
 use raft::{GetEntriesContext, Storage};
+use strom_datadriven::Random;
 use strom_raft_node::store::{MemoryDisk, RocksStore, Store, StoreError, Transaction};
 use strom_raft_node::{StorageId, StorageIdentity};
 use strom_types::NodeId;
-
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % bound
-    }
-}
 
 fn entry(index: u64, term: u64) -> Entry {
     let mut entry = Entry::default();

@@ -6,26 +6,18 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::*;
+use strom_datadriven::Random;
 use strom_kafka_codec::messages::{ApiVersionsRequest, MetadataRequest};
 use strom_kafka_codec::{ApiKey, Request, encode_request_frame};
 
 use crate::frames::{framed, header};
 use crate::target::Target;
 
-/// A reproducible generator of pseudorandom numbers (xorshift).
-struct Noise(u64);
-
-impl Noise {
-    fn below(&mut self, end: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        usize::try_from(self.0 >> 11).unwrap() % end
-    }
-
-    fn bytes(&mut self, len: usize, end: usize) -> Vec<u8> {
-        (0..len).map(|_| u8::try_from(self.below(end)).unwrap()).collect()
-    }
+/// `len` bytes with values below `end`.
+fn random_bytes(noise: &mut Random, len: usize, end: u64) -> Vec<u8> {
+    (0..len)
+        .map(|_| u8::try_from(noise.below(end)).unwrap())
+        .collect()
 }
 
 /// Requests that may legitimately wait for records or members, or that have no reply (acks=0).
@@ -39,7 +31,7 @@ const PATIENT: [ApiKey; 4] = [
 #[tokio::test]
 async fn random_bytes_in_every_api_and_version() {
     let mut target = Target::start().await;
-    let mut noise = Noise(20_260_929);
+    let mut noise = Random(20_260_929);
     let served = target
         .connect()
         .await
@@ -55,8 +47,8 @@ async fn random_bytes_in_every_api_and_version() {
         for version in api.min_version..=api.max_version {
             for len in [0, 1, 4, 17, 64, 300] {
                 // Zeros, arbitrary bytes, or small numbers, which are more likely to be valid lengths.
-                let end = [1, 256, 8][noise.below(3)];
-                let body = noise.bytes(len, end);
+                let end = [1, 256, 8][noise.index(3)];
+                let body = random_bytes(&mut noise, len, end);
                 frames.push(framed(&[&header(api.api_key, version), &[0, 1, b'c'], &body]));
             }
         }
@@ -84,7 +76,7 @@ fn bytes_of<R: Request>(version: i16, request: &R) -> Bytes {
 #[tokio::test]
 async fn valid_requests_with_a_few_changed_bytes() {
     let mut target = Target::start().await;
-    let mut noise = Noise(7);
+    let mut noise = Random(7);
     create_topic(&mut target.known().await, "changed", 1, &[]).await;
     let requests = [
         bytes_of(
@@ -103,7 +95,7 @@ async fn valid_requests_with_a_few_changed_bytes() {
                     let mut bytes = request.to_vec();
                     for _ in 0..=noise.below(3) {
                         // Change only bytes after the length and the API key.
-                        let at = 6 + noise.below(bytes.len() - 6);
+                        let at = 6 + noise.index(bytes.len() - 6);
                         bytes[at] = u8::try_from(noise.below(256)).unwrap();
                     }
                     let mut raw = RawClient::connect(&bootstrap).await;

@@ -2,20 +2,9 @@
 
 use std::sync::Arc;
 
+use strom_datadriven::Random;
+
 use super::*;
-
-/// A linear congruential generator, which is good enough to vary the groups.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.0 >> 33).unwrap() % n
-    }
-}
 
 struct Case {
     topics: Vec<Topic>,
@@ -41,19 +30,19 @@ fn topic(id: usize, partitions: usize) -> Topic {
 
 impl Case {
     fn random(random: &mut Random, subscriptions: usize) -> Case {
-        let topics: Vec<Topic> = (0..1 + random.below(5))
-            .map(|id| topic(id, random.below(12)))
+        let topics: Vec<Topic> = (0..1 + random.index(5))
+            .map(|id| topic(id, random.index(12)))
             .collect();
-        let mut some = || (0..topics.len()).filter(|_| random.below(3) > 0).collect();
+        let mut some = || (0..topics.len()).filter(|_| random.index(3) > 0).collect();
         let subscriptions: Vec<BTreeSet<usize>> = (0..subscriptions).map(|_| some()).collect();
-        let members: Vec<usize> = (0..1 + random.below(7))
-            .map(|_| random.below(subscriptions.len()))
+        let members: Vec<usize> = (0..1 + random.index(7))
+            .map(|_| random.index(subscriptions.len()))
             .collect();
         let mut previous = vec![Partitions::new(); members.len()];
         for partition in topics.iter().flat_map(Topic::partitions) {
             // Some partitions are new, and some had an owner that no longer subscribes.
-            if random.below(4) > 0 {
-                previous[random.below(members.len())].insert(partition);
+            if random.index(4) > 0 {
+                previous[random.index(members.len())].insert(partition);
             }
         }
         Case {
@@ -114,7 +103,7 @@ impl Case {
 fn no_partition_could_move_to_make_loads_more_even() {
     let mut random = Random(1);
     for round in 0..2_000 {
-        let subscriptions = 1 + random.below(4);
+        let subscriptions = 1 + random.index(4);
         let case = Case::random(&mut random, subscriptions);
         let targets = case.assign(Assignor::Uniform);
         case.check_whole(&targets);
@@ -162,7 +151,7 @@ fn with_one_subscription_as_few_partitions_move_as_balance_allows() {
 fn a_balanced_assignment_does_not_change() {
     let mut random = Random(3);
     for _ in 0..500 {
-        let subscriptions = 1 + random.below(4);
+        let subscriptions = 1 + random.index(4);
         let mut case = Case::random(&mut random, subscriptions);
         for assignor in [Assignor::Uniform, Assignor::Range] {
             case.previous = case.assign(assignor);

@@ -1,9 +1,9 @@
 //! A simple controller of one partition: registrations, fencing, ISR and ELR, elections, AlterPartition.
 
+use strom_datadriven::Random;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Mono, PartitionEpoch};
 
 use super::SESSION;
-use super::rng::Rng;
 use crate::{BrokerState, IsrChange, IsrMember, PartitionState, RecoveryState};
 
 /// A committed metadata entry, stored as the whole image after it.
@@ -196,7 +196,7 @@ impl Controller {
     }
 
     /// Makes another live ISR member the leader, like a preferred leader election or a controlled shutdown.
-    pub(super) fn move_leader(&mut self, rng: &mut Rng) {
+    pub(super) fn move_leader(&mut self, rng: &mut Random) {
         let current = self.partition.leader;
         let others: Vec<_> = self
             .partition

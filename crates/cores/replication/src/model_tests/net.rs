@@ -1,9 +1,9 @@
 //! The simulated network, with delays, reordering, loss and broken links, and its messages.
 
+use strom_datadriven::Random;
 use strom_types::{BrokerEpoch, BrokerId, Mono};
 
 use super::controller::AlterRequest;
-use super::rng::Rng;
 use crate::toy_log::ToyRecord;
 use crate::{AlterPartitionResult, FetchReply, FollowerFetch};
 
@@ -57,7 +57,7 @@ impl Net {
         }
     }
 
-    pub(super) fn send(&mut self, rng: &mut Rng, now: Mono, mut envelope: Envelope) {
+    pub(super) fn send(&mut self, rng: &mut Random, now: Mono, mut envelope: Envelope) {
         if self.cuts.contains(&(envelope.from, envelope.to)) || (self.lossy && rng.one_in(20)) {
             return;
         }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use strom_datadriven::Random;
 use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, Mono, Offset, TopicId, TopicIdPartition};
 
-use super::rng::Rng;
 use crate::toy_log::{ToyLog, ToyRecord};
 use crate::{AckWait, Lease, Replica, ReplicaConfig, Rules, TimeWithLease};
 
@@ -78,7 +78,7 @@ impl Node {
     }
 
     /// Stops the process. Some of the records that are not durable survive, like after a power loss.
-    pub(super) fn crash(&mut self, rng: &mut Rng, up_at: Mono) {
+    pub(super) fn crash(&mut self, rng: &mut Random, up_at: Mono) {
         let unsynced = u64::try_from(self.log.end() - self.log.durable).unwrap();
         let kept = Offset::try_from(rng.range(0, unsynced + 1)).unwrap();
         self.log.truncate(self.log.durable + kept);

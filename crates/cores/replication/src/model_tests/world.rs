@@ -1,16 +1,16 @@
 //! One run with three brokers, a controller, a client and faults, all generated from one seed.
 
+use strom_datadriven::Random;
 use strom_types::{BrokerId, Mono};
 
 use super::checks::{Checks, Verdict, logs_match};
 use super::controller::Controller;
 use super::net::{MS, Message, Net, Peer};
 use super::node::{LogWork, Node};
-use super::rng::Rng;
 use crate::*;
 
 pub(super) struct World {
-    pub(super) rng: Rng,
+    pub(super) rng: Random,
     pub(super) now: Mono,
     rules: Rules,
     pub(super) nodes: Vec<Node>,
@@ -26,7 +26,7 @@ pub(super) struct World {
 impl World {
     pub(super) fn new(seed: u64, rules: Rules) -> Self {
         World {
-            rng: Rng::new(seed),
+            rng: Random(seed),
             now: Mono(0),
             rules,
             nodes: (0..3).map(|id| Node::new(BrokerId(id), rules)).collect(),

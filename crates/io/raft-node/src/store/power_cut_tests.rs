@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use strom_datadriven::Random;
 use strom_proto::v1::RaftEnvelope;
 use strom_types::NodeId;
 
@@ -60,7 +61,7 @@ struct PowerCuts {
     /// How much of each WAL file is synced.
     synced: BTreeMap<PathBuf, usize>,
     acknowledged: Arc<AtomicU64>,
-    random: u64,
+    random: Random,
 }
 
 impl PowerCuts {
@@ -70,17 +71,9 @@ impl PowerCuts {
             path: path.to_owned(),
             synced: lengths(&wal_files(path)),
             acknowledged: acknowledged.clone(),
-            random: seed,
+            random: Random(seed),
         };
         InterceptedStore::with_interceptor(store, cuts)
-    }
-
-    fn below(&mut self, bound: u64) -> u64 {
-        self.random = self
-            .random
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.random >> 33) % bound
     }
 
     /// Simulates a power cut during the write. If each of its records was synced, only the last one may be missing.
@@ -117,12 +110,12 @@ impl PowerCuts {
         let mut left = data.to_vec();
         for page in durable / PAGE..data.len().div_ceil(PAGE) {
             let (from, to) = ((page * PAGE).max(durable), data.len().min((page + 1) * PAGE));
-            if self.below(2) == 0 {
+            if self.random.below(2) == 0 {
                 left[from..to].fill(0);
             }
         }
-        if self.below(3) == 0 {
-            let lost = self.below((data.len() - durable) as u64 + 1);
+        if self.random.below(3) == 0 {
+            let lost = self.random.below((data.len() - durable) as u64 + 1);
             left.truncate(data.len() - usize::try_from(lost).unwrap());
         }
         left
