@@ -7,9 +7,10 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::node::strom;
 use serde_json::Value;
 use tempfile::TempDir;
+
+use crate::node::strom;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Much longer than any other phase of a request.

@@ -22,6 +22,7 @@ const BANNED: &[(&str, &str, &[&str])] = &[
             "io/raft-node",
             "services",
             "tools/cli",
+            "tools/operator",
             "strom",
             "testing/testkit",
         ],

@@ -1,9 +1,10 @@
 //! Invalid data from producers gets Kafka's error codes and never causes a panic.
 
-use crate::support::stored;
 use bytes::Bytes;
 use strom_records::*;
 use strom_types::{ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId, WallMs};
+
+use crate::support::stored;
 
 const NOW: i64 = 1_700_000_000_000;
 

@@ -1,8 +1,9 @@
 //! Batches written by Kafka 4.3.1 (`data/record-batches.tsv`) are read correctly, and rebuilt to the same bytes.
 
-use crate::support::stored;
 use bytes::Bytes;
 use strom_records::*;
+
+use crate::support::stored;
 
 struct Row {
     name: &'static str,

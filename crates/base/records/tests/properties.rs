@@ -1,13 +1,14 @@
 //! Random batches are the same after compression with every codec. Random damage never causes a panic, neither in
 //! readers nor in validation.
 
-use crate::support::{sealed, stored};
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use strom_records::*;
 use strom_types::{LeaderEpoch, ProducerEpoch, ProducerId, WallMs};
+
+use crate::support::{sealed, stored};
 
 const NOW: i64 = 1_700_000_000_000;
 const CAP: usize = 1 << 20;

@@ -1,12 +1,13 @@
 //! Requests that are too large or too many are refused and leave no state behind.
 
-use crate::harness::consumer::Cluster;
-use crate::harness::{Shell, subscription};
 use bytes::Bytes;
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, Event, GroupFilter, JoinGroup, LeaveGroup, LeavingMember, Protocol, Reply,
 };
 use strom_types::ErrorCode;
+
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, subscription};
 
 fn join_request(group: &str, index: usize, metadata: Bytes) -> JoinGroup {
     JoinGroup {

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::harness::{LogEntry, Shell};
 use strom_groups::{
     Config, ConsumerGroupRecord, GroupEpoch, OffsetCommitValue, OffsetKey, Record, TargetEpoch,
 };
 use strom_types::{LeaderEpoch, TopicId, WallMs};
+
+use crate::harness::{LogEntry, Shell};
 
 const RETENTION: Duration = Duration::from_secs(7 * 86_400);
 

@@ -4,13 +4,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::harness::consumer::Cluster;
-use crate::harness::{Shell, streams};
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, Event, Reply, ShareGroupHeartbeat, ShareGroupRequest,
     StreamsGroupHeartbeat, StreamsTask, TaskRole,
 };
 use strom_types::{ErrorCode, TopicIdPartition};
+
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, streams};
 
 struct Consumer {
     member_id: String,

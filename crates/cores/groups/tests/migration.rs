@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::harness::consumer::Cluster;
-use crate::harness::{Shell, assignment, replay, streams, subscription};
 use bytes::Bytes;
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, Coordinator, Event, GroupState, JoinGroup, LeaveGroup, LeavingMember,
     MemberAssignment, OffsetCommit, OffsetCommitPartition, Protocol, Reply, StreamsGroupHeartbeat, SyncGroup,
 };
 use strom_types::{ErrorCode, LeaderEpoch, TopicId};
+
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, assignment, replay, streams, subscription};
 
 /// A coordinator with a stable group `g` of one classic member, to which the assignor with this name has assigned
 /// `assigned`.

@@ -5,14 +5,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::harness::consumer::Cluster;
-use crate::harness::{Shell, assignment, read_assignment, replay, subscription};
 use strom_datadriven::Random;
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, ConsumerGroupHeartbeatReply, Coordinator, Event, GroupState, Heartbeat,
     JoinGroup, JoinGroupReply, MemberAssignment, Protocol, Reply, RequestId, SyncGroup,
 };
 use strom_types::{ErrorCode, TopicIdPartition};
+
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, assignment, read_assignment, replay, subscription};
 
 const GROUP: &str = "g";
 const CLIENTS: usize = 7;

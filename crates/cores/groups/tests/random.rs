@@ -4,9 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::harness::model::{Client, Phase};
-use crate::harness::transactions::{Producers, check_epochs, committed_offsets};
-use crate::harness::{Shell, replay, subscription};
 use strom_datadriven::Random;
 use strom_groups::{
     Config, Coordinator, Event, FetchedOffset, GroupFilter, GroupState, Heartbeat, JoinGroup, LeaveGroup,
@@ -14,6 +11,10 @@ use strom_groups::{
     SyncGroup,
 };
 use strom_types::{ErrorCode, LeaderEpoch, TopicId};
+
+use crate::harness::model::{Client, Phase};
+use crate::harness::transactions::{Producers, check_epochs, committed_offsets};
+use crate::harness::{Shell, replay, subscription};
 
 const GROUPS: [&str; 2] = ["g", "h"];
 const CLIENTS: usize = 8;

@@ -5,13 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::harness::consumer::Cluster;
-use crate::harness::{Shell, share};
 use strom_datadriven::Random;
 use strom_groups::{
     Config, Event, Reply, RequestId, ShareGroupHeartbeat, ShareGroupRequest, SharePartitionState,
 };
 use strom_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
+
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, share};
 
 const GROUP: &str = "g";
 const MEMBERS: usize = 6;

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::harness::consumer::Cluster;
-use crate::harness::{LogEntry, Shell, share};
 use strom_groups::{
     Config, DeletedTopic, Event, Record, ShareGroupHeartbeat, ShareGroupRecord, ShareGroupRequest,
 };
 use strom_types::{ErrorCode, TopicIdPartition};
+
+use crate::harness::consumer::Cluster;
+use crate::harness::{LogEntry, Shell, share};
 
 /// A coordinator with share group `g`, whose only member reads topic `t`.
 fn with_group() -> (Shell, Cluster) {

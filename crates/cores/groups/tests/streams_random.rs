@@ -5,14 +5,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::harness::consumer::Cluster;
-use crate::harness::{Shell, streams};
 use strom_datadriven::Random;
 use strom_groups::{
     Config, Event, Reply, RequestId, StreamsGroupHeartbeat, StreamsGroupHeartbeatReply, StreamsTask, TaskId,
     TaskRole,
 };
 use strom_types::{ErrorCode, Mono};
+
+use crate::harness::consumer::Cluster;
+use crate::harness::{Shell, streams};
 
 const GROUP: &str = "g";
 const MEMBERS: usize = 6;

@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::harness::log::Log;
-use crate::harness::model::{Entry, Model};
 use strom_datadriven::Random;
 use strom_share_partitions::{
     AcknowledgeRequest, AcknowledgementBatch, AcquireMode, AcquireRequest, AcquiredRecords, Config,
     DeliveryState, Effect, FetchPlan, LogOffsets, PartitionState, RequestId, SessionId, SharePartition,
 };
 use strom_types::{ErrorCode, Mono, Offset};
+
+use crate::harness::log::Log;
+use crate::harness::model::{Entry, Model};
 
 const MEMBERS: usize = 4;
 

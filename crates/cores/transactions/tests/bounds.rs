@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::harness::{Shell, partitions_of};
 use strom_transactions::{
     AddPartitionsToTxn, Config, EndTxn, Event, InitProducerId, MarkerOutcome, Producer, Reply,
     TopicPartition, TransactionFilter, TransactionVersion,
 };
 use strom_types::ErrorCode;
+
+use crate::harness::{Shell, partitions_of};
 
 fn init(shell: &mut Shell, transactional_id: String) -> Result<Producer, ErrorCode> {
     let request = shell.request();

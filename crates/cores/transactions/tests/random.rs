@@ -6,15 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::harness::client::{Client, Phase};
-use crate::harness::model::{History, Partition};
-use crate::harness::{Shell, partitions_of, record};
 use strom_datadriven::Random;
 use strom_transactions::{
     Config, Coordinator, Event, MarkerOutcome, Producer, Reply, RequestId, Rules, TopicPartition,
     TransactionFilter, TransactionState, TransactionVersion, TxnMarker,
 };
 use strom_types::{ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId};
+
+use crate::harness::client::{Client, Phase};
+use crate::harness::model::{History, Partition};
+use crate::harness::{Shell, partitions_of, record};
 
 const IDS: [&str; 3] = ["x", "y", "z"];
 const CLIENTS: usize = 6;

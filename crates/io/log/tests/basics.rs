@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::support::*;
 use strom_log::*;
 use strom_records::{Batch, TimestampType};
 use strom_types::{BrokerEpoch, LeaderEpoch, WallMs};
+
+use crate::support::*;
 
 #[test]
 fn append_read_restart() {

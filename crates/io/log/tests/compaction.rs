@@ -6,13 +6,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::{
     BatchBuilder, BatchHeader, BatchIter, Codec, Compression, MAX_DECOMPRESSED_BYTES, NewRecord,
 };
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
+
+use crate::support::*;
 
 const MEMORY: CompactionMemory = CompactionMemory {
     keys_bytes_max: 1 << 20,

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::support::*;
 use proptest::prelude::*;
 use strom_log::*;
 use strom_records::{
     BatchBuilder, BatchIter, Codec, Compression, ControlMarker, MAX_DECOMPRESSED_BYTES, MarkerKind, NewRecord,
 };
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
+
+use crate::support::*;
 
 #[derive(Clone, Debug)]
 enum Op {

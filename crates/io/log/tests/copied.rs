@@ -1,10 +1,11 @@
 //! Batches that a leader has copied from another cluster, whose log may begin at any offset.
 
-use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::BatchBuilder;
 use strom_types::{LeaderEpoch, Offset};
+
+use crate::support::*;
 
 const START: Offset = 5_000_000_000;
 

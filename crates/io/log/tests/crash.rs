@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_types::{BrokerEpoch, LeaderEpoch, Offset};
+
+use crate::support::*;
 
 const LOGS: u128 = 3;
 

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::support::{TestListener, manual};
 use strom_log::{LogDirConfig, LogDirs, LogError};
 use strom_types::{BrokerEpoch, DirectoryIndex};
 use tempfile::TempDir;
+
+use crate::support::{TestListener, manual};
 
 /// Three disks, each mounted at its own directory.
 struct Disks(TempDir);

@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::support::gated::GatedStorage;
-use crate::support::*;
 use strom_datadriven::Random;
 use strom_log::*;
 use strom_types::{BrokerEpoch, ErrorCode, LeaderEpoch};
+
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 
 #[test]
 fn a_failed_sync_fails_the_directory() {

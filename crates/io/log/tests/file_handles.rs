@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::support::gated::GatedStorage;
-use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, LeaderEpoch, Offset};
+
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 
 const LOGS: u128 = 100;
 /// Enough for the segments of all logs, for files that are open briefly, and for the directory's own files.

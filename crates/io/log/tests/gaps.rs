@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader, HEADER_LEN, compute_crc};
 use strom_types::{BrokerEpoch, LeaderEpoch, Offset};
+
+use crate::support::*;
 
 /// First and last offsets of the leader's batches. Each has two records, and two batches fill a segment.
 const BATCHES: [(Offset, Offset); 9] = [

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::support::*;
 use strom_datadriven::Random;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader, BatchIter};
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId};
+
+use crate::support::*;
 
 const IN_FLIGHT_MAX: usize = 5;
 const SEEDS: u64 = 60;

@@ -4,11 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::support::*;
 use strom_log::LogDir;
 use strom_log::inspect::{Contents, VerifyReport, entries, open, partitions, topic_of, verify};
 use strom_types::BrokerEpoch;
 use tempfile::TempDir;
+
+use crate::support::*;
 
 /// A log of several segments and one producer, after a clean stop.
 fn stored() -> (TempDir, PathBuf) {

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use crate::support::gated::GatedStorage;
-use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, Offset};
+
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 
 const RECORDS: Offset = 12;
 

@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::*;
 use strom_log::*;
 use strom_records::BatchHeader;
 use strom_types::{BrokerEpoch, Offset, WallMs};
+
+use crate::support::*;
 
 /// A disk after a clean stop, or after a checkpoint and a kill.
 fn stored(clean: bool) -> FaultStorage {

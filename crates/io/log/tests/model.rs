@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::support::*;
 use bytes::Bytes;
 use proptest::prelude::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader};
 use strom_types::{BrokerEpoch, LeaderEpoch, Offset, WallMs};
+
+use crate::support::*;
 
 #[derive(Clone, Debug)]
 enum Op {

@@ -4,12 +4,13 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::gated::GatedStorage;
-use crate::support::*;
 use strom_locks::Mutex;
 use strom_log::*;
 use strom_records::BatchBuilder;
 use strom_types::{LeaderEpoch, Offset};
+
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 
 /// More logs than are synced one by one.
 const LOGS: u128 = 24;

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 
-use crate::support::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchIter, MAX_DECOMPRESSED_BYTES, NewRecord};
 use strom_types::{Offset, WallMs};
+
+use crate::support::*;
 
 const KEEP: Retention = Retention {
     ms: None,

@@ -1,9 +1,10 @@
 //! The producer state after truncations and crashes never comes from a snapshot of records that are gone, and is
 //! rebuilt without reading much.
 
-use crate::support::*;
 use strom_log::*;
 use strom_types::{Offset, ProducerId};
+
+use crate::support::*;
 
 const MIB: u64 = 1 << 20;
 

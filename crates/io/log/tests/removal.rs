@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_log::*;
+
 use crate::support::gated::GatedStorage;
 use crate::support::*;
-use strom_log::*;
 
 #[test]
 fn a_log_whose_directory_cannot_be_renamed_stays_and_others_are_deleted() {

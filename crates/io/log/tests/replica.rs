@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use crate::support::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, ControlMarker, MarkerKind};
 use strom_types::{BrokerEpoch, ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId, WallMs};
+
+use crate::support::*;
 
 fn at(offset: i64, epoch: i32, count: i64) -> Vec<u8> {
     let builder = BatchBuilder::new()

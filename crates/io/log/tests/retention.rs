@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::support::gated::GatedStorage;
-use crate::support::*;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchIter, NO_TIMESTAMP};
 use strom_types::{BrokerEpoch, Offset, WallMs};
+
+use crate::support::gated::GatedStorage;
+use crate::support::*;
 
 const BY_AGE: Retention = Retention {
     ms: Some(100),

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, WallMs};
+
+use crate::support::*;
 
 const INTERVAL: Duration = Duration::from_millis(1);
 const RECORDS: usize = 12;

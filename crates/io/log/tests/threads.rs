@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::support::*;
 use strom_log::*;
 use strom_records::BatchIter;
 use strom_types::{BrokerEpoch, Offset};
+
+use crate::support::*;
 
 /// Reads the log from its start and checks offsets and CRCs. Returns the number of batches.
 fn follow_log(log: &Log, stop: &AtomicBool) -> usize {

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::support::*;
 use strom_log::*;
 use strom_types::{BrokerEpoch, Offset, WallMs};
+
+use crate::support::*;
 
 const BY_AGE: Retention = Retention {
     ms: Some(100),

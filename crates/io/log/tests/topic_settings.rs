@@ -3,8 +3,9 @@
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
-use crate::support::*;
 use strom_log::*;
+
+use crate::support::*;
 
 const PAGE_CACHE: fn() -> LogConfig = || LogConfig {
     durable: false,

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::support::*;
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::{BatchBuilder, BatchHeader, ControlMarker, MarkerKind, NewRecord};
 use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
+
+use crate::support::*;
 
 const NOW: i64 = 10_000;
 const RETENTION_MS: i64 = 500;

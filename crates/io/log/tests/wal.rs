@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use crate::support::*;
 use strom_log::*;
 use strom_types::BrokerEpoch;
+
+use crate::support::*;
 
 /// A directory whose write-ahead log already has a file, and a log with one durable batch in its segment.
 fn prepared(disk: &FaultStorage) -> (LogDir, std::sync::Arc<Log>) {

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::support::*;
 use strom_datadriven::Random;
 use strom_log::*;
+
+use crate::support::*;
 
 const SEEDS: u64 = 20;
 

@@ -5,9 +5,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::support::*;
 use strom_locks::Mutex;
 use strom_log::*;
+
+use crate::support::*;
 
 type Hook = Box<dyn FnOnce() + Send>;
 

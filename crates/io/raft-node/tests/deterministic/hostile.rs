@@ -1,6 +1,5 @@
 //! Invalid messages from peers. None may cause a panic, and the node must keep working.
 
-use crate::deterministic::world::{CLUSTER, Ledger, tuning};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
@@ -12,6 +11,8 @@ use strom_raft_node::{
     ProposeError, RaftId, ReadError, ReadId, StateMachine, StorageId,
 };
 use strom_types::NodeId;
+
+use crate::deterministic::world::{CLUSTER, Ledger, tuning};
 
 use crate::deterministic::null_outbox::NullOutbox;
 
