@@ -175,7 +175,7 @@ console:
   # User in sasl.users with whose login the console records traffic and lag while no user is logged in. With ACLs, the user needs
   # the operation Describe on the cluster, topics and groups.
   historyUser: ""
-  # Single sign-on (docs/using/console.md#single-sign-on). With sasl, the gateways also need the mechanism OAUTHBEARER in gateway.config.
+  # Single sign-on (docs/using/single-sign-on.md). With sasl, the gateways also need the mechanism OAUTHBEARER in gateway.config.
   oidc:
     # URL of the identity provider. If it is empty, users log in with their passwords.
     issuer: ""
