@@ -181,6 +181,10 @@ impl Declarations {
         }
     }
 
+    pub fn has_topic(&self, name: &str) -> bool {
+        self.topics.contains_key(name)
+    }
+
     /// Whether a declared topic sets this config.
     pub fn sets_config(&self, key: &str) -> bool {
         self.topics

@@ -11,7 +11,7 @@ use strom_security::Principal;
 use crate::kind::ResourceKind;
 use crate::kubernetes::Object;
 use crate::status::{Failure, Reason};
-use crate::task::user_names;
+use crate::task::{declared_topic, user_names};
 
 /// Reassignments set these configs while they run.
 const THROTTLES: [&str; 2] = [
@@ -107,7 +107,15 @@ pub(crate) fn topic(resource: &Object) -> Result<Declarations, Failure> {
     {
         return Err(Reason::InvalidResource.because("spec.topicName: expected a string"));
     }
-    declarations(ResourceKind::Topics, resource)
+    let declared = declarations(ResourceKind::Topics, resource)?;
+    // The parser also accepts spellings such as `topic_name`, which the choice of the task does not see.
+    match declared.has_topic(declared_topic(resource)) {
+        true => Ok(declared),
+        false => {
+            Err(Reason::InvalidResource
+                .because("spec: the field for the topic's name must be spelled topicName"))
+        }
+    }
 }
 
 pub(crate) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
@@ -180,7 +188,10 @@ pub(crate) fn topic_plan(name: &str, declared: &Declarations, cluster: &ClusterS
     let comparison = Comparison {
         declared,
         current: &current,
-        prune: &[PruneKind::Topics, PruneKind::Configs],
+        prune: match declared.is_empty() {
+            true => &[PruneKind::Topics],
+            false => &[PruneKind::Configs],
+        },
         set_passwords: false,
     };
     comparison.plan()

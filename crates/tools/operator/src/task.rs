@@ -155,7 +155,7 @@ fn topic_to_apply<'a>(resource: &'a Object, owners: &HashMap<&str, &Object>) -> 
     }
 }
 
-fn declared_topic(resource: &Object) -> &str {
+pub(crate) fn declared_topic(resource: &Object) -> &str {
     let in_spec = resource.spec.get("topicName").and_then(Value::as_str);
     in_spec.unwrap_or_else(|| resource.name())
 }

@@ -172,6 +172,23 @@ fn a_topic_gets_exactly_the_declared_configs_and_keeps_its_throttles() {
 }
 
 #[test]
+fn another_spelling_of_the_topic_name_deletes_no_topic() {
+    let mut cluster = ClusterState::default();
+    cluster.topics.insert("a".to_owned(), TopicState::default());
+    for field in ["topic_name", "TopicName", "topic-name"] {
+        let resource = resource("a", 2020, &json!({field: "b"}));
+        let failure = spec::topic(&resource).unwrap_err();
+        assert_eq!(failure.reason, Reason::InvalidResource, "{field}");
+        let declared = Declarations::of_resource(Topics.name(), "a", &resource.spec).unwrap();
+        let changes = changes(&spec::topic_plan("a", &declared, &cluster));
+        assert!(
+            changes.iter().all(|change| !change.starts_with('-')),
+            "{changes:?}"
+        );
+    }
+}
+
+#[test]
 fn a_user_loses_only_its_own_undeclared_rights() {
     let rights = |name: &str, login: &str| {
         let acls = json!([{"resource": {"type": "topic", "name": "a", "patternType": "prefix"}, "operation": "Read"}]);
