@@ -54,7 +54,7 @@ def upgrade(context):
             cluster.wait_in_sync(topic)
             administer(cluster)
             load.wait_acked(30)
-            if version == "this version" and (role, n) != nodes[-1] and strom(cluster, "features", "upgrade").returncode == 0:
+            if version == "this version" and (role, n) != nodes[-1] and raises_level_above(cluster, context.released_level):
                 raise ScenarioFailed(f"the feature level was raised while older processes were running, after the upgrade of {role}-{n}")
         assert_unnoticed(load, watch)
 
@@ -123,6 +123,11 @@ def strom_output(cluster, *arguments):
 def level(cluster):
     features = json.loads(strom_output(cluster, "features", "describe"))["features"]
     return next(feature for feature in features if feature["name"] == "strom.version")
+
+
+def raises_level_above(cluster, highest):
+    """Tries to raise the feature level. The command also succeeds if there is no higher level."""
+    return strom(cluster, "features", "upgrade").returncode == 0 and (level(cluster)["finalized"] or 1) > highest
 
 
 def set_level(context, cluster, wanted):
