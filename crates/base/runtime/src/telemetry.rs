@@ -4,6 +4,7 @@
 
 mod collector;
 mod metrics_exporter;
+mod moved_modules;
 mod past_traces;
 
 use std::io::IsTerminal;
@@ -25,6 +26,7 @@ pub use metrics_exporter::MetricsExporter;
 pub use past_traces::{PastSpan, PastTraces};
 
 use self::collector::Signal;
+use self::moved_modules::with_current_names;
 use self::past_traces::RootSampler;
 use crate::config::Settings;
 use crate::trace_context::SPANS;
@@ -151,7 +153,7 @@ pub fn init(config: &TelemetryConfig) -> Result<TelemetryGuard, AlreadySet> {
 type Layers = Vec<Box<dyn Layer<Registry> + Send + Sync>>;
 
 fn build(config: &TelemetryConfig, problems: &mut Vec<String>) -> (Layers, TelemetryGuard) {
-    let filter = EnvFilter::try_new(&config.filter).unwrap_or_else(|error| {
+    let filter = EnvFilter::try_new(with_current_names(&config.filter)).unwrap_or_else(|error| {
         problems.push(format!(
             "the log filter {:?} is invalid, using {DEFAULT_FILTER} instead: {error}",
             config.filter
