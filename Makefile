@@ -2,10 +2,11 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help setup run cluster image package check test lint fmt doc bench bench-kafka compat chaos upgrade containers sim clean
+.PHONY: help setup run cluster image package check lint fmt doc bench bench-kafka compat chaos upgrade containers sim clean
+.PHONY: test test-rust test-clients test-object-store test-monitoring test-console
 
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'
 
 setup: ## Install the build dependencies and compile RocksDB
 	@scripts/setup
@@ -28,11 +29,26 @@ package: setup ## Build a Debian package and a tar archive in target/package
 	@cargo build --release --locked --bin strom
 	@scripts/package
 
-check: setup ## Format, lint and test the crates that your change affects
+check: setup ## Format and lint the code, and run the tests that belong to your change
 	@scripts/check
 
-test: setup ## Run all unit, integration and client tests
+test: setup ## Run the Rust, client, object store, monitoring and console tests
 	@scripts/test
+
+test-rust: setup ## Run the unit and integration tests, and the examples in comments
+	@scripts/test rust doc
+
+test-clients: setup ## Run the short tests with Kafka clients
+	@scripts/test clients
+
+test-object-store: setup ## Test the object store and backups with real S3 servers
+	@scripts/test object-store
+
+test-monitoring: setup ## Test the alerts and dashboards with Prometheus
+	@scripts/test monitoring
+
+test-console: setup ## Test the console's pages in Chromium
+	@scripts/test console
 
 SEEDS ?= 500
 sim: setup ## Run the deterministic simulator with SEEDS seeds (default: 500)
@@ -67,7 +83,7 @@ chaos: setup ## Inject faults into a cluster under load (30 minutes)
 	@cargo build --release --locked --bin strom
 	@tests/chaos/run
 
-upgrade: setup ## Test a rolling upgrade from the released version, and the downgrade
+upgrade: setup ## Test a rolling upgrade from the last release, and the downgrade
 	@scripts/upgrade-test
 
 containers: setup ## Run the chaos tests in containers, and test the Helm chart and its operator

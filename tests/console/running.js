@@ -45,13 +45,13 @@ function isFree(port) {
   });
 }
 
-/** Returns an unused base port for scripts/cluster, below the range of ephemeral ports. */
+/** Returns an unused base port for scripts/cluster, below the ports of the other test stages. */
 export async function freeBasePort() {
-  for (let base = 20000 + (process.pid % 37) * 100; base < 32000; base += 300) {
+  for (let base = 10000 + (process.pid % 37) * 100; base < 18000; base += 300) {
     const ports = Array.from({ length: 100 }, (_, offset) => base + offset);
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return base;
   }
-  throw new Error("no free ports between 20000 and 32000");
+  throw new Error("no free ports between 10000 and 18000");
 }
 
 export class RunningCluster {

@@ -1,5 +1,6 @@
 """Starts, kills and restarts Strom, as a single process or as separate processes."""
 
+import contextlib
 import os
 import pathlib
 import re
@@ -11,16 +12,21 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 READY_SECONDS = 60
 STOP_SECONDS = 60
-_used_ports = set()
+PORTS_OF_CLUSTER = 300
+_reservations = []
 
 
-def free_base_port(span=300):
+def free_base_port():
     """Returns an unused base port for scripts/cluster. All ports that the cluster derives from it are free. They are below
-    the range of ephemeral ports."""
-    for base in range(20000 + os.getpid() % 37 * 100, 32000, span):
-        if base not in _used_ports and all(_is_free(base + offset) for offset in (*range(5), *range(50, 100), *range(100, 105))):
-            _used_ports.add(base)
-            return base
+    the range of ephemeral ports. The last of them stays bound, so that no other test gets them while this process runs."""
+    for base in range(20000, 32000, PORTS_OF_CLUSTER):
+        reservation = socket.socket()
+        with contextlib.suppress(OSError):
+            reservation.bind(("127.0.0.1", base + PORTS_OF_CLUSTER - 1))
+            if all(_is_free(base + offset) for offset in (*range(5), *range(50, 100), *range(100, 105))):
+                _reservations.append(reservation)
+                return base
+        reservation.close()
     raise RuntimeError("no free ports between 20000 and 32000")
 
 
