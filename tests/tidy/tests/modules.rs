@@ -76,7 +76,8 @@ fn reexports(lib: &str) -> BTreeMap<String, String> {
 fn dependencies(sources: &[SourceFile], krate: &str) -> BTreeMap<String, Names> {
     let mut needs: BTreeMap<String, Names> = BTreeMap::new();
     let mut exports = BTreeMap::new();
-    for file in sources.iter().filter(|file| file.krate == krate) {
+    let is_in_src = |file: &&SourceFile| file.krate == krate && file.path.iter().any(|part| part == "src");
+    for file in sources.iter().filter(is_in_src) {
         let code = without_comments(&file.text);
         let Some(module) = file.module.first() else {
             continue;

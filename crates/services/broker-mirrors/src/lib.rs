@@ -1,6 +1,7 @@
 //! Mirrors: copies topics and group offsets from other Kafka clusters. Each broker copies the partitions that it leads,
 //! and the offsets of the groups that it coordinates.
 
+mod agreed_offsets;
 mod broker_mirrors;
 mod copier;
 mod fetched_batches;

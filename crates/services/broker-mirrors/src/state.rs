@@ -10,9 +10,9 @@ use strom_mirror::MirrorStatus;
 use strom_proto::v1;
 use strom_types::TopicIdPartition;
 
+use crate::agreed_offsets::AgreedOffsets;
 use crate::gate::GroupGate;
 use crate::problems::Problems;
-use crate::reverse_offsets::AgreedOffsets;
 use crate::source::SourceCluster;
 use crate::status::PartitionStatus;
 
