@@ -47,6 +47,27 @@ const RESTRICTED: &[(&str, &[&str])] = &[
     ("kube", &["tools/operator"]),
     ("k8s-openapi", &["tools/operator"]),
     ("axum", &["base/runtime", "tools/console"]),
+    (
+        "strom-log",
+        &[
+            "services/broker",
+            "services/broker-backups",
+            "services/broker-core",
+            "services/broker-mirrors",
+            "tools/cli",
+        ],
+    ),
+    (
+        "strom-object-store",
+        &[
+            "io/backup-reader",
+            "services/broker",
+            "services/broker-backups",
+            "services/broker-core",
+        ],
+    ),
+    ("strom-broker-backups", &["services/broker"]),
+    ("strom-broker-mirrors", &["services/broker"]),
     // Tools are ordinary Kafka clients. In a broker, only mirrors are.
     ("strom-grpc-client", &["services", "testing"]),
     ("strom-kafka-client", &["services/broker-mirrors", "tools"]),

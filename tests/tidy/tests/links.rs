@@ -1,10 +1,13 @@
-//! Links lead somewhere: those of documents, and the pages and crates that comments, alerts, help texts and error
+//! Links lead somewhere: those of documents, and the pages and files that comments, alerts, help texts and error
 //! messages name.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::sources::{files, project_files, root};
+
+/// Words that begin like this are paths in the repository.
+const FOLDERS: &[&str] = &["crates/", "docs/", "helm/strom", "proto/", "scripts/", "tests/"];
 
 /// The anchors of a document's headings, as GitHub forms them.
 fn anchors(document: &str) -> Vec<String> {
@@ -39,7 +42,7 @@ fn markdown_links(line: &str) -> impl Iterator<Item = &str> {
     targets.filter(|target| !target.contains(':'))
 }
 
-/// The words of a line that are the path of a document or of something in a crate. Patterns end at their last folder.
+/// The words of a line that are the path of a document or in `FOLDERS`. Patterns end at their last folder.
 fn mentions(line: &str) -> impl Iterator<Item = &str> {
     let words = line.split(|c: char| !c.is_alphanumeric() && !"/._-#*<{:".contains(c));
     let paths = words.map(|word| match word.find(['*', '<', '{']) {
@@ -48,7 +51,9 @@ fn mentions(line: &str) -> impl Iterator<Item = &str> {
     });
     paths.filter(|path| {
         let is_document = path.split('#').next().is_some_and(|file| file.ends_with(".md"));
-        let is_ours = ["crates/", "docs/"].iter().any(|top| path.starts_with(top));
+        // Hidden folders are generated, and a name that ends with `-` is put together by a script.
+        let is_complete = !path.contains("/.") && !path.ends_with('-');
+        let is_ours = is_complete && FOLDERS.iter().any(|top| path.starts_with(top));
         (is_document && path.contains('/') && !path.contains(':')) || is_ours
     })
 }

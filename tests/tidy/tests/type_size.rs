@@ -1,4 +1,4 @@
-//! A type has a limited amount of code that can reach its private fields.
+//! A type has a limited number of lines in its methods, and in the functions that stand in for methods.
 
 use std::collections::BTreeMap;
 
