@@ -18,7 +18,8 @@ use super::proxies::Proxies;
 
 const BODY_BYTES_MAX: usize = 1024 * 1024;
 const REDIRECTS_MAX: usize = 5;
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+/// For each request, and again for the body of the response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const NO_ANSWER: &str = "no response in time";
 /// Some firewalls refuse requests without a user agent.
 const AGENT: &str = concat!("strom/", env!("CARGO_PKG_VERSION"));
@@ -60,7 +61,9 @@ impl HttpClient {
                 address = location_of(&address, answer.headers())?;
                 continue;
             }
-            return timeout(ANSWER_MAX, body(answer)).await.map_err(|_| NO_ANSWER)?;
+            return timeout(RESPONSE_TIMEOUT, body(answer))
+                .await
+                .map_err(|_| NO_ANSWER)?;
         }
         Err("it redirects too often".to_owned())
     }
@@ -90,7 +93,7 @@ impl HttpClient {
             .get(address.to_string())
             .header(ACCEPT, "application/json")
             .send();
-        let answer = timeout(ANSWER_MAX, sent).await.map_err(|_| NO_ANSWER)?;
+        let answer = timeout(RESPONSE_TIMEOUT, sent).await.map_err(|_| NO_ANSWER)?;
         let answer = answer.map_err(|error| cause(&error))?;
         match answer.status() {
             StatusCode::OK => Ok(answer),
@@ -168,7 +171,11 @@ fn location_of(from: &Uri, headers: &HeaderMap) -> Result<Uri, String> {
 
 /// The outer errors only repeat the URL.
 fn cause(error: &reqwest::Error) -> String {
-    root_cause(error).to_string()
+    match root_cause(error).to_string().as_str() {
+        // reqwest does not reveal the status with which a proxy has answered CONNECT.
+        "tunnel error: unsuccessful" => "it refuses to connect to this host".to_owned(),
+        other => other.to_owned(),
+    }
 }
 
 #[cfg(test)]

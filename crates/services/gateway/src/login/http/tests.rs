@@ -148,6 +148,15 @@ async fn redirections_are_followed_up_to_a_limit() {
 }
 
 #[tokio::test]
+async fn a_refused_tunnel_is_named() {
+    let proxy = Server::answering("403 Forbidden\r\n\r\n").await;
+    let proxy: Uri = format!("http://{}", proxy.address).parse().unwrap();
+    let client = new_client(without_authorities().unwrap(), Some(&proxy)).unwrap();
+    let error = client.get("https://127.0.0.1:9/certs").send().await.unwrap_err();
+    assert_eq!(cause(&error), "it refuses to connect to this host");
+}
+
+#[tokio::test]
 async fn proxies_get_the_whole_url() {
     let proxy = Server::answering(&found("keys")).await;
     // The settings have the names of a JVM's. Nothing listens at the provider's own address.
