@@ -21,7 +21,7 @@ fn assert_up_to_date(file: &str, wanted: &str) {
     assert!(
         found == wanted,
         "{file} is out of date, first difference: {differing:?}; \
-         run STROM_WRITE_DOCS=1 cargo test -p strom-config docs::"
+         run STROM_WRITE_DOCS=1 scripts/test rust docs::"
     );
 }
 

@@ -10,7 +10,7 @@ use strom_security::InvalidPrincipal;
 use strom_security::authorizer::{Authorizer, parse_super_users};
 
 const MIB: usize = 1024 * 1024;
-/// Clients' requests and replies may use one part in this many of the process's memory.
+/// Clients' requests and replies may use the process's memory divided by this number.
 const MEMORY_SHARE: u64 = 4;
 const MEMORY_MIN: usize = 32 * MIB;
 const MEMORY_MAX: usize = 2048 * MIB;

@@ -7,6 +7,14 @@ const MOVED: &[(&str, &str)] = &[
     ("strom_broker::mirror", "strom_broker_mirrors"),
     ("strom_broker::backup", "strom_broker_backups::backup"),
     ("strom_broker::restore", "strom_broker_backups::restore"),
+    (
+        "strom_broker::share::dead_letters",
+        "strom_broker_core::share::group::dead_letters",
+    ),
+    (
+        "strom_broker::share::delivery_state",
+        "strom_broker_core::share::group::delivery_state",
+    ),
     // A filter matches every name that begins like it, so `strom_broker` alone covers all crates of the broker.
     ("strom_broker::", "strom_broker_core::"),
 ];

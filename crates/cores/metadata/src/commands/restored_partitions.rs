@@ -45,11 +45,11 @@ pub(super) fn complete_restore(
         let topic = builder.image.topic(id);
         let is_complete = topic.is_some_and(|topic| !topic.partitions.values().any(|state| state.restoring));
         // The leaders of a copy still need to know where its open transactions come from.
-        let is_copy = builder
+        let is_other_topic = builder
             .image
             .topic_restore(id)
             .is_some_and(|restore| restore.topic != id);
-        if is_complete && !is_copy {
+        if is_complete && !is_other_topic {
             builder
                 .push(topic_restore_record(id, None))
                 .map_err(|error| broken(&error))?;

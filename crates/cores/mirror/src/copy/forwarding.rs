@@ -78,7 +78,7 @@ impl Forwarding {
             .map(|(first, next)| (next - first.max(&from)).max(0));
         let direct = until - from - forwarded.sum::<i64>();
         self.counted_end = Some(until);
-        // Otherwise, they may be late writes.
+        // Before that time, these records may be forwarded writes whose reply was lost.
         if now >= self.late_writes_until { direct } else { 0 }
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct LogFilling {
     /// Leaves out damaged records.
     pub(super) skips_damage: bool,
     /// The original topic may still exist, with the same producers.
-    pub(super) is_copy: bool,
+    pub(super) is_other_topic: bool,
     /// The log start in the backup.
     pub(super) log_start: Offset,
 }
@@ -99,7 +99,7 @@ impl LogFilling {
     async fn append(&self, read: StoredRecords) -> Result<(), RestoreError> {
         // The first batch may begin before the log start. It begins later if records are missing.
         self.begin_after(read.base_offset.min(self.log_start)).await?;
-        let all = match self.is_copy {
+        let all = match self.is_other_topic {
             true => with_copied_producers(&read.records),
             false => read.records,
         };

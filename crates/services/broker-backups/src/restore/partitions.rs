@@ -215,19 +215,19 @@ impl Restores {
             if !source.missing.is_empty() && !may_miss {
                 return Err(RestoreError::Missing(source.missing));
             }
-            let is_copy = pending.restore.topic != key.topic_id;
+            let is_other_topic = pending.restore.topic != key.topic_id;
             let filling = LogFilling {
                 log: restoring.log.clone(),
                 epoch,
                 clock: self.broker.clock().clone(),
                 backpressure: self.backpressure(),
                 skips_damage: may_miss,
-                is_copy,
+                is_other_topic,
                 log_start: source.end.log_start,
             };
             let extent = restoring.log.extent();
             // The segments have the producers of the original topic, which a copy must not have.
-            let begin = match restoring.is_tiered && !is_copy && extent.start == extent.end {
+            let begin = match restoring.is_tiered && !is_other_topic && extent.start == extent.end {
                 true => self.copy_segments(key, epoch, &source, logs).await?,
                 false => None,
             };

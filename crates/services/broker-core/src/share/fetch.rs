@@ -249,7 +249,7 @@ impl ShareFetch {
         needed.collect()
     }
 
-    /// Reads the partitions whose fetch has begun. They share `bytes_max` evenly. Without `tiering`, it reads only from
+    /// Reads the partitions whose fetch has begun. They share `bytes_max` evenly. Without `remote`, it reads only from
     /// memory, and `None` means that the records are not there.
     fn read(
         &self,

@@ -17,11 +17,11 @@ const UNIT_BYTES: usize = 1024;
 const SMALL_REQUEST_BYTES: usize = 16 * 1024;
 /// Replies up to this size reserve no memory in advance.
 pub(crate) const SMALL_REPLY_BYTES: usize = 64 * 1024;
-/// Replies that are built here may use one part in this many of the budget.
+/// Replies that the gateway builds may use the budget divided by this number.
 const SHARE_OF_BUILT_REPLIES: usize = 8;
-/// While other such replies wait, a client must read one part in this many of its reply between two checks.
+/// While other such replies wait, a client must read the size of its reply divided by this number between two checks.
 const SHARE_TAKEN_AT_ONCE: usize = 5;
-/// A reply gets at most one part in this many of the free memory, so that many consumers get some.
+/// A reply gets at most the free memory divided by this number, so that many consumers get some.
 const SHARE_OF_ONE_REPLY: usize = 8;
 
 /// Cheap to clone.
