@@ -84,10 +84,10 @@ def go_back(context, cluster, restart, set_level):
             words.wait_until_running()
         if "PREVIOUS_STROM_BIN" in os.environ:
             backwards = sorted(NODES, key=lambda node: list(ROLES)[::-1].index(node[0]))
-            restart("the previous version", os.environ["PREVIOUS_STROM_BIN"], backwards)
+            restart("the previous version", os.environ["PREVIOUS_STROM_BIN"], backwards, LEVEL - 1)
             if words:
                 words.progress()
-            restart("this version again", cluster.binary, NODES)
+            restart("this version again", cluster.binary, NODES, LEVEL - 1)
         set_level(LEVEL)
         jobs.write()
         jobs.finish()

@@ -38,14 +38,15 @@ def upgrade(context):
     load.wait_acked(200)
     time.sleep(3)  # wait until the group has formed
     watch, started = MinIsr(cluster, topic), time.monotonic()
-    shuffled = rng.sample(NODES, len(NODES))
+    current, shuffled = cluster.binary, rng.sample(NODES, len(NODES))
     passes = [
         ("this version", cluster.binary, NODES),
         ("the released version", context.released, sorted(NODES, key=lambda node: list(ROLES)[::-1].index(node[0]))),
         ("this version", cluster.binary, shuffled),
     ]
 
-    def restart(version, binary, nodes):
+    def restart(version, binary, nodes, older_level):
+        """`older_level` is the highest feature level of the older processes."""
         cluster.use(binary)
         for role, n in nodes:
             context.log(f"{role}-{n} restarts with {version}")
@@ -54,12 +55,12 @@ def upgrade(context):
             cluster.wait_in_sync(topic)
             administer(cluster)
             load.wait_acked(30)
-            if version == "this version" and (role, n) != nodes[-1] and raises_level_above(cluster, context.released_level):
+            if binary == current and (role, n) != nodes[-1] and raises_level_above(cluster, older_level):
                 raise ScenarioFailed(f"the feature level was raised while older processes were running, after the upgrade of {role}-{n}")
         assert_unnoticed(load, watch)
 
     for version, binary, nodes in passes:
-        restart(version, binary, nodes)
+        restart(version, binary, nodes, context.released_level)
     supported = level(cluster)["supported_max"]
     for higher in range((level(cluster)["finalized"] or 1) + 1, supported + 1):
         set_level(context, cluster, higher)
