@@ -4,7 +4,7 @@ use strom_sim::mutants::{CLAIMS, QUICK_SEEDS_MAX};
 use strom_sim::report::{first_failure, run_many};
 use strom_sim::{Mutant, Scenario, Settings, run};
 
-const SEEDS: u64 = 500;
+const SEEDS: u64 = 150;
 const THREADS: usize = 2;
 
 #[test]

@@ -142,7 +142,7 @@ async fn changes_of_offsets_explain_what_is_wrong() {
         ),
         ("group delete-offsets idle --topic orders --yes", true, "orders"),
         (
-            "group delete-offsets idle --topic none --yes",
+            "group delete-offsets idle --topic none --yes --timeout 2s",
             false,
             "UNKNOWN_TOPIC_OR_PARTITION",
         ),
