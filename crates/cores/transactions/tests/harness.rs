@@ -156,13 +156,6 @@ impl Shell {
         self.take(effects);
     }
 
-    pub(crate) fn reply(&self, request: RequestId) -> Option<&Reply> {
-        let mut replies = self.replies.iter();
-        replies
-            .find(|(answered, _)| *answered == request)
-            .map(|(_, reply)| reply)
-    }
-
     /// Number of replies to each request.
     pub(crate) fn answers(&self) -> BTreeMap<RequestId, usize> {
         let mut answers = BTreeMap::new();
