@@ -22,7 +22,8 @@ export function run(program, args, input = "") {
     const child = execFile(program, args, { maxBuffer: 1 << 26 }, (error, out) =>
       error ? reject(error) : resolve(out),
     );
-    child.stdin.end(input);
+    // A program that needs no input may have exited already.
+    child.stdin.on("error", () => {}).end(input);
   });
 }
 
@@ -37,17 +38,25 @@ export function keys(value, other) {
   return Object.fromEntries(own.sort().map((key) => [key, keys(value[key], other?.[key])]));
 }
 
-/** Whether no process listens on the port. */
-function isFree(port) {
+/** Listens on the port until this process ends. Returns null if the port is in use. */
+function listen(port) {
   return new Promise((resolve) => {
-    const server = createServer().once("error", () => resolve(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+    const server = createServer().once("error", () => resolve(null));
+    server.listen(port, "127.0.0.1", () => resolve(server.unref()));
   });
 }
 
-/** Returns an unused base port for scripts/cluster, below the ports of the other test stages. */
+/** Whether no process listens on the port. */
+async function isFree(port) {
+  const server = await listen(port);
+  return server !== null && new Promise((resolve) => server.close(() => resolve(true)));
+}
+
+/** Reserves a base port for scripts/cluster with one gateway, below the ports of the other test stages. */
 export async function freeBasePort() {
-  for (let base = 10000 + (process.pid % 37) * 100; base < 18000; base += 300) {
+  for (let base = 10000; base < 18000; base += 200) {
+    // While this port is bound, no other test file tries the ports before it.
+    if (!(await listen(base + 199))) continue;
     const ports = Array.from({ length: 100 }, (_, offset) => base + offset);
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return base;
   }
