@@ -1,5 +1,5 @@
-//! Checks the files that are generated from the key table: the reference in `docs/reference/configuration.md`, and the names that
-//! the Helm chart accepts. `STROM_WRITE_DOCS=1` generates them again.
+//! Checks the files that are generated from the key table: the reference in `docs/reference/configuration.md`, and the
+//! names that the Helm chart accepts. `STROM_WRITE_DOCS=1` generates them again.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! Tests with real S3 servers, which `tests/object-store/run` starts. It passes addresses and credentials in the environment.
+//! Tests with real S3 servers, which `tests/object-store/run` starts. It passes addresses and credentials in the
+//! environment.
 
 use std::env;
 

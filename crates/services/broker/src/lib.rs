@@ -1,5 +1,5 @@
-//! The broker service: starts `strom-broker-core` with mirrors, backups and tiered storage, and serves it over gRPC. See
-//! `OVERVIEW.md`.
+//! The broker service: starts `strom-broker-core` with mirrors, backups and tiered storage, and serves it over gRPC.
+//! See `OVERVIEW.md`.
 
 mod app;
 mod disk_space;

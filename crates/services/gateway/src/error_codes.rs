@@ -1,5 +1,5 @@
-//! Error codes for Kafka clients: `strom_grpc_client::codes` maps failed calls, and `allowed` lists the codes that each API
-//! may return.
+//! Error codes for Kafka clients: `strom_grpc_client::codes` maps failed calls, and `allowed` lists the codes that each
+//! API may return.
 
 mod allowed;
 

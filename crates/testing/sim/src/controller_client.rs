@@ -1,5 +1,5 @@
-//! Calls to the controllers and the metadata watch. `strom-grpc-client` makes the decisions, and the virtual network carries
-//! the messages.
+//! Calls to the controllers and the metadata watch. `strom-grpc-client` makes the decisions, and the virtual network
+//! carries the messages.
 
 mod call;
 mod watcher;

@@ -2,7 +2,8 @@
 //!
 //! `strom apply` and the operator take the same steps:
 //!
-//! 1. [`Declarations`] are parsed from files or from a resource of Kubernetes. Each value keeps its location for errors.
+//! 1. [`Declarations`] are parsed from files or from a resource of Kubernetes. Each value keeps its location for
+//!    errors.
 //! 2. [`ClusterState`] is fetched from the cluster.
 //! 3. [`Comparison`] creates the [`Plan`]. It does no I/O.
 //! 4. [`Plan::validate`] lets the cluster validate the whole plan. Callers change nothing if the plan has refusals.

@@ -1,5 +1,5 @@
-//! Decides how a flush syncs: each dirty file by itself, or the whole file system at once. docs/concepts/durability.md has
-//! measurements.
+//! Decides how a flush syncs: each dirty file by itself, or the whole file system at once. docs/concepts/durability.md
+//! has measurements.
 
 use std::time::Duration;
 

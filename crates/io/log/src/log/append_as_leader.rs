@@ -105,8 +105,8 @@ impl Log {
         self.append_batch_as_leader(Batch { header, bytes }, by)
     }
 
-    /// Like [`Log::append_as_leader`], for a batch whose header is already parsed. The stored header is written from it:
-    /// the first 61 bytes of the batch are ignored.
+    /// Like [`Log::append_as_leader`], for a batch whose header is already parsed. The stored header is written from
+    /// it: the first 61 bytes of the batch are ignored.
     pub fn append_batch_as_leader(&self, batch: Batch, by: LeaderAppend) -> Result<AppendInfo, AppendError> {
         let batch = CheckedBatch::new(batch)?;
         self.files.dir.check_alive()?;

@@ -24,8 +24,8 @@ impl Log {
         self.append_as_follower(records, by)
     }
 
-    /// Moves the log's end to `offset`, which must be behind it. An empty batch fills the last offset before it, so that
-    /// followers and a recovery find the same end.
+    /// Moves the log's end to `offset`, which must be behind it. An empty batch fills the last offset before it, so
+    /// that followers and a recovery find the same end.
     pub fn skip_to(&self, offset: Offset, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
         let header = empty_batch(offset.saturating_sub(1), 0, by.leader_epoch);
         self.append_as_follower(&Bytes::copy_from_slice(&header.encode()), by)

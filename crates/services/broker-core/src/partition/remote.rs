@@ -35,8 +35,8 @@ impl Partition {
         leads
     }
 
-    /// The answer to [`Effect::FindRemoteEnd`](strom_replication::Effect::FindRemoteEnd): the end of a segment in the object
-    /// store, and the producers there.
+    /// The answer to [`Effect::FindRemoteEnd`](strom_replication::Effect::FindRemoteEnd): the end of a segment in the
+    /// object store, and the producers there.
     pub fn begin_at_remote_end(&self, epoch: LeaderEpoch, found: Option<(Offset, Bytes)>) {
         let end = found.as_ref().map(|(end, _)| *end);
         let mut inner = self.inner.lock();
@@ -44,8 +44,8 @@ impl Partition {
         self.step_locked(&mut inner, Event::RemoteEndFound { epoch, end });
     }
 
-    /// Call this when the log has restarted at `start`. Without the producers, this replica could append duplicates as the
-    /// leader.
+    /// Call this when the log has restarted at `start`. Without the producers, this replica could append duplicates as
+    /// the leader.
     pub(super) fn adopt_remote_producers(&self, start: Offset) {
         let found = self.inner.lock().remote_producers.take();
         let Some((_, producers)) = found.filter(|(end, _)| *end == start) else {

@@ -1,5 +1,5 @@
-//! Moves of replicas to another log directory, as in `crates/services/broker-core/src/partition/dir_move.rs`, but without the
-//! controllers.
+//! Moves of replicas to another log directory, as in `crates/services/broker-core/src/partition/dir_move.rs`, but
+//! without the controllers.
 
 use strom_replication::{
     DirMove, Effect, EpochEnd, Event, FetchReply, FetchedRecords, LogUnreadable, LogView, MoveState,

@@ -1,4 +1,5 @@
-//! The streams on which brokers take part in restore points, as in `crates/services/controller/src/active/broker_streams.rs`.
+//! The streams on which brokers take part in restore points, as in
+//! `crates/services/controller/src/active/broker_streams.rs`.
 
 use std::collections::BTreeMap;
 
