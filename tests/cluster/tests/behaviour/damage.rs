@@ -23,6 +23,8 @@ async fn cluster_with_records() -> Cluster {
         .setting("min.insync.replicas", "2")
         // Otherwise recovery would repair the damage from the write-ahead log.
         .setting("strom.log.wal.bytes", "0")
+        // Otherwise the scrub could find the damage first.
+        .setting("strom.scrub.interval.ms", "0")
         .allow_log("quarantined")
         .allow_log("replica is out of service")
         .allow_log("cannot read the log")
