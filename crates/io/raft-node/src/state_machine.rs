@@ -28,6 +28,12 @@ pub trait StateMachine: Send + 'static {
     /// Returns the whole state in chunks, ideally of 64 KiB to 1 MiB. Runs on the raft thread, so it should be fast.
     fn snapshot(&self) -> Vec<Bytes>;
 
+    /// The index up to which entries must not be replayed at the next start. The driver takes a snapshot at once unless
+    /// its last one includes this index.
+    fn snapshot_needed_at(&self) -> u64 {
+        0
+    }
+
     /// Replaces the whole state with the snapshot taken after `index` was applied.
     fn restore(&mut self, index: u64, chunks: Vec<Bytes>) -> Result<(), RestoreError>;
 }

@@ -173,6 +173,8 @@ impl PublishedMetadata {
 pub struct MetadataStateMachine {
     image: Image,
     log: MetadataLog,
+    /// The index of the last entry that has lowered the feature level, or 0.
+    downgraded_at: u64,
 }
 
 impl MetadataStateMachine {
@@ -187,6 +189,7 @@ impl MetadataStateMachine {
         let machine = MetadataStateMachine {
             image: Image::empty(),
             log: log.clone(),
+            downgraded_at: 0,
         };
         (machine, log)
     }
@@ -206,9 +209,13 @@ impl StateMachine for MetadataStateMachine {
     /// damage or a record of a newer version.
     fn apply(&mut self, index: u64, data: &[u8]) -> Result<(), ApplyError> {
         let batch = v1::MetadataBatch::decode(data).map_err(|error| ApplyError(error.to_string()))?;
+        let level = self.image.feature_level();
         self.image
             .apply(MetadataOffset(index), &batch)
             .map_err(|error| ApplyError(error.to_string()))?;
+        if self.image.feature_level() < level {
+            self.downgraded_at = index;
+        }
         self.log.publish(self.image.clone(), batch, data.len());
         Ok(())
     }
@@ -217,6 +224,12 @@ impl StateMachine for MetadataStateMachine {
         chunks(&self.image, self.log.shared.limits.chunk_bytes)
             .map(|chunk| Bytes::from(chunk.encode_to_vec()))
             .collect()
+    }
+
+    /// An older release stops at an entry with a feature level that it does not support, even if a later entry lowers
+    /// the level again.
+    fn snapshot_needed_at(&self) -> u64 {
+        self.downgraded_at
     }
 
     fn restore(&mut self, index: u64, data: Vec<Bytes>) -> Result<(), RestoreError> {

@@ -225,6 +225,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
         let behind = self.applied.saturating_sub(last);
         behind > 0
             && (self.members_changed
+                || last < self.machine.snapshot_needed_at()
                 || behind >= tuning.snapshot_every_entries
                 || self.applied_bytes >= tuning.snapshot_every_bytes)
     }

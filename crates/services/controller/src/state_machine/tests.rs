@@ -5,9 +5,13 @@ use strom_proto::v1::metadata_record::Record;
 use super::*;
 
 fn batch(name: &str) -> Vec<u8> {
+    feature(name, 1)
+}
+
+fn feature(name: &str, level: i32) -> Vec<u8> {
     let record = Record::Feature(v1::FeatureRecord {
         name: name.into(),
-        level: 1,
+        level,
         level_in_use: 0,
     });
     let batch = v1::MetadataBatch {
@@ -101,5 +105,14 @@ fn an_invalid_entry_is_rejected_and_not_published() {
         machine.apply(2, bad).unwrap_err();
         assert_eq!(log.image().index, MetadataOffset(1));
         assert_eq!(kind(&log, 0), "snapshot 1");
+    }
+}
+
+#[test]
+fn a_lower_feature_level_needs_a_snapshot() {
+    let (mut machine, _) = MetadataStateMachine::new(LogLimits::default());
+    for (index, level, needed_at) in [(2, 7, 0), (3, 8, 0), (4, 7, 4), (5, 7, 4), (6, 8, 4)] {
+        machine.apply(index, &feature("strom.version", level)).unwrap();
+        assert_eq!(machine.snapshot_needed_at(), needed_at, "after entry {index}");
     }
 }
