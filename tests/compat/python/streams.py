@@ -29,7 +29,8 @@ class LineWriter(threading.Thread):
         self.start()
 
     def run(self):
-        random_words, producer = random.Random(1), self.target.producer()
+        # Otherwise a retry after the restart of a gateway could write lines twice.
+        random_words, producer = random.Random(1), self.target.producer(enable_idempotence=True)
         while not self.ending.wait(0.05):
             lines = [random_words.choices(WORDS, k=5) for _ in range(5)]
             records = [{"value": " ".join(line), "partition": n % PARTITIONS} for n, line in enumerate(lines)]
