@@ -44,6 +44,7 @@ const TABLES: &[Table] = tables! {
     "broker-tiered", Broker, "Tiered storage";
     "broker-share", Broker, "Share groups";
     "dead-letter-broker", Broker, "Dead letters of share groups";
+    "strom-internal", Broker, "Limits that only tests should change";
     "topic", Topic, "Topics";
     "dead-letter-topic", Topic, "Topic keys for dead letters";
     "strom-topic", Topic, "Strom's own topic keys";

@@ -1,16 +1,11 @@
 //! Deletes objects that are no longer needed: removed segments, old manifests, and what failed uploads have left.
 
-use std::time::Duration;
-
 use crate::deletions::Deletion;
 use crate::effect::Effect;
 use crate::event::{LeaderTime, ListedObject};
 use crate::names::{ObjectId, SegmentId};
 use crate::remote_log::RemoteLog;
 use crate::segment::RemoteSegment;
-
-/// Each leader lists its objects at this interval. Objects that are not needed are deleted at this age.
-pub(crate) const CLEANUP_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 
 impl RemoteLog {
     /// Call this once no written manifest names the segment.
@@ -53,13 +48,13 @@ impl RemoteLog {
                 ObjectId::Segment(id) => self.needs_segment(id),
                 ObjectId::Manifest(id) => !self.manifests.is_superseded(id),
             };
-            if !is_needed && age_ms > CLEANUP_INTERVAL.as_millis() {
+            if !is_needed && age_ms > self.config.orphan_interval.as_millis() {
                 self.delete_object(at, object.id, 0);
             }
         }
         if is_last {
             self.listing.succeed();
-            self.cleanup_at = Some(at.now + CLEANUP_INTERVAL);
+            self.cleanup_at = Some(at.now + self.config.orphan_interval);
         }
     }
 

@@ -18,6 +18,10 @@ pub struct Config {
     pub is_backed_up: bool,
     /// `strom.backup.retention.ms`: how long they need it.
     pub backup_retention: Duration,
+    /// With backups, records are uploaded after this time, also if their segment is not complete.
+    pub active_segment_interval: Duration,
+    /// The leader lists its objects at this interval. Objects that are not needed are deleted at this age.
+    pub orphan_interval: Duration,
 }
 
 impl Config {

@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use strom_types::Offset;
 
-use crate::cleanup::CLEANUP_INTERVAL;
 use crate::config::RemoteMode;
 use crate::effect::{Alarm, Effect};
 use crate::epochs::first_difference;
 use crate::event::LeaderTime;
 use crate::manifest::Manifest;
 use crate::remote_log::RemoteLog;
-use crate::uploading::OPEN_UPLOAD_INTERVAL;
 
 impl RemoteLog {
     pub(crate) fn on_manifest_read(
@@ -39,8 +37,8 @@ impl RemoteLog {
         }
         self.read.succeed();
         self.is_ready = true;
-        self.cleanup_at = Some(at.now + self.spread(CLEANUP_INTERVAL));
-        self.open_upload_at = at.now + self.spread(OPEN_UPLOAD_INTERVAL);
+        self.cleanup_at = Some(at.now + self.spread(self.config.orphan_interval));
+        self.open_upload_at = at.now + self.spread(self.config.active_segment_interval);
         if let Some(manifest) = manifest {
             self.take_over(at, manifest, effects);
         }
@@ -94,6 +92,6 @@ impl RemoteLog {
     /// Leaders of many partitions that start together do not do everything together.
     fn spread(&self, interval: Duration) -> Duration {
         let (random, _) = self.leadership.random.as_u64_pair();
-        Duration::from_secs(random % interval.as_secs())
+        Duration::from_secs(random.checked_rem(interval.as_secs()).unwrap_or(0))
     }
 }

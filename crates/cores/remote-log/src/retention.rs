@@ -92,6 +92,8 @@ mod tests {
                 file_delete_delay: Duration::ZERO,
                 is_backed_up: false,
                 backup_retention: Duration::ZERO,
+                active_segment_interval: Duration::from_secs(3_600),
+                orphan_interval: Duration::from_secs(24 * 3_600),
             };
             let start = new_log_start(&log, 300 + local_bytes, &config, WallMs(NOW));
             assert_eq!(start, *want, "{what}");

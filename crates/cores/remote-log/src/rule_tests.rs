@@ -31,6 +31,8 @@ fn config(mode: RemoteMode) -> Config {
         file_delete_delay: DELETE_DELAY,
         is_backed_up: false,
         backup_retention: BACKUP_RETENTION,
+        active_segment_interval: Duration::from_secs(3_600),
+        orphan_interval: Duration::from_secs(24 * 3_600),
     }
 }
 

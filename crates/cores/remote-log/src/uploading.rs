@@ -1,7 +1,5 @@
 //! Uploads complete segments, one at a time and in order.
 
-use std::time::Duration;
-
 use strom_types::{Mono, Offset};
 use uuid::Uuid;
 
@@ -12,9 +10,6 @@ use crate::names::SegmentId;
 use crate::remote_log::RemoteLog;
 use crate::segment::{RemoteSegment, Upload, UploadedSegment};
 
-/// With backups, records are uploaded after this time, also if their segment is not complete.
-pub(crate) const OPEN_UPLOAD_INTERVAL: Duration = Duration::from_secs(3_600);
-
 impl RemoteLog {
     pub(crate) fn begin_upload(&mut self, at: LeaderTime, effects: &mut Vec<Effect>) {
         let uploads = matches!(self.config.mode, RemoteMode::Enabled | RemoteMode::BackedUp);
@@ -24,7 +19,7 @@ impl RemoteLog {
         let Some((base_offset, end_offset)) = self.next_upload(at.now) else {
             return;
         };
-        self.open_upload_at = at.now + OPEN_UPLOAD_INTERVAL;
+        self.open_upload_at = at.now + self.config.active_segment_interval;
         self.uploads += 1;
         let random = self.leadership.random.as_u128();
         let id = SegmentId {

@@ -102,6 +102,11 @@ impl Backup {
         }
     }
 
+    fn limits(&self) -> strom_config::RemoteLimits {
+        let store = self.inner.store.as_ref();
+        store.map(|store| store.storage.limits).unwrap_or_default()
+    }
+
     /// `strom.backup.enable`.
     fn is_enabled(&self) -> bool {
         let partitions = self.inner.broker.partitions();

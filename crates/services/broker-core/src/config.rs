@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use strom_config::{ConfigMap, Scope, registry};
+use strom_config::{BrokerLayers, ConfigMap, RemoteLimits, Scope, registry};
 use strom_runtime::{Settings, memory_limit};
 use strom_types::datetime::parse;
 use strom_types::{BrokerId, WallMs};
@@ -87,6 +87,13 @@ impl BrokerConfig {
                 // The process gives its broker two thirds of the timeout, which must also suffice to close the logs.
                 .mul_f64(0.2),
         }
+    }
+
+    pub fn remote_limits(&self) -> RemoteLimits {
+        RemoteLimits::resolve(BrokerLayers {
+            static_broker: self.settings.static_layer(),
+            ..BrokerLayers::default()
+        })
     }
 
     /// The static configuration without secrets, for DescribeConfigs. It has the broker's id under both names.

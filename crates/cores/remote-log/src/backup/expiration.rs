@@ -7,13 +7,10 @@ use strom_types::{MetadataOffset, WallMs};
 use super::names::BackupObjectId;
 use super::restore_point::RestorePoint;
 
-/// Objects are read for this long after they have expired. A restore that has begun can end.
-const DELAY_MS: i64 = 3_600_000;
-
 /// Whether a restore point is too old. The newest one is always kept.
 pub fn is_expired(time: WallMs, retention: Duration, now: WallMs) -> bool {
     let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
-    time.0.saturating_add(retention_ms).saturating_add(DELAY_MS) < now.0
+    time.0.saturating_add(retention_ms) < now.0
 }
 
 /// The first objects that restore points need.
@@ -127,7 +124,7 @@ mod tests {
     #[test]
     fn restore_points_expire() {
         let retention = Duration::from_millis(100);
-        let now = WallMs(DELAY_MS + 1_000);
+        let now = WallMs(1_000);
         assert!(is_expired(WallMs(899), retention, now));
         assert!(!is_expired(WallMs(900), retention, now));
         assert!(!is_expired(WallMs(i64::MAX), retention, now));

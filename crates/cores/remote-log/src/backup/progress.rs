@@ -8,11 +8,6 @@ use strom_types::{LeaderEpoch, MetadataOffset, Offset, WallMs};
 use super::restore_point::{FullLogUpload, PartitionEnd};
 use crate::epochs::{EpochEntry, epoch_at};
 
-/// A copy of a compacted log is made when the increments since the last one have outgrown it, but not for less.
-const COPY_BYTES_MIN: u64 = 16 << 20;
-/// A copy is also made after this time, so that old increments can be deleted.
-const COPY_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
-
 /// The leader's log at a restore point.
 #[derive(Clone, Copy, Debug)]
 pub struct LogAtPoint<'a> {
@@ -105,14 +100,14 @@ impl PartitionProgress {
 
     /// Whether to copy the whole log of a compacted partition, so that fewer increments are needed. `since` is when this
     /// leader began, if there is no copy.
-    pub fn wants_copy(&self, since: WallMs, now: WallMs) -> bool {
+    pub fn wants_copy(&self, since: WallMs, now: WallMs, (bytes_min, interval): (u64, Duration)) -> bool {
         if !self.stored.is_compacted || self.stored.first_increment.is_none() {
             return false;
         }
         let copy = self.stored.copy;
         let age = now.0.saturating_sub(copy.map_or(since, |copy| copy.made_at).0);
-        let is_old = u128::try_from(age).is_ok_and(|age| age > COPY_INTERVAL.as_millis());
-        is_old || self.increment_bytes > copy.map_or(0, |copy| copy.bytes).max(COPY_BYTES_MIN)
+        let is_old = u128::try_from(age).is_ok_and(|age| age > interval.as_millis());
+        is_old || self.increment_bytes > copy.map_or(0, |copy| copy.bytes).max(bytes_min)
     }
 
     /// The part of the log that restore points already have. `None` if an unclean leader election has replaced it, or if
@@ -288,6 +283,8 @@ mod tests {
         }
     }
 
+    const COPY_BYTES_MIN: u64 = 16 << 20;
+    const COPIES: (u64, Duration) = (COPY_BYTES_MIN, Duration::from_secs(24 * 3_600));
     const HISTORY: [EpochEntry; 1] = [(LeaderEpoch(1), 0)];
 
     fn log(log_start: Offset, end: Offset) -> LogAtPoint<'static> {
@@ -397,9 +394,9 @@ mod tests {
         let first = plan_compacted(None, at(10), &compacted(50), None);
         assert_eq!(first.increment, 0..50, "a small log needs no copy");
         let mut progress = first.progress;
-        assert!(!progress.wants_copy(WallMs(0), WallMs(1)));
+        assert!(!progress.wants_copy(WallMs(0), WallMs(1), COPIES));
         progress.add_increment(COPY_BYTES_MIN + 1);
-        assert!(progress.wants_copy(WallMs(0), WallMs(1)));
+        assert!(progress.wants_copy(WallMs(0), WallMs(1), COPIES));
         let finished = FinishedCopy {
             copy: FullLogUpload {
                 id: FullLogUploadId {
@@ -415,9 +412,9 @@ mod tests {
         assert_eq!(second.increment, 50..60);
         assert_eq!(second.end.copy, Some(finished.copy));
         assert_eq!(second.end.first_increment, Some(at(11)));
-        assert!(!second.progress.wants_copy(WallMs(0), WallMs(6)));
+        assert!(!second.progress.wants_copy(WallMs(0), WallMs(6), COPIES));
         let day_later = WallMs(6 + 24 * 3_600_000);
-        assert!(second.progress.wants_copy(WallMs(0), day_later));
+        assert!(second.progress.wants_copy(WallMs(0), day_later, COPIES));
         // A large log begins with a copy.
         let large = plan_compacted(None, at(20), &compacted(60), Some(finished));
         assert_eq!(

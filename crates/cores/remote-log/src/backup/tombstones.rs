@@ -15,11 +15,12 @@ pub struct TombstoneTimes {
 }
 
 impl TombstoneTimes {
-    /// Kafka keeps tombstones for a day by default.
-    pub const DEFAULT: TombstoneTimes = TombstoneTimes {
-        continued_for: Duration::from_secs(24 * 3_600),
-        clock_difference_max: Duration::from_secs(3_600),
-    };
+    pub fn new(continued_for: Duration) -> Self {
+        TombstoneTimes {
+            continued_for,
+            clock_difference_max: continued_for / 24,
+        }
+    }
 
     /// Whether a restore point at `time` may continue an earlier one, or a copy of a compacted log.
     pub fn is_continued(&self, earlier: WallMs, time: WallMs) -> bool {
@@ -65,7 +66,7 @@ mod tests {
 
     #[test]
     fn without_backups_nothing_changes() {
-        let times = TombstoneTimes::DEFAULT;
+        let times = TombstoneTimes::new(Duration::from_secs(24 * 3_600));
         let now = WallMs(1_797_861_790_000);
         assert_eq!(times.retention(false, None, now), Duration::ZERO);
         let week_ago = WallMs(now.0 - 7 * 24 * 3_600_000);

@@ -61,6 +61,8 @@ impl World {
             file_delete_delay: Duration::from_secs(rng.below(3) * 30),
             is_backed_up: rng.chance(30),
             backup_retention: Duration::from_secs(5 * 3_600),
+            active_segment_interval: Duration::from_secs(3_600),
+            orphan_interval: Duration::from_secs(24 * 3_600),
         };
         let mut world = World {
             brokers: (0..3)

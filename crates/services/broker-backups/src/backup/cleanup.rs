@@ -15,8 +15,6 @@ use tracing::{info, warn};
 use super::error::BackupError;
 use super::{Backup, BackupStore};
 
-const INTERVAL: Duration = Duration::from_secs(3_600);
-
 impl Backup {
     /// Cleans up in the background if it is due. Call this after each restore point that this broker has written.
     pub(super) fn clean_up_later(&self) {
@@ -25,7 +23,7 @@ impl Backup {
             let mut state = self.inner.state.lock();
             let is_due = state
                 .cleaned_at
-                .is_none_or(|at| now.duration_since(at) >= INTERVAL);
+                .is_none_or(|at| now.duration_since(at) >= self.limits().cleanup_interval);
             if is_due {
                 state.cleaned_at = Some(now);
             }
@@ -56,7 +54,12 @@ impl Backup {
         let (requests, folder) = (store.requests(), store.folder());
         let now = self.inner.broker.context().expiry_clock().now();
         let points = list(&requests, &folder, &folder.points()).await?;
-        let (expired, kept) = divide(&points, newest.id, self.retention(), now);
+        let (expired, kept) = divide(
+            &points,
+            newest.id,
+            self.retention() + self.limits().expiry_delay,
+            now,
+        );
         let oldest = match kept.first() {
             Some(id) => read(&requests, &folder, *id).await?,
             None => newest.as_ref().clone(),

@@ -22,8 +22,6 @@ use super::increments::{IncrementsObject, RecordRange};
 use super::plans::{NextPoint, Plans};
 use super::{Backup, BackupStore, LedProgress};
 
-/// Time limit for a request to the object store with its retries.
-const REQUEST_MAX: Duration = Duration::from_secs(60);
 /// How long to wait until high watermarks reach the ends of their partitions.
 const REPLICATION_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -43,7 +41,7 @@ pub(super) struct StoredPart {
 
 impl BackupStore {
     pub(super) fn requests(&self) -> ObjectStore {
-        self.storage.store.with_deadline(REQUEST_MAX)
+        self.storage.requests()
     }
 }
 
@@ -112,7 +110,7 @@ impl Backup {
             true => self.previous(store, held.stored.as_ref()).await?,
             false => None,
         };
-        let next = NextPoint::new(&id, held.stored.as_ref());
+        let next = NextPoint::new(&id, held.stored.as_ref(), self.tombstones());
         let (this, ends, before) = (self.clone(), held.ends, previous.clone());
         let plan = move || this.plan(next, ends, before.as_deref());
         let mut plans = join(spawn_blocking(plan)).await?;

@@ -18,11 +18,6 @@ use super::copies::CopyJob;
 use super::error::BackupError;
 use super::{Backup, LedProgress};
 
-/// A larger compacted log begins with a copy.
-const WHOLE_LOG_BYTES_MAX: u64 = 32 << 20;
-/// If more has to be uploaded, segments come first.
-const INCREMENT_BYTES_MAX: u64 = 8 << 30;
-
 /// The restore point to plan.
 #[derive(Clone, Copy)]
 pub(super) struct NextPoint {
@@ -35,10 +30,12 @@ pub(super) struct NextPoint {
 }
 
 impl NextPoint {
-    pub(super) fn new(id: &RestorePointId, last: Option<&v1::StoredRestorePoint>) -> Self {
-        let is_continued = |last: &v1::StoredRestorePoint| {
-            TombstoneTimes::DEFAULT.is_continued(WallMs(last.time_ms), id.time)
-        };
+    pub(super) fn new(
+        id: &RestorePointId,
+        last: Option<&v1::StoredRestorePoint>,
+        times: TombstoneTimes,
+    ) -> Self {
+        let is_continued = |last: &v1::StoredRestorePoint| times.is_continued(WallMs(last.time_ms), id.time);
         NextPoint {
             at: id.index,
             time: id.time,
@@ -57,6 +54,7 @@ pub(super) struct PlannedPartition {
     pub(super) history: Vec<(LeaderEpoch, Offset)>,
     since: WallMs,
     is_left_out: bool,
+    copies: (u64, std::time::Duration),
 }
 
 pub(super) type Plans = BTreeMap<TopicIdPartition, PlannedPartition>;
@@ -74,14 +72,14 @@ impl PlannedPartition {
 
     /// Call this once the records have been read. Compaction may go on, unless the whole log is copied next.
     pub(super) fn release_compaction(&mut self, now: WallMs) {
-        if !self.plan.progress.wants_copy(self.since, now) {
+        if !self.plan.progress.wants_copy(self.since, now, self.copies) {
             self.held.compaction = None;
         }
     }
 
     /// Takes the limit of compaction along if the whole log should be copied after this restore point.
     pub(super) fn take_copy_job(&mut self, at: MetadataOffset, now: WallMs) -> Option<CopyJob> {
-        let is_due = self.plan.progress.wants_copy(self.since, now);
+        let is_due = self.plan.progress.wants_copy(self.since, now, self.copies);
         let compaction = self.held.compaction.take_if(|_| is_due)?;
         Some(CopyJob {
             partition: self.partition.clone(),
@@ -116,6 +114,7 @@ impl Backup {
         previous: Option<&RestorePoint>,
     ) -> Result<Plans, BackupError> {
         let now = self.inner.broker.clock().wall();
+        let copies = (self.limits().copy_bytes_min, self.limits().copy_interval);
         let mut plans = Plans::new();
         let (mut bytes, mut not_copied) = (0u64, None);
         for (key, held) in ends {
@@ -133,6 +132,7 @@ impl Backup {
                     history: Vec::new(),
                     since,
                     is_left_out: true,
+                    copies,
                 };
                 plans.insert(key, planned);
                 continue;
@@ -161,6 +161,7 @@ impl Backup {
                 history,
                 since,
                 is_left_out: false,
+                copies,
             };
             // The copies of all large logs begin now.
             match self.check_size(planned, next.at) {
@@ -170,9 +171,15 @@ impl Backup {
         }
         match not_copied {
             Some(error) => Err(error),
-            None if bytes > INCREMENT_BYTES_MAX => Err(BackupError::Behind { mib: bytes >> 20 }),
+            None if bytes > self.limits().increments_bytes_max => {
+                Err(BackupError::Behind { mib: bytes >> 20 })
+            }
             None => Ok(plans),
         }
+    }
+
+    pub(super) fn tombstones(&self) -> TombstoneTimes {
+        TombstoneTimes::new(self.limits().tombstone_retention)
     }
 
     fn known_progress(&self, key: TopicIdPartition, leader_epoch: LeaderEpoch) -> Option<LedProgress> {
@@ -204,8 +211,7 @@ impl Backup {
             let finished = self.inner.copies.finished(partition.key(), held.leader_epoch);
             // Tombstones may have been dropped since an older copy.
             let is_recent = |copy: &FinishedCopy| {
-                Some(copy.at) > next.last
-                    && TombstoneTimes::DEFAULT.is_continued(copy.copy.made_at, next.time)
+                Some(copy.at) > next.last && self.tombstones().is_continued(copy.copy.made_at, next.time)
             };
             let is_usable = |copy: &FinishedCopy| progress.is_some() || is_recent(copy);
             return Ok(plan_compacted(
@@ -230,7 +236,7 @@ impl Backup {
     ) -> Result<PlannedPartition, BackupError> {
         let (plan, held) = (&planned.plan, &mut planned.held);
         let is_whole = plan.end.copy.is_none() && plan.increment.start <= plan.end.log_start;
-        let is_large = || planned.partition.log().size_bytes() > WHOLE_LOG_BYTES_MAX;
+        let is_large = || planned.partition.log().size_bytes() > 2 * self.limits().copy_bytes_min;
         if !(plan.end.is_compacted && is_whole && !plan.increment.is_empty() && is_large()) {
             return Ok(planned);
         }

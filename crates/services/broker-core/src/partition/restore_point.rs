@@ -45,6 +45,8 @@ impl Partition {
     pub fn tombstone_retention(&self) -> Duration {
         let backup = self.config().backup;
         let last = self.context.backed_up_at().filter(|_| !backup.is_left_out);
-        TombstoneTimes::DEFAULT.retention(backup.is_enabled(), last, self.expiry_time())
+        let limits = self.context.remote_storage().map(|storage| storage.limits);
+        let times = TombstoneTimes::new(limits.unwrap_or_default().tombstone_retention);
+        times.retention(backup.is_enabled(), last, self.expiry_time())
     }
 }

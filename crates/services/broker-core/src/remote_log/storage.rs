@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_config::RemoteLimits;
 use strom_locks::Mutex;
 use strom_object_store::{Error, ErrorKind, ObjectStore};
 use strom_runtime::Clock;
@@ -20,6 +21,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 pub struct RemoteStorage {
     pub store: ObjectStore,
     pub cluster_id: Arc<str>,
+    pub limits: RemoteLimits,
     failure: Mutex<Failure>,
     uploads: Throttle,
 }
@@ -32,13 +34,19 @@ struct Failure {
 }
 
 impl RemoteStorage {
-    pub fn new(store: ObjectStore, cluster_id: &str) -> Self {
+    pub fn new(store: ObjectStore, cluster_id: &str, limits: RemoteLimits) -> Self {
         RemoteStorage {
             store,
             cluster_id: cluster_id.into(),
+            limits,
             failure: Mutex::default(),
             uploads: Throttle::default(),
         }
+    }
+
+    /// The store with the time limit for background work. After a failure, the caller decides when to try again.
+    pub fn requests(&self) -> ObjectStore {
+        self.store.with_deadline(self.limits.request_timeout)
     }
 
     /// Waits until these bytes may be uploaded. Segments and copies of compacted logs share the rate.
@@ -95,7 +103,7 @@ mod tests {
 
     #[test]
     fn the_last_failure_is_shown_until_a_request_succeeds() {
-        let storage = RemoteStorage::new(ObjectStore::in_memory(), "c");
+        let storage = RemoteStorage::new(ObjectStore::in_memory(), "c", RemoteLimits::default());
         let denied = Error::Denied {
             cause: "no credentials".to_owned(),
         };

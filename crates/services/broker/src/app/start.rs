@@ -71,8 +71,13 @@ impl App {
         let registration = register(&environment.controller, &config, &dirs).await?;
         dirs.registered(&registration.cluster_id, registration.epoch)?;
         let checkpointed = dirs.high_watermarks()?.into_iter().collect();
-        let remote_storage =
-            object_store.map(|store| Arc::new(RemoteStorage::new(store, &registration.cluster_id)));
+        let remote_storage = object_store.map(|store| {
+            Arc::new(RemoteStorage::new(
+                store,
+                &registration.cluster_id,
+                config.remote_limits(),
+            ))
+        });
         let (context, partition_events) =
             BrokerContext::new(environment.clock.clone(), metrics, checkpointed, remote_storage);
         let config = Arc::new(config);

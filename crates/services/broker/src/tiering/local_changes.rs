@@ -45,7 +45,8 @@ impl RemoteLogs {
         let Some(leader_epoch) = partition.led_epoch() else {
             return;
         };
-        let (config, (local, stable_end)) = (remote_config(&topic, mode), local_log::position(partition));
+        let (config, (local, stable_end)) =
+            (self.remote_config(&topic, mode), local_log::position(partition));
         let now = partition.clock().mono();
         let known = partition.remote().change(leader_epoch, |led| {
             let has_new_log = led.local != local || led.log.wants_open_records(now, stable_end);
@@ -92,7 +93,7 @@ impl RemoteLogs {
             let config = Config {
                 retention_ms: None,
                 retention_bytes: None,
-                ..remote_config(topic, RemoteMode::CopyDisabled)
+                ..self.remote_config(topic, RemoteMode::CopyDisabled)
             };
             self.configure(partition, leader_epoch, config);
         }
@@ -135,17 +136,20 @@ impl RemoteLogs {
         self.step(partition, leader_epoch, Event::LogChanged(log));
         Ok(())
     }
-}
 
-fn remote_config(topic: &TopicConfig, mode: RemoteMode) -> Config {
-    let expires = topic.cleanup_policy.delete;
-    let retention_bytes = topic.retention_bytes.filter(|_| expires);
-    Config {
-        mode,
-        retention_ms: topic.retention_ms.filter(|_| expires),
-        retention_bytes: retention_bytes.and_then(|bytes| u64::try_from(bytes).ok()),
-        file_delete_delay: Duration::from_millis(u64::try_from(topic.file_delete_delay_ms).unwrap_or(0)),
-        is_backed_up: topic.backup.has_backups,
-        backup_retention: topic.backup.retention,
+    fn remote_config(&self, topic: &TopicConfig, mode: RemoteMode) -> Config {
+        let limits = self.inner.storage.limits;
+        let expires = topic.cleanup_policy.delete;
+        let retention_bytes = topic.retention_bytes.filter(|_| expires);
+        Config {
+            mode,
+            retention_ms: topic.retention_ms.filter(|_| expires),
+            retention_bytes: retention_bytes.and_then(|bytes| u64::try_from(bytes).ok()),
+            file_delete_delay: Duration::from_millis(u64::try_from(topic.file_delete_delay_ms).unwrap_or(0)),
+            is_backed_up: topic.backup.has_backups,
+            backup_retention: topic.backup.retention,
+            active_segment_interval: limits.active_segment_interval,
+            orphan_interval: limits.orphan_interval,
+        }
     }
 }

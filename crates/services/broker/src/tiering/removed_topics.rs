@@ -15,11 +15,6 @@ use tracing::{debug, info, warn};
 
 use super::RemoteLogs;
 
-/// Leaders that have not noticed the removal may still write objects for this long. It is longer than uploads continue
-/// without a confirmed leadership.
-const LATE_WRITES_MAX: Duration = Duration::from_secs(3_600);
-/// Restore points are kept a little longer than configured, so that a restore can end.
-const BACKUP_DELAY_MS: i64 = 2 * 3_600_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl RemoteLogs {
@@ -52,7 +47,7 @@ impl RemoteLogs {
         empty.retain(|id| removed.iter().any(|(removed, _)| removed == id));
         for (id, removed_at) in removed {
             let age = u64::try_from(now.0.saturating_sub(removed_at.0)).unwrap_or(0);
-            let is_final = Duration::from_millis(age) > LATE_WRITES_MAX;
+            let is_final = Duration::from_millis(age) > self.inner.storage.limits.late_write_max;
             if empty.contains(&id) && !is_final {
                 continue;
             }
@@ -76,7 +71,9 @@ impl RemoteLogs {
         let retention_ms = self.inner.broker.partitions().with_layers(image, |layers| {
             Effective::broker(layers).int("strom.backup.retention.ms")
         });
-        retention_ms.saturating_add(BACKUP_DELAY_MS)
+        let limits = self.inner.storage.limits;
+        let delay_ms = (limits.expiry_delay + limits.cleanup_interval).as_millis();
+        retention_ms.saturating_add(i64::try_from(delay_ms).unwrap_or(i64::MAX))
     }
 
     /// Returns the number of deleted objects.

@@ -1,7 +1,6 @@
 //! Sends the requests of remote logs to the object store.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use strom_backup_reader::BackupError;
@@ -17,9 +16,6 @@ use thiserror::Error;
 use tracing::{debug, warn};
 
 use super::RemoteLogs;
-
-/// Time limit for a request with its retries. After that, the remote log decides when to try again.
-const REQUEST_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Error)]
 pub(super) enum RequestError {
@@ -99,7 +95,7 @@ impl RequestSender {
     }
 
     fn store(&self) -> ObjectStore {
-        self.logs.inner.storage.store.with_deadline(REQUEST_MAX)
+        self.logs.inner.storage.requests()
     }
 
     async fn read_manifest(&self) -> Result<Event, RequestError> {

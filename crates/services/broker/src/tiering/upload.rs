@@ -69,7 +69,7 @@ impl RequestSender {
     }
 
     async fn copy(&self, upload: Upload) -> Result<Event, RequestError> {
-        let store = &self.logs.inner.storage.store;
+        let store = self.logs.inner.storage.requests();
         let mut object = store.upload(&self.folder().name(upload.id.into()));
         let mut indexer = SegmentIndexer::new(upload);
         while indexer.next_offset() < upload.end_offset {

@@ -129,7 +129,8 @@ impl Node {
         let dirs = Arc::new(LogDirs::from(dir.clone()));
         let checkpointed = dir.high_watermarks().unwrap().into_iter().collect();
         let remote_storage = cluster.object_store.clone();
-        let remote_storage = remote_storage.map(|store| Arc::new(RemoteStorage::new(store, CLUSTER)));
+        let remote_storage =
+            remote_storage.map(|store| Arc::new(RemoteStorage::new(store, CLUSTER, config.remote_limits())));
         let (context, partition_events) =
             BrokerContext::new(Clock::system(), metrics, checkpointed, remote_storage);
         context.renew_lease(context.clock().mono(), LEASE);
