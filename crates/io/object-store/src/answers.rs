@@ -19,6 +19,7 @@ use thiserror::Error;
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 /// Characters of a service's message that are passed on.
 const MESSAGE_CHARS_MAX: usize = 300;
+pub(crate) const NO_SUCH_KEY: &str = "NoSuchKey";
 
 /// An answer that reports an error.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -89,6 +90,7 @@ impl HttpService for CheckedClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         // S3 reports some errors with the status 200, but only for POST requests. Their answers are small.
         let is_post = request.method() == Method::POST;
+        let is_head = request.method() == Method::HEAD;
         let (parts, body) = self.0.execute(request).await?.into_parts();
         let is_success = parts.status.is_success();
         if is_success && !is_post {
@@ -102,8 +104,12 @@ impl HttpService for CheckedClient {
         if is_success && !String::from_utf8_lossy(&body).contains("<Error>") {
             return Ok(HttpResponse::from_parts(parts, body.into()));
         }
+        let mut answer = ErrorAnswer::new(&parts, &body);
+        // Answers to HEAD have no body, and so no code. `ObjectStore::size` confirms this guess.
+        if is_head && answer.status == StatusCode::NOT_FOUND && answer.code.is_empty() {
+            answer.code = NO_SUCH_KEY.to_owned();
+        }
         // `Unknown` is never retried by `object_store`.
-        let answer = ErrorAnswer::new(&parts, &body);
         Err(HttpError::new(HttpErrorKind::Unknown, answer))
     }
 }

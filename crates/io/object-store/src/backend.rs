@@ -107,8 +107,8 @@ impl Backend {
             Backend::Folder(path) => {
                 let path = path.clone();
                 let open = move || match path.try_exists() {
-                    Ok(false) => Err(Failure::Known(Error::NoBucket {
-                        bucket: path.display().to_string(),
+                    Ok(false) => Err(Failure::Known(Error::NoFolder {
+                        path: path.display().to_string(),
                     })),
                     _ => Ok(LocalFileSystem::new_with_prefix(&path)?),
                 };

@@ -5,21 +5,27 @@ use thiserror::Error;
 /// None of these is final: an operator may repair the cause. Only `Unavailable` is retried inside this crate.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum Error {
+    /// The store has confirmed that this object is missing. Any other 404 is `NoBucket` or `Unexpected`.
     #[error("the object {name} does not exist")]
     NotFound { name: String },
-    /// No permission, wrong or missing credentials, or the wrong region.
+    /// No permission, wrong or missing credentials, an unusable encryption key, or a setting that the bucket requires.
     #[error("no access to the object store: {cause}")]
     Denied { cause: String },
-    /// With a `file://` address, the folder does not exist.
     #[error("the bucket {bucket} does not exist")]
     NoBucket { bucket: String },
+    /// The folder of a `file://` address. It is never created, because it may be on a volume that is not mounted.
+    #[error("the folder {path} does not exist. Create it, or mount its volume")]
+    NoFolder { path: String },
     #[error("the object store is full or over its quota: {cause}")]
     Full { cause: String },
     /// No connection, no answer in time, throttling, or an error inside the service.
     #[error("the object store is temporarily unavailable: {cause}")]
     Unavailable { cause: String },
-    /// An answer that makes no sense, or an object that is shorter than expected.
-    #[error("invalid answer for {name}: {cause}")]
+    /// An unknown error, or an answer that makes no sense. The object may be intact.
+    #[error("unexpected answer from the object store for {name}: {cause}")]
+    Unexpected { name: String, cause: String },
+    /// The object does not have the expected size.
+    #[error("the object {name} is damaged: {cause}")]
     Damaged { name: String, cause: String },
     #[error("the object {name} has {bytes} bytes, the limit is {bytes_max}")]
     TooLarge {
@@ -37,17 +43,19 @@ pub enum ErrorKind {
     NoBucket,
     Full,
     Unavailable,
+    Unexpected,
     Damaged,
     TooLarge,
 }
 
 impl ErrorKind {
-    pub const ALL: [ErrorKind; 7] = [
+    pub const ALL: [ErrorKind; 8] = [
         ErrorKind::NotFound,
         ErrorKind::Denied,
         ErrorKind::NoBucket,
         ErrorKind::Full,
         ErrorKind::Unavailable,
+        ErrorKind::Unexpected,
         ErrorKind::Damaged,
         ErrorKind::TooLarge,
     ];
@@ -60,6 +68,7 @@ impl ErrorKind {
             ErrorKind::NoBucket => "no_bucket",
             ErrorKind::Full => "full",
             ErrorKind::Unavailable => "unavailable",
+            ErrorKind::Unexpected => "unexpected",
             ErrorKind::Damaged => "damaged",
             ErrorKind::TooLarge => "too_large",
         }
@@ -71,9 +80,10 @@ impl Error {
         match self {
             Error::NotFound { .. } => ErrorKind::NotFound,
             Error::Denied { .. } => ErrorKind::Denied,
-            Error::NoBucket { .. } => ErrorKind::NoBucket,
+            Error::NoBucket { .. } | Error::NoFolder { .. } => ErrorKind::NoBucket,
             Error::Full { .. } => ErrorKind::Full,
             Error::Unavailable { .. } => ErrorKind::Unavailable,
+            Error::Unexpected { .. } => ErrorKind::Unexpected,
             Error::Damaged { .. } => ErrorKind::Damaged,
             Error::TooLarge { .. } => ErrorKind::TooLarge,
         }

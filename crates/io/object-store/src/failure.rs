@@ -7,7 +7,7 @@ use std::iter::successors;
 use http::StatusCode;
 use object_store::client::HttpError;
 
-use crate::answers::ErrorAnswer;
+use crate::answers::{ErrorAnswer, NO_SUCH_KEY};
 use crate::error::Error;
 use crate::request::{Request, RequestKind};
 
@@ -60,6 +60,10 @@ const WRONG_REGION: &[&str] = &[
     "IllegalLocationConstraintException",
 ];
 const NO_BUCKET: &[&str] = &["NoSuchBucket", "ContainerNotFound"];
+/// The status 404 alone proves nothing: it also comes from proxies and from wrong endpoints.
+const NO_OBJECT: &[&str] = &[NO_SUCH_KEY, "BlobNotFound"];
+/// How `object_store` reports a range that begins after the end of a file. The type of this error is private.
+const RANGE_AFTER_END: &str = "Wanted range starting at";
 
 impl Failure {
     pub(crate) fn into_error(self, request: Request<'_>, bucket: &str) -> Error {
@@ -92,25 +96,24 @@ fn root_cause(error: &object_store::Error) -> String {
 fn of_answer(answer: &ErrorAnswer, request: Request<'_>, bucket: &str) -> Error {
     let code = answer.code.as_str();
     let status = answer.status;
+    let name = request.name.to_owned();
     let cause = answer.to_string();
-    let remedy = REMEDIES.iter().find(|(of, _)| *of == code);
     if NO_BUCKET.contains(&code) || (status == StatusCode::NOT_FOUND && request.kind == RequestKind::List) {
         let bucket = bucket.to_owned();
         return Error::NoBucket { bucket };
     }
-    if status == StatusCode::NOT_FOUND {
-        let name = request.name.to_owned();
+    // With any status: Azure reports a missing object inside a successful answer to a deletion.
+    if NO_OBJECT.contains(&code) {
         return Error::NotFound { name };
     }
     if status == StatusCode::INSUFFICIENT_STORAGE || code.contains("Quota") || code.contains("StorageFull") {
         return Error::Full { cause };
     }
-    if WRONG_REGION.contains(&code) || status.is_redirection() {
-        let region = answer.region.as_deref().unwrap_or("the bucket's region");
-        let cause = format!("the bucket is in another region: set aws_region to {region} ({cause})");
-        return Error::Denied { cause };
+    // S3 uses the status 400 for a body that arrives too slowly, and when KMS throttles.
+    if code == "RequestTimeout" || code.contains("Throttling") {
+        return Error::Unavailable { cause };
     }
-    if let Some((_, remedy)) = remedy {
+    if let Some(remedy) = remedy(answer) {
         let cause = format!("{remedy} ({cause})");
         return Error::Denied { cause };
     }
@@ -118,13 +121,30 @@ fn of_answer(answer: &ErrorAnswer, request: Request<'_>, bucket: &str) -> Error 
         401 | 403 => Error::Denied { cause },
         // An error with the status 200 is one inside S3.
         200..=299 | 408 | 409 | 429 | 500.. => Error::Unavailable { cause },
-        // S3's answer to a body that arrives too slowly.
-        _ if code == "RequestTimeout" => Error::Unavailable { cause },
-        _ => Error::Damaged {
-            name: request.name.to_owned(),
-            cause,
-        },
+        416 => Error::Damaged { name, cause },
+        _ => Error::Unexpected { name, cause },
     }
+}
+
+/// What an operator can do, if the answer means "no access".
+fn remedy(answer: &ErrorAnswer) -> Option<String> {
+    let code = answer.code.as_str();
+    if WRONG_REGION.contains(&code) || answer.status.is_redirection() {
+        let region = answer.region.as_deref().unwrap_or("the bucket's region");
+        return Some(format!(
+            "the bucket is in another region: set aws_region to {region}"
+        ));
+    }
+    let remedy = if answer.status.is_client_error() && code.starts_with("KMS.") {
+        "the KMS key must exist and be enabled, and the credentials need kms:Decrypt and kms:GenerateDataKey for it"
+    } else if answer.status == StatusCode::BAD_REQUEST
+        && answer.message.to_lowercase().contains("content-md5")
+    {
+        "a bucket with Object Lock requires checksums: add aws_checksum_algorithm=sha256 to strom.object.store.options"
+    } else {
+        REMEDIES.iter().find(|(of, _)| *of == code)?.1
+    };
+    Some(remedy.to_owned())
 }
 
 fn of_library(error: &object_store::Error, request: Request<'_>) -> Error {
@@ -146,6 +166,7 @@ fn of_library(error: &object_store::Error, request: Request<'_>) -> Error {
             Error::Full { cause }
         }
         Some(_) => Error::Unavailable { cause },
-        None => Error::Damaged { name, cause },
+        None if root_cause(error).starts_with(RANGE_AFTER_END) => Error::Damaged { name, cause },
+        None => Error::Unexpected { name, cause },
     }
 }

@@ -16,6 +16,8 @@ use tokio::time::Instant;
 use crate::answers::CheckedConnector;
 use crate::{Error, ErrorKind, ObjectStore, RequestKind, SettingsError};
 
+mod evidence;
+
 /// Status, headers and body.
 type Answer = (u16, Vec<(&'static str, String)>, String);
 
@@ -119,7 +121,12 @@ async fn errors_have_a_kind_and_a_remedy() {
         (301, "PermanentRedirect", ErrorKind::Denied, "set aws_region to"),
         (507, "XMinioStorageFull", ErrorKind::Full, "XMinioStorageFull"),
         (403, "QuotaExceeded", ErrorKind::Full, "QuotaExceeded"),
-        (400, "InvalidArgument", ErrorKind::Damaged, "InvalidArgument"),
+        (400, "InvalidArgument", ErrorKind::Unexpected, "InvalidArgument"),
+        (404, "", ErrorKind::Unexpected, "404"),
+        (404, "NoSuchAccessPoint", ErrorKind::Unexpected, "404"),
+        (400, "KMS.DisabledException", ErrorKind::Denied, "KMS key"),
+        (404, "KMS.NotFoundException", ErrorKind::Denied, "KMS key"),
+        (400, "KMS.ThrottlingException", ErrorKind::Unavailable, "KMS"),
         (416, "InvalidRange", ErrorKind::Damaged, "InvalidRange"),
         (503, "SlowDown", ErrorKind::Unavailable, "SlowDown"),
         (400, "RequestTimeout", ErrorKind::Unavailable, "RequestTimeout"),
@@ -281,7 +288,7 @@ async fn listings_continue_where_they_were() {
         .next_page()
         .await
         .unwrap_err();
-    assert_eq!(found.kind(), ErrorKind::Damaged);
+    assert_eq!(found.kind(), ErrorKind::Unexpected);
 }
 
 const BEGUN: &str = "<InitiateMultipartUploadResult><UploadId>7</UploadId></InitiateMultipartUploadResult>";

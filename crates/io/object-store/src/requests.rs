@@ -110,7 +110,7 @@ impl Requests {
         let limit = self.deadline / ATTEMPTS_IN_DEADLINE;
         match timeout(limit, AssertUnwindSafe(answer).catch_unwind()).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(_panic)) => Err(Failure::Known(Error::Damaged {
+            Ok(Err(_panic)) => Err(Failure::Known(Error::Unexpected {
                 name: request.name.to_owned(),
                 cause: "the answer cannot be read".to_owned(),
             })),

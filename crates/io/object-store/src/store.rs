@@ -160,6 +160,27 @@ impl ObjectStore {
         Ok(content)
     }
 
+    /// The size of an object in bytes, from a HEAD request. A service gets a second request if that one fails.
+    pub async fn size(&self, name: &str) -> Result<u64, Error> {
+        let path = self.path(name);
+        let send = |store: Arc<dyn object_store::ObjectStore>| {
+            let path = path.clone();
+            async move { Ok(store.head(&path).await?.size) }
+        };
+        let kind = RequestKind::Get;
+        let size = self.requests.run(Request { kind, name }, send).await;
+        let is_service = matches!(*self.requests.backend, Backend::Service(_));
+        if !is_service || !matches!(size, Err(Error::NotFound { .. } | Error::Unexpected { .. })) {
+            return size;
+        }
+        // Only the answer to a GET request has an error code, which distinguishes a missing object from a missing bucket.
+        match self.get(name, 0).await {
+            Ok(_) => Ok(0),
+            Err(Error::TooLarge { bytes, .. }) => Ok(bytes),
+            Err(error) => Err(error),
+        }
+    }
+
     async fn read(&self, name: &str, options: GetOptions, bytes_max: u64) -> Result<Bytes, Error> {
         let path = self.path(name);
         let send = |store: Arc<dyn object_store::ObjectStore>| {

@@ -195,25 +195,24 @@ impl Upload {
         let answer = self.requests.run(request, complete).await;
         match answer {
             // The upload no longer exists if the answer to an earlier attempt was lost.
-            Err(Error::NotFound { .. }) => self.check_size().await,
+            Err(error @ Error::Unexpected { .. }) => self.check_size(error).await,
             answer => answer.map(drop),
         }
     }
 
-    async fn check_size(&mut self) -> Result<(), Error> {
+    /// Succeeds if the object is complete, although the last request has failed with `refusal`.
+    async fn check_size(&mut self, refusal: Error) -> Result<(), Error> {
         let request = self.request();
         let head = |store: Arc<dyn object_store::ObjectStore>| {
             let path = self.path.clone();
             async move { Ok(store.head(&path).await?) }
         };
-        let object = self.requests.run(request, head).await?;
-        if object.size == self.sent_bytes {
-            return Ok(());
+        let answer = self.requests.run(request, head).await;
+        match answer {
+            Ok(object) if object.size == self.sent_bytes => Ok(()),
+            Ok(_) | Err(Error::NotFound { .. }) => Err(refusal),
+            Err(error) => Err(error),
         }
-        Err(Error::Damaged {
-            name: self.name.clone(),
-            cause: format!("it has {} bytes instead of {}", object.size, self.sent_bytes),
-        })
     }
 }
 

@@ -52,6 +52,8 @@ async fn objects_are_written_read_listed_and_deleted() {
             ErrorKind::TooLarge
         );
         assert_eq!(store.get("a/b", 4).await.unwrap_err().kind(), ErrorKind::NotFound);
+        assert_eq!(store.size("a/b/1").await, Ok(5));
+        assert_eq!(store.size("a/b").await.unwrap_err().kind(), ErrorKind::NotFound);
         assert_eq!(store.get_range("a/b/1", 2..5).await.unwrap(), "b/1");
         assert_eq!(store.get_range("a/b/1", 2..2).await.unwrap(), "");
         for beyond in [2..6, 5..6, 9..10] {
@@ -94,6 +96,9 @@ async fn a_missing_folder_is_a_missing_bucket() {
     directory.close().unwrap();
     let error = store.put("a", "b".into()).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NoBucket, "{error}");
+    assert!(error.to_string().contains("does not exist. Create it"), "{error}");
+    assert_eq!(store.get("a", 1).await.unwrap_err(), error);
+    assert_eq!(store.size("a").await.unwrap_err(), error);
 }
 
 #[tokio::test]
