@@ -88,12 +88,13 @@ struct CheckedClient(HttpClient);
 #[async_trait]
 impl HttpService for CheckedClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        // S3 reports some errors with the status 200, but only for POST requests. Their answers are small.
-        let is_post = request.method() == Method::POST;
+        // S3 reports some errors with the status 200, but only for POST requests and copies. Their answers are small.
+        let may_hide_error =
+            request.method() == Method::POST || request.headers().contains_key("x-amz-copy-source");
         let is_head = request.method() == Method::HEAD;
         let (parts, body) = self.0.execute(request).await?.into_parts();
         let is_success = parts.status.is_success();
-        if is_success && !is_post {
+        if is_success && !may_hide_error {
             let body = HttpResponseBody::new(UnsizedBody(body));
             return Ok(HttpResponse::from_parts(parts, body));
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use object_store::ObjectStoreExt;
 
 use crate::error::Error;
+use crate::failure::Failure;
 use crate::request::{Request, RequestKind};
 use crate::store::ObjectStore;
 
@@ -16,7 +17,8 @@ impl ObjectStore {
     /// Copies an object of this size from `source`. If both are at the same address, no records pass through this process.
     pub async fn copy(&self, source: &ObjectStore, from: &str, to: &str, bytes: u64) -> Result<(), Error> {
         if self.url == source.url && bytes <= SERVER_COPY_BYTES_MAX {
-            return self.copy_within(from, to).await;
+            self.copy_within(from, to).await?;
+            return self.wait_for_copy(from, to, bytes).await;
         }
         let mut upload = self.upload(to);
         let mut position = 0;
@@ -39,5 +41,40 @@ impl ObjectStore {
             name: from,
         };
         self.requests.run(request, send).await
+    }
+
+    /// A successful answer does not prove that the copy exists. Azure may finish it later, and it is empty until then.
+    async fn wait_for_copy(&self, from: &str, to: &str, bytes: u64) -> Result<(), Error> {
+        let (source, target) = (self.path(from), self.path(to));
+        let check = |store: Arc<dyn object_store::ObjectStore>| {
+            let (name, source, target) = (from.to_owned(), source.clone(), target.clone());
+            async move {
+                let copied = store.head(&target).await?.size;
+                if copied == bytes {
+                    return Ok(());
+                }
+                let original = store.head(&source).await?.size;
+                let error = if original == bytes {
+                    let cause = format!("the copy of {name} has {copied} of {bytes} bytes");
+                    Error::Unavailable { cause }
+                } else {
+                    let cause = format!("it has {original} bytes instead of {bytes}");
+                    Error::Damaged { name, cause }
+                };
+                Err(Failure::Known(error))
+            }
+        };
+        let request = Request {
+            kind: RequestKind::Get,
+            name: to,
+        };
+        match self.requests.run(request, check).await {
+            // Callers would take `NotFound` for a missing source.
+            Err(Error::NotFound { name }) => {
+                let cause = format!("the copy of {from} was confirmed, but does not exist");
+                Err(Error::Unexpected { name, cause })
+            }
+            outcome => outcome,
+        }
     }
 }

@@ -70,3 +70,42 @@ async fn the_option_for_object_lock_is_named() {
         "{found}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_that_fails_with_the_status_200_is_repeated() {
+    let script = Script::new([error(200, "ServiceUnavailable"), ok(""), head(200, 7)]);
+    let store = s3(&script);
+    assert_eq!(store.copy(&store, "a", "b", 7).await, Ok(()));
+    assert_eq!(
+        script.requests(),
+        ["PUT /logs/strom/b", "PUT /logs/strom/b", "HEAD /logs/strom/b"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_must_have_the_expected_size() {
+    for (heads, kind) in [
+        (vec![head(404, 0)], ErrorKind::Unexpected),
+        (vec![head(200, 5), head(200, 5)], ErrorKind::Damaged),
+    ] {
+        let store = s3(&Script::new([ok("")].into_iter().chain(heads)));
+        let found = store.copy(&store, "a", "b", 7).await.unwrap_err();
+        assert_eq!(found.kind(), kind, "{found}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_asynchronous_copy_is_awaited() {
+    let pending = (
+        202,
+        vec![("x-ms-copy-status", "pending".to_owned())],
+        String::new(),
+    );
+    let script = Script::new([pending, head(200, 0), head(200, 7)]);
+    let store = azure(&script);
+    assert_eq!(store.copy(&store, "a", "b", 7).await, Ok(()));
+    assert_eq!(
+        script.requests(),
+        ["PUT /logs/b", "HEAD /logs/b", "HEAD /logs/a", "HEAD /logs/b"]
+    );
+}
