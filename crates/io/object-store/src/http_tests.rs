@@ -17,6 +17,7 @@ use crate::answers::CheckedConnector;
 use crate::{Error, ErrorKind, ObjectStore, RequestKind, SettingsError};
 
 mod evidence;
+mod settings;
 
 /// Status, headers and body.
 type Answer = (u16, Vec<(&'static str, String)>, String);

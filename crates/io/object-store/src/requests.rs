@@ -30,6 +30,8 @@ pub(crate) struct Requests {
     pub(crate) backend: Arc<Backend>,
     /// The name of the bucket or folder, for errors.
     pub(crate) bucket: Arc<str>,
+    /// Appended to the cause if access is denied.
+    pub(crate) credentials_hint: Arc<str>,
     pub(crate) metrics: Arc<StoreMetrics>,
     pub(crate) deadline: Duration,
     #[cfg(feature = "fault-store")]
@@ -121,7 +123,10 @@ impl Requests {
     }
 
     fn count_failure(&self, request: Request<'_>, failure: Failure) -> Error {
-        let error = failure.into_error(request, &self.bucket);
+        let mut error = failure.into_error(request, &self.bucket);
+        if let Error::Denied { cause } = &mut error {
+            cause.push_str(&self.credentials_hint);
+        }
         self.metrics.count_error(request.kind, error.kind());
         tracing::debug!(kind = request.kind.name(), name = request.name, %error, "object store request failed");
         error

@@ -18,7 +18,7 @@ use crate::listing::Listing;
 use crate::metrics::StoreMetrics;
 use crate::request::{Request, RequestKind};
 use crate::requests::{DEADLINE, Requests};
-use crate::settings::{SettingsError, client_settings};
+use crate::settings::{SettingsError, check_conflicts, client_settings, credentials_hint};
 use crate::upload::{Upload, put};
 
 /// Requests that delete objects at the same time.
@@ -77,6 +77,7 @@ impl ObjectStore {
             } => (*service, bucket, prefix),
         };
         let settings = client_settings(service, options, environment)?;
+        check_conflicts(&settings, bucket)?;
         let backend = Backend::service(service, bucket, &settings, connector).map_err(|error| {
             SettingsError::Client {
                 url: url.to_string(),
@@ -86,7 +87,9 @@ impl ObjectStore {
                 },
             }
         })?;
-        Ok(Self::new(backend, &url.to_string(), bucket, prefix))
+        let mut store = Self::new(backend, &url.to_string(), bucket, prefix);
+        store.requests.credentials_hint = credentials_hint(&settings).into();
+        Ok(store)
     }
 
     fn new(backend: Backend, url: &str, bucket: &str, prefix: &str) -> Self {
@@ -94,6 +97,7 @@ impl ObjectStore {
             requests: Requests {
                 backend: Arc::new(backend),
                 bucket: bucket.into(),
+                credentials_hint: "".into(),
                 metrics: Arc::new(StoreMetrics::default()),
                 deadline: DEADLINE,
                 #[cfg(feature = "fault-store")]
