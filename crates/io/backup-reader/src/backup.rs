@@ -37,20 +37,22 @@ impl Backup {
 
     /// All restore points.
     pub async fn timeline(&self) -> Result<Timeline, BackupError> {
-        let mut points = Vec::new();
-        let mut listing = self.store.list(&self.folder.points());
-        while let Some(page) = listing.next_page().await? {
-            let ids = page
-                .iter()
-                .filter_map(|object| match self.folder.parse(&object.name) {
-                    Some(BackupObjectId::RestorePoint(id)) => Some(id),
-                    _ => None,
-                });
-            points.extend(ids);
-        }
-        points.sort_unstable();
+        let points = self.restore_points().await?;
+        let points: Vec<RestorePointId> = points.into_iter().map(|(id, _)| id).collect();
         let interval = self.interval(&points).await?;
         Ok(Timeline::new(points, interval))
+    }
+
+    /// The ids of all restore points in ascending order, each with its modification time by the store's clock.
+    pub async fn restore_points(&self) -> Result<Vec<(RestorePointId, WallMs)>, BackupError> {
+        let mut points = Vec::new();
+        for object in self.store.list_all(&self.folder.points()).await? {
+            if let Some(BackupObjectId::RestorePoint(id)) = self.folder.parse(&object.name) {
+                points.push((id, object.modified));
+            }
+        }
+        points.sort_unstable_by_key(|(id, _)| *id);
+        Ok(points)
     }
 
     /// The interval at the newest restore point that can be read. A damaged one must not hide all others.
@@ -105,5 +107,40 @@ impl Backup {
 
     pub(crate) fn partition_folder(&self, partition: TopicIdPartition) -> PartitionFolder {
         PartitionFolder::new(&self.cluster_id, partition)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use strom_object_store::{Fault, RequestKind};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn many_restore_points_are_listed_in_parallel() {
+        // The clock runs backwards, so the order of the names is not that of the ids.
+        let id = |index: u32| RestorePointId {
+            index: MetadataOffset(index.into()),
+            time: WallMs(1_797_861_790_000 - i64::from(index) * 10_000),
+            previous_until: None,
+        };
+        for (count, rounds, requests) in [(999, 1, 1), (8_000, 3, 21)] {
+            let store = ObjectStore::in_memory();
+            let backup = Backup::new(store.with_faults(|_| Fault::Delayed(Duration::from_secs(1))), "c");
+            let ids: Vec<RestorePointId> = (0..count).map(id).collect();
+            for id in &ids {
+                store
+                    .put(&backup.folder.name((*id).into()), Bytes::new())
+                    .await
+                    .unwrap();
+            }
+            let start = Instant::now();
+            let points = backup.restore_points().await.unwrap();
+            assert!(points.into_iter().map(|(id, _)| id).eq(ids));
+            assert_eq!(start.elapsed().as_secs(), rounds);
+            assert_eq!(store.metrics().requests(RequestKind::List), requests);
+        }
     }
 }

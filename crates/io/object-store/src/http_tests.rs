@@ -292,6 +292,27 @@ async fn listings_continue_where_they_were() {
     assert_eq!(found.kind(), ErrorKind::Unexpected);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_listing_starts_after_a_name_whether_or_not_the_service_can() {
+    let objects = ["1", "2"].map(|name| {
+        format!("<Contents><Key>strom/a/{name}</Key><Size>5</Size><LastModified>2026-12-01T00:00:00.000Z</LastModified></Contents>")
+    });
+    let keys = [("AWS_ACCESS_KEY_ID", "key"), ("AWS_SECRET_ACCESS_KEY", "hunter2")];
+    for (url, can_seek) in [("s3://logs/strom", true), ("s3://logs--az1--x-s3/strom", false)] {
+        let script = Script::new([ok(&format!(
+            "<ListBucketResult>{}</ListBucketResult>",
+            objects.concat()
+        ))]);
+        let mut listing = open(url, &keys, &script).unwrap().list_after("a", "a/1");
+        let page = listing.next_page().await.unwrap().unwrap();
+        assert_eq!((page.len(), page[0].name.as_str()), (1, "a/2"));
+        assert_eq!(
+            script.requests()[0].contains("start-after=strom%2Fa%2F1"),
+            can_seek
+        );
+    }
+}
+
 const BEGUN: &str = "<InitiateMultipartUploadResult><UploadId>7</UploadId></InitiateMultipartUploadResult>";
 const PART_BYTES: usize = 32 * 1024 * 1024;
 

@@ -12,6 +12,7 @@ mod faults;
 mod http_tests;
 mod listing;
 mod metrics;
+mod parallel_listing;
 mod request;
 mod requests;
 mod settings;

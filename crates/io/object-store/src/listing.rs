@@ -1,9 +1,9 @@
 //! Lists the objects in a folder, page by page.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectMeta;
 use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::request::{Request, RequestKind};
 use crate::requests::Requests;
 
-/// Objects on a page of a local folder. Services have the same limit.
+/// Objects on a page. S3 and Google Cloud Storage have the same limit.
 const PAGE_LEN: usize = 1_000;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,7 +35,11 @@ pub struct Listing {
     folder: Path,
     /// The folder without the root.
     name: String,
+    /// Only later names are listed.
+    after: Option<String>,
     position: Position,
+    /// What the last answer had beyond one page.
+    unread: VecDeque<ObjectInfo>,
 }
 
 enum Position {
@@ -54,36 +58,79 @@ impl Listing {
             root,
             folder,
             name: name.to_owned(),
+            after: None,
             position: Position::Start,
+            unread: VecDeque::new(),
         }
+    }
+
+    pub(crate) fn after(mut self, name: &str) -> Self {
+        self.after = Some(name.to_owned());
+        self
     }
 
     /// Up to 1,000 objects, in no particular order. `None` at the end. After an error, it can be called again for the
     /// same page.
     pub async fn next_page(&mut self) -> Result<Option<Vec<ObjectInfo>>, Error> {
-        let after = match &self.position {
-            Position::Start => None,
-            Position::After(position) => Some(position.clone()),
-            Position::End => return Ok(None),
-        };
-        let (objects, next) = self.page(after).await?;
-        self.position = next.map_or(Position::End, Position::After);
-        Ok(Some(
-            objects.into_iter().map(|object| self.info(&object)).collect(),
-        ))
+        if self.unread.is_empty() {
+            if !self.has_more() {
+                return Ok(None);
+            }
+            self.unread = self.fetch().await?.into();
+        }
+        let len = self.unread.len().min(PAGE_LEN);
+        Ok(Some(self.unread.drain(..len).collect()))
     }
 
-    async fn page(&self, after: Option<String>) -> Result<Page, Error> {
+    /// Whether the store may have objects that have not been fetched.
+    pub(crate) fn has_more(&self) -> bool {
+        !matches!(self.position, Position::End)
+    }
+
+    /// The objects in the store's next answer.
+    pub(crate) async fn fetch(&mut self) -> Result<Vec<ObjectInfo>, Error> {
+        let token = match &self.position {
+            Position::Start => None,
+            Position::After(token) => Some(token.clone()),
+            Position::End => return Ok(Vec::new()),
+        };
+        let (objects, next) = self.page(token).await?;
+        self.position = next.map_or(Position::End, Position::After);
+        let objects = objects.iter().map(|object| self.info(object));
+        let is_wanted = |object: &ObjectInfo| self.after.as_ref().is_none_or(|after| object.name > *after);
+        Ok(objects.filter(is_wanted).collect())
+    }
+
+    async fn page(&self, token: Option<String>) -> Result<Page, Error> {
         let request = Request {
             kind: RequestKind::List,
             name: &self.name,
         };
         let folder = &self.folder;
+        let offset = self.after.as_ref().map(|after| {
+            let path = format!("{}/{after}", self.root);
+            path.trim_start_matches('/').to_owned()
+        });
         if let Backend::Service(service) = &*self.requests.backend {
-            let list = |_| service_page(Arc::clone(service), folder.clone(), after.clone());
+            let options = PaginatedListOptions {
+                offset: offset.filter(|_| token.is_none() && self.requests.can_seek),
+                page_token: token,
+                ..PaginatedListOptions::default()
+            };
+            let list = |_| service_page(Arc::clone(service), folder.clone(), options.clone());
             return self.requests.run(request, list).await;
         }
-        let list = |store| local_page(store, folder.clone(), after.clone());
+        // A file system lists in no particular order, so it is read at once. A store in memory has pages like a service.
+        let len_max = if self.requests.can_seek {
+            PAGE_LEN
+        } else {
+            usize::MAX
+        };
+        let offset = token
+            .or(offset)
+            .and_then(|offset| Path::parse(offset).ok())
+            .unwrap_or_default();
+        let list = |store| local_page(store, folder.clone(), offset.clone(), len_max);
         self.requests.run(request, list).await
     }
 
@@ -101,36 +148,25 @@ impl Listing {
 async fn service_page(
     service: Arc<dyn Service>,
     folder: Path,
-    after: Option<String>,
+    options: PaginatedListOptions,
 ) -> Result<Page, Failure> {
     // Without the slash, `a/b` would also list `a/bc`.
     let prefix = (!folder.is_root()).then(|| format!("{folder}/"));
-    let options = PaginatedListOptions {
-        page_token: after,
-        ..PaginatedListOptions::default()
-    };
     let page = service.list_paginated(prefix.as_deref(), options).await?;
     let next = page.page_token.filter(|token| !token.is_empty());
     Ok((page.result.objects, next))
 }
 
-/// A file system lists in no particular order. So each page reads everything, and keeps the first names after the last
-/// page.
 async fn local_page(
     store: Arc<dyn object_store::ObjectStore>,
     folder: Path,
-    after: Option<String>,
+    offset: Path,
+    len_max: usize,
 ) -> Result<Page, Failure> {
-    let after = Path::parse(after.unwrap_or_default()).map_err(object_store::Error::from)?;
-    let mut objects = store.list_with_offset(Some(&folder), &after);
-    let mut page = BTreeMap::new();
-    while let Some(object) = objects.try_next().await? {
-        page.insert(object.location.clone(), object);
-        if page.len() > PAGE_LEN {
-            page.pop_last();
-        }
-    }
-    let last = page.last_key_value().map(|(path, _)| path.to_string());
-    let next = last.filter(|_| page.len() == PAGE_LEN);
-    Ok((page.into_values().collect(), next))
+    let objects = store.list_with_offset(Some(&folder), &offset);
+    let mut objects: Vec<ObjectMeta> = objects.take(len_max).try_collect().await?;
+    objects.sort_unstable_by(|one, other| one.location.cmp(&other.location));
+    let last = objects.last().filter(|_| objects.len() == len_max);
+    let next = last.map(|object| object.location.to_string());
+    Ok((objects, next))
 }

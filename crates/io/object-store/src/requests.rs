@@ -32,6 +32,8 @@ pub(crate) struct Requests {
     pub(crate) bucket: Arc<str>,
     /// Appended to the cause if access is denied.
     pub(crate) credentials_hint: Arc<str>,
+    /// Whether the store lists in the order of names, and can start after any name without reading the earlier ones.
+    pub(crate) can_seek: bool,
     pub(crate) metrics: Arc<StoreMetrics>,
     pub(crate) deadline: Duration,
     #[cfg(feature = "fault-store")]

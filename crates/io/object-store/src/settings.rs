@@ -91,6 +91,14 @@ pub(crate) fn credentials_hint(settings: &[(String, String)]) -> String {
     hint
 }
 
+/// Whether a listing can start after a name. The directory buckets of S3 Express and Azure's emulator do not support it.
+pub(crate) fn can_seek(settings: &[(String, String)], bucket: &str) -> bool {
+    let may_be_emulator = is_on(settings, "azure_storage_use_emulator")
+        || value(settings, "azure_storage_endpoint").is_some()
+        || value(settings, "azure_endpoint").is_some();
+    !may_be_emulator && !is_on(settings, "aws_s3_express") && !bucket.ends_with("--x-s3")
+}
+
 /// Refuses settings of S3 that the client would silently ignore. The options alone do not show this, because the
 /// environment can complete them.
 pub(crate) fn check_conflicts(settings: &[(String, String)], bucket: &str) -> Result<(), SettingsError> {

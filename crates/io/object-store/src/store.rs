@@ -18,7 +18,7 @@ use crate::listing::Listing;
 use crate::metrics::StoreMetrics;
 use crate::request::{Request, RequestKind};
 use crate::requests::{DEADLINE, Requests};
-use crate::settings::{SettingsError, check_conflicts, client_settings, credentials_hint};
+use crate::settings::{SettingsError, can_seek, check_conflicts, client_settings, credentials_hint};
 use crate::upload::{Upload, put};
 
 /// Requests that delete objects at the same time.
@@ -89,12 +89,14 @@ impl ObjectStore {
         })?;
         let mut store = Self::new(backend, &url.to_string(), bucket, prefix);
         store.requests.credentials_hint = credentials_hint(&settings).into();
+        store.requests.can_seek = can_seek(&settings, bucket);
         Ok(store)
     }
 
     fn new(backend: Backend, url: &str, bucket: &str, prefix: &str) -> Self {
         ObjectStore {
             requests: Requests {
+                can_seek: !matches!(backend, Backend::Folder(_)),
                 backend: Arc::new(backend),
                 bucket: bucket.into(),
                 credentials_hint: "".into(),
@@ -222,6 +224,12 @@ impl ObjectStore {
             self.path(folder),
             folder,
         )
+    }
+
+    /// Like [`ObjectStore::list`], but only the objects whose names are greater than `name`. That is a full name, including
+    /// the folder, and need not exist. If the store cannot start there, the earlier objects are read and left out.
+    pub fn list_after(&self, folder: &str, name: &str) -> Listing {
+        self.list(folder).after(name)
     }
 
     /// The names of the folders directly in a folder.

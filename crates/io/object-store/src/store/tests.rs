@@ -90,6 +90,34 @@ async fn long_listings_have_several_pages() {
 }
 
 #[tokio::test]
+async fn a_folder_is_read_once_for_a_listing() {
+    let directory = TempDir::new().unwrap();
+    fs::create_dir(directory.path().join("a")).unwrap();
+    let expected: Vec<String> = (0..2_001).map(|number| format!("a/{number:04}")).collect();
+    for name in &expected {
+        fs::write(directory.path().join(name), "").unwrap();
+    }
+    let store = folder(&directory);
+    assert_eq!(names(&store, "a").await, expected);
+    assert_eq!(store.list_all("a").await.unwrap().len(), expected.len());
+    assert_eq!(store.metrics().requests(RequestKind::List), 2);
+}
+
+#[tokio::test]
+async fn a_listing_starts_after_a_name() {
+    let directory = TempDir::new().unwrap();
+    for store in [ObjectStore::in_memory(), folder(&directory)] {
+        for name in ["a/10", "a/20", "b/30"] {
+            store.put(name, Bytes::new()).await.unwrap();
+        }
+        for (after, count) in [("", 2), ("a/1", 2), ("a/10", 1), ("a/20", 0)] {
+            let page = store.list_after("a", after).next_page().await.unwrap();
+            assert_eq!(page.unwrap().len(), count, "{after}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_missing_folder_is_a_missing_bucket() {
     let directory = TempDir::new().unwrap();
     let store = folder(&directory);
