@@ -295,7 +295,8 @@ async fn listings_continue_where_they_were() {
 #[tokio::test(start_paused = true)]
 async fn a_listing_starts_after_a_name_whether_or_not_the_service_can() {
     let objects = ["1", "2"].map(|name| {
-        format!("<Contents><Key>strom/a/{name}</Key><Size>5</Size><LastModified>2026-12-01T00:00:00.000Z</LastModified></Contents>")
+        let modified = "<LastModified>2026-12-01T00:00:00.000Z</LastModified>";
+        format!("<Contents><Key>strom/a/{name}</Key><Size>5</Size>{modified}</Contents>")
     });
     let keys = [("AWS_ACCESS_KEY_ID", "key"), ("AWS_SECRET_ACCESS_KEY", "hunter2")];
     for (url, can_seek) in [("s3://logs/strom", true), ("s3://logs--az1--x-s3/strom", false)] {

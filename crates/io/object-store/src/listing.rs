@@ -120,7 +120,7 @@ impl Listing {
             let list = |_| service_page(Arc::clone(service), folder.clone(), options.clone());
             return self.requests.run(request, list).await;
         }
-        // A file system lists in no particular order, so it is read at once. A store in memory has pages like a service.
+        // A file system lists in no particular order, so it is read at once. A store in memory has pages.
         let len_max = if self.requests.can_seek {
             PAGE_LEN
         } else {

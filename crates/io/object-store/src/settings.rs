@@ -69,10 +69,10 @@ pub(crate) fn client_settings(
     Ok(settings)
 }
 
-/// The last value counts, as in the client.
+/// The last value counts, as in the client. An empty variable counts as not set.
 fn value<'a>(settings: &'a [(String, String)], name: &str) -> Option<&'a str> {
     let (_, value) = settings.iter().rfind(|(of, _)| of.eq_ignore_ascii_case(name))?;
-    Some(value)
+    (!value.is_empty()).then_some(value.as_str())
 }
 
 fn is_on(settings: &[(String, String)], name: &str) -> bool {
@@ -91,7 +91,7 @@ pub(crate) fn credentials_hint(settings: &[(String, String)]) -> String {
     hint
 }
 
-/// Whether a listing can start after a name. The directory buckets of S3 Express and Azure's emulator do not support it.
+/// Whether a listing can start after a name. S3's directory buckets and Azure's emulator do not support it.
 pub(crate) fn can_seek(settings: &[(String, String)], bucket: &str) -> bool {
     let may_be_emulator = is_on(settings, "azure_storage_use_emulator")
         || value(settings, "azure_storage_endpoint").is_some()

@@ -179,7 +179,7 @@ impl ObjectStore {
         if !is_service || !matches!(size, Err(Error::NotFound { .. } | Error::Unexpected { .. })) {
             return size;
         }
-        // Only the answer to a GET request has an error code, which distinguishes a missing object from a missing bucket.
+        // Only the answer to GET has an error code, which distinguishes a missing object from a missing bucket.
         match self.get(name, 0).await {
             Ok(_) => Ok(0),
             Err(Error::TooLarge { bytes, .. }) => Ok(bytes),
@@ -226,8 +226,8 @@ impl ObjectStore {
         )
     }
 
-    /// Like [`ObjectStore::list`], but only the objects whose names are greater than `name`. That is a full name, including
-    /// the folder, and need not exist. If the store cannot start there, the earlier objects are read and left out.
+    /// Like [`ObjectStore::list`], but only the objects whose names are greater than `name`. That name includes the
+    /// folder, and need not exist. If the store cannot start there, the earlier objects are read and left out.
     pub fn list_after(&self, folder: &str, name: &str) -> Listing {
         self.list(folder).after(name)
     }
