@@ -10,7 +10,10 @@ mod progress;
 mod restore_point;
 mod tombstones;
 
-pub use assembly::{LogPiece, MissingRecords, PieceObject, StoredSection, assemble};
+pub use assembly::{
+    AssembledLog, LogPiece, MissingRecords, PieceObject, SegmentEnd, StoredSection, assemble,
+    assemble_existing, reusable_segments,
+};
 pub use composition::{CompositionError, ReportedPartition, RestorePointHead, decode_report, encode_report};
 pub use expiration::{NeededObjects, is_expired};
 pub use increments::{INDEX_TAIL_BYTES, IncrementSection, IncrementsIndex};

@@ -79,10 +79,14 @@ impl Backup {
         Ok(())
     }
 
-    /// The restore point that holds at this time. `None` = the newest one.
+    /// The restore point that holds at this time. Without a time, see [`prefer_complete`](Self::prefer_complete).
     pub async fn find(&self, time: Option<WallMs>) -> Result<RestorePoint, BackupError> {
         let id = self.timeline().await?.find(time)?;
-        self.restore_point(id).await
+        let point = self.restore_point(id).await?;
+        match time {
+            Some(_) => Ok(point),
+            None => self.prefer_complete(point, None).await,
+        }
     }
 
     pub async fn restore_point(&self, id: RestorePointId) -> Result<RestorePoint, BackupError> {

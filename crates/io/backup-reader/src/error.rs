@@ -40,6 +40,11 @@ pub enum BackupError {
 }
 
 impl BackupError {
+    /// Whether an object does not exist. The cluster that writes the backup may have replaced it.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, BackupError::Store(error) if error.kind() == ErrorKind::NotFound)
+    }
+
     /// Whether an object is missing or damaged. Otherwise, a later attempt may succeed.
     pub fn is_damage(&self) -> bool {
         match self {

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use strom_object_store::ObjectStore;
+use bytes::Bytes;
+use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_remote_log::backup::{
-    FullLogUploadId, LogPiece, MissingRecords, PartitionEnd, PieceObject, assemble,
+    FullLogUploadId, LogPiece, PartitionEnd, PieceObject, StoredSection, assemble_existing,
 };
 use strom_remote_log::{
     MANIFEST_BYTES_MAX, Manifest, ManifestId, ObjectId, PartitionFolder, RemoteSegment, SegmentId,
@@ -14,95 +15,111 @@ use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 
 use crate::error::BackupError;
 use crate::partition_logs::PartitionLogs;
-use crate::record_reader::RecordReader;
 
 /// If the newest manifest is damaged, the one before it is used.
 const MANIFESTS_TRIED: usize = 2;
+/// Listings of a partition that may give different results before the attempt is given up.
+const LISTINGS_MAX: usize = 5;
+
+/// A partition that a restore point does not have.
+const EMPTY: PartitionEnd = PartitionEnd {
+    log_start: 0,
+    end: 0,
+    last_epoch: LeaderEpoch::NONE,
+    first_increment: None,
+    is_compacted: false,
+    copy: None,
+    is_outdated: false,
+};
 
 /// The records of a partition at a restore point.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct PartitionLog {
     pub partition: TopicIdPartition,
     pub end: PartitionEnd,
-    /// Oldest records first, with the names of their objects.
-    pieces: Vec<(String, LogPiece)>,
-    /// Offsets whose records are not in the object store.
+    /// Oldest records first.
+    pub(crate) pieces: Vec<StoredPiece>,
+    /// Offsets whose records are not in the object store, in ascending order.
     pub missing: Vec<Range<Offset>>,
+    /// Why manifests could not be read. Records that only they list are `missing`.
+    pub damaged: Vec<BackupError>,
+}
+
+/// A piece of a log, and the name of its object.
+#[derive(Clone, Debug)]
+pub(crate) struct StoredPiece {
+    pub(crate) name: String,
+    pub(crate) piece: LogPiece,
+    /// All its bytes, if they were read together with those of other partitions.
+    pub(crate) content: Option<Bytes>,
 }
 
 impl PartitionLogs {
-    /// Finds the records of a partition. A partition that the restore point does not have is empty.
+    /// Finds the records of a partition, usually with one listing and one manifest. A partition that the restore point
+    /// does not have is empty.
     pub async fn partition(&self, partition: TopicIdPartition) -> Result<PartitionLog, BackupError> {
-        let Some(end) = self.point.partitions.get(&partition) else {
-            return Ok(PartitionLog {
-                partition,
-                end: PartitionEnd {
-                    log_start: 0,
-                    end: 0,
-                    last_epoch: LeaderEpoch::NONE,
-                    first_increment: None,
-                    is_compacted: false,
-                    copy: None,
-                    is_outdated: false,
-                },
-                pieces: Vec::new(),
-                missing: Vec::new(),
-            });
-        };
-        let (mut missing, mut pieces) = (Vec::new(), Vec::new());
-        if end.log_start < end.end {
-            let folder = self.backup.partition_folder(partition);
-            let objects = StoredObjects::list(&self.backup.store, &folder).await?;
-            let manifest = objects.newest_manifest(&self.backup.store, &folder).await?;
-            let found = self.find(
-                partition,
-                objects.without_missing_copy(end),
-                manifest.as_ref(),
-                &mut missing,
-            );
-            let named = |piece: LogPiece| (piece.object.name(&folder, &self.backup.folder), piece);
-            pieces = found.into_iter().map(named).collect();
-        }
-        Ok(PartitionLog {
-            partition,
-            end: end.clone(),
-            pieces,
-            missing,
-        })
+        self.find(partition, self.sections(partition)).await
     }
 
-    /// All records that exist, oldest first.
-    fn find(
+    /// The partition's leader may replace its manifest meanwhile. So records count as missing only if two listings in a
+    /// row agree on them.
+    pub(crate) async fn find(
         &self,
         partition: TopicIdPartition,
-        mut end: PartitionEnd,
-        manifest: Option<&Manifest>,
-        missing: &mut Vec<Range<Offset>>,
-    ) -> Vec<LogPiece> {
-        let mut parts = Vec::new();
-        loop {
-            match assemble(self.index(), &end, manifest, self.sections(partition)) {
-                Ok(pieces) => {
-                    parts.push(pieces);
-                    break;
-                }
-                Err(MissingRecords { offsets, rest }) => {
-                    parts.push(rest);
-                    // Continue with the records before the missing ones.
-                    (end.end, end.last_epoch) = (offsets.start, LeaderEpoch::NONE);
-                    missing.push(offsets);
-                }
+        sections: &[StoredSection],
+    ) -> Result<PartitionLog, BackupError> {
+        let mut missing_before = Vec::new();
+        for _ in 0..LISTINGS_MAX {
+            let mut log = self.find_once(partition, sections).await?;
+            let is_replaced = log.damaged.iter().any(BackupError::is_not_found);
+            if log.missing.is_empty() || (log.missing == missing_before && !is_replaced) {
+                log.damaged.retain(|error| !error.is_not_found());
+                return Ok(log);
             }
+            missing_before = if is_replaced { Vec::new() } else { log.missing };
         }
-        missing.reverse();
-        parts.into_iter().rev().flatten().collect()
+        let cause = format!("the objects of partition {partition} keep changing");
+        Err(StoreError::Unavailable { cause }.into())
+    }
+
+    async fn find_once(
+        &self,
+        partition: TopicIdPartition,
+        sections: &[StoredSection],
+    ) -> Result<PartitionLog, BackupError> {
+        let end = self.point.partitions.get(&partition).cloned().unwrap_or(EMPTY);
+        let (store, folder) = (&self.backup.store, self.backup.partition_folder(partition));
+        let has_objects = end.log_start < end.end && (!end.is_compacted || end.copy.is_some());
+        let objects = match has_objects {
+            true => StoredObjects::list(store, &folder).await?,
+            false => StoredObjects::default(),
+        };
+        let mut damaged = Vec::new();
+        let manifest = match end.is_compacted {
+            true => None,
+            false => objects.newest_manifest(store, &folder, &mut damaged).await?,
+        };
+        let existing = objects.without_missing_copy(&end);
+        let log = assemble_existing(self.index(), &existing, manifest.as_ref(), sections);
+        let named = |piece: LogPiece| StoredPiece {
+            name: piece.object.name(&folder, &self.backup.folder),
+            piece,
+            content: None,
+        };
+        Ok(PartitionLog {
+            partition,
+            end,
+            pieces: log.pieces.into_iter().map(named).collect(),
+            missing: log.missing,
+            damaged,
+        })
     }
 }
 
 impl PartitionLog {
     /// Size of the records in the object store.
     pub fn bytes(&self) -> u64 {
-        self.pieces.iter().map(|(_, piece)| piece.length).sum()
+        self.pieces.iter().map(|stored| stored.piece.length).sum()
     }
 
     /// The names of the first objects, as far as they are whole segments without a gap between them.
@@ -110,7 +127,7 @@ impl PartitionLog {
         let mut end = None;
         self.pieces
             .iter()
-            .map_while(move |(name, piece)| match piece.object {
+            .map_while(move |StoredPiece { name, piece, .. }| match piece.object {
                 PieceObject::Segment(segment)
                     if piece.end == segment.end_offset && end.is_none_or(|end| end == piece.start) =>
                 {
@@ -119,16 +136,6 @@ impl PartitionLog {
                 }
                 _ => None,
             })
-    }
-
-    /// Reads the records from an offset on, oldest first. The first batch may begin earlier.
-    pub fn records(&self, logs: &PartitionLogs, from: Offset) -> RecordReader {
-        let pieces = self.pieces.iter().filter(|(_, piece)| piece.end > from);
-        let pieces = pieces.map(|(name, piece)| {
-            let start = piece.start.max(from);
-            (name.clone(), LogPiece { start, ..*piece })
-        });
-        RecordReader::new(logs.backup.store.clone(), pieces.collect())
     }
 }
 
@@ -160,28 +167,28 @@ impl StoredObjects {
         Ok(objects)
     }
 
-    /// The newest readable manifest, without segments whose objects are missing or cut.
+    /// The newest readable manifest, without segments whose objects are missing or cut. Adds the errors of newer ones
+    /// to `damaged`.
     async fn newest_manifest(
         &self,
         store: &ObjectStore,
         folder: &PartitionFolder,
+        damaged: &mut Vec<BackupError>,
     ) -> Result<Option<Manifest>, BackupError> {
         for id in self.manifests.iter().rev().take(MANIFESTS_TRIED) {
-            let content = match store.get(&folder.name((*id).into()), MANIFEST_BYTES_MAX).await {
-                Ok(content) => content,
-                // The leader has replaced it, or it is damaged.
-                Err(error) if BackupError::from(error.clone()).is_damage() => continue,
-                Err(error) => return Err(error.into()),
-            };
-            if let Ok(mut manifest) = Manifest::decode(&content) {
-                let exists = |id: SegmentId, bytes: u64| self.segments.get(&id) == Some(&bytes);
-                manifest
-                    .segments
-                    .retain(|segment| exists(segment.id, segment.object_len));
-                manifest
-                    .retired
-                    .retain(|retired| exists(retired.segment.id, retired.segment.object_len));
-                return Ok(Some(manifest));
+            match read_manifest(store, folder.name((*id).into())).await {
+                Ok(mut manifest) => {
+                    let exists = |id: SegmentId, bytes: u64| self.segments.get(&id) == Some(&bytes);
+                    manifest
+                        .segments
+                        .retain(|segment| exists(segment.id, segment.object_len));
+                    manifest
+                        .retired
+                        .retain(|retired| exists(retired.segment.id, retired.segment.object_len));
+                    return Ok(Some(manifest));
+                }
+                Err(error) if error.is_damage() => damaged.push(error),
+                Err(error) => return Err(error),
             }
         }
         Ok(None)
@@ -198,4 +205,9 @@ impl StoredObjects {
             ..end.clone()
         }
     }
+}
+
+async fn read_manifest(store: &ObjectStore, name: String) -> Result<Manifest, BackupError> {
+    let content = store.get(&name, MANIFEST_BYTES_MAX).await?;
+    Manifest::decode(&content).map_err(|error| BackupError::Format { name, error })
 }

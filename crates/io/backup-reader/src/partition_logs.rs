@@ -1,13 +1,14 @@
 //! The logs of many partitions at one restore point.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use futures::{StreamExt, stream};
 use strom_object_store::{ObjectInfo, ObjectStore};
 use strom_remote_log::backup::{
     BackupObjectId, INDEX_TAIL_BYTES, IncrementsId, IncrementsIndex, RestorePoint, StoredSection,
 };
-use strom_types::{MetadataOffset, TopicIdPartition};
+use strom_types::{BrokerId, MetadataOffset, TopicIdPartition};
+use uuid::Uuid;
 
 use crate::backup::Backup;
 use crate::error::BackupError;
@@ -58,6 +59,8 @@ impl PartitionLogs {
                         logs.add(id, index);
                         logs.limit(SECTIONS_MAX);
                     }
+                    // The cleanup has deleted it. Manifests are read later, so they have its records.
+                    Err(error) if error.is_not_found() => {}
                     // If somebody needs it, its records are reported as missing.
                     Err(error) if error.is_damage() => logs.damaged.push(error),
                     Err(error) => return Err(error),
@@ -72,6 +75,13 @@ impl PartitionLogs {
         self.wanted.contains(&partition)
     }
 
+    /// Removes the partitions that it [`covers`](Self::covers) from `keys`, and returns them.
+    pub fn take_covered(&self, keys: &mut VecDeque<TopicIdPartition>) -> VecDeque<TopicIdPartition> {
+        let (covered, others) = keys.drain(..).partition(|key| self.covers(*key));
+        *keys = others;
+        covered
+    }
+
     /// The restore point.
     pub fn point(&self) -> &RestorePoint {
         &self.point
@@ -82,7 +92,7 @@ impl PartitionLogs {
         &self.backup.store
     }
 
-    /// Objects that could not be read.
+    /// Why indexes of increments could not be read.
     pub fn damaged(&self) -> &[BackupError] {
         &self.damaged
     }
@@ -124,7 +134,14 @@ impl PartitionLogs {
         };
         let needed = first..=self.point.id.index;
         let folder = &self.backup.folder;
-        let mut listing = self.backup.store.list(&folder.increments(compacted));
+        let earlier = IncrementsId {
+            index: MetadataOffset(first.get().saturating_sub(1)),
+            broker: BrokerId(0),
+            uuid: Uuid::nil(),
+            compacted,
+        };
+        let store = &self.backup.store;
+        let mut listing = store.list_after(&folder.increments(compacted), &folder.name(earlier.into()));
         let mut objects = Vec::new();
         while let Some(page) = listing.next_page().await? {
             objects.extend(

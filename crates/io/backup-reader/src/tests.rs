@@ -1,5 +1,8 @@
 //! Reads backups that the tests write into a store in memory.
 
+mod changes;
+mod requests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
@@ -46,6 +49,36 @@ pub(crate) fn batches(offsets: Range<Offset>, value_bytes: usize) -> Bytes {
     all.freeze()
 }
 
+/// Stores the increments of a restore point, with the same offsets for each partition. Returns the object's name.
+async fn write_section(
+    backup: &Backup,
+    index: u64,
+    partitions: impl IntoIterator<Item = TopicIdPartition>,
+    offsets: Range<Offset>,
+) -> String {
+    let (records, mut content, mut sections) = (batches(offsets.clone(), 10), Vec::new(), Vec::new());
+    for partition in partitions {
+        let bytes = content.len() as u64..(content.len() + records.len()) as u64;
+        sections.push(IncrementSection::new(
+            partition,
+            offsets.clone(),
+            bytes,
+            &[(EPOCH, 0)],
+        ));
+        content.extend_from_slice(&records);
+    }
+    content.extend_from_slice(&IncrementsIndex { sections }.encode());
+    let id = IncrementsId {
+        index: MetadataOffset(index),
+        broker: BrokerId(1),
+        uuid: Uuid::nil(),
+        compacted: false,
+    };
+    let name = backup.folder.name(id.into());
+    backup.store.put(&name, content.into()).await.unwrap();
+    name
+}
+
 /// A single range of missing offsets.
 fn only(offsets: Range<Offset>) -> Vec<Range<Offset>> {
     std::iter::once(offsets).collect()
@@ -54,6 +87,7 @@ fn only(offsets: Range<Offset>) -> Vec<Range<Offset>> {
 /// A backup with offsets 0 to 20 in two segments, and 20 to 30 in increments. The restore point is at 26.
 struct TestBackup {
     backup: Backup,
+    manifest: Manifest,
     segments: Vec<String>,
     increments: String,
 }
@@ -99,6 +133,7 @@ impl TestBackup {
             .unwrap();
         let mut test = TestBackup {
             backup,
+            manifest,
             segments,
             increments: String::new(),
         };

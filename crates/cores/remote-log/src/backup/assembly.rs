@@ -5,6 +5,7 @@
 //! common. So records that an unclean leader election has replaced are never mixed with others, whatever was uploaded
 //! since.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
@@ -59,134 +60,214 @@ pub struct LogPiece {
 #[error("the records with offsets from {} to {} are missing", .offsets.start, .offsets.end)]
 pub struct MissingRecords {
     pub offsets: Range<Offset>,
-    /// The log after them.
-    pub rest: Vec<LogPiece>,
 }
 
-/// A part of the log, and the leader epoch of the record before it.
-type FoundPiece = (LogPiece, LeaderEpoch);
+/// What the object store has of a log.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct AssembledLog {
+    /// Oldest records first.
+    pub pieces: Vec<LogPiece>,
+    /// Offsets that no piece has, in ascending order.
+    pub missing: Vec<Range<Offset>>,
+}
 
-/// Returns the log of a partition at the restore point `at`, oldest records first. `manifest` is the newest one, and
-/// `sections` are all sections of the partition in the increments, in any order. Those of failed restore points do no
-/// harm.
+/// Like [`assemble_existing`], but fails with the newest records that are missing.
 pub fn assemble(
     at: MetadataOffset,
     partition: &PartitionEnd,
     manifest: Option<&Manifest>,
     sections: &[StoredSection],
 ) -> Result<Vec<LogPiece>, MissingRecords> {
-    let mut pieces: Vec<LogPiece> = Vec::new();
-    let (mut end, mut epoch) = (partition.end, partition.last_epoch);
-    let copy_end = partition.copy.map_or(0, |copy| copy.id.end_offset);
-    while end > partition.log_start {
-        let copy = partition.copy.filter(|copy| copy.id.end_offset == end);
-        let found = if let Some(copy) = copy {
-            let piece = LogPiece {
-                object: PieceObject::Copy(copy.id),
-                position: 0,
-                length: copy.bytes,
-                start: partition.log_start,
-                end,
-            };
-            Some((piece, LeaderEpoch::NONE))
-        } else {
-            let segment = manifest
-                .filter(|_| !partition.is_compacted)
-                .and_then(|manifest| segment_before(manifest, end, epoch));
-            let usable = sections.iter().filter(|stored| {
-                stored.object.index <= at
-                    && stored.object.compacted == partition.is_compacted
-                    && stored.section.base_offset >= copy_end
-            });
-            segment.or_else(|| section_before(usable, end, epoch))
-        };
-        let Some((mut piece, previous_epoch)) = found else {
-            let offsets = last_known_end(partition, manifest, sections, end)..end;
-            pieces.reverse();
-            return Err(MissingRecords {
-                offsets,
-                rest: pieces,
-            });
-        };
-        piece.start = piece.start.max(partition.log_start);
-        (end, epoch) = (piece.start, previous_epoch);
-        pieces.push(piece);
+    let mut log = assemble_existing(at, partition, manifest, sections);
+    match log.missing.pop() {
+        Some(offsets) => Err(MissingRecords { offsets }),
+        None => Ok(log.pieces),
     }
-    pieces.reverse();
-    Ok(pieces)
+}
+
+/// Returns the log of a partition at the restore point `at`. `manifest` is the newest one, and `sections` are all
+/// sections of the partition in the increments, in any order. Those of failed restore points do no harm.
+pub fn assemble_existing(
+    at: MetadataOffset,
+    partition: &PartitionEnd,
+    manifest: Option<&Manifest>,
+    sections: &[StoredSection],
+) -> AssembledLog {
+    let segments = manifest
+        .filter(|_| !partition.is_compacted)
+        .map(segment_candidates);
+    let candidates = copy_candidate(partition)
+        .into_iter()
+        .chain(segments.into_iter().flatten())
+        .chain(section_candidates(at, partition, sections));
+    let mut search = BackwardSearch::new(candidates);
+    let mut log = AssembledLog::default();
+    let (mut end, mut epoch) = (partition.end, partition.last_epoch);
+    while end > partition.log_start {
+        (end, epoch) = match search.with_record_before(end, epoch) {
+            Some(Candidate { piece, history, .. }) => {
+                let start = piece.start.max(partition.log_start);
+                log.pieces.push(LogPiece { start, end, ..piece });
+                (start, epoch_at(history, start - 1))
+            }
+            None => {
+                let start = search.next_end().max(partition.log_start);
+                log.missing.push(start..end);
+                (start, LeaderEpoch::NONE)
+            }
+        };
+    }
+    log.pieces.reverse();
+    log.missing.reverse();
+    log
+}
+
+/// The end of a segment in a restored log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SegmentEnd {
+    pub offset: Offset,
+    /// Where the oldest transaction begins that is open here, or `offset` if none is open. `None` if the segment has no
+    /// producer snapshot.
+    pub stable_offset: Option<Offset>,
+}
+
+/// How many of the first segments of a restored log can stay in the object store unchanged.
+///
+/// A footer has the outcomes that transactions had in the original log, even if they ended after the restore point. So
+/// it is right only if all transactions of its segment have ended in the restored log, too. The last snapshot proves
+/// that for the records below its stable offset. The local log begins with the producers of the last segment that
+/// stays, so that segment needs a snapshot.
+pub fn reusable_segments(ends: &[SegmentEnd]) -> usize {
+    let Some(stable) = ends.iter().rev().find_map(|end| end.stable_offset) else {
+        return 0;
+    };
+    let can_be_last = |end: &SegmentEnd| end.stable_offset.is_some() && end.offset <= stable;
+    ends.iter().rposition(can_be_last).map_or(0, |at| at + 1)
+}
+
+/// All records of the partition in one object.
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    piece: LogPiece,
+    history: &'a [EpochEntry],
+    /// Compaction may have removed records because of its last ones, so these cannot be cut off.
+    is_compacted: bool,
+}
+
+fn copy_candidate<'a>(partition: &PartitionEnd) -> Option<Candidate<'a>> {
+    let copy = partition.copy?;
+    Some(Candidate {
+        piece: LogPiece {
+            object: PieceObject::Copy(copy.id),
+            position: 0,
+            length: copy.bytes,
+            start: partition.log_start,
+            end: copy.id.end_offset,
+        },
+        history: &[],
+        is_compacted: true,
+    })
+}
+
+/// Segments of the log come before retired ones, and newer ones before older ones.
+fn segment_candidates(manifest: &Manifest) -> Vec<Candidate<'_>> {
+    let retired = manifest.retired.iter();
+    let retired = retired.map(|retired| (&retired.segment, retired.leader_epochs.as_slice()));
+    let live = manifest.segments.iter();
+    let live = live.map(|segment| (segment, manifest.leader_epochs.as_slice()));
+    let all = live.rev().chain(retired.rev());
+    all.map(|(segment, history)| Candidate {
+        piece: LogPiece {
+            object: PieceObject::Segment(*segment),
+            position: 0,
+            length: segment.records_len,
+            start: segment.id.base_offset,
+            end: segment.end_offset,
+        },
+        history,
+        is_compacted: false,
+    })
+    .collect()
+}
+
+/// Sections that reach further back come first.
+fn section_candidates<'a>(
+    at: MetadataOffset,
+    partition: &PartitionEnd,
+    sections: &'a [StoredSection],
+) -> Vec<Candidate<'a>> {
+    let copy_end = partition.copy.map_or(0, |copy| copy.id.end_offset);
+    let usable = sections.iter().filter(|stored| {
+        stored.object.index <= at
+            && stored.object.compacted == partition.is_compacted
+            && stored.section.base_offset >= copy_end
+    });
+    let mut usable: Vec<&StoredSection> = usable.collect();
+    usable.sort_by_key(|stored| (stored.section.base_offset, stored.object));
+    let candidates = usable
+        .into_iter()
+        .map(|StoredSection { object, section }| Candidate {
+            piece: LogPiece {
+                object: PieceObject::Increments(*object),
+                position: section.position,
+                length: section.length,
+                start: section.base_offset,
+                end: section.end_offset,
+            },
+            history: section.leader_epochs.as_slice(),
+            is_compacted: object.compacted,
+        });
+    candidates.collect()
+}
+
+/// Finds candidates for descending offsets. It looks only at those that contain the offset, so a whole log takes
+/// O(n log n). The rank of a candidate is its position in the order of preference.
+struct BackwardSearch<'a> {
+    /// Candidates that end before the last offset, with their ranks. Sorted by their ends.
+    earlier: Vec<(usize, Candidate<'a>)>,
+    /// Candidates that the search has reached, by rank.
+    reached: BTreeMap<usize, Candidate<'a>>,
+}
+
+impl<'a> BackwardSearch<'a> {
+    fn new(candidates: impl Iterator<Item = Candidate<'a>>) -> Self {
+        let mut earlier: Vec<(usize, Candidate<'a>)> = candidates.enumerate().collect();
+        earlier.sort_unstable_by_key(|(_, candidate)| candidate.piece.end);
+        BackwardSearch {
+            earlier,
+            reached: BTreeMap::new(),
+        }
+    }
+
+    /// The best candidate with the last record before `end`, which has this leader epoch.
+    fn with_record_before(&mut self, end: Offset, epoch: LeaderEpoch) -> Option<Candidate<'a>> {
+        while let Some((rank, candidate)) = self.earlier.pop_if(|(_, next)| next.piece.end >= end) {
+            self.reached.insert(rank, candidate);
+        }
+        let mut first_rank = 0;
+        loop {
+            let (&rank, &candidate) = self.reached.range(first_rank..).next()?;
+            if candidate.piece.start >= end || (candidate.is_compacted && candidate.piece.end > end) {
+                self.reached.remove(&rank);
+            } else if agrees(candidate.history, end - 1, epoch) {
+                return Some(candidate);
+            }
+            first_rank = rank + 1;
+        }
+    }
+
+    /// Where the last candidate ends that the search has not reached.
+    fn next_end(&self) -> Offset {
+        self.earlier
+            .last()
+            .map_or(0, |(_, candidate)| candidate.piece.end)
+    }
 }
 
 /// Whether the history has the epoch at this offset, as far as both are known.
 fn agrees(history: &[EpochEntry], offset: Offset, epoch: LeaderEpoch) -> bool {
     let known = epoch_at(history, offset);
     known == epoch || known == LeaderEpoch::NONE || epoch == LeaderEpoch::NONE
-}
-
-/// The segment with the last record before `end`, which has this leader epoch.
-fn segment_before(manifest: &Manifest, end: Offset, epoch: LeaderEpoch) -> Option<FoundPiece> {
-    let retired = manifest.retired.iter();
-    let retired = retired.map(|retired| (&retired.segment, retired.leader_epochs.as_slice()));
-    let live = manifest.segments.iter();
-    let live = live.map(|segment| (segment, manifest.leader_epochs.as_slice()));
-    // Segments of the log usually have the records, and the newest ones usually come last.
-    let mut all = live.rev().chain(retired.rev());
-    let (segment, history) = all.find(|(segment, history)| {
-        segment.id.base_offset < end && end <= segment.end_offset && agrees(history, end - 1, epoch)
-    })?;
-    let start = segment.id.base_offset;
-    let piece = LogPiece {
-        object: PieceObject::Segment(*segment),
-        position: 0,
-        length: segment.records_len,
-        start,
-        end,
-    };
-    Some((piece, epoch_at(history, start - 1)))
-}
-
-/// The longest section with the last record before `end`. Compaction may have removed records of a section because of
-/// its last ones, so a section of a compacted log is used as a whole.
-fn section_before<'a>(
-    sections: impl Iterator<Item = &'a StoredSection>,
-    end: Offset,
-    epoch: LeaderEpoch,
-) -> Option<FoundPiece> {
-    let usable = sections.filter(|StoredSection { object, section }| {
-        let ends_well = match object.compacted {
-            true => section.end_offset == end,
-            false => section.end_offset >= end,
-        };
-        section.base_offset < end && ends_well && agrees(&section.leader_epochs, end - 1, epoch)
-    });
-    let stored = usable.min_by_key(|stored| (stored.section.base_offset, stored.object))?;
-    let section = &stored.section;
-    let piece = LogPiece {
-        object: PieceObject::Increments(stored.object),
-        position: section.position,
-        length: section.length,
-        start: section.base_offset,
-        end,
-    };
-    Some((piece, epoch_at(&section.leader_epochs, section.base_offset - 1)))
-}
-
-/// Where the records before the missing ones end.
-fn last_known_end(
-    partition: &PartitionEnd,
-    manifest: Option<&Manifest>,
-    sections: &[StoredSection],
-    before: Offset,
-) -> Offset {
-    let segments = manifest.into_iter().flat_map(|manifest| {
-        let retired = manifest.retired.iter().map(|retired| &retired.segment);
-        manifest.segments.iter().chain(retired)
-    });
-    let ends = segments
-        .map(|segment| segment.end_offset)
-        .chain(sections.iter().map(|stored| stored.section.end_offset))
-        .chain(partition.copy.map(|copy| copy.id.end_offset));
-    let last = ends.filter(|end| *end < before).max();
-    last.unwrap_or(0).max(partition.log_start)
 }
 
 #[cfg(test)]

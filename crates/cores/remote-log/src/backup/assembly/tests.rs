@@ -125,9 +125,34 @@ fn missing_records_are_named() {
         50..95,
         "increments of later restore points do not count"
     );
-    assert_eq!(text(&missing.rest), "i100:95-110");
+    let existing = assemble_existing(AT, &log(0, 120, 1), Some(&manifest), &sections);
+    assert_eq!(text(&existing.pieces), "s0-50 i100:95-110");
+    assert_eq!(existing.missing, [50..95, 110..120]);
     let nothing = assemble(AT, &log(7, 9, 1), None, &[]).unwrap_err();
     assert_eq!(nothing.offsets, 7..9);
+}
+
+#[test]
+fn segments_with_transactions_that_may_be_open_are_not_reused() {
+    let reusable = |stable_offsets: &[Option<Offset>]| {
+        let ends = (1..)
+            .zip(stable_offsets)
+            .map(|(number, stable_offset)| SegmentEnd {
+                offset: number * 10,
+                stable_offset: *stable_offset,
+            });
+        reusable_segments(&ends.collect::<Vec<_>>())
+    };
+    assert_eq!(reusable(&[Some(10), Some(15), Some(30), None]), 3);
+    assert_eq!(reusable(&[Some(10), Some(15), Some(15)]), 1);
+    assert_eq!(reusable(&[Some(0), Some(0), Some(0)]), 0);
+    assert_eq!(reusable(&[Some(10), None, Some(25)]), 1);
+    assert_eq!(reusable(&[None, None]), 0);
+    assert_eq!(
+        reusable(&[Some(9), Some(19), Some(29)]),
+        2,
+        "a topic that always has an open transaction"
+    );
 }
 
 #[test]

@@ -1,0 +1,98 @@
+//! Finds restore points near a known time, without listing all of them.
+
+use futures::future::join_all;
+use strom_object_store::{Listing, ObjectInfo};
+use strom_remote_log::backup::{BackupObjectId, RestorePoint, RestorePointId};
+use strom_types::{MetadataOffset, TopicId, TopicIdPartition, WallMs};
+
+use crate::backup::Backup;
+use crate::error::BackupError;
+
+/// A restore point in which all partitions had a leader is preferred if it is at most this much older.
+const COMPLETE_AGE_MS_MAX: i64 = 5 * 60_000;
+/// Restore points that are read at the same time.
+const REQUESTS_MAX: usize = 4;
+
+/// The partitions that had no leader at a restore point, so that their last records may be missing. With `topic`, only
+/// those of this topic.
+pub fn outdated_partitions(point: &RestorePoint, topic: Option<TopicId>) -> Vec<TopicIdPartition> {
+    let partitions = point.partitions.iter();
+    let outdated =
+        partitions.filter(|(key, end)| end.is_outdated && topic.is_none_or(|id| key.topic_id == id));
+    outdated.map(|(key, _)| *key).collect()
+}
+
+/// Whether the restore point has all records of the topic, or of the cluster.
+fn is_complete(point: &RestorePoint, topic: Option<TopicId>) -> bool {
+    let has_topic = topic.is_none_or(|id| point.partitions.contains_key(&TopicIdPartition::new(id, 0)));
+    has_topic && outdated_partitions(point, topic).is_empty()
+}
+
+impl Backup {
+    /// The restore point with this index and time. `None` if it has been deleted.
+    pub async fn known_point(
+        &self,
+        index: MetadataOffset,
+        time: WallMs,
+    ) -> Result<Option<RestorePoint>, BackupError> {
+        let mut listing = self.list_points_from(time);
+        while let Some(page) = listing.next_page().await? {
+            let found = self.point_ids(&page).into_iter().find(|id| id.index == index);
+            if let Some(id) = found {
+                return self.restore_point(id).await.map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// The last restore point without [`outdated_partitions`] in the five minutes up to `newest`, or else `newest`. If
+    /// brokers fail one after the other, the last restore points have such partitions.
+    pub async fn prefer_complete(
+        &self,
+        newest: RestorePoint,
+        topic: Option<TopicId>,
+    ) -> Result<RestorePoint, BackupError> {
+        if outdated_partitions(&newest, topic).is_empty() {
+            return Ok(newest);
+        }
+        let since = WallMs(newest.id.time.0.saturating_sub(COMPLETE_AGE_MS_MAX));
+        let mut listing = self.list_points_from(since);
+        let mut earlier: Vec<RestorePointId> = Vec::new();
+        while let Some(page) = listing.next_page().await? {
+            earlier.extend(self.point_ids(&page));
+        }
+        earlier.retain(|id| id.index < newest.id.index && (since..=newest.id.time).contains(&id.time));
+        earlier.sort_unstable();
+        for some in earlier.rchunks(REQUESTS_MAX) {
+            let points = join_all(some.iter().rev().map(|id| self.restore_point(*id))).await;
+            for point in points {
+                match point {
+                    Ok(point) if is_complete(&point, topic) => return Ok(point),
+                    Err(error) if !error.is_damage() => return Err(error),
+                    Ok(_) | Err(_) => {}
+                }
+            }
+        }
+        Ok(newest)
+    }
+
+    fn list_points_from(&self, time: WallMs) -> Listing {
+        let before_all = RestorePointId {
+            index: MetadataOffset(0),
+            time,
+            previous_until: None,
+        };
+        self.store
+            .list_after(&self.folder.points(), &self.folder.name(before_all.into()))
+    }
+
+    fn point_ids(&self, page: &[ObjectInfo]) -> Vec<RestorePointId> {
+        let ids = page
+            .iter()
+            .filter_map(|object| match self.folder.parse(&object.name) {
+                Some(BackupObjectId::RestorePoint(id)) => Some(id),
+                _ => None,
+            });
+        ids.collect()
+    }
+}
