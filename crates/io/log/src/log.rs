@@ -61,7 +61,7 @@ pub use mutation::{CompletedMutation, Mutation};
 pub(crate) use replace_segments::{Replacement, SourceSegment};
 pub(crate) use scrub::{ScrubOutcome, SegmentScrub};
 pub(crate) use state::{LogState, Phase};
-pub use tiered::{CompleteSegment, LogSegments, TieredLog};
+pub use tiered::{CompleteSegment, LogSegments, TieredLog, snapshot_stable_offset};
 pub use transactions::LogLayout;
 pub(crate) use wal_part::WalCandidate;
 pub(crate) use write::WriteResult;

@@ -1,11 +1,14 @@
 //! Restores partitions, topics and whole clusters from backups. `strom-backup-reader` reads them.
 //!
-//! A partition that is being restored has no leader and no replica. Its first broker in service fills a log, and then asks
-//! the controllers to make it the leader. The other brokers copy the records from there.
+//! A partition that is being restored has no leader and no replica. Its first broker in service fills a log, ends its
+//! open transactions, and then asks the controllers to make it the leader. The other brokers copy the records from
+//! there.
 
 mod backup_topics;
 mod cluster;
 mod filling;
+mod job;
+mod older_copies;
 mod open_transactions;
 mod partitions;
 mod remote_segments;
@@ -16,8 +19,9 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::restore_progress::RestoreProgress;
-use strom_metadata::TopicRestore;
+use strom_metadata::{Image, TopicRestore};
 use strom_runtime::Shutdown;
+use strom_types::TopicIdPartition;
 
 use sources::BackupSources;
 
@@ -52,10 +56,26 @@ impl Restores {
 
     /// Whether records that the backup lacks are left out.
     fn may_miss(&self, restore: &TopicRestore) -> bool {
-        restore.allow_missing || self.broker.config().settings.bool("strom.restore.allow.missing")
+        restore.allow_missing || self.allows_missing()
+    }
+
+    fn allows_missing(&self) -> bool {
+        self.broker.config().settings.bool("strom.restore.allow.missing")
+    }
+
+    fn name_of(&self, key: TopicIdPartition) -> String {
+        partition_name(&self.broker.metadata().image(), key)
     }
 
     fn progress(&self) -> &RestoreProgress {
         self.broker.context().restore_progress()
+    }
+}
+
+/// The partition as operators know it, such as `orders-3`.
+fn partition_name(image: &Image, key: TopicIdPartition) -> String {
+    match image.topic(key.topic_id) {
+        Some(topic) => format!("{}-{}", topic.name, key.partition),
+        None => key.to_string(),
     }
 }

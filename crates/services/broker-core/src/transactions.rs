@@ -3,7 +3,7 @@
 
 mod cluster;
 mod config;
-mod decided;
+mod last_states;
 mod markers;
 mod metrics;
 mod records;
@@ -27,7 +27,7 @@ use crate::partitions::Partitions;
 use crate::producer_ids::ProducerIds;
 
 pub use cluster::Cluster;
-pub use decided::DecidedTransactions;
+pub use last_states::LastTransactionStates;
 pub use metrics::TransactionMetrics;
 pub use remote::RemoteCoordinators;
 pub use tasks::TransactionTasks;

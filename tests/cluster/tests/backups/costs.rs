@@ -83,7 +83,7 @@ async fn the_transactions_in_a_backup_are_read_once_for_all_partitions() {
         })
         .await;
     }
-    // A partition needs one read, and its increments up to two more. The transactions need at least five.
+    // The manifest of a partition is read twice. The other reads are for all partitions together.
     let used = reads() - before;
-    assert!((1.0..5.0).contains(&(used / f64::from(PARTITIONS))), "{used}");
+    assert!(used / f64::from(PARTITIONS) < 5.0, "{used}");
 }

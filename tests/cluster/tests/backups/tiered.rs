@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use rdkafka::producer::FutureRecord;
+use rdkafka::consumer::Consumer;
+use rdkafka::producer::{FutureRecord, Producer};
 use strom_cluster::codes::NONE;
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{create_topic, list_offset, list_offsets_request, wait_served};
+use strom_cluster::requests::{create_topic, list_offset, list_offsets_request, produce_values, wait_served};
 use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_testkit::{Cluster, ClusterBuilder};
 use tempfile::TempDir;
 
-use super::{RESTORED_ID, next_restore_point, single, url};
+use super::{RESTORED_ID, files, next_restore_point, single, url};
 
 const TOPIC: &str = "events";
 const RECORDS: usize = 60;
@@ -30,7 +31,7 @@ async fn earliest_local(raw: &mut RawClient, topic: &str) -> i64 {
 
 async fn keys(bootstrap: &str, group: &str) -> Vec<Option<String>> {
     let consumer = librdkafka::consumer(bootstrap, group);
-    rdkafka::consumer::Consumer::subscribe(&consumer, &[TOPIC]).unwrap();
+    consumer.subscribe(&[TOPIC]).unwrap();
     let read = librdkafka::take(&consumer, RECORDS).await;
     read.into_iter().map(|record| record.key).collect()
 }
@@ -94,4 +95,50 @@ async fn old_records_of_a_tiered_topic_do_not_return_to_the_disk() {
     })
     .await;
     assert_eq!(keys(&new.bootstrap(), "after").await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_commits_after_the_restore_point_is_aborted_in_all_segments() {
+    let store = TempDir::new().unwrap();
+    let mut old = node(&store).start().await;
+    let mut raw = RawClient::connect(&old.bootstrap()).await;
+    let configs = [("remote.storage.enable", "true"), ("segment.bytes", "1048576")];
+    create_topic(&mut raw, TOPIC, 1, &configs).await;
+    let shop = [("transactional.id", "shop")];
+    let producer = librdkafka::producer_with(&old.bootstrap(), &shop);
+    producer.init_transactions(PATIENCE).unwrap();
+    producer.begin_transaction().unwrap();
+    let value = "v".repeat(400_000);
+    for _ in 0..5 {
+        let record = FutureRecord::to(TOPIC).key("open").payload(&value);
+        producer.send(record, PATIENCE).await.unwrap();
+    }
+    let time = next_restore_point(&old, &store).await;
+    producer.commit_transaction(PATIENCE).unwrap();
+    drop(producer);
+    until("the segments of the transaction are uploaded", || async {
+        let segments = files(&store, "segments").into_iter();
+        let large = segments.filter(|file| file.metadata().is_ok_and(|file| file.len() > 400_000));
+        (large.count() >= 2).then_some(())
+    })
+    .await;
+    old.stop_all().await;
+    drop(old);
+
+    let new = node(&store)
+        .setting("strom.cluster.id", RESTORED_ID)
+        .setting("strom.restore.from", &url(&store))
+        .setting("strom.restore.time", &time)
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&new.bootstrap()).await;
+    wait_served(&mut raw, TOPIC, 0).await;
+    // The application starts again, which aborts its transaction.
+    let producer = librdkafka::producer_with(&new.bootstrap(), &shop);
+    producer.init_transactions(PATIENCE).unwrap();
+    let offset = produce_values(&mut raw, TOPIC, 0, &["new"]).await;
+    let committed = [("isolation.level", "read_committed")];
+    let consumer = librdkafka::consumer_with(&new.bootstrap(), "after", &committed);
+    consumer.subscribe(&[TOPIC]).unwrap();
+    assert_eq!(librdkafka::take(&consumer, 1).await[0].offset, offset);
 }

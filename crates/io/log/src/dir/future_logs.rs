@@ -64,13 +64,26 @@ impl LogDir {
     /// Marks the log of `id` as an incomplete copy of the one in the directory `source`. An earlier log with that id is
     /// deleted.
     pub fn begin_future(&self, id: TopicIdPartition, source: Uuid) -> Result<(), LogError> {
-        self.delete_logs(&[id])?;
-        self.change_futures(|ids| ids.insert(id, source) != Some(source))
+        self.begin_futures(&[id], source)
+    }
+
+    /// Like [`begin_future`](Self::begin_future), with one write for all logs.
+    pub fn begin_futures(&self, logs: &[TopicIdPartition], source: Uuid) -> Result<(), LogError> {
+        self.delete_logs(logs)?;
+        self.change_futures(|ids| {
+            ids.extend(logs.iter().map(|id| (*id, source)));
+            !logs.is_empty()
+        })
     }
 
     /// Makes the complete copy the partition's log. This is durable when the call returns.
     pub fn end_future(&self, id: TopicIdPartition) -> Result<(), LogError> {
-        self.change_futures(|ids| ids.remove(&id).is_some())
+        self.end_futures(&[id])
+    }
+
+    /// Like [`end_future`](Self::end_future), with one write for all logs.
+    pub fn end_futures(&self, logs: &[TopicIdPartition]) -> Result<(), LogError> {
+        self.forget_futures(&logs.iter().copied().collect())
     }
 
     /// The id of the directory that has the replica, if the log here is an incomplete copy.
@@ -82,11 +95,11 @@ impl LogDir {
         self.futures.0.lock().keys().copied().collect()
     }
 
-    /// Removes deleted logs from the list of copies.
-    pub(super) fn forget_futures(&self, deleted: &HashSet<TopicIdPartition>) -> Result<(), LogError> {
+    /// Removes logs from the list of copies.
+    pub(super) fn forget_futures(&self, logs: &HashSet<TopicIdPartition>) -> Result<(), LogError> {
         self.change_futures(|ids| {
             let before = ids.len();
-            ids.retain(|id, _| !deleted.contains(id));
+            ids.retain(|id, _| !logs.contains(id));
             ids.len() != before
         })
     }

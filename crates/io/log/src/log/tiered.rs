@@ -43,6 +43,13 @@ impl Log {
     }
 }
 
+/// Where the oldest transaction begins that is open in the [producer snapshot](TieredLog::producer_snapshot) of this
+/// offset, or `offset` if none is open. `None` if the snapshot is damaged.
+pub fn snapshot_stable_offset(snapshot: &[u8], offset: Offset) -> Option<Offset> {
+    let (producers, _) = decode_snapshot(snapshot)?;
+    Some(producers.first_unstable(offset).unwrap_or(offset))
+}
+
 impl TieredLog<'_> {
     /// Where the active segment begins: all segments before it are complete. Does not read the log's files.
     pub fn active_segment_base(&self) -> Offset {

@@ -4,19 +4,19 @@
 use std::time::Duration;
 
 use prost::Message;
-use strom_backup_reader::{Backup, BackupError};
+use strom_backup_reader::{Backup, BackupError, outdated_partitions};
 use strom_broker_core::config::restore_time;
 use strom_grpc_client::RetrySafety;
 use strom_metadata::{Image, RestoreOrigin};
 use strom_proto::v1;
 use strom_remote_log::backup::RestorePoint;
-use strom_types::BrokerId;
 use strom_types::datetime::rfc3339;
+use strom_types::{BrokerId, quantity};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::sources::RestoreError;
-use super::{CALL_TIMEOUT, RETRY_PAUSE, Restores};
+use super::{CALL_TIMEOUT, RETRY_PAUSE, Restores, partition_name};
 
 /// What a problem belongs to, in the health.
 pub(super) const CLUSTER: &str = "cluster";
@@ -63,6 +63,9 @@ impl Restores {
             }
         };
         let (copy, metadata) = backup.metadata(point.metadata).await?;
+        if image.restored_cluster().is_none() && !self.allows_missing() {
+            check_leaders(&point, &metadata)?;
+        }
         let replicas = metadata
             .partitions()
             .map(|(_, state)| state.target_replicas().count());
@@ -151,6 +154,19 @@ impl Restores {
     }
 }
 
+/// Fails if partitions had no leader at the restore point.
+fn check_leaders(point: &RestorePoint, metadata: &Image) -> Result<(), RestoreError> {
+    let outdated = outdated_partitions(point, None);
+    let Some(first) = outdated.first() else {
+        return Ok(());
+    };
+    Err(RestoreError::Outdated {
+        time: rfc3339(point.id.time.0),
+        partitions: quantity(outdated.len(), "partition"),
+        example: partition_name(metadata, *first),
+    })
+}
+
 fn active_brokers(image: &Image) -> Vec<BrokerId> {
     let active = image.brokers().filter(|broker| broker.is_active());
     active.map(|broker| broker.id).collect()
@@ -177,8 +193,38 @@ fn parts(records: Vec<v1::MetadataRecord>) -> Vec<Vec<v1::MetadataRecord>> {
 #[cfg(test)]
 mod tests {
     use strom_proto::v1::metadata_record::Record;
+    use strom_remote_log::backup::{PartitionEnd, RestorePointId};
+    use strom_types::{LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, WallMs};
 
     use super::*;
+
+    #[test]
+    fn partitions_without_a_leader_need_permission() {
+        for is_outdated in [false, true] {
+            let end = PartitionEnd {
+                log_start: 0,
+                end: 9,
+                last_epoch: LeaderEpoch(1),
+                first_increment: None,
+                is_compacted: false,
+                copy: None,
+                is_outdated,
+            };
+            let point = RestorePoint {
+                id: RestorePointId {
+                    index: MetadataOffset(5),
+                    time: WallMs(1_000),
+                    previous_until: None,
+                },
+                metadata: MetadataOffset(5),
+                interval: Duration::from_secs(10),
+                partitions: [(TopicIdPartition::new(TopicId::ZERO, 0), end)].into(),
+                kept_increments: Vec::new(),
+            };
+            let checked = check_leaders(&point, &Image::default());
+            assert_eq!(matches!(checked, Err(RestoreError::Outdated { .. })), is_outdated);
+        }
+    }
 
     #[test]
     fn large_metadata_is_sent_in_parts() {

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use strom_backup_reader::{PartitionLog, PartitionLogs, StoredRecords};
 use strom_broker_core::append_backpressure::AppendBackpressure;
-use strom_log::{AppendError, FollowerAppend, Log, LogError, Mutation};
-use strom_records::{empty_batch, with_copied_producers};
+use strom_log::{AppendError, FollowerAppend, Log, LogError, Mutation, ProducerState};
+use strom_records::{ControlMarker, empty_batch, patch_in_place, with_copied_producers};
 use strom_remote_log::backup::PartitionEnd;
 use strom_runtime::{Clock, join};
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{LeaderEpoch, Offset, WallMs};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::warn;
@@ -19,7 +19,9 @@ use super::remote_segments::RemoteEnd;
 use super::sources::RestoreError;
 
 /// Pause before an append is repeated that the disk has refused.
-const APPEND_PAUSE: Duration = Duration::from_millis(200);
+const APPEND_PAUSE: Duration = Duration::from_millis(20);
+/// Smaller parts of the log are appended together.
+const APPEND_BYTES_MIN: usize = 256 << 10;
 const SYNC_POLL: Duration = Duration::from_millis(20);
 /// More records than a partition gets between two restore points, and few enough for one batch.
 const OFFSETS_SKIPPED: Offset = 1 << 30;
@@ -47,16 +49,29 @@ fn continues_at(end: &PartitionEnd) -> Offset {
     }
 }
 
+/// Consecutive parts of a log as one. `None` if there are none.
+fn joined(parts: &[StoredRecords]) -> Option<StoredRecords> {
+    if let [only] = parts {
+        return Some(only.clone());
+    }
+    let slices: Vec<&[u8]> = parts.iter().map(|part| &part.records[..]).collect();
+    Some(StoredRecords {
+        records: slices.concat().into(),
+        base_offset: parts.first()?.base_offset,
+        next_offset: parts.last()?.next_offset,
+    })
+}
+
 impl LogFilling {
-    /// Continues where an earlier attempt has stopped. With `begin`, an empty log begins there. When this returns, all
-    /// records are on the disk.
-    pub(super) async fn run(
+    /// Continues where an earlier attempt has stopped. With `begin`, an empty log begins there. Returns the offset from
+    /// which on no records were left out.
+    pub(super) async fn append_records(
         &self,
         source: &PartitionLog,
         logs: &PartitionLogs,
         begin: Option<RemoteEnd>,
         on_bytes: impl Fn(u64),
-    ) -> Result<(), RestoreError> {
+    ) -> Result<Offset, RestoreError> {
         let extent = self.log.extent();
         let from = match begin {
             _ if extent.end > extent.start => extent.end,
@@ -64,23 +79,56 @@ impl LogFilling {
             None => 0,
         };
         let mut records = source.records(logs, from);
-        loop {
+        let mut complete_from = source.missing.last().map_or(0, |offsets| offsets.end);
+        let (mut parts, mut bytes, mut is_at_end) = (Vec::new(), 0_usize, false);
+        while !is_at_end {
             match records.next_records().await {
                 Ok(Some(read)) => {
-                    self.backpressure.wait().await;
-                    let bytes = read.records.len() as u64;
-                    self.append(read).await?;
-                    on_bytes(bytes);
+                    bytes += read.records.len();
+                    parts.push(read);
                 }
-                Ok(None) => break,
+                Ok(None) => is_at_end = true,
                 Err(error) if error.is_damage() && self.skips_damage => {
                     warn!(partition = %self.log.id(), %error, "damaged records of the backup are left out");
-                    records.skip_piece();
+                    complete_from = complete_from.max(records.skip_piece());
                 }
                 Err(error) => return Err(error.into()),
             }
+            if (is_at_end || bytes >= APPEND_BYTES_MIN)
+                && let Some(read) = joined(&parts)
+            {
+                parts.clear();
+                self.backpressure.wait().await;
+                self.append(read).await?;
+                on_bytes(std::mem::take(&mut bytes) as u64);
+            }
         }
-        self.finish(continues_at(&source.end)).await
+        self.extend_to(continues_at(&source.end)).await?;
+        Ok(complete_from)
+    }
+
+    /// Ends a producer's transaction. Two brokers may both fill the log, so they must write the same bytes: `time` is
+    /// that of the restore point.
+    pub(super) async fn append_marker(
+        &self,
+        producer: &ProducerState,
+        marker: ControlMarker,
+        time: WallMs,
+    ) -> Result<(), RestoreError> {
+        let batch = marker.build(producer.producer_id, producer.producer_epoch, time.0);
+        let batch = batch.map_err(|error| AppendError::Invalid(error.to_string()))?;
+        let base_offset = self.log.log_end_offset();
+        let records = patch_in_place(BytesMut::from(&batch[..]), base_offset, self.last_epoch());
+        self.append(StoredRecords {
+            records: records.map_err(|error| AppendError::Invalid(error.to_string()))?,
+            base_offset,
+            next_offset: base_offset + 1,
+        })
+        .await
+    }
+
+    fn last_epoch(&self) -> LeaderEpoch {
+        self.log.latest_epoch().max(LeaderEpoch(0))
     }
 
     async fn begin_at(&self, remote: RemoteEnd) -> Result<Offset, RestoreError> {
@@ -126,15 +174,14 @@ impl LogFilling {
         }
     }
 
-    /// Sets the log's bounds, and waits for the disk. Offsets never move back, so the log must not end earlier than it did,
-    /// also if its last records are missing or were removed by compaction.
-    async fn finish(&self, log_end: Offset) -> Result<(), RestoreError> {
-        let log_start = self.log_start;
-        self.begin_after(log_start).await?;
+    /// Offsets never move back, so the log must not end earlier than it did, also if its last records are missing or
+    /// were removed by compaction.
+    async fn extend_to(&self, log_end: Offset) -> Result<(), RestoreError> {
+        self.begin_after(self.log_start).await?;
         while let length @ 1.. = log_end - self.log.log_end_offset() {
             let last_offset_delta = i32::try_from(length - 1).unwrap_or(i32::MAX);
-            let (base_offset, epoch) = (self.log.log_end_offset(), self.log.latest_epoch());
-            let gap = empty_batch(base_offset, last_offset_delta, epoch.max(LeaderEpoch(0)));
+            let base_offset = self.log.log_end_offset();
+            let gap = empty_batch(base_offset, last_offset_delta, self.last_epoch());
             let gap = StoredRecords {
                 records: Bytes::copy_from_slice(&gap.encode()),
                 base_offset,
@@ -142,8 +189,13 @@ impl LogFilling {
             };
             self.append(gap).await?;
         }
-        if self.log.log_start_offset() < log_start {
-            self.mutate(Mutation::AdvanceStart(log_start)).await?;
+        Ok(())
+    }
+
+    /// Sets the log start, and waits until all records are on the disk.
+    pub(super) async fn finish(&self) -> Result<(), RestoreError> {
+        if self.log.log_start_offset() < self.log_start {
+            self.mutate(Mutation::AdvanceStart(self.log_start)).await?;
         }
         while self.log.durable_offset() < self.log.log_end_offset() {
             if !self.log.is_in_service() {

@@ -1,215 +1,167 @@
-//! Ends the transactions that were open at the restore point of a restored topic. Their coordinators do not know the new
-//! topic. In a restored cluster, they end the transactions themselves.
+//! Decides on markers for the transactions that are open at the end of a restored log.
+//!
+//! The coordinators of a restored cluster load the state of the restore point. A transaction that is ongoing there gets
+//! no marker: its producer may still commit it, and otherwise its coordinator aborts it in all partitions. All others
+//! get one. If a coordinator writes the same outcome again, that does no harm. No coordinator knows a copy of a topic,
+//! so all its transactions get a marker.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use strom_backup_reader::PartitionLogs;
-use strom_broker_core::partition::{Ack, Partition, TxnMarker};
-use strom_broker_core::transactions::DecidedTransactions;
-use strom_log::ProducerState;
-use strom_metadata::{Image, TopicRestore};
+use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
+use strom_broker_core::transactions::LastTransactionStates;
+use strom_log::{Log, LogError, ProducerState};
+use strom_metadata::{Image, RestoreOrigin};
 use strom_records::{ControlMarker, MarkerKind, original_producer_id};
+use strom_remote_log::backup::RestorePoint;
 use strom_runtime::join;
-use strom_transactions::TopicPartition;
-use strom_types::{LeaderEpoch, TRANSACTION_STATE_TOPIC, TopicId, TopicIdPartition};
+use strom_transactions::{
+    Producer, RestoredCoordinators, RestoredOutcome, RestoredTransaction, TopicPartition,
+};
+use strom_types::{Offset, TRANSACTION_STATE_TOPIC, TopicIdPartition};
 use tokio::task::spawn_blocking;
-use tracing::{info, warn};
 
-use super::Restores;
-use super::sources::RestoreError;
+use super::partition_name;
+use super::sources::{BackupSources, RestoreError};
 
-/// The leader epoch in which each restored partition was checked.
-type CheckedEpochs = BTreeMap<TopicIdPartition, LeaderEpoch>;
-
-/// What this broker has done and read so far.
-#[derive(Default)]
-pub(super) struct OpenTransactions {
-    checked: CheckedEpochs,
-    /// By restored topic. They are read once for all of its partitions.
-    decisions: BTreeMap<TopicId, Decisions>,
+/// A log that was filled from a backup.
+#[derive(Clone, Copy)]
+pub(super) struct RestoredLog {
+    /// The partition in the backup.
+    pub(super) source: TopicIdPartition,
+    /// The original topic may still exist, with the same producers.
+    pub(super) is_copy: bool,
+    /// Records that the backup lacks are left out.
+    pub(super) may_miss: bool,
 }
 
-impl OpenTransactions {
-    /// Frees memory. Call this when no partition is being restored.
-    pub(super) fn forget_decisions(&mut self) {
-        self.decisions.clear();
-    }
+/// The transactions of all coordinators at a restore point.
+pub(super) struct BackupTransactions {
+    point: RestorePoint,
+    metadata: Image,
+    coordinators: RestoredCoordinators,
+    /// A partition of `__transaction_state` that had no leader.
+    outdated: Option<TopicIdPartition>,
+    /// One whose records are missing or damaged.
+    damaged: Option<TopicIdPartition>,
 }
 
-/// What the coordinators had decided at a restore point.
-struct Decisions {
-    /// The name by which they know the topic.
-    topic: String,
-    transactions: DecidedTransactions,
+/// The producers that have a transaction open in the log, sorted by id.
+pub(super) async fn open_transactions(log: Arc<Log>) -> Result<Vec<ProducerState>, LogError> {
+    let mut producers = join(spawn_blocking(move || log.producer_states())).await?;
+    producers.retain(|producer| producer.txn_start_offset >= 0);
+    Ok(producers)
 }
 
-/// A partition of a topic that was restored beside others.
-struct LedCopy {
-    partition: Arc<Partition>,
-    epoch: LeaderEpoch,
-    restore: Arc<TopicRestore>,
-}
-
-impl Restores {
-    /// Checks the restored partitions that this broker leads, once in each leader epoch. Returns whether some have to be
-    /// tried again.
-    pub(super) async fn end_open_transactions(&self, image: &Image, known: &mut OpenTransactions) -> bool {
-        let mut has_failed = false;
-        for LedCopy {
-            partition,
-            epoch,
-            restore,
-        } in self.led_copies(image, &known.checked)
-        {
-            let key = partition.key();
-            match self.end_transactions_of(&partition, epoch, &restore, known).await {
-                Ok(()) => {
-                    self.progress().solved(&self.name_of(key));
-                    known.checked.insert(key, epoch);
-                }
-                Err(error) => {
-                    has_failed = true;
-                    let (name, problem) = (self.name_of(key), error.to_string());
-                    if self.progress().failed(&name, problem.clone()) {
-                        warn!(partition = %name, %problem, "cannot end the open transactions of a restored partition yet");
-                    }
-                }
-            }
-        }
-        has_failed
-    }
-
-    /// The partitions of restored topics that this broker leads and has not checked yet.
-    fn led_copies(&self, image: &Image, checked: &CheckedEpochs) -> Vec<LedCopy> {
-        let mut copies = Vec::new();
-        for (id, restore) in image
-            .topic_restores()
-            .filter(|(id, restore)| restore.topic != *id)
-        {
-            for number in image
-                .topic(id)
-                .into_iter()
-                .flat_map(|topic| topic.partitions.keys())
-            {
-                let key = TopicIdPartition::new(id, *number);
-                let partition = self.broker.partitions().get(key);
-                let led = partition.and_then(|partition| Some((partition.led_epoch()?, partition)));
-                copies.extend(led.filter(|(epoch, _)| checked.get(&key) != Some(epoch)).map(
-                    |(epoch, partition)| LedCopy {
-                        partition,
-                        epoch,
-                        restore: restore.clone(),
-                    },
-                ));
-            }
-        }
-        copies
-    }
-
-    async fn end_transactions_of(
-        &self,
-        partition: &Arc<Partition>,
-        epoch: LeaderEpoch,
-        restore: &TopicRestore,
-        known: &mut OpenTransactions,
-    ) -> Result<(), RestoreError> {
-        let log = partition.log();
-        let mut open = join(spawn_blocking(move || log.producer_states())).await?;
-        // Others were begun by producers that write to the new topic.
-        let is_restored = |id| original_producer_id(id).is_some();
-        open.retain(|producer| producer.txn_start_offset >= 0 && is_restored(producer.producer_id));
-        if open.is_empty() {
-            return Ok(());
-        }
-        let decisions = match known.decisions.entry(partition.key().topic_id) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(self.read_decisions(restore).await?),
-        };
-        let named = TopicPartition {
-            topic: decisions.topic.clone(),
-            partition: partition.key().partition,
-        };
-        for producer in open {
-            let original = original_producer_id(producer.producer_id);
-            let commits = original.is_some_and(|id| decisions.transactions.is_committed(id, &named));
-            self.write_marker(partition, epoch, &producer, commits).await?;
-        }
-        Ok(())
-    }
-
+impl BackupTransactions {
     /// Reads all of `__transaction_state` in the backup.
-    async fn read_decisions(&self, restore: &TopicRestore) -> Result<Decisions, RestoreError> {
-        let (backup, point) = self.sources.find(&restore.origin).await?;
+    pub(super) async fn read(sources: &BackupSources, origin: &RestoreOrigin) -> Result<Self, RestoreError> {
+        let (backup, point) = sources.find(origin).await?;
         let (_, metadata) = backup.metadata(point.metadata).await?;
-        let topic = metadata.topic(restore.topic).map_or("", |topic| &*topic.name);
-        let coordinators = metadata.topic_by_name(TRANSACTION_STATE_TOPIC);
-        let coordinators = coordinators.into_iter().flat_map(|topic| {
-            let partitions = topic.partitions.keys();
-            partitions.map(|partition| TopicIdPartition::new(topic.id, *partition))
-        });
-        let mut coordinators: BTreeSet<TopicIdPartition> = coordinators.collect();
-        let may_miss = self.may_miss(restore);
-        let mut decided = DecidedTransactions::default();
-        while !coordinators.is_empty() {
-            let logs = PartitionLogs::open(backup.clone(), point.clone(), coordinators.clone()).await?;
-            let (covered, others): (BTreeSet<_>, BTreeSet<_>) =
-                coordinators.into_iter().partition(|key| logs.covers(*key));
-            coordinators = others;
-            for key in covered {
-                let log = logs.partition(key).await?;
-                if !log.missing.is_empty() && !may_miss {
-                    // A committed transaction could be aborted.
-                    return Err(RestoreError::Missing(log.missing));
-                }
-                let mut records = log.records(&logs, 0);
-                loop {
-                    match records.next_records().await {
-                        Ok(Some(read)) => decided.replay(read.records),
-                        Ok(None) => break,
-                        Err(error) if error.is_damage() && may_miss => records.skip_piece(),
-                        Err(error) => return Err(error.into()),
-                    }
+        let mut transactions = BackupTransactions {
+            point,
+            metadata,
+            coordinators: RestoredCoordinators::default(),
+            outdated: None,
+            damaged: None,
+        };
+        transactions.read_coordinators(&backup).await?;
+        Ok(transactions)
+    }
+
+    async fn read_coordinators(&mut self, backup: &Backup) -> Result<(), BackupError> {
+        let mut left: VecDeque<TopicIdPartition> = VecDeque::new();
+        if let Some(topic) = self.metadata.topic_by_name(TRANSACTION_STATE_TOPIC) {
+            left.extend(
+                topic
+                    .partitions
+                    .keys()
+                    .map(|number| TopicIdPartition::new(topic.id, *number)),
+            );
+        }
+        while !left.is_empty() {
+            let wanted = left.iter().copied().collect();
+            let logs = PartitionLogs::open(backup.clone(), self.point.clone(), wanted).await?;
+            let mut covered = logs.take_covered(&mut left);
+            while !covered.is_empty() {
+                for (_, log) in logs.next_group(&mut covered).await {
+                    self.replay(&log?, &logs).await?;
                 }
             }
         }
-        Ok(Decisions {
-            topic: topic.to_owned(),
-            transactions: decided,
-        })
+        Ok(())
     }
 
-    async fn write_marker(
-        &self,
-        partition: &Arc<Partition>,
-        epoch: LeaderEpoch,
-        producer: &ProducerState,
-        commits: bool,
-    ) -> Result<(), RestoreError> {
-        let marker = TxnMarker {
-            producer_id: producer.producer_id,
-            producer_epoch: producer.producer_epoch,
-            marker: ControlMarker {
-                kind: if commits {
-                    MarkerKind::Commit
-                } else {
-                    MarkerKind::Abort
-                },
-                coordinator_epoch: producer.coordinator_epoch.max(0),
-            },
-            // The marker has the epoch of its transaction.
-            transaction_version: 0,
-            token: None,
-        };
-        let target = partition.clone();
-        let write = move || target.write_txn_marker(&marker, Some(epoch), Ack::ignored());
-        let written = join(spawn_blocking(write)).await;
-        written.map_err(|code| RestoreError::Waiting(format!("a marker was refused: {code}")))?;
-        info!(
-            topic = %partition.topic(), partition = partition.key().partition, producer = %producer.producer_id, commits,
-            "ended a transaction that was open in the backup"
-        );
+    async fn replay(&mut self, log: &PartitionLog, logs: &PartitionLogs) -> Result<(), BackupError> {
+        let (mut states, mut is_damaged) = (LastTransactionStates::default(), !log.missing.is_empty());
+        let mut records = log.records(logs, 0);
+        loop {
+            match records.next_records().await {
+                Ok(Some(read)) => states.replay(read.records),
+                Ok(None) => break,
+                Err(error) if error.is_damage() => {
+                    is_damaged = true;
+                    records.skip_piece();
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        self.damaged = self.damaged.or(is_damaged.then_some(log.partition));
+        self.outdated = self.outdated.or(log.end.is_outdated.then_some(log.partition));
+        self.coordinators
+            .add(states.into_states(), !is_damaged && !log.end.is_outdated);
         Ok(())
+    }
+
+    /// The marker for a producer's open transaction, to be written with the producer's epoch. `None` if its coordinator
+    /// will end it. The log lacks no records from `complete_from` on, except those that the restore point lacks.
+    pub(super) fn marker(
+        &self,
+        log: RestoredLog,
+        producer: &ProducerState,
+        complete_from: Offset,
+    ) -> Result<Option<ControlMarker>, RestoreError> {
+        let original = original_producer_id(producer.producer_id).filter(|_| log.is_copy);
+        let topic = self.metadata.topic(log.source.topic_id);
+        let is_outdated = self
+            .point
+            .partitions
+            .get(&log.source)
+            .is_some_and(|end| end.is_outdated);
+        let open = RestoredTransaction {
+            producer: Producer {
+                id: original.unwrap_or(producer.producer_id),
+                epoch: producer.producer_epoch,
+            },
+            partition: TopicPartition {
+                topic: topic.map(|topic| topic.name.to_string()).unwrap_or_default(),
+                partition: log.source.partition,
+            },
+            is_log_complete: !is_outdated && producer.txn_start_offset >= complete_from,
+        };
+        let kind = match self.coordinators.outcome(&open) {
+            RestoredOutcome::Commit => MarkerKind::Commit,
+            RestoredOutcome::Ongoing if !log.is_copy => return Ok(None),
+            RestoredOutcome::Ongoing | RestoredOutcome::Abort => MarkerKind::Abort,
+            RestoredOutcome::Unknown => {
+                self.check_may_abort(log)?;
+                MarkerKind::Abort
+            }
+        };
+        Ok(Some(ControlMarker {
+            kind,
+            coordinator_epoch: producer.coordinator_epoch.max(0),
+        }))
+    }
+
+    /// To abort a transaction with an unknown outcome may lose committed records. The restore of a cluster has accepted
+    /// partitions without a leader when it began.
+    fn check_may_abort(&self, log: RestoredLog) -> Result<(), RestoreError> {
+        match self.damaged.or(self.outdated.filter(|_| log.is_copy)) {
+            Some(key) if !log.may_miss => {
+                Err(RestoreError::UnknownOutcome(partition_name(&self.metadata, key)))
+            }
+            _ => Ok(()),
+        }
     }
 }

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use strom_backup_reader::{PartitionLog, PartitionLogs, read_footer};
+use strom_log::snapshot_stable_offset;
 use strom_object_store::ObjectStore;
+use strom_remote_log::backup::{SegmentEnd, reusable_segments};
 use strom_remote_log::{Manifest, ManifestId, PartitionFolder, RemoteSegment, SegmentFooter};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tracing::info;
@@ -24,7 +26,7 @@ pub(super) struct RemoteEnd {
     pub(super) producers: Bytes,
 }
 
-/// The last segment with a producer snapshot.
+/// The last segment that is copied.
 struct LastSegment {
     /// The number of segments up to this one.
     count: usize,
@@ -34,8 +36,8 @@ struct LastSegment {
 }
 
 impl Restores {
-    /// Copies all segments up to the last one with a producer snapshot. `None` if there is none: then the local log gets all
-    /// records. `epoch` is the partition's leader epoch, so the manifests of its leaders are newer.
+    /// Copies the segments whose footers are right for the restored log. `None` if there are none: then the local log
+    /// gets all records. `epoch` is the partition's leader epoch, so the manifests of its leaders are newer.
     pub(super) async fn copy_segments(
         &self,
         key: TopicIdPartition,
@@ -98,7 +100,7 @@ async fn last_segment(
     store: &ObjectStore,
     segments: &[(&str, RemoteSegment)],
 ) -> Result<Option<LastSegment>, RestoreError> {
-    let (mut history, mut last, mut count) = (Vec::new(), None, 0);
+    let (mut history, mut ends) = (Vec::new(), Vec::new());
     'segments: for some in segments.chunks(REQUESTS_MAX) {
         let footers = some
             .iter()
@@ -109,24 +111,27 @@ async fn last_segment(
                 Err(error) if error.is_damage() => break 'segments,
                 footer => footer?,
             };
-            count += 1;
             add_epochs(&mut history, &footer);
-            if let Some(producers) = footer.producers_at(segment.end_offset) {
-                let end = RemoteEnd {
-                    offset: segment.end_offset,
-                    producers,
-                };
-                last = Some((count, end, history.len()));
-            }
+            let offset = segment.end_offset;
+            let producers = footer.producers_at(offset);
+            ends.push(SegmentEnd {
+                offset,
+                stable_offset: producers.and_then(|snapshot| snapshot_stable_offset(&snapshot, offset)),
+            });
         }
     }
-    Ok(last.map(|(count, end, epochs)| {
-        history.truncate(epochs);
-        LastSegment {
-            count,
-            end,
-            leader_epochs: history,
-        }
+    let count = reusable_segments(&ends);
+    let Some((name, segment)) = count.checked_sub(1).and_then(|at| segments.get(at)) else {
+        return Ok(None);
+    };
+    // The snapshots of all segments would not fit into memory.
+    let offset = segment.end_offset;
+    let producers = read_footer(store, name, segment).await?.producers_at(offset);
+    history.retain(|(_, start)| *start < offset);
+    Ok(producers.map(|producers| LastSegment {
+        count,
+        end: RemoteEnd { offset, producers },
+        leader_epochs: history,
     }))
 }
 

@@ -32,6 +32,20 @@ pub(super) enum RestoreError {
         ranges(.0)
     )]
     Missing(Vec<std::ops::Range<Offset>>),
+    #[error(
+        "the restore point of {time} is incomplete: {partitions} had no leader, such as {example}, so the last records \
+         may be missing. Choose another time with strom.restore.time, or set strom.restore.allow.missing=true"
+    )]
+    Outdated {
+        time: String,
+        partitions: String,
+        example: String,
+    },
+    #[error(
+        "the outcome of an open transaction is unknown, because records of {0} are missing in the backup. To abort it, set \
+         strom.restore.allow.missing=true, or use --allow-missing for a single topic"
+    )]
+    UnknownOutcome(String),
     #[error(transparent)]
     Store(#[from] strom_object_store::Error),
     #[error(transparent)]
@@ -99,10 +113,8 @@ impl BackupSources {
                 foreign.ok_or_else(unknown)?.clone()
             }
         };
-        let timeline = backup.timeline().await?;
-        let id = timeline.points().iter().find(|id| id.index == origin.index);
-        let id = id.copied().ok_or(RestoreError::Expired(rfc3339(origin.time.0)))?;
-        let point = backup.restore_point(id).await?;
+        let point = backup.known_point(origin.index, origin.time).await?;
+        let point = point.ok_or_else(|| RestoreError::Expired(rfc3339(origin.time.0)))?;
         Ok((backup, point))
     }
 }

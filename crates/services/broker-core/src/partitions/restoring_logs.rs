@@ -62,6 +62,23 @@ impl Partitions {
         self.restoring.0.lock().iter().copied().collect()
     }
 
+    /// Prepares [`restoring_log`](Self::restoring_log) for many partitions, with one write for each log directory.
+    pub fn prepare_restoring_logs(&self, image: &Image, keys: &[TopicIdPartition]) -> Result<(), LogError> {
+        let restoring = self.restoring.0.lock();
+        for dir in self.dirs.online() {
+            let is_new_here = |key: &TopicIdPartition| {
+                let assigned = self
+                    .assigned(image, *key)
+                    .and_then(|state| self.assigned_dir(state));
+                let is_here = assigned.is_some_and(|assigned| Arc::ptr_eq(assigned, dir));
+                is_here && restoring.contains(key) && is_unused(dir, *key)
+            };
+            let new: Vec<TopicIdPartition> = keys.iter().copied().filter(is_new_here).collect();
+            dir.begin_futures(&new, FROM_BACKUP)?;
+        }
+        Ok(())
+    }
+
     /// Opens the log to fill. An earlier attempt is resumed. `None` if the partition is not being restored any more, or if its
     /// log directory is offline. Reads and writes files.
     pub fn restoring_log(
@@ -80,7 +97,7 @@ impl Partitions {
         };
         let topic_config = self.topic_config(image, key.topic_id);
         let config = self.log_config(image, &topic_config);
-        if !dir.holds(key) {
+        if is_unused(dir, key) {
             dir.begin_future(key, FROM_BACKUP)?;
         }
         let mut log = dir.log(key, &topic.name, config)?;
@@ -96,13 +113,23 @@ impl Partitions {
         }))
     }
 
-    /// The log has all records, durably. From now on, it is the replica's log.
-    pub fn complete_restored_log(&self, log: &Log) -> Result<(), LogError> {
-        match self.dirs.by_path(log.data_dir()) {
-            Some(dir) => dir.end_future(log.id()),
-            None => Ok(()),
+    /// The logs have all records, durably. From now on, they are the replicas' logs. Writes files.
+    pub fn complete_restored_logs(&self, logs: &[Arc<Log>]) -> Result<(), LogError> {
+        for dir in self.dirs.all() {
+            let is_here = |log: &&Arc<Log>| {
+                let home = self.dirs.by_path(log.data_dir());
+                home.is_some_and(|home| Arc::ptr_eq(home, dir))
+            };
+            let keys: Vec<TopicIdPartition> = logs.iter().filter(is_here).map(|log| log.id()).collect();
+            dir.end_futures(&keys)?;
         }
+        Ok(())
     }
+}
+
+/// Whether no restore of the partition has begun in the directory.
+fn is_unused(dir: &LogDir, key: TopicIdPartition) -> bool {
+    !dir.holds(key) && !is_incomplete(dir, key)
 }
 
 fn is_incomplete(dir: &LogDir, key: TopicIdPartition) -> bool {

@@ -1,20 +1,19 @@
-//! The transactions in a backup whose outcome was decided, although markers may be missing.
+//! Reads a partition of `__transaction_state` without a coordinator, for restores.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use strom_records::{BatchIter, MAX_DECOMPRESSED_BYTES};
-use strom_transactions::{Record, TopicPartition, TransactionMetadata, TransactionState};
-use strom_types::ProducerId;
+use strom_transactions::{Record, TransactionMetadata};
 
 use super::records;
 
 /// The newest state of each transactional id.
 #[derive(Default)]
-pub struct DecidedTransactions(BTreeMap<Arc<str>, Arc<TransactionMetadata>>);
+pub struct LastTransactionStates(BTreeMap<Arc<str>, Arc<TransactionMetadata>>);
 
-impl DecidedTransactions {
+impl LastTransactionStates {
     /// Takes the next batches of a partition of `__transaction_state`. Unreadable records are ignored, as coordinators do.
     pub fn replay(&mut self, batches: Bytes) {
         let batches = BatchIter::new(batches).filter_map(Result::ok);
@@ -36,12 +35,7 @@ impl DecidedTransactions {
         }
     }
 
-    /// Whether a transaction that is open in this partition is to be committed. All others are aborted, as their
-    /// coordinators would do.
-    pub fn is_committed(&self, producer: ProducerId, partition: &TopicPartition) -> bool {
-        let mut of_producer = self.0.values().filter(|value| value.producer.id == producer);
-        of_producer.any(|value| {
-            value.state == TransactionState::PrepareCommit && value.partitions.contains(partition)
-        })
+    pub fn into_states(self) -> impl Iterator<Item = Arc<TransactionMetadata>> {
+        self.0.into_values()
     }
 }
