@@ -51,9 +51,10 @@ def restore_from(context: Any, store: pathlib.Path, minutes: float, moments: int
     cluster.down()
     verdicts = []
     for moment in backup.moments(rng, moments, began_ms):
-        time_ms = backup.verify(moment)
+        time_ms, is_incomplete = backup.verify(moment)
         context.log(f"restoring {datetime.datetime.fromtimestamp(time_ms / 1000).time()}")
-        restored = context.cluster([f"strom.restore.from={backup.address}", f"strom.restore.time={moment}"])
+        permission = ["strom.restore.allow.missing=true"] if is_incomplete else []
+        restored = context.cluster([f"strom.restore.from={backup.address}", f"strom.restore.time={moment}", *permission])
         disturb(context, restored, rng)
         verdict = check(restored, history, original, time_ms, load)
         assert_no_anomalies(context, restored, history, "restore", verdict)
@@ -96,9 +97,11 @@ class Backup:
                 found.append(datetime.datetime.fromtimestamp(moment / 1000, datetime.UTC).isoformat(timespec="milliseconds"))
         return found
 
-    def verify(self, moment: str) -> int:
-        """Checks all records of the restore point that holds at this time. Returns the time of the restore point."""
-        return milliseconds(self.show("verify", "--full", "--time", moment)["time"])
+    def verify(self, moment: str) -> tuple[int, bool]:
+        """Checks all records of the restore point that holds at this time. Returns the time of the restore point, and
+        whether partitions had no leader."""
+        verified = self.show("verify", "--full", "--time", moment)
+        return milliseconds(verified["time"]), verified.get("needs_allow_missing", False)
 
 
 def milliseconds(text: str) -> int:

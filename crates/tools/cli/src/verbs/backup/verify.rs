@@ -1,11 +1,12 @@
 //! `strom backup verify`: checks that a restore point can be restored.
 
-use std::collections::BTreeSet;
+use std::collections::VecDeque;
 
 use clap::Args;
+use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use serde::Serialize;
-use strom_backup_reader::{Backup, BackupError, PartitionLogs};
+use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
 use strom_types::{Offset, TopicIdPartition, WallMs};
 
 use crate::datetime::{Timestamp, rfc3339};
@@ -13,8 +14,12 @@ use crate::exit::Error;
 use crate::output::{Block, Output, View, human_bytes};
 use crate::progress::Progress;
 
-/// Partitions that are checked at the same time. Each reads up to 4 MiB.
+/// Partitions that are checked at the same time. With `--full`, each uses about 12 MiB of memory.
 const PARTITIONS_AT_ONCE: usize = 16;
+/// Partitions that are looked up at the same time, without `--full`.
+const LISTINGS_AT_ONCE: usize = 64;
+const NEEDS_ALLOW_MISSING: &str = "Partitions had no leader at this restore point. Restoring them needs --allow-missing or \
+                                   strom.restore.allow.missing=true.";
 
 /// Check that everything exists that a restore needs; exit code 1 if not
 #[derive(Args, Clone, Debug)]
@@ -33,6 +38,8 @@ struct Verification {
     /// The time of the restore point.
     time: String,
     intact: bool,
+    /// Whether a restore of the whole cluster is refused unless missing records are allowed.
+    needs_allow_missing: bool,
     /// Whether the records were read.
     full: bool,
     topics: usize,
@@ -72,6 +79,9 @@ impl View for Verification {
             let rows = self.problems.iter().map(row).collect();
             blocks.push(Block::table(&["PARTITION", "PROBLEM"], rows));
         }
+        if self.intact && self.needs_allow_missing {
+            blocks.push(Block::Line(NEEDS_ALLOW_MISSING.to_owned()));
+        }
         blocks
     }
 }
@@ -85,12 +95,29 @@ impl Verification {
             is_damage,
             problem,
         };
+        self.needs_allow_missing |= checked.is_outdated || !checked.problems.is_empty();
         if checked.is_outdated {
             let text = "it had no leader, so its last records may be missing";
             self.problems.push(problem(false, text.to_owned()));
         }
         let damage = checked.problems.into_iter().map(|text| problem(true, text));
         self.problems.extend(damage);
+        let unreadable = checked.unreadable.into_iter().map(|text| problem(false, text));
+        self.problems.extend(unreadable);
+    }
+
+    /// Adds an object of several partitions. Those that need it report missing records.
+    fn add_unreadable(&mut self, error: &BackupError) {
+        let problem = error.to_string();
+        let is_same = |known: &Problem| known.topic.is_none() && known.problem == problem;
+        if !self.problems.iter().any(is_same) {
+            self.problems.push(Problem {
+                topic: None,
+                partition: None,
+                is_damage: false,
+                problem,
+            });
+        }
     }
 }
 
@@ -100,16 +127,20 @@ struct CheckedPartition {
     bytes: u64,
     is_outdated: bool,
     problems: Vec<String>,
+    /// Why manifests cannot be read. An older one may list all records.
+    unreadable: Vec<String>,
 }
 
 pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output) -> Result<(), Error> {
     let point = backup.find(args.time.map(|time| WallMs(time.0))).await?;
     let (_, image) = backup.metadata(point.metadata).await?;
-    let mut left: BTreeSet<TopicIdPartition> = image.partitions().map(|(key, _)| key).collect();
+    let mut left: VecDeque<TopicIdPartition> = image.partitions().map(|(key, _)| key).collect();
+    left.make_contiguous().sort_unstable();
     let mut verification = Verification {
         cluster_id: backup.cluster_id().to_owned(),
         time: rfc3339(point.id.time.0),
         intact: true,
+        needs_allow_missing: false,
         full: args.full,
         topics: image.topic_count(),
         partitions: left.len(),
@@ -119,18 +150,22 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
     let total = u64::try_from(left.len()).unwrap_or(u64::MAX);
     let mut progress = Progress::new("checked", Some(total), output).of("partitions");
     while !left.is_empty() {
-        let logs = PartitionLogs::open(backup.clone(), point.clone(), left.clone()).await?;
-        let (covered, others): (BTreeSet<_>, BTreeSet<_>) =
-            left.into_iter().partition(|key| logs.covers(*key));
-        left = others;
-        let checks = stream::iter(covered).map(|key| check(&logs, key, args.full));
-        let mut checks = checks.buffer_unordered(PARTITIONS_AT_ONCE);
-        while let Some(checked) = checks.next().await {
-            let checked = checked?;
-            progress.add(1, if args.full { checked.bytes } else { 0 }, output);
-            let topic = image.topic(checked.key.topic_id);
-            let topic = topic.map(|topic| topic.name.to_string());
-            verification.add(checked, topic.as_deref());
+        let logs = PartitionLogs::open(backup.clone(), point.clone(), left.iter().copied().collect()).await?;
+        for error in logs.damaged() {
+            verification.add_unreadable(error);
+        }
+        let mut covered = logs.take_covered(&mut left);
+        while !covered.is_empty() {
+            let group = next_group(&logs, &mut covered, args.full).await?;
+            let checks = stream::iter(group).map(|log| check(&logs, log, args.full));
+            let mut checks = checks.buffer_unordered(PARTITIONS_AT_ONCE);
+            while let Some(checked) = checks.next().await {
+                let checked = checked?;
+                progress.add(1, if args.full { checked.bytes } else { 0 }, output);
+                let topic = image.topic(checked.key.topic_id);
+                let topic = topic.map(|topic| topic.name.to_string());
+                verification.add(checked, topic.as_deref());
+            }
         }
     }
     progress.finish();
@@ -148,12 +183,21 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
     }
 }
 
-async fn check(
+/// Takes the next partitions from `keys`, and finds their logs. Reads no records without `full`.
+async fn next_group(
     logs: &PartitionLogs,
-    key: TopicIdPartition,
+    keys: &mut VecDeque<TopicIdPartition>,
     full: bool,
-) -> Result<CheckedPartition, BackupError> {
-    let log = logs.partition(key).await?;
+) -> Result<Vec<PartitionLog>, BackupError> {
+    if full {
+        let group = logs.next_group(keys).await;
+        return group.into_iter().map(|(_, log)| log).collect();
+    }
+    let some: Vec<TopicIdPartition> = keys.drain(..keys.len().min(LISTINGS_AT_ONCE)).collect();
+    try_join_all(some.into_iter().map(|key| logs.partition(key))).await
+}
+
+async fn check(logs: &PartitionLogs, log: PartitionLog, full: bool) -> Result<CheckedPartition, BackupError> {
     let missing = log.missing.iter().map(|offsets| {
         let last = offsets.end - 1;
         format!(
@@ -162,10 +206,11 @@ async fn check(
         )
     });
     let mut checked = CheckedPartition {
-        key,
+        key: log.partition,
         bytes: log.bytes(),
         is_outdated: log.end.is_outdated,
         problems: missing.collect(),
+        unreadable: log.damaged.iter().map(BackupError::to_string).collect(),
     };
     if !full {
         return Ok(checked);
