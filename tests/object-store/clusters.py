@@ -179,6 +179,13 @@ def a_wrong_time_or_a_cluster_with_topics_is_refused(site: Site) -> None:
         used.wait_for_status("only be restored into a cluster without topics. This one has 1: precious")
 
 
+def a_backup_without_topics_is_restored(site: Site) -> None:
+    with site.node(FIRST) as old:
+        wait_for("a restore point", old.last_point)
+    with site.node(SECOND, f"strom.restore.from={site.url}") as new:
+        new.strom("cluster", "health", "--exit-when-healthy")
+
+
 def damaged_and_deleted_objects_are_reported(site: Site) -> None:
     with site.node(FIRST) as node:
         restore = ["topic", "restore", TOPIC, "--time", node.back_up("precious")]
@@ -201,5 +208,6 @@ SCENARIOS = [
     backups_continue_after_the_store_has_refused_requests,
     a_cluster_with_the_same_id_leaves_the_backup_alone,
     a_wrong_time_or_a_cluster_with_topics_is_refused,
+    a_backup_without_topics_is_restored,
     damaged_and_deleted_objects_are_reported,
 ]

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::configs::Resource;
 use crate::partition_names::{counted, named};
+use crate::topic_changes::{NewTopic, create_topic};
 use crate::{Client, KafkaError, TopicView};
 
 /// Timeout for DescribeQuorum. Without a controller, servers answer it only after their own timeout.
@@ -44,6 +45,18 @@ async fn is_restored(client: &Client, cluster: &DescribeClusterResponse) -> bool
     entries.any(|entry| entry.key == RESTORE_FROM && entry.value.is_some_and(|value| !value.is_empty()))
 }
 
+/// Whether a topic could be created. Until it has the topics of its backup, a cluster refuses that. Creates nothing.
+async fn accepts_topics(client: &Client) -> bool {
+    let probe = NewTopic {
+        name: "strom-health-check",
+        partitions: Some(1),
+        replication_factor: Some(1),
+        configs: Vec::new(),
+        validate_only: true,
+    };
+    create_topic(client, &probe).await.is_ok()
+}
+
 impl Health {
     /// Checks once. An unreachable cluster is reported as a reason, not as an error.
     pub async fn check(client: &Client) -> Self {
@@ -71,7 +84,8 @@ impl Health {
             }
         };
         self.add_partitions(&topics, &min_isr);
-        if topics.is_empty() && is_restored(client, &cluster).await {
+        // A restore point may have no topics.
+        if topics.is_empty() && is_restored(client, &cluster).await && !accepts_topics(client).await {
             self.reasons.push(format!(
                 "the cluster is waiting for the topics of a backup ({RESTORE_FROM}); /status on the admin ports of the \
                  brokers names any problem"
