@@ -104,3 +104,36 @@ fn the_active_segment_is_completed_when_all_its_records_expire() {
     let second = ranges(&log, 0)[1].1;
     assert_eq!(log.retain(BY_AGE, second + 1, WallMs(9_000)), Some(second));
 }
+
+#[test]
+fn records_from_the_future_are_as_old_as_their_files() {
+    // The simulated disk has no times.
+    let tmp = tempfile::tempdir().unwrap();
+    let open = || LogDir::open(tmp.path(), manual(), Arc::new(TestListener::default())).unwrap();
+    let (past, future) = (WallMs(1_000), WallMs(i64::MAX / 4));
+    let dir = open();
+    let log = dir.log(id(0), "t", small()).unwrap();
+    let write = |timestamp| {
+        log.append_as_leader(batch(1, 700, timestamp, 1), lead(0))
+            .unwrap();
+        write_and_flush(&dir);
+    };
+    let expired = |log: &Log, now| log.tiered().expired_by_last_write(100, now).unwrap();
+    write(i64::MAX / 2);
+    assert!(!log.may_be_due(BY_AGE, future).unwrap());
+    assert_eq!(expired(&log, past), None);
+    assert_eq!(expired(&log, future), Some(1), "the active segment, too");
+    write(1_000);
+    write(1_000);
+    assert_eq!(
+        expired(&log, future),
+        Some(2),
+        "the active one expires by its timestamps"
+    );
+
+    dir.close(BrokerEpoch(1)).unwrap();
+    drop((log, dir));
+    let dir = open();
+    let log = dir.log(id(0), "t", small()).unwrap();
+    assert_eq!(expired(&log, future), Some(2));
+}

@@ -120,6 +120,39 @@ impl TieredLog<'_> {
         Ok(true)
     }
 
+    /// The end of the oldest segments whose files were last written more than `keep_ms` ago. Their records are at least
+    /// that old, whatever their timestamps are. The file of the active segment may lack the newest records, so it
+    /// counts only if it has a timestamp in the future. Reads from the disk.
+    pub fn expired_by_last_write(&self, keep_ms: i64, now: WallMs) -> Result<Option<Offset>, LogError> {
+        let is_future = |newest_ms: i64| newest_ms > now.0;
+        let begins_in_future = || {
+            self.log
+                .oldest_segment()
+                .is_some_and(|oldest| is_future(oldest.newest_ms))
+        };
+        // An idle log stays closed, unless such a timestamp keeps it on the disk.
+        let is_worth_opening = self.log.is_loaded() || begins_in_future();
+        if !is_worth_opening || !self.log.is_in_service() {
+            return Ok(None);
+        }
+        let segments: Vec<_> = self.log.opened()?.facts().collect();
+        let active = self.active_segment_base();
+        let mut end = None;
+        for segment in segments {
+            let counts = segment.base_offset < active || segment.newest_ms.is_some_and(is_future);
+            if !counts
+                || now
+                    .0
+                    .saturating_sub(self.log.files.last_write(segment.base_offset)?)
+                    <= keep_ms
+            {
+                break;
+            }
+            end = Some(segment.end);
+        }
+        Ok(end)
+    }
+
     /// Begins a new segment if `keep` demands the deletion of all records, including those of the active segment. The
     /// active segment of a tiered log can only be deleted once it is complete and uploaded (Kafka's
     /// `UnifiedLog.deletableSegments`). Writes files. Call [`Log::may_be_due`] first.

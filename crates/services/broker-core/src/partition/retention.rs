@@ -12,6 +12,11 @@ use crate::broker_context::BrokerContext;
 const BACKUP_DELAY_MS: i64 = 3_600_000;
 /// But at most for this fraction of `retention.ms`, and for this fraction of `retention.bytes`.
 const BACKUP_DELAY_FRACTION: u8 = 4;
+/// Deletes all segments up to a given offset.
+const KEEP_NOTHING: Retention = Retention {
+    ms: None,
+    bytes: Some(0),
+};
 
 /// What a replica may delete.
 #[derive(Clone, Copy, Default)]
@@ -24,6 +29,9 @@ struct RetentionLimits {
     keep_at_most: Option<Retention>,
     /// Only complete segments can be uploaded, so the active one is completed when all its records are due.
     needs_upload: bool,
+    /// `local.retention.ms` of a tiered log, which also applies to the time of a segment's last write. So a record with
+    /// a timestamp in the future does not keep uploaded segments on the disks (KAFKA-20609).
+    last_write_ms_max: Option<i64>,
     high_watermark: Offset,
 }
 
@@ -36,11 +44,12 @@ impl Partition {
             let limits = RetentionLimits::of(&inner, &self.log, &self.context);
             (limits, inner.config.cleanup_policy.compact)
         };
-        if limits.prepare(&self.log(), now)? {
+        let expired_end = limits.expired_by_last_write(&self.log(), now)?;
+        if limits.prepare(&self.log(), now)? || expired_end.is_some() {
             // Checked again under the lock, since the leadership may have ended.
             let inner = self.inner.lock();
             let limits = RetentionLimits::of(&inner, &self.log, &self.context);
-            if limits.retain(&self.log(), now).is_some() {
+            if limits.retain(&self.log(), expired_end, now).is_some() {
                 return Ok(true);
             }
         }
@@ -69,6 +78,7 @@ impl RetentionLimits {
             end: high_watermark.min(remote_end),
             keep_at_most: backed_up_end.map(|_| with_backup_delay(keep)),
             needs_upload: is_tiered || backed_up_end.is_some(),
+            last_write_ms_max: keep.ms.filter(|_| is_tiered),
             high_watermark,
         }
     }
@@ -83,11 +93,29 @@ impl RetentionLimits {
         Ok(may_be_due)
     }
 
-    /// Requests the new log start offset, and returns it.
-    fn retain(&self, log: &Log, now: WallMs) -> Option<Offset> {
+    /// The end of the segments that were last written too long ago. Completes the active one if it is among them.
+    fn expired_by_last_write(&self, log: &Log, now: WallMs) -> Result<Option<Offset>, LogError> {
+        let Some(keep_ms) = self.last_write_ms_max else {
+            return Ok(None);
+        };
+        let end = log.tiered().expired_by_last_write(keep_ms, now)?;
+        if let Some(end) = end {
+            log.tiered()
+                .roll_if_expired(KEEP_NOTHING, end.min(self.high_watermark), now)?;
+        }
+        Ok(end)
+    }
+
+    /// Requests the new log start offset, and returns it. `expired_end` is from
+    /// [`expired_by_last_write`](Self::expired_by_last_write).
+    fn retain(&self, log: &Log, expired_end: Option<Offset>, now: WallMs) -> Option<Offset> {
         let start = log.retain(self.keep, self.end, now);
         let overdue = |keep| log.retain(keep, self.high_watermark, now);
-        start.max(self.keep_at_most.and_then(overdue))
+        let expired = |end: Offset| log.retain(KEEP_NOTHING, end.min(self.end), now);
+        let expired_end = expired_end.filter(|_| self.last_write_ms_max.is_some());
+        start
+            .max(self.keep_at_most.and_then(overdue))
+            .max(expired_end.and_then(expired))
     }
 }
 
