@@ -39,6 +39,15 @@ pub enum RemoteMode {
     CopyDisabled,
     /// The topic is not tiered. Its records are uploaded only for backups, also those of the active segment.
     BackedUp,
+    /// The topic is not tiered, and backups were disabled. The objects stay, so that it can still be restored.
+    BackupStopped,
     /// `remote.storage.enable=false` with `remote.log.delete.on.disable=true`: everything remote is deleted.
     Disabled,
+}
+
+impl RemoteMode {
+    /// Whether the log includes records that are only in the object store.
+    pub fn is_tiered(self) -> bool {
+        matches!(self, RemoteMode::Enabled | RemoteMode::CopyDisabled)
+    }
 }

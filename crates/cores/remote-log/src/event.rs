@@ -26,6 +26,7 @@ pub struct LeaderTime {
 pub enum Event {
     /// A segment is complete, the last stable offset has passed the end of one, or the log's start has moved.
     LogChanged(LocalLog),
+    /// Report the local log first: if the topic becomes tiered, the records before it stay deleted.
     ConfigChanged(Config),
     /// DeleteRecords was called with this offset, which is at most the high watermark.
     RecordsDeleted(Offset),

@@ -29,6 +29,8 @@ pub struct Manifest {
     pub segments: Vec<RemoteSegment>,
     /// Segments that are no longer part of the log, in the order of their removal. Restore points still need them.
     pub retired: Vec<RetiredSegment>,
+    /// The topic was not tiered. So records that have left the leader's disk are deleted, also above `log_start`.
+    pub is_backup_only: bool,
 }
 
 impl Manifest {
@@ -43,6 +45,7 @@ impl Manifest {
             leader_epochs: epochs::to_proto(&self.leader_epochs),
             segments: self.segments.iter().map(|segment| segment.to_proto()).collect(),
             retired: self.retired.iter().map(RetiredSegment::to_proto).collect(),
+            is_backup_only: self.is_backup_only,
         })
     }
 
@@ -71,6 +74,7 @@ impl Manifest {
                 .ok_or(FormatError::Damaged("the leader epochs are out of order"))?,
             segments,
             retired,
+            is_backup_only: message.is_backup_only,
         })
     }
 
@@ -128,6 +132,7 @@ mod tests {
             leader_epochs: vec![(LeaderEpoch(0), 0), (LeaderEpoch(3), 7)],
             segments: segments.collect(),
             retired: Vec::new(),
+            is_backup_only: true,
         }
     }
 

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use strom_types::Offset;
 
-use crate::config::RemoteMode;
 use crate::effect::{Alarm, Effect};
 use crate::epochs::first_difference;
 use crate::event::LeaderTime;
@@ -69,9 +68,13 @@ impl RemoteLog {
         }
         self.manifests.take_over(manifest.id);
         let retire = self.config.retires_at(at.wall);
+        let was_backup_only = manifest.is_backup_only;
         self.part.take_over(manifest, end, retire);
+        if was_backup_only {
+            self.part.advance_log_start(self.local.start, retire);
+        }
         let (reached, start) = (self.part.manifest().end(), self.local.start);
-        let is_tiered = self.config.mode != RemoteMode::BackedUp;
+        let is_tiered = self.config.mode.is_tiered();
         if is_tiered && reached < start && !self.part.manifest().segments.is_empty() {
             effects.push(Effect::Raise(Alarm::Gap {
                 from: reached,

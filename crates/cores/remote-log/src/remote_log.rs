@@ -108,7 +108,7 @@ impl RemoteLog {
         let at = LeaderTime { led_at, ..at };
         match event {
             Event::LogChanged(log) => self.local = log,
-            Event::ConfigChanged(config) => self.config = config,
+            Event::ConfigChanged(config) => self.on_config_changed(at, config),
             Event::RecordsDeleted(offset) => {
                 self.part
                     .advance_log_start(offset, self.config.retires_at(at.wall));
@@ -161,6 +161,7 @@ impl RemoteLog {
             RemoteMode::Disabled => return self.part.remove_all(retire),
             // Local retention and DeleteRecords decide which records the log has.
             RemoteMode::BackedUp => return self.part.advance_log_start(self.local.start, retire),
+            RemoteMode::BackupStopped => return,
             RemoteMode::Enabled | RemoteMode::CopyDisabled => {}
         }
         let manifest = self.part.manifest();

@@ -32,6 +32,7 @@ impl RemotePart {
                 leader_epochs: Vec::new(),
                 segments: Vec::new(),
                 retired: Vec::new(),
+                is_backup_only: false,
             }),
             ranges: Vec::new(),
             records_bytes: 0,
@@ -185,10 +186,20 @@ impl RemotePart {
     }
 
     /// Returns the manifest to write, and the segments that it no longer names.
-    pub(crate) fn begin_write(&mut self, id: ManifestId) -> (Arc<Manifest>, Vec<RemoteSegment>) {
-        Arc::make_mut(&mut self.manifest).id = id;
+    pub(crate) fn begin_write(
+        &mut self,
+        id: ManifestId,
+        is_backup_only: bool,
+    ) -> (Arc<Manifest>, Vec<RemoteSegment>) {
+        let manifest = Arc::make_mut(&mut self.manifest);
+        (manifest.id, manifest.is_backup_only) = (id, is_backup_only);
         self.is_changed = false;
         (Arc::clone(&self.manifest), std::mem::take(&mut self.removed))
+    }
+
+    /// The manifest must be written again, because the topic is now tiered or no longer is.
+    pub(crate) fn mark_changed(&mut self) {
+        self.is_changed = true;
     }
 
     /// What the newest manifest contains is unknown, so it must be written again.

@@ -86,6 +86,7 @@ fn manifest(ranges: &[(Offset, Offset)]) -> Manifest {
         leader_epochs: vec![(LeaderEpoch(2), 0)],
         segments: ranges.map(|base| segment(base, base + 10)).collect(),
         retired: Vec::new(),
+        is_backup_only: false,
     }
 }
 

@@ -2,13 +2,31 @@
 
 use strom_types::Offset;
 
-use crate::config::RemoteMode;
+use crate::config::{Config, RemoteMode};
 use crate::effect::{Effect, StoredRange};
 use crate::event::LeaderTime;
 use crate::remote_log::RemoteLog;
 use crate::written_manifests::ManifestWrite;
 
 impl RemoteLog {
+    /// A log that is not tiered begins where the local log does. So when the topic becomes tiered, older records stay
+    /// deleted. No more may leave the disks until every later leader will find a manifest of the tiered log.
+    pub(crate) fn on_config_changed(&mut self, at: LeaderTime, config: Config) {
+        let (was_tiered, is_tiered) = (self.config.mode.is_tiered(), config.mode.is_tiered());
+        self.config = config;
+        if was_tiered == is_tiered {
+            return;
+        }
+        if self.manifests.exist() || self.manifests.request.in_flight().is_some() {
+            self.part.mark_changed();
+        }
+        if is_tiered {
+            self.part
+                .advance_log_start(self.local.start, self.config.retires_at(at.wall));
+            self.manifests.forget_stored();
+        }
+    }
+
     pub(crate) fn begin_manifest(&mut self, at: LeaderTime, effects: &mut Vec<Effect>) {
         if !self.rules.write_before_remote_deletion {
             for segment in self.part.take_removed() {
@@ -19,7 +37,7 @@ impl RemoteLog {
             return;
         }
         let id = self.manifests.next_id();
-        let (manifest, removed) = self.part.begin_write(id);
+        let (manifest, removed) = self.part.begin_write(id, !self.config.mode.is_tiered());
         let range = StoredRange {
             log_start: manifest.log_start,
             remote_end: manifest.end(),
@@ -82,7 +100,7 @@ impl RemoteLog {
             // The remote part expires first, so that no gap arises.
             (RemoteMode::CopyDisabled, Some(range)) => range.has_segments,
             (RemoteMode::CopyDisabled, None) => !self.is_ready || self.manifests.exist(),
-            (RemoteMode::Disabled, _) => false,
+            (RemoteMode::Disabled | RemoteMode::BackupStopped, _) => false,
         };
         match (has_limit, self.stored()) {
             (true, stored) => stored.map_or(0, |range| range.remote_end),

@@ -30,6 +30,8 @@ pub(crate) struct WrittenManifests {
     unconfirmed: VecDeque<(Mono, StoredRange)>,
     /// Of the newest confirmed manifest.
     stored: Option<StoredRange>,
+    /// Older manifests are never confirmed.
+    first_confirmable: ManifestId,
 }
 
 impl WrittenManifests {
@@ -41,6 +43,7 @@ impl WrittenManifests {
             previous: None,
             unconfirmed: VecDeque::new(),
             stored: None,
+            first_confirmable: first,
         }
     }
 
@@ -62,7 +65,9 @@ impl WrittenManifests {
     /// The manifest in flight is written. Returns it, and an older one that is no longer needed.
     pub(crate) fn succeed(&mut self, now: Mono) -> Option<(ManifestWrite, Option<ManifestId>)> {
         let write = self.request.succeed()?;
-        self.unconfirmed.push_back((now, write.range));
+        if write.id >= self.first_confirmable {
+            self.unconfirmed.push_back((now, write.range));
+        }
         let previous = self.newest.replace(write.id);
         let superseded = std::mem::replace(&mut self.previous, previous);
         Some((write, superseded))
@@ -77,6 +82,13 @@ impl WrittenManifests {
         let (_, range) = self.unconfirmed.drain(..confirmed).next_back()?;
         self.stored = Some(range);
         self.stored
+    }
+
+    /// Nothing follows any more from the manifests that are written or in flight.
+    pub(crate) fn forget_stored(&mut self) {
+        self.first_confirmable = self.next;
+        self.unconfirmed.clear();
+        self.stored = None;
     }
 
     pub(crate) fn are_unconfirmed(&self) -> bool {

@@ -106,6 +106,7 @@ impl TestBackup {
             leader_epochs: vec![(EPOCH, 0)],
             segments: Vec::new(),
             retired: Vec::new(),
+            is_backup_only: false,
         };
         let mut segments = Vec::new();
         for base_offset in [0, 10] {

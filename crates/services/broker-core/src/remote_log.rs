@@ -51,6 +51,13 @@ impl State {
     fn is_tiered(&self) -> bool {
         !matches!(self.mode, RemoteLogMode::Disabled | RemoteLogMode::Deleting)
     }
+
+    /// The remote log of the leadership, once it knows that the topic is tiered. Before that, it may still have records
+    /// that are deleted.
+    fn tiered_log(&self) -> Option<&RemoteLog> {
+        let led = self.led.as_ref().filter(|led| led.config.mode.is_tiered());
+        led.map(|led| &led.log)
+    }
 }
 
 impl RemotePartition {
@@ -89,9 +96,8 @@ impl RemotePartition {
         if !state.is_tiered() {
             return Ok(None);
         }
-        let ready = state.led.as_ref().filter(|led| led.log.is_ready());
-        let ready = ready.ok_or(ErrorCode::KafkaStorageError)?;
-        Ok(Some(query(&ready.log)))
+        let ready = state.tiered_log().filter(|log| log.is_ready());
+        Ok(Some(query(ready.ok_or(ErrorCode::KafkaStorageError)?)))
     }
 
     /// The log start that clients see.
@@ -118,7 +124,7 @@ impl RemotePartition {
         if !state.is_tiered() {
             return RemoteEnd::NotTiered;
         }
-        let end = state.led.as_ref().and_then(|led| led.log.confirmed_end());
+        let end = state.tiered_log().and_then(RemoteLog::confirmed_end);
         end.map_or(RemoteEnd::Unknown, RemoteEnd::Known)
     }
 
@@ -140,7 +146,7 @@ impl RemotePartition {
         if !state.is_tiered() {
             return Offset::MAX;
         }
-        let stored = state.led.as_ref().and_then(|led| led.log.stored());
+        let stored = state.tiered_log().and_then(RemoteLog::stored);
         stored.map_or(0, |range| range.log_start)
     }
 

@@ -81,3 +81,50 @@ fn nothing_is_written_for_a_topic_without_remote_records() {
     );
     assert_eq!(bench.log.local_deletion_end(), Offset::MAX);
 }
+
+#[test]
+fn records_that_were_deleted_before_tiering_began_stay_deleted() {
+    for mode in [RemoteMode::BackedUp, RemoteMode::BackupStopped] {
+        // The manifest is read only after the change.
+        let mut bench = Bench::new(mode, local(30, 40));
+        bench.step(Event::ConfigChanged(config(RemoteMode::Enabled)));
+        bench.step(Event::ManifestRead(Some(manifest(&[(0, 40)]))));
+        assert!(bench.log.is_ready());
+        assert_eq!(bench.log.log_start(30), 30, "{mode:?}");
+
+        // Another leader has written the last manifest before the deletion.
+        let mut former = Bench::new(mode, local(0, 40));
+        former.step(Event::Tick);
+        let last = written(&former.step(Event::ManifestRead(Some(manifest(&[(0, 40)]))))).unwrap();
+        let (bench, effects) = Bench::led(local(30, 40), Some(Manifest::clone(&last)));
+        assert_eq!(bench.log.log_start(30), 30, "{mode:?}");
+        assert!(!written(&effects).unwrap().is_backup_only);
+    }
+}
+
+#[test]
+fn no_record_leaves_the_disks_because_of_a_manifest_from_before_tiering() {
+    for is_in_flight in [false, true] {
+        let mut bench = Bench::new(RemoteMode::BackedUp, local(0, 40));
+        bench.step(Event::Tick);
+        bench.step(Event::ManifestRead(Some(manifest(&[(0, 40)]))));
+        if !is_in_flight {
+            bench.finish_write();
+            bench.pass_second();
+            assert_eq!(bench.stored_end(), Some(40));
+        }
+        let mut effects = bench.step(Event::ConfigChanged(config(RemoteMode::Enabled)));
+        if is_in_flight {
+            effects = bench.step(Event::ManifestWritten);
+        }
+        assert!(!written(&effects).unwrap().is_backup_only);
+        bench.pass_second();
+        assert_eq!(
+            (bench.log.local_deletion_end(), bench.log.confirmed_end()),
+            (0, None)
+        );
+        bench.step(Event::ManifestWritten);
+        bench.pass_second();
+        assert_eq!(bench.log.local_deletion_end(), 40);
+    }
+}

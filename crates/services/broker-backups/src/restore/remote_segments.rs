@@ -76,6 +76,7 @@ impl Restores {
             leader_epochs: last.leader_epochs,
             segments: segments.iter().map(|(_, segment)| *segment).collect(),
             retired: Vec::new(),
+            is_backup_only: false,
         };
         let name = folder.name(manifest.id.into());
         store.put(&name, manifest.encode().into()).await?;

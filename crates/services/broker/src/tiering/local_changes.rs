@@ -56,13 +56,15 @@ impl RemoteLogs {
         let compared = match known {
             None => self.begin(partition, leader_epoch, config, local),
             Some((has_new_config, new_log_after)) => {
-                if has_new_config {
-                    self.configure(partition, leader_epoch, config);
-                }
-                match new_log_after {
+                // The log comes first, since a topic that becomes tiered begins at the local log start.
+                let reported = match new_log_after {
                     Some(offset) => self.report_log(partition, leader_epoch, local, offset),
                     None => Ok(()),
+                };
+                if has_new_config && reported.is_ok() {
+                    self.configure(partition, leader_epoch, config);
                 }
+                reported
             }
         };
         match compared {
@@ -93,7 +95,7 @@ impl RemoteLogs {
             let config = Config {
                 retention_ms: None,
                 retention_bytes: None,
-                ..self.remote_config(topic, RemoteMode::CopyDisabled)
+                ..self.remote_config(topic, RemoteMode::BackupStopped)
             };
             self.configure(partition, leader_epoch, config);
         }

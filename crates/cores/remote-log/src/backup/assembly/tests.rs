@@ -45,6 +45,7 @@ fn manifest(segments: Vec<RemoteSegment>, history: &[(i32, Offset)]) -> Manifest
         leader_epochs: epochs(history),
         segments,
         retired: Vec::new(),
+        is_backup_only: false,
     }
 }
 

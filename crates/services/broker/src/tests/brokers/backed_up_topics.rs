@@ -1,10 +1,11 @@
 //! Backups: the segments of all topics are uploaded, whether the topics are tiered or not.
 
+use strom_config::RemoteLogMode;
 use strom_metadata::BACKUP_LEVEL;
 use strom_object_store::ObjectStore;
 
 use super::cluster::{Cluster, Settings, eventually};
-use super::tiered_storage::{check_local_retention, segments, write};
+use super::tiered_storage::{StoreOutage, check_local_retention, elect, segments, write};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn expired_records_stay_in_the_backup_but_clients_do_not_see_them() {
@@ -55,4 +56,35 @@ async fn expired_records_stay_in_the_backup_but_clients_do_not_see_them() {
     )
     .await;
     assert!(segments(&store).await >= copied, "restore points need them");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_records_stay_deleted_when_the_topic_becomes_tiered() {
+    for leader_id in [1, 2] {
+        let outage = StoreOutage::default();
+        let cluster = Cluster::start(Settings {
+            topic_configs: vec![("segment.bytes", "1048576"), ("retention.ms", "-1")],
+            object_store: Some(outage.store()),
+            ..Settings::with_stable_isr()
+        });
+        cluster.configure(None, "strom.backup.enable", "true");
+        cluster.finalize_features(BACKUP_LEVEL);
+        write(&cluster, 1, 25).await;
+        let first = cluster.partition(1, 0);
+        let is_uploaded = || first.remote().backed_up_end() >= Some(20);
+        eventually(|| "two segments are uploaded".into(), is_uploaded).await;
+
+        outage.set(true);
+        assert_eq!(first.delete_records(15).unwrap().await.unwrap(), Ok(15));
+        cluster.configure(Some("t"), "remote.storage.enable", "true");
+        if leader_id != 1 {
+            elect(&cluster, leader_id).await;
+        }
+        let leader = cluster.partition(leader_id, 0);
+        assert_eq!(leader.config().remote_log, RemoteLogMode::Enabled);
+        outage.set(false);
+        let start = || leader.unified_log().log_start_offset();
+        eventually(|| "the log start is known".into(), || start().is_ok()).await;
+        assert_eq!(start(), Ok(15), "leader {leader_id}");
+    }
 }

@@ -27,6 +27,27 @@ const TIERED: [(&str, &str); 5] = [
     ("file.delete.delay.ms", "0"),
 ];
 
+/// Switches an object store off and on.
+#[derive(Default)]
+pub(super) struct StoreOutage(Arc<AtomicBool>);
+
+impl StoreOutage {
+    /// An empty store that refuses all requests during the outage.
+    pub(super) fn store(&self) -> ObjectStore {
+        let is_away = self.0.clone();
+        ObjectStore::in_memory().with_faults(move |_| match is_away.load(Ordering::Relaxed) {
+            true => Fault::Refused(Error::Denied {
+                cause: "no credentials".to_owned(),
+            }),
+            false => Fault::None,
+        })
+    }
+
+    pub(super) fn set(&self, is_away: bool) {
+        self.0.store(is_away, Ordering::Relaxed);
+    }
+}
+
 pub(super) fn start(store: &ObjectStore, configs: &[(&'static str, &'static str)]) -> Cluster {
     let cluster = Cluster::start(Settings {
         topic_configs: [&TIERED, configs].concat(),
