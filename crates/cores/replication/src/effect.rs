@@ -104,7 +104,7 @@ pub enum Effect {
         position: FetchPosition,
         restart: bool,
     },
-    /// Follower of a tiered topic with an empty log: look for the last segment in the object store whose producers are
+    /// New or replaced follower of a tiered topic: look for the last segment in the object store whose producers are
     /// known, then report [`crate::Event::RemoteEndFound`]. Nothing is fetched before that. When the log restarts there,
     /// it must take over these producers.
     FindRemoteEnd { epoch: LeaderEpoch },

@@ -29,12 +29,14 @@ impl Follower {
         leader: BrokerId,
         effects: &mut Vec<Effect>,
     ) -> Self {
+        // Other replicas are empty because their partition is, and producers may be waiting for them.
+        let is_new = core.partition.started_empty.contains(&core.config.broker);
         let mut follower = Follower {
             leader,
             epoch: core.partition.leader_epoch,
             damaged_replies: 0,
             last_sent: None,
-            seeks_start: core.log.is_empty() && cx.log.remote_end() != RemoteEnd::NotTiered,
+            seeks_start: is_new && core.log.is_empty() && cx.log.remote_end() != RemoteEnd::NotTiered,
         };
         if follower.seeks_start {
             effects.push(Effect::FindRemoteEnd {

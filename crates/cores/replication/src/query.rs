@@ -187,6 +187,11 @@ impl Replica {
             .map_err(|LogUnreadable| ErrorCode::KafkaStorageError)
     }
 
+    /// Whether an unclean election may have discarded committed records of this epoch.
+    pub fn has_unclean_election_after(&self, epoch: LeaderEpoch) -> bool {
+        self.core.partition.unclean_epoch > Some(epoch)
+    }
+
     /// Where the log ends in a restore point, if this replica leads. Every record that any leader has shown to clients is
     /// below it: what former leaders have shown is below the start of this leader's epoch. The high watermark may have
     /// yet to reach it.

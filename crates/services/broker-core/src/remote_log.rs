@@ -102,8 +102,12 @@ impl RemotePartition {
 
     /// The log start that clients see.
     pub fn log_start(&self, local_start: Offset) -> Result<Offset, ErrorCode> {
-        let remote = self.query(|log| log.log_start(local_start))?;
-        Ok(remote.unwrap_or(local_start))
+        match self.query(|log| log.log_start(local_start)) {
+            Ok(remote) => Ok(remote.unwrap_or(local_start)),
+            // The object store cannot have older records, so consumers need not wait for it.
+            Err(_) if local_start == 0 => Ok(0),
+            Err(code) => Err(code),
+        }
     }
 
     /// Local records may be deleted below this offset. `Offset::MAX` = no limit.

@@ -146,7 +146,7 @@ impl Leader {
         }
         // 7. The follower copies the whole log again, unless it may be elected.
         let is_candidate = self.maximal_isr(core).contains(&fetch.follower);
-        match begins_early_enough(core, cx, position.log_start) {
+        match begins_early_enough(core, cx, fetch.follower, position.log_start) {
             Some(false) if !is_candidate => Err(refuse(ErrorCode::OffsetMovedToTieredStorage)),
             _ => Ok(()),
         }

@@ -40,6 +40,7 @@ enum ProposalState {
 pub(super) fn begins_early_enough(
     core: &ReplicaCore,
     cx: &StepContext<'_>,
+    follower: BrokerId,
     follower_start: Offset,
 ) -> Option<bool> {
     if follower_start <= core.log.start || !core.rules.join_needs_old_records {
@@ -48,7 +49,8 @@ pub(super) fn begins_early_enough(
     match cx.log.remote_end() {
         // Former leaders have deleted them.
         RemoteEnd::NotTiered => Some(true),
-        RemoteEnd::Unknown => None,
+        // Only a replica that started empty may have chosen its start itself. No other waits for the object store.
+        RemoteEnd::Unknown => (!core.partition.started_empty.contains(&follower)).then_some(true),
         RemoteEnd::Known(end) => Some(follower_start <= end),
     }
 }
@@ -112,7 +114,7 @@ impl Leader {
             reached >= core.high_watermark
                 && (reached >= self.start_offset() || !core.rules.join_needs_epoch_start)
         });
-        let is_whole = begins_early_enough(core, cx, follower.log_start) == Some(true);
+        let is_whole = begins_early_enough(core, cx, follower.id, follower.log_start) == Some(true);
         enough && is_whole && (eligible || !core.rules.propose_only_eligible)
     }
 

@@ -31,12 +31,32 @@ fn f7_a_follower_needs_the_records_that_only_the_leader_has() {
 }
 
 #[test]
-fn f7_a_follower_waits_until_the_leader_knows_the_object_store() {
+fn f7_a_new_follower_waits_until_the_leader_knows_the_object_store() {
     let mut bench = leading(RemoteEnd::Unknown);
+    bench.apply(|p| p.started_empty = vec![B2]);
     let effects = bench.step(fetch_from(3, 2));
     assert_eq!((refusal(&effects), proposed_ids(&effects)), (None, None));
     bench.log.remote_end = Some(RemoteEnd::Known(3));
     assert_eq!(proposed_ids(&bench.step(Event::Tick)), Some(vec![ME, B2]));
+}
+
+#[test]
+fn f7_a_former_member_of_the_isr_does_not_wait_for_the_object_store() {
+    let mut bench = leading(RemoteEnd::Unknown);
+    assert_eq!(proposed_ids(&bench.step(fetch_from(3, 2))), Some(vec![ME, B2]));
+}
+
+#[test]
+fn a_follower_of_an_empty_partition_does_not_wait_for_the_object_store() {
+    for isr in [vec![ME, B2], vec![B2]] {
+        let mut bench = Bench::new(ToyLog {
+            remote_end: Some(RemoteEnd::Unknown),
+            ..ToyLog::default()
+        });
+        bench.partition.isr = isr;
+        let effects = bench.follow(B2, 5);
+        assert!(matches!(effects.as_slice(), [Effect::SendPosition { .. }]));
+    }
 }
 
 #[test]
@@ -66,6 +86,7 @@ fn an_empty_follower_begins_at_the_end_of_the_log_in_the_object_store() {
     let epoch = LeaderEpoch(5);
     for end in [None, Some(0), Some(7)] {
         let mut bench = Bench::new(log.clone());
+        (bench.partition.isr, bench.partition.started_empty) = (vec![B2], vec![ME]);
         assert!(bench.follow(B2, 5).contains(&Effect::FindRemoteEnd { epoch }));
         assert_eq!(bench.replica.fetch_position(), None);
         let old = Event::RemoteEndFound {

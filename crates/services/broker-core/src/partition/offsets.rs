@@ -152,8 +152,18 @@ impl Partition {
             current,
             epoch,
         )?;
+        let may_diverge = inner.replica.has_unclean_election_after(epoch);
         drop(inner);
-        Ok(self.log.remote_epoch_end(epoch)?.or(local))
+        let is_store_away = || {
+            self.context
+                .remote_storage()
+                .is_some_and(|storage| !storage.works())
+        };
+        match self.log.remote_epoch_end(epoch) {
+            // The epoch ends at the local log start or earlier. So a consumer can continue with the local records.
+            Err(_) if !may_diverge && is_store_away() => Ok(local),
+            remote => Ok(remote?.or(local)),
+        }
     }
 
     /// The offset up to which the log may be compacted: everything before it is committed, and its transactions have

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use strom_backup_reader::read_footer;
+use strom_metadata::PartitionState;
 use strom_remote_log::PartitionFolder;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::{debug, info};
 
 use super::RemoteLogs;
@@ -16,6 +17,8 @@ use super::requests::{RequestError, newest_manifest};
 
 /// Without an answer in this time, the replica copies the leader's whole log.
 const SEARCH_MAX: Duration = Duration::from_secs(20);
+/// The same if the partition has too few in-sync replicas, so that producers wait for this one.
+const URGENT_SEARCH_MAX: Duration = Duration::from_secs(1);
 /// Only uploads of incomplete segments have no producers.
 const SEGMENTS_MAX: usize = 50;
 
@@ -33,7 +36,11 @@ impl RemoteLogs {
     }
 
     async fn start_empty_follower(&self, key: TopicIdPartition, epoch: LeaderEpoch) {
-        let found = match timeout(SEARCH_MAX, self.last_end_with_producers(key)).await {
+        let searched = tokio::select! {
+            searched = timeout(SEARCH_MAX, self.last_end_with_producers(key)) => searched,
+            () = self.until_under_min_isr(key) => Ok(Ok(None)),
+        };
+        let found = match searched {
             Ok(Ok(found)) => found,
             Ok(Err(error)) => {
                 debug!(partition = %key, %error, "cannot read the end of a log in the object store");
@@ -48,6 +55,21 @@ impl RemoteLogs {
             info!(topic = %partition.topic(), partition = key.partition, start, "a new replica begins after the records in the object store");
         }
         partition.begin_at_remote_end(epoch, found);
+    }
+
+    async fn until_under_min_isr(&self, key: TopicIdPartition) {
+        let is_under = |state: &PartitionState| {
+            usize::try_from(state.min_isr_in_force()).is_ok_and(|min_isr| state.isr.len() < min_isr)
+        };
+        loop {
+            sleep(URGENT_SEARCH_MAX).await;
+            if (self.inner.images)()
+                .partition(key)
+                .is_some_and(|state| is_under(state))
+            {
+                return;
+            }
+        }
     }
 
     /// The end of the last segment with a producer snapshot, and that snapshot.

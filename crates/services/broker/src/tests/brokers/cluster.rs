@@ -318,11 +318,21 @@ impl Cluster {
 
     /// Registers a broker again, which removes it from the ISRs, and starts it.
     pub(super) fn restart(&self, id: i32, disk: FaultStorage) {
+        self.register_and_boot(id, disk, &[]);
+    }
+
+    /// The same for a broker that has lost its disk.
+    pub(super) fn restart_empty(&self, id: i32) {
+        self.register_and_boot(id, FaultStorage::default(), &[id]);
+    }
+
+    fn register_and_boot(&self, id: i32, disk: FaultStorage, started_empty: &[i32]) {
         let epoch = self.commit(|image| {
             let epoch = i64::try_from(image.index.get()).unwrap() + 1;
             let mut records = self.changed(image, |record| {
                 assert_ne!(record.leader, id, "the broker must not lead");
                 record.isr.retain(|member| *member != id);
+                record.started_empty = started_empty.to_vec();
             });
             records.push(broker_record(id, epoch, endpoint(id)));
             (records, epoch)

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use strom_broker_core::partition::Partition;
-use strom_log::FaultStorage;
 use strom_object_store::ObjectStore;
 use strom_records::{BatchBuilder, NewRecord};
 use strom_replication::Acks;
@@ -39,7 +38,7 @@ async fn a_new_replica_copies_only_records_that_are_not_in_the_object_store() {
     assert_eq!(leader.log().log_start_offset(), 0);
 
     cluster.kill(3, None);
-    cluster.restart(3, FaultStorage::default());
+    cluster.restart_empty(3);
     let in_sync = || leader.with_replica(|replica| replica.isr().len());
     eventually(
         || format!("{} replicas are in sync", in_sync()),

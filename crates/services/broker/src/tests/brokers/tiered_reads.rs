@@ -243,6 +243,21 @@ async fn a_new_leader_does_not_guess_where_the_log_begins() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_consumer_at_the_local_log_start_validates_its_position_without_the_object_store() {
+    let faults = SegmentFaults::default();
+    let cluster = start(&faults.of(&ObjectStore::in_memory(), "/manifests"), &[]);
+    write(&cluster, 1, 11).await;
+    let (_, epoch) = cluster.partition(1, 0).leader();
+    let end_offset = tier(&cluster, 1).await;
+    faults.set(2);
+    elect(&cluster, 2).await;
+    let leader = cluster.partition(2, 0);
+    let end = || leader.end_offset_for_epoch(None, epoch);
+    let expected = Ok(Some(EpochEnd { epoch, end_offset }));
+    eventually(|| format!("{:?}", end()), || end() == expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_was_replaced_during_the_read_returns_nothing() {
     let faults = SegmentFaults::default();
     let cluster = start(&faults.of(&ObjectStore::in_memory(), "/segments/"), &[]);

@@ -185,9 +185,10 @@ async fn nothing_is_deleted_while_the_object_store_does_not_work() {
     check_local_retention(&cluster, 1);
     assert_eq!(leader.log().log_start_offset(), 0);
     assert!(
-        leader.remote().log_start(0).is_err(),
+        leader.remote().query(|_| ()).is_err(),
         "it is unknown what the store has"
     );
+    assert_eq!(leader.remote().log_start(0), Ok(0), "it has no older records");
 
     works.store(true, Ordering::Relaxed);
     uploaded(&leader, 20).await;
