@@ -137,3 +137,16 @@ fn records_from_the_future_are_as_old_as_their_files() {
     let log = dir.log(id(0), "t", small()).unwrap();
     assert_eq!(expired(&log, future), Some(2));
 }
+
+#[test]
+fn a_log_without_records_remembers_where_it_has_restarted() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = dir.log(id(0), "t", small()).unwrap();
+    log.truncate_fully_and_start_at(50).unwrap();
+    for disk in [disk.after_kill(), disk.after_power_loss(1)] {
+        let (dir, _) = on(&disk, manual());
+        let log = dir.log(id(0), "t", small()).unwrap();
+        assert_eq!((log.log_start_offset(), log.log_end_offset()), (50, 50));
+    }
+}

@@ -129,6 +129,10 @@ impl Truncation<'_> {
 
     /// Empties the log, which then begins and ends at `offset`.
     fn restart(&self, state: &mut LogState, offset: Offset) -> Result<MutationStep, LogError> {
+        // A log without files would begin at 0 again after the next start.
+        if offset > 0 {
+            self.files.ensure_dir(state)?;
+        }
         let staged = if state.partition_dir.exists {
             self.files
                 .stage_for_mutation(state, &EpochCache::default(), |update| {
