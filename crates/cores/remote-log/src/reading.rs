@@ -2,13 +2,26 @@
 
 use std::time::Duration;
 
-use strom_types::Offset;
+use strom_types::{LeaderEpoch, Offset};
 
 use crate::effect::{Alarm, Effect};
 use crate::epochs::first_difference;
 use crate::event::LeaderTime;
+use crate::local_log::LocalLog;
 use crate::manifest::Manifest;
 use crate::remote_log::RemoteLog;
+
+impl Manifest {
+    /// Where the log of an uncleanly elected leader must restart, so that the remote records keep their offsets. They
+    /// were committed, and clients may have read them. `local` is the log before `leader_epoch` begins. `None` if it
+    /// continues the remote part, or has a newer history.
+    pub fn restart_offset(&self, leader_epoch: LeaderEpoch, local: &LocalLog) -> Option<Offset> {
+        let latest = local.epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
+        let is_newest = (latest..=leader_epoch).contains(&self.id.leader_epoch);
+        let differs = first_difference(&self.leader_epochs, &self.ranges(), local).is_some();
+        (!self.is_backup_only && is_newest && (local.end < self.end() || differs)).then(|| self.end())
+    }
+}
 
 impl RemoteLog {
     pub(crate) fn on_manifest_read(

@@ -107,6 +107,9 @@ pub enum Effect {
     /// New or replaced follower of a tiered topic: look for the last segment in the object store whose producers are
     /// known, then report [`crate::Event::RemoteEndFound`]. Nothing is fetched before that. When the log restarts there,
     /// it must take over these producers.
+    ///
+    /// Uncleanly elected leader of a tiered topic: find out whether the log must restart at the end of the remote
+    /// records, and report the same event. Nothing is served before that, however long the store is away.
     FindRemoteEnd { epoch: LeaderEpoch },
     /// Follower: append the records of the current reply, then report [`crate::Event::LogMutated`], also if the append
     /// failed, for example because the disk is full. The core then looks at the log, and the caller fetches again
@@ -116,7 +119,7 @@ pub enum Effect {
     /// than `to`), fsync both, and reset the producer state to `to`. Then report [`crate::Event::LogMutated`]. If `to`
     /// is below the log start, do the same as for `RestartAt`.
     TruncateTo { to: Offset },
-    /// Follower: delete the whole log and epoch cache, start an empty log at `start`, and fsync. Then report
+    /// Delete the whole log and epoch cache, start an empty log at `start`, and fsync. Then report
     /// [`crate::Event::LogMutated`].
     RestartAt { start: Offset },
     /// Follower: the leader's log start moved, so delete the records below it.

@@ -114,7 +114,7 @@ pub enum Event {
     AlterPartitionResult(AlterPartitionResult),
     /// Follower: the leader answered or pushed records.
     FetchReply(FetchReply),
-    /// Follower: [`crate::Effect::FindRemoteEnd`] is done. `None` = there is no such segment, or it was not found in time.
+    /// [`crate::Effect::FindRemoteEnd`] is done. `None` = the log stays as it is.
     RemoteEndFound { epoch: LeaderEpoch, end: Option<Offset> },
 
     /// Time has passed. Due at [`crate::Replica::next_tick`]. Also due when the lease becomes valid again and high

@@ -43,7 +43,7 @@ impl Follower {
                 epoch: follower.epoch,
             });
         } else if mixes_leaders(core, leader) {
-            restart(core, 0, effects);
+            core.restart_log(0, effects);
         } else if core.rules.truncate_by_epoch {
             follower.send_position(core, true, effects);
         } else {
@@ -100,7 +100,7 @@ impl Follower {
             return;
         }
         match start.filter(|start| *start > core.log.end) {
-            Some(start) => restart(core, start, effects),
+            Some(start) => core.restart_log(start, effects),
             None => self.send_position(core, true, effects),
         }
     }
@@ -153,7 +153,7 @@ impl Follower {
             ReplyBody::Error(ErrorCode::OffsetOutOfRange) => on_out_of_range(core, reply.log_start, effects),
             // Rule F7. The records of an ISR member may be needed for an election.
             ReplyBody::Error(ErrorCode::OffsetMovedToTieredStorage) if !core.may_lead() => {
-                restart(core, reply.log_start, effects);
+                core.restart_log(reply.log_start, effects);
                 None
             }
             ReplyBody::Error(error) => {
@@ -318,14 +318,8 @@ fn on_out_of_range(
     if let Some(alarm) = cuts_committed(core, leader_log_start) {
         return Some(alarm);
     }
-    restart(core, leader_log_start, effects);
+    core.restart_log(leader_log_start, effects);
     None
-}
-
-fn restart(core: &mut ReplicaCore, start: Offset, effects: &mut Vec<Effect>) {
-    core.high_watermark = core.high_watermark.min(start);
-    core.mutation = Some(LogMutation::Restart);
-    effects.push(Effect::RestartAt { start });
 }
 
 /// Applies the leader's retention and DeleteRecords, at most up to this replica's high watermark.

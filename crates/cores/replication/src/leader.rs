@@ -8,6 +8,7 @@ mod progress;
 use strom_types::{LeaderEpoch, Mono, Offset};
 
 use crate::effect::Effect;
+use crate::log_view::RemoteEnd;
 use crate::metadata::RecoveryState;
 use crate::replica_core::{LogMutation, ReplicaCore, StepContext};
 
@@ -17,6 +18,10 @@ pub(crate) use progress::FollowerProgress;
 /// The phase of a leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Phase {
+    /// After an unclean election, the caller compares the log with the records in the object store.
+    SeekingStart,
+    /// The log restarts after these records.
+    Restarting,
     /// The start of the epoch is being persisted.
     PersistingEpoch,
     /// After an unclean election, open transactions are being aborted.
@@ -39,7 +44,8 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    /// Starts the leader role. Nothing else is being written (rule E3), so the epoch starts at the log end.
+    /// Starts the leader role. Only an uncleanly elected leader can lack records that the object store has. The state
+    /// `Recovering` lasts until a leader has served, so the comparison is repeated after a crash.
     pub(crate) fn begin(
         core: &mut ReplicaCore,
         cx: &StepContext<'_>,
@@ -49,7 +55,7 @@ impl Leader {
         let mut leader = Leader {
             epoch: core.partition.leader_epoch,
             start_offset: core.log.end,
-            phase: Phase::PersistingEpoch,
+            phase: Phase::SeekingStart,
             followers: known_followers,
             pending: None,
             attempts: 0,
@@ -57,16 +63,58 @@ impl Leader {
             waits_for_lease: false,
         };
         leader.adopt_replicas(core, cx.at.now);
-        if core.rules.persist_epoch_start {
-            core.mutation = Some(LogMutation::EpochStart { epoch: leader.epoch });
-            effects.push(Effect::AssignEpochStart {
-                epoch: leader.epoch,
-                offset: leader.start_offset,
-            });
+        let is_unclean = core.partition.recovery_state == RecoveryState::Recovering;
+        if is_unclean && cx.log.remote_end() != RemoteEnd::NotTiered {
+            effects.push(Effect::FindRemoteEnd { epoch: leader.epoch });
         } else {
-            leader.on_epoch_start_persisted(core, cx, leader.epoch, effects);
+            leader.start_epoch(core, cx, effects);
         }
         leader
+    }
+
+    /// The log restarts at `start`, since older records are in the object store. Without it, the log stays as it is.
+    pub(crate) fn on_remote_end(
+        &mut self,
+        core: &mut ReplicaCore,
+        cx: &StepContext<'_>,
+        epoch: LeaderEpoch,
+        start: Option<Offset>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if epoch != self.epoch || self.phase != Phase::SeekingStart {
+            return;
+        }
+        match start {
+            Some(start) => {
+                self.phase = Phase::Restarting;
+                core.restart_log(start, effects);
+            }
+            None => self.start_epoch(core, cx, effects),
+        }
+    }
+
+    /// A change of the log is done.
+    pub(crate) fn on_mutated(
+        &mut self,
+        core: &mut ReplicaCore,
+        cx: &StepContext<'_>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.phase == Phase::Restarting {
+            self.start_epoch(core, cx, effects);
+        }
+    }
+
+    /// Nothing else is being written (rule E3), so the epoch starts at the log end.
+    fn start_epoch(&mut self, core: &mut ReplicaCore, cx: &StepContext<'_>, effects: &mut Vec<Effect>) {
+        let (epoch, offset) = (self.epoch, core.log.end);
+        (self.phase, self.start_offset) = (Phase::PersistingEpoch, offset);
+        if core.rules.persist_epoch_start {
+            core.mutation = Some(LogMutation::EpochStart { epoch });
+            effects.push(Effect::AssignEpochStart { epoch, offset });
+        } else {
+            self.on_epoch_start_persisted(core, cx, epoch, effects);
+        }
     }
 
     pub(crate) fn on_epoch_start_persisted(
@@ -152,6 +200,11 @@ impl Leader {
 
     pub(crate) fn start_offset(&self) -> Offset {
         self.start_offset
+    }
+
+    /// Whether it is still open where the epoch starts.
+    pub(crate) fn seeks_start(&self) -> bool {
+        matches!(self.phase, Phase::SeekingStart | Phase::Restarting)
     }
 
     pub(crate) fn is_serving(&self) -> bool {

@@ -196,8 +196,9 @@ impl Replica {
     /// below it: what former leaders have shown is below the start of this leader's epoch. The high watermark may have
     /// yet to reach it.
     pub fn restore_point_end(&self) -> Option<(LeaderEpoch, Offset)> {
-        let Role::Leader(leader) = &self.role else {
-            return None;
+        let leader = match &self.role {
+            Role::Leader(leader) if !leader.seeks_start() => leader,
+            _ => return None,
         };
         let shown_before = match self.core.rules.restore_points_have_epoch_start {
             true => leader.start_offset(),

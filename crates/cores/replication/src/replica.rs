@@ -85,6 +85,7 @@ impl Replica {
         match &mut self.role {
             Role::Leader(leader) => match event {
                 Event::LogAdvanced => leader.maybe_advance_high_watermark(core, cx, effects),
+                Event::RemoteEndFound { epoch, end } => leader.on_remote_end(core, cx, *epoch, *end, effects),
                 Event::RecoveryDone { epoch } => leader.on_recovery_done(core, cx, *epoch, effects),
                 Event::FollowerFetch(fetch) => {
                     if let Some(alarm) = leader.on_follower_fetch(core, cx, fetch, effects) {
@@ -137,10 +138,13 @@ impl Replica {
         // A role change may have waited for this.
         self.assume_role(cx, effects);
         // If the new role has started another change of the log, the position is sent when that change is done.
-        if self.core.mutation.is_none()
-            && let Role::Follower(follower) = &mut self.role
-        {
-            follower.on_mutated(&mut self.core, mutation, effects);
+        if self.core.mutation.is_some() {
+            return;
+        }
+        match &mut self.role {
+            Role::Follower(follower) => follower.on_mutated(&mut self.core, mutation, effects),
+            Role::Leader(leader) => leader.on_mutated(&mut self.core, cx, effects),
+            Role::Idle | Role::Stopped(_) => {}
         }
     }
 

@@ -87,6 +87,13 @@ impl ReplicaCore {
         }
     }
 
+    /// Drops all records. The empty log begins at `start`.
+    pub(crate) fn restart_log(&mut self, start: Offset, effects: &mut Vec<Effect>) {
+        self.high_watermark = self.high_watermark.min(start);
+        self.mutation = Some(LogMutation::Restart);
+        effects.push(Effect::RestartAt { start });
+    }
+
     pub(crate) fn all_rules_are_on(&self) -> bool {
         self.rules == Rules::default()
     }

@@ -245,6 +245,21 @@ impl Producers {
         Some((producer.epoch, producer.batches.last()?.last_offset))
     }
 
+    /// The same producers after all their transactions have ended.
+    pub(crate) fn without_transactions(&self) -> Self {
+        let entries = self.entries.iter().map(|(id, producer)| {
+            let ended = Producer {
+                txn_first_offset: None,
+                ..Producer::clone(producer)
+            };
+            (*id, Arc::new(ended))
+        });
+        Producers {
+            entries: entries.collect(),
+            transactions: Transactions::default(),
+        }
+    }
+
     /// Rebuilds the state from the parts of a snapshot.
     fn restored(
         entries: OrdMap<ProducerId, Arc<Producer>>,

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use strom_log::*;
-use strom_types::{BrokerEpoch, Offset, WallMs};
+use strom_records::BatchBuilder;
+use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
 
 use crate::support::*;
 
@@ -149,4 +150,26 @@ fn a_log_without_records_remembers_where_it_has_restarted() {
         let log = dir.log(id(0), "t", small()).unwrap();
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (50, 50));
     }
+}
+
+#[test]
+fn transactions_of_uploaded_segments_do_not_stay_open() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = dir.log(id(0), "t", small()).unwrap();
+    let open = BatchBuilder::new()
+        .producer(ProducerId(7), ProducerEpoch(0), 0)
+        .transactional(true);
+    log.append_as_leader(fill_batch(open, 1, 700, 1_000, 1), lead(0))
+        .unwrap();
+    log.append_as_leader(batch(1, 700, 1_000, 1), lead(0)).unwrap();
+    write_and_flush(&dir);
+    assert_eq!(log.last_stable_offset(2).unwrap(), 0);
+    let snapshot = log.tiered().producer_snapshot(1).unwrap().unwrap();
+
+    let new = dir.log(id(1), "t", small()).unwrap();
+    new.truncate_fully_and_start_at(1).unwrap();
+    assert!(new.tiered().adopt_uploaded_producers(&snapshot).unwrap());
+    new.append_as_leader(batch(1, 10, 1_000, 1), lead(1)).unwrap();
+    assert_eq!(new.last_stable_offset(2).unwrap(), 2);
 }

@@ -48,6 +48,11 @@ pub enum PartitionEvent {
         key: TopicIdPartition,
         epoch: LeaderEpoch,
     },
+    /// An uncleanly elected leader waits until its log is compared with the records in the object store.
+    UncleanLeader {
+        key: TopicIdPartition,
+        epoch: LeaderEpoch,
+    },
     /// The configuration of a tiered partition was set.
     TieringChanged {
         key: TopicIdPartition,

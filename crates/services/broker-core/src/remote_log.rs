@@ -76,6 +76,11 @@ impl RemotePartition {
         (state.mode, state.wanted) = (topic.remote_log, remote_mode(topic));
     }
 
+    /// Whether the log includes the records in the object store.
+    pub fn is_tiered(&self) -> bool {
+        self.state.lock().is_tiered()
+    }
+
     /// Whether leaders upload this log, for tiered storage or for backups.
     pub fn is_uploaded(&self) -> bool {
         let state = self.state.lock();

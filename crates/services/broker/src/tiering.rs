@@ -2,9 +2,9 @@
 //! `strom-remote-log` decides, and this module carries it out. An idle partition has no task and no timer.
 
 mod confirmed_metadata;
-mod empty_followers;
 mod local_changes;
 mod local_log;
+mod remote_ends;
 mod removed_topics;
 mod requests;
 mod upload;
@@ -28,6 +28,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::error;
 
 use confirmed_metadata::ConfirmedMetadata;
+use remote_ends::RemoteEndSearch;
 use requests::RequestSender;
 use upload::UploadLimits;
 
@@ -47,8 +48,8 @@ struct Inner {
     images: Images,
     /// Partitions to compare with their remote logs.
     changed: Mutex<Vec<PartitionChange>>,
-    /// Replicas that wait for the end of their log in the object store, and the leader epochs that they follow.
-    empty_followers: Mutex<Vec<(TopicIdPartition, LeaderEpoch)>>,
+    /// Searches that have not begun yet.
+    searches: Mutex<Vec<RemoteEndSearch>>,
     metadata: Mutex<ConfirmedMetadata>,
     ticks: TickQueue,
     requests: Semaphore,
@@ -77,7 +78,7 @@ impl RemoteLogs {
             storage,
             images,
             changed: Mutex::default(),
-            empty_followers: Mutex::default(),
+            searches: Mutex::default(),
             metadata: Mutex::default(),
             ticks: TickQueue::default(),
             requests: Semaphore::new(REQUESTS_MAX),
@@ -93,7 +94,12 @@ impl RemoteLogs {
     pub(crate) fn on_partition_event(&self, event: &PartitionEvent) {
         let (key, deleted) = match event {
             PartitionEvent::EmptyFollower { key, epoch } => {
-                return self.inner.empty_followers.lock().push((*key, *epoch));
+                let search = RemoteEndSearch::EmptyFollower(*key, *epoch);
+                return self.inner.searches.lock().push(search);
+            }
+            PartitionEvent::UncleanLeader { key, epoch } => {
+                let search = RemoteEndSearch::UncleanLeader(*key, *epoch);
+                return self.inner.searches.lock().push(search);
             }
             PartitionEvent::LeaderReady { key, .. } | PartitionEvent::TieringChanged { key } => (*key, None),
             PartitionEvent::RecordsDeleted { key, before } => (*key, Some(*before)),
@@ -122,7 +128,7 @@ impl RemoteLogs {
             }
             self.confirm_metadata();
             self.tick();
-            self.start_empty_followers();
+            self.start_searches();
             let changed = take(&mut *self.inner.changed.lock());
             let all = compared.is_none_or(|at| at.elapsed() >= compare_every);
             if all {

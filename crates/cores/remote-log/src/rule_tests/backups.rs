@@ -125,3 +125,17 @@ fn a_new_leader_needs_no_increments_for_records_that_have_left_its_disk() {
         "local retention does not wait for uploads"
     );
 }
+
+#[test]
+fn an_empty_leader_keeps_all_segments_for_restore_points() {
+    let empty = LocalLog {
+        epochs: vec![(EPOCH, 0)],
+        ..LocalLog::default()
+    };
+    let (_, effects) = led(RemoteMode::BackedUp, empty, Some(manifest(&[(0, 20)])));
+    let manifest = written(&effects).unwrap();
+    assert_eq!(manifest.segments, []);
+    let retired: Vec<_> = manifest.retired.iter().map(|one| one.segment).collect();
+    assert_eq!(retired, [segment(0, 10), segment(10, 20)]);
+    assert_eq!(manifest.retired[1].leader_epochs, [(LeaderEpoch(2), 0)]);
+}

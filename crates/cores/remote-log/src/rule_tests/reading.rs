@@ -141,3 +141,45 @@ fn records_deleted_before_the_manifest_was_read_stay_deleted() {
     assert_eq!((written.log_start, written.segments.len()), (15, 3));
     assert_eq!(bench.log.log_start(20), 15);
 }
+
+#[test]
+fn an_unclean_leader_restarts_after_the_remote_records() {
+    let mut remote = manifest(&[(0, 60)]);
+    remote.leader_epochs.push((LeaderEpoch(3), 45));
+    let with_epoch = |mut log: LocalLog, epoch, start| {
+        log.epochs.push((LeaderEpoch(epoch), start));
+        log
+    };
+    let cases = [
+        ("empty", LocalLog::default(), Some(60)),
+        ("shorter", local(0, 20), Some(60)),
+        ("records that were never committed", local(0, 80), Some(60)),
+        ("complete", with_epoch(local(20, 60), 3, 45), None),
+        ("a later leader's records", with_epoch(local(0, 20), 5, 17), None),
+    ];
+    for (what, log, expected) in cases {
+        assert_eq!(remote.restart_offset(LeaderEpoch(6), &log), expected, "{what}");
+    }
+    let empty = LocalLog::default();
+    assert_eq!(remote.restart_offset(LeaderEpoch(3), &empty), None, "replaced");
+    let backup = Manifest {
+        is_backup_only: true,
+        ..remote.clone()
+    };
+    assert_eq!(backup.restart_offset(EPOCH, &empty), None);
+
+    let restarted = LocalLog {
+        start: 60,
+        last_stable_offset: 60,
+        end: 60,
+        epochs: vec![(EPOCH, 60)],
+        ..empty
+    };
+    let (bench, effects) = Bench::led(restarted, Some(remote));
+    assert_eq!(alarms(&effects), []);
+    assert_eq!((bench.log.log_start(60), bench.log.remote_end()), (0, Some(60)));
+    assert_eq!(
+        bench.log.end_offset_for_epoch(LeaderEpoch(3)),
+        Some((LeaderEpoch(3), 60))
+    );
+}

@@ -111,3 +111,77 @@ fn an_empty_follower_begins_at_the_end_of_the_log_in_the_object_store() {
         );
     }
 }
+
+/// A replica of a tiered partition that is elected uncleanly in epoch 5.
+fn elected_uncleanly(mut log: ToyLog) -> Bench {
+    log.remote_end = Some(RemoteEnd::Unknown);
+    let mut bench = Bench::new(log);
+    let epoch = LeaderEpoch(5);
+    let effects = bench.apply(|p| {
+        (p.leader, p.leader_epoch, p.isr) = (Some(ME), epoch, vec![ME]);
+        (p.recovery_state, p.unclean_epoch) = (RecoveryState::Recovering, Some(epoch));
+    });
+    assert_eq!(effects, [Effect::FindRemoteEnd { epoch }]);
+    bench
+}
+
+fn found(epoch: i32, end: Option<Offset>) -> Event {
+    let epoch = LeaderEpoch(epoch);
+    Event::RemoteEndFound { epoch, end }
+}
+
+#[test]
+fn an_unclean_leader_serves_nothing_before_it_has_restarted_at_the_remote_end() {
+    let epoch = LeaderEpoch(5);
+    for log in [ToyLog::default(), ToyLog::of(&[(1, 4)]), ToyLog::of(&[(1, 9)])] {
+        let mut bench = elected_uncleanly(log);
+        assert_eq!(bench.replica.role(), RoleKind::LeaderPreparing);
+        assert_eq!(
+            refusal(&bench.fetch(B2, 5, 1, 4, 4)),
+            Some(ErrorCode::NotLeaderOrFollower)
+        );
+        assert_eq!(bench.step(found(4, None)), []);
+        assert_eq!(bench.step(found(5, Some(7))), [Effect::RestartAt { start: 7 }]);
+        assert_eq!(bench.replica.restore_point_end(), None);
+        bench.log.restart(7);
+        let effects = bench.step(Event::LogMutated);
+        assert_eq!(
+            effects.last(),
+            Some(&Effect::AssignEpochStart { epoch, offset: 7 })
+        );
+        bench.log.assign_epoch(epoch, 7);
+        bench.step(Event::EpochStartPersisted { epoch });
+        bench.step(Event::RecoveryDone { epoch });
+        assert_eq!(bench.replica.latest_offset(bench.at, None), Ok(7));
+        for end in [4, 7] {
+            assert_eq!(
+                refusal(&bench.fetch(B2, 5, 1, end, end)),
+                Some(ErrorCode::OffsetOutOfRange)
+            );
+        }
+    }
+}
+
+#[test]
+fn an_unclean_leader_keeps_a_log_that_continues_the_remote_part() {
+    let mut bench = elected_uncleanly(ToyLog::of(&[(1, 4)]));
+    let epoch = LeaderEpoch(5);
+    assert_eq!(
+        bench.step(found(5, None)),
+        [Effect::AssignEpochStart { epoch, offset: 4 }]
+    );
+    assert_eq!(bench.step(found(5, Some(7))), []);
+}
+
+#[test]
+fn a_leader_that_is_elected_again_before_it_has_recovered_asks_again() {
+    let mut bench = elected_uncleanly(ToyLog::default());
+    bench.step(found(5, Some(7)));
+    let epoch = LeaderEpoch(6);
+    bench.apply(|p| p.leader_epoch = epoch);
+    bench.log.restart(7);
+    assert_eq!(
+        bench.step(Event::LogMutated).last(),
+        Some(&Effect::FindRemoteEnd { epoch })
+    );
+}

@@ -6,7 +6,7 @@ use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use super::replay::SNAPSHOT_BYTES_MAX;
 use super::{Log, LogState, Phase};
 use crate::error::LogError;
-use crate::producers::decode_snapshot;
+use crate::producers::{Producers, decode_snapshot};
 use crate::retention::{Retention, new_log_start};
 use crate::segment::snapshot_path;
 use crate::storage::read_file;
@@ -107,7 +107,17 @@ impl TieredLog<'_> {
     /// for this offset. The log must be empty. Returns `false` if it is not, or if the file is damaged. The next checkpoint
     /// stores the state.
     pub fn adopt_producers(&self, snapshot: &[u8]) -> Result<bool, LogError> {
-        let Some((producers, _)) = decode_snapshot(snapshot) else {
+        self.adopt(decode_snapshot(snapshot).map(|(producers, _)| producers))
+    }
+
+    /// The same without open transactions, for the end of an uploaded segment. Its transactions had ended before the
+    /// upload, but an unclean leader election may have lost their markers.
+    pub fn adopt_uploaded_producers(&self, snapshot: &[u8]) -> Result<bool, LogError> {
+        self.adopt(decode_snapshot(snapshot).map(|(producers, _)| producers.without_transactions()))
+    }
+
+    fn adopt(&self, producers: Option<Producers>) -> Result<bool, LogError> {
+        let Some(producers) = producers else {
             return Ok(false);
         };
         let mut state = self.log.opened()?;

@@ -35,12 +35,13 @@ impl Partition {
         leads
     }
 
-    /// The answer to [`Effect::FindRemoteEnd`](strom_replication::Effect::FindRemoteEnd): the end of a segment in the
-    /// object store, and the producers there.
-    pub fn begin_at_remote_end(&self, epoch: LeaderEpoch, found: Option<(Offset, Bytes)>) {
-        let end = found.as_ref().map(|(end, _)| *end);
+    /// The answer to [`Effect::FindRemoteEnd`](strom_replication::Effect::FindRemoteEnd): where the log restarts, and
+    /// the producers there.
+    pub fn begin_at_remote_end(&self, epoch: LeaderEpoch, end: Option<Offset>, producers: Option<Bytes>) {
         let mut inner = self.inner.lock();
-        inner.remote_producers = found;
+        if inner.replica.leader().1 == epoch {
+            inner.remote_producers = end.zip(producers);
+        }
         self.step_locked(&mut inner, Event::RemoteEndFound { epoch, end });
     }
 
@@ -52,7 +53,7 @@ impl Partition {
             return;
         };
         let (topic, number) = (&self.topic, self.key.partition);
-        match self.log.local().tiered().adopt_producers(&producers) {
+        match self.log.local().tiered().adopt_uploaded_producers(&producers) {
             Ok(true) => {}
             Ok(false) => {
                 warn!(%topic, partition = number, "the producers in the object store cannot be read");

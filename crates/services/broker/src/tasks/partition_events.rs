@@ -33,6 +33,7 @@ pub(crate) async fn sort_partition_events(
             | PartitionEvent::LeadershipEnded { .. }
             | PartitionEvent::TieringChanged { .. }
             | PartitionEvent::EmptyFollower { .. }
+            | PartitionEvent::UncleanLeader { .. }
             | PartitionEvent::RecordsDeleted { .. }
             | PartitionEvent::MetadataChanged(_)) => {
                 let _ = leaderships.send(event);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use strom_backup_reader::BackupError;
 use strom_broker_core::partition::Partition;
 use strom_log::{LogError, ReadError};
 use strom_object_store::{Error as StoreError, ObjectStore};
@@ -23,8 +22,6 @@ pub(super) enum RequestError {
     Store(#[from] StoreError),
     #[error("cannot read {name}: {error}")]
     Manifest { name: String, error: FormatError },
-    #[error(transparent)]
-    Footer(#[from] BackupError),
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]

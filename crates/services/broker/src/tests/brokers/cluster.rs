@@ -541,6 +541,7 @@ fn partition_record(image: &Image, key: TopicIdPartition) -> v1::PartitionRecord
         partition_epoch: state.partition_epoch.get(),
         isr: ids(&state.isr),
         min_isr: state.min_isr,
+        unclean_leader_epoch: state.unclean_epoch.map(|epoch| epoch.get()),
         ..Default::default()
     }
 }

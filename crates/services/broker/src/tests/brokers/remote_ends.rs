@@ -1,14 +1,15 @@
-//! Tiered storage: the log of a new replica begins where the object store ends.
+//! Tiered storage: the logs of new replicas and of uncleanly elected leaders begin where the object store ends.
 
 use bytes::Bytes;
 use strom_broker_core::partition::Partition;
 use strom_object_store::ObjectStore;
+use strom_proto::v1::RecoveryState;
 use strom_records::{BatchBuilder, NewRecord};
 use strom_replication::Acks;
 use strom_types::{ErrorCode, Offset, ProducerEpoch, ProducerId};
 
 use super::cluster::eventually;
-use super::tiered_storage::{elect, start, uploaded, write};
+use super::tiered_storage::{StoreOutage, elect, start, uploaded, write};
 use super::writing::Writer;
 
 /// One record of an idempotent producer.
@@ -57,4 +58,51 @@ async fn a_new_replica_copies_only_records_that_are_not_in_the_object_store() {
         Err(ErrorCode::OutOfOrderSequenceNumber)
     );
     assert_eq!(send(&mut writer, &new, 2).await, Ok(42));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_leader_continues_after_the_records_in_the_object_store() {
+    let outage = StoreOutage::default();
+    let cluster = start(&outage.store(), &[]);
+    let (old, mut writer) = (cluster.partition(1, 0), Writer::new());
+    assert_eq!(send(&mut writer, &old, 0).await, Ok(0));
+    write(&cluster, 1, 25).await;
+    let complete = old.log().tiered().active_segment_base();
+    assert!(complete >= 20, "{complete}");
+    uploaded(&old, complete).await;
+
+    cluster.kill(3, None);
+    cluster.change(|record| {
+        (record.leader, record.isr) = (-1, Vec::new());
+        record.leader_epoch += 1;
+    });
+    cluster.restart_empty(3);
+    outage.set(true);
+    let unclean_epoch = old.leader().1.get() + 1;
+    cluster.change(|record| {
+        (record.leader, record.isr) = (3, vec![3]);
+        (record.leader_epoch, record.unclean_leader_epoch) = (unclean_epoch, Some(unclean_epoch));
+        record.recovery_state = RecoveryState::Recovering.into();
+    });
+    let new = cluster.partition(3, 0);
+    let storage = cluster.node(3).context.remote_storage().unwrap().clone();
+    eventually(|| "the outage is noticed".into(), || storage.failure().is_some()).await;
+    assert_eq!(
+        send(&mut writer, &new, 1).await,
+        Err(ErrorCode::NotLeaderOrFollower)
+    );
+
+    outage.set(false);
+    let in_sync = || new.with_replica(|replica| replica.isr().len());
+    eventually(
+        || format!("{} replicas are in sync", in_sync()),
+        || in_sync() == 3,
+    )
+    .await;
+    uploaded(&new, complete).await;
+    assert_eq!(new.unified_log().log_start_offset(), Ok(0));
+    assert_eq!(send(&mut writer, &new, 0).await, Ok(0), "sent again");
+    assert_eq!(send(&mut writer, &new, 1).await, Ok(complete));
+    // The other replicas have dropped their old records.
+    cluster.converge().await;
 }

@@ -1,0 +1,182 @@
+//! Finds out where a log restarts after the records in the object store. A new replica need not copy them from the
+//! leader, and an uncleanly elected leader must not give their offsets to other records.
+
+use std::mem::take;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use strom_backup_reader::{BackupError, read_footer};
+use strom_broker_core::partition::Partition;
+use strom_metadata::PartitionState;
+use strom_object_store::{ErrorKind, ObjectStore};
+use strom_remote_log::{Manifest, PartitionFolder};
+use strom_runtime::join;
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+use tracing::{debug, info, warn};
+
+use super::requests::{RequestError, newest_manifest};
+use super::{RemoteLogs, local_log};
+
+/// Without an answer in this time, a new replica copies the leader's whole log.
+const SEARCH_MAX: Duration = Duration::from_secs(20);
+/// The same if the partition has too few in-sync replicas, so that producers wait for this one.
+const URGENT_SEARCH_MAX: Duration = Duration::from_secs(1);
+/// A leader tries again after pauses that grow from the first to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// Only uploads of incomplete segments have no producers.
+const SEGMENTS_MAX: usize = 50;
+
+/// A replica that waits for the end of its log in the object store.
+#[derive(Clone, Copy)]
+pub(super) enum RemoteEndSearch {
+    EmptyFollower(TopicIdPartition, LeaderEpoch),
+    UncleanLeader(TopicIdPartition, LeaderEpoch),
+}
+
+impl RemoteLogs {
+    pub(super) fn start_searches(&self) {
+        for search in take(&mut *self.inner.searches.lock()) {
+            let (this, stopped) = (self.clone(), self.inner.stopped.clone());
+            tokio::spawn(async move {
+                tokio::select! {
+                    () = stopped.cancelled() => {}
+                    () = this.search(search) => {}
+                }
+            });
+        }
+    }
+
+    async fn search(&self, search: RemoteEndSearch) {
+        match search {
+            RemoteEndSearch::EmptyFollower(key, epoch) => self.start_empty_follower(key, epoch).await,
+            RemoteEndSearch::UncleanLeader(key, epoch) => self.start_unclean_leader(key, epoch).await,
+        }
+    }
+
+    async fn start_empty_follower(&self, key: TopicIdPartition, epoch: LeaderEpoch) {
+        let searched = tokio::select! {
+            searched = timeout(SEARCH_MAX, self.follower_start(key)) => searched,
+            () = self.until_under_min_isr(key) => Ok(Ok(None)),
+        };
+        let found = match searched {
+            Ok(Ok(found)) => found,
+            Ok(Err(error)) => {
+                debug!(partition = %key, %error, "cannot read the end of a log in the object store");
+                None
+            }
+            Err(_) => None,
+        };
+        let Some(partition) = self.inner.broker.partitions().get(key) else {
+            return;
+        };
+        if let Some((start, _)) = &found {
+            info!(topic = %partition.topic(), partition = key.partition, start, "a new replica begins after the records in the object store");
+        }
+        let (start, producers) = found.unzip();
+        partition.begin_at_remote_end(epoch, start, producers);
+    }
+
+    async fn until_under_min_isr(&self, key: TopicIdPartition) {
+        loop {
+            sleep(URGENT_SEARCH_MAX).await;
+            let image = (self.inner.images)();
+            if image.partition(key).is_some_and(|state| is_under_min_isr(state)) {
+                return;
+            }
+        }
+    }
+
+    async fn follower_start(&self, key: TopicIdPartition) -> Result<Option<(Offset, Bytes)>, RequestError> {
+        let _permit = self.inner.requests.acquire().await;
+        let store = self.inner.storage.store.with_deadline(SEARCH_MAX);
+        let folder = PartitionFolder::new(&self.inner.storage.cluster_id, key);
+        match newest_manifest(&store, &folder).await? {
+            Some(manifest) if !manifest.is_backup_only => last_producers(&store, &folder, &manifest).await,
+            _ => Ok(None),
+        }
+    }
+
+    /// Tries until the object store answers, the leader epoch ends, or the topic is no longer tiered.
+    async fn start_unclean_leader(&self, key: TopicIdPartition, epoch: LeaderEpoch) {
+        let mut pause = PAUSE_MIN;
+        loop {
+            let partition = self.inner.broker.partitions().get(key);
+            let Some(partition) = partition.filter(|partition| partition.leader().1 == epoch) else {
+                return;
+            };
+            let Err(error) = self.try_start_unclean_leader(&partition, epoch).await else {
+                return;
+            };
+            if let RequestError::Store(error) = &error {
+                self.inner.storage.failed(error, partition.clock().mono());
+            }
+            if pause == PAUSE_MIN {
+                warn!(topic = %partition.topic(), partition = key.partition, %error, "an uncleanly elected leader cannot serve until it has read the object store");
+            }
+            sleep(pause).await;
+            pause = PAUSE_MAX.min(pause * 2);
+        }
+    }
+
+    async fn try_start_unclean_leader(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Result<(), RequestError> {
+        let _permit = self.inner.requests.acquire().await;
+        let (key, store) = (partition.key(), self.inner.storage.requests());
+        let folder = PartitionFolder::new(&self.inner.storage.cluster_id, key);
+        let manifest = match partition.remote().is_tiered() {
+            true => newest_manifest(&store, &folder).await?,
+            false => None,
+        };
+        let mut start = None;
+        let mut producers: Option<(Offset, Bytes)> = None;
+        if let Some(manifest) = manifest.filter(|manifest| manifest.partition == key) {
+            let replica = partition.clone();
+            let local = join(spawn_blocking(move || local_log::read(&replica, Offset::MAX))).await?;
+            start = manifest.restart_offset(epoch, &local);
+            if let Some(start) = start {
+                // Producers from before the last segments are better than none.
+                producers = last_producers(&store, &folder, &manifest).await?;
+                warn!(topic = %partition.topic(), partition = key.partition, start, log_end = local.end, "an uncleanly elected leader continues after the records in the object store");
+            }
+        }
+        partition.begin_at_remote_end(epoch, start, producers.map(|(_, producers)| producers));
+        Ok(())
+    }
+}
+
+fn is_under_min_isr(state: &PartitionState) -> bool {
+    usize::try_from(state.min_isr_in_force()).is_ok_and(|min_isr| state.isr.len() < min_isr)
+}
+
+/// The end of the last segment with a readable producer snapshot, and that snapshot.
+async fn last_producers(
+    store: &ObjectStore,
+    folder: &PartitionFolder,
+    manifest: &Manifest,
+) -> Result<Option<(Offset, Bytes)>, RequestError> {
+    for segment in manifest.segments.iter().rev().take(SEGMENTS_MAX) {
+        let producers = match read_footer(store, &folder.name(segment.id.into()), segment).await {
+            Ok(footer) => footer.producers_at(segment.end_offset),
+            Err(BackupError::Store(error))
+                if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Damaged) =>
+            {
+                return Err(error.into());
+            }
+            Err(error) => {
+                warn!(partition = %manifest.partition, %error, "cannot read the producers of a segment in the object store");
+                None
+            }
+        };
+        if let Some(producers) = producers {
+            return Ok(Some((segment.end_offset, producers)));
+        }
+    }
+    Ok(None)
+}
