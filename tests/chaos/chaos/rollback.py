@@ -1,5 +1,5 @@
-"""Returns from the last feature level to the version before it, with a share group and a Kafka Streams application. Both need
-the last level, and must continue where they were."""
+"""Returns from the last feature level to the release with level 7, with a share group and a Kafka Streams application. Both need
+level 8, and must continue where they were."""
 
 import os
 import pathlib
@@ -70,6 +70,7 @@ def go_back(context, cluster, restart, set_level):
     jobs, words = Jobs(target), None
     try:
         jobs.write()
+        set_level(LEVEL)
         jobs.finish()
         jobs.write()
         if has_java_programs(context):

@@ -24,8 +24,8 @@ from chaos.scenarios import NODES, MinIsr, assert_unnoticed, check_history
 
 def upgrade(context):
     """Upgrades all processes, starting with the controllers. Downgrades them, starting with the gateways, and upgrades them
-    again in random order. Then raises the feature level step by step. From the last level, the cluster returns to the previous
-    version once more (`rollback.py`)."""
+    again in random order. Then raises the feature level step by step. From the last level, the cluster returns to the release
+    with level 7 (`rollback.py`), and is upgraded once more."""
     from chaos import rollback
 
     rng, history = random.Random(context.seed), History()
@@ -71,6 +71,7 @@ def upgrade(context):
         administer(cluster)
         load.wait_acked(30)
     rollback.go_back(context, cluster, restart, lambda level: set_level(context, cluster, level))
+    set_level(context, cluster, supported)
     change_controllers(context, cluster)
     load.wait_acked(200)
     taken = time.monotonic() - started

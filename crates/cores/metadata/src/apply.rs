@@ -55,6 +55,7 @@ impl Image {
             Record::Cluster(record) => self.apply_cluster(record),
             Record::Topic(record) => touched.topics.push(self.apply_topic(record)?),
             Record::RemoveTopic(record) => touched.topics.push(self.remove_topic(record)?),
+            Record::PendingDeletion(record) => self.apply_pending_deletion(record)?,
             Record::RemovedTopic(record) => self.apply_removed_topic(record)?,
             Record::ForgetRemovedTopic(record) => self.forget_removed_topic(record)?,
             Record::RestorePoint(record) => self.apply_restore_point(record),

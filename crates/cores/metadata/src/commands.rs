@@ -41,6 +41,7 @@ use uuid::Uuid;
 pub use change_broker::BrokerChange;
 pub use change_controllers::ControllerChange;
 pub use delegation_tokens::DelegationTokenChange;
+pub(crate) use delete_topics::needs_restore_point;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 
 use crate::batch_builder::MetadataBatchBuilder;
@@ -60,6 +61,8 @@ pub enum Command {
     },
     CreateTopics(v1::CreateTopicsRequest),
     DeleteTopics(v1::DeleteTopicsRequest),
+    /// Deletes topics whose deletion is pending, and no longer has to wait for a restore point.
+    CompleteDeletions(Vec<TopicId>),
     CreatePartitions(v1::CreatePartitionsRequest),
     AlterConfigs(v1::AlterConfigsRequest),
     ElectLeaders(v1::ElectLeadersRequest),
@@ -105,6 +108,18 @@ pub enum Command {
     RestoreCluster(v1::RestoreClusterRequest),
     RestoreTopic(Box<v1::RestoreTopicRequest>),
     CompleteRestore(v1::CompleteRestoreRequest),
+}
+
+impl Command {
+    fn creates_topics_or_producer_ids(&self) -> bool {
+        matches!(
+            self,
+            Command::CreateTopics(_)
+                | Command::RestoreTopic(_)
+                | Command::FollowMirror(_)
+                | Command::AllocateProducerIds(_)
+        )
+    }
 }
 
 /// The reply to a command. It is sent when the command's records are committed.
@@ -264,13 +279,7 @@ fn dispatch(
     builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,
 ) -> Result<Reply, CommandError> {
-    if matches!(
-        command,
-        Command::CreateTopics(_)
-            | Command::RestoreTopic(_)
-            | Command::FollowMirror(_)
-            | Command::AllocateProducerIds(_)
-    ) {
+    if command.creates_topics_or_producer_ids() {
         restore_cluster::check_complete(&builder.image, context)?;
     }
     match command {
@@ -283,6 +292,7 @@ fn dispatch(
         Command::ChangeControllers(change) => change_controllers::change_controllers(builder, change),
         Command::CreateTopics(request) => create_topics::create_topics(builder, context, &request),
         Command::DeleteTopics(request) => delete_topics::delete_topics(builder, context, &request),
+        Command::CompleteDeletions(topics) => delete_topics::complete_deletions(builder, context, &topics),
         Command::CreatePartitions(request) => {
             create_partitions::create_partitions(builder, context, &request)
         }

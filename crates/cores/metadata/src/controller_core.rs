@@ -1,5 +1,6 @@
 //! The core of the active controller: it turns queued commands into batches, and commits into replies.
 
+mod deletions;
 mod gateway_leases;
 mod heartbeat;
 mod in_flight;
@@ -19,15 +20,16 @@ use strom_types::{BrokerEpoch, BrokerId, ErrorCode, MetadataOffset, Mono, WallMs
 use crate::commands::{BrokerChange, Command, Context, Outcome, evaluate};
 use crate::image::Image;
 use crate::sessions::BrokerSessions;
+use deletions::PendingDeletions;
 use gateway_leases::GatewayLeases;
 use in_flight::{Entries, InFlight, Waiting, leaving};
 use quota_shares::QuotaShares;
 use restore_points::{MetadataWork, RestorePointContext, RestorePoints};
 
 pub use heartbeat::unconfirmed_heartbeat;
-pub use model::{Answer, BrokerCommand, CoreConfig, CoreEvent, NextBatch, RequestId};
+pub use model::{Answer, BrokerCommand, CoreConfig, CoreEvent, NextBatch, RequestId, RestorePointStatus};
 pub use quota_shares::QUOTA_REPORT_INTERVAL;
-pub use restore_points::{RestorePointStatus, Rules as RestorePointRules, restore_point_hold_max};
+pub use restore_points::{Rules as RestorePointRules, restore_point_hold_max};
 
 struct QueuedCommand {
     command: Command,
@@ -46,6 +48,7 @@ pub struct ControllerCore {
     gateways: GatewayLeases,
     quotas: QuotaShares,
     restore_points: RestorePoints,
+    deletions: PendingDeletions,
     /// Brokers whose change is queued or in flight.
     changing: BTreeSet<BrokerId>,
     /// Brokers that the batch in flight takes out of service. Heartbeats no longer extend their leases.
@@ -66,6 +69,7 @@ impl ControllerCore {
             gateways: GatewayLeases::new(config.gateway_grace),
             quotas: QuotaShares::default(),
             restore_points: RestorePoints::new(config.restore_point_rules),
+            deletions: PendingDeletions::new(&Image::empty(), Mono(0)),
             changing: BTreeSet::new(),
             leaving: BTreeSet::new(),
             shutdown_at: BTreeMap::new(),
@@ -91,6 +95,7 @@ impl ControllerCore {
         self.gateways.restart(&image, now);
         self.quotas.restart(now);
         self.restore_points.restart(&image, &self.config.settings, now);
+        self.deletions = PendingDeletions::new(&image, now);
         self.image = image;
         self.update_shutdowns();
         self.next_rebalance = self.config.rebalance_interval.map(|interval| now + interval);
@@ -218,6 +223,7 @@ impl ControllerCore {
             let command = Command::ChangeBroker(BrokerChange::fence(broker, epoch));
             self.run(command, None, &mut work, &mut next);
         } else {
+            self.complete_deletions(&mut work, &mut next);
             self.push_due(now, &mut next);
             self.drain_queue(&mut work, &mut next);
         }
@@ -241,6 +247,9 @@ impl ControllerCore {
     pub fn committed(&mut self, index: MetadataOffset, image: &Image, now: Mono) -> Vec<Answer> {
         self.image = image.clone();
         self.restore_points.committed(index, now);
+        if let Some(latest) = self.deletions.committed(index, &self.image, now) {
+            self.restore_points.take_by(latest);
+        }
         self.sessions.follow(&self.image, now);
         self.gateways.follow(&self.image, now);
         if self.in_flight.as_mut().is_some_and(|change| !change.committed()) {
@@ -301,6 +310,19 @@ impl ControllerCore {
     fn push(&mut self, command: Command, request: Option<RequestId>) {
         self.changing.extend(changed_broker(&command));
         self.queue.push_back(QueuedCommand { command, request });
+    }
+
+    fn complete_deletions(&mut self, work: &mut Work, next: &mut NextBatch) {
+        let at = RestorePointContext {
+            image: &self.image,
+            settings: &self.config.settings,
+            now: work.now,
+            wall: work.wall,
+        };
+        let topics = self.deletions.due(&at, &self.restore_points);
+        if !topics.is_empty() {
+            self.run(Command::CompleteDeletions(topics), None, work, next);
+        }
     }
 
     /// Queues commands that are due by time.

@@ -52,10 +52,13 @@ pub const MIRRORS_LEVEL: i32 = 8;
 /// The cluster allots producer ids from a range that other clusters do not use.
 pub(crate) const OWN_PRODUCER_IDS_LEVEL: i32 = 8;
 
+/// The deletion of a topic waits for a restore point. Older leaders would continue to accept records for it.
+pub const PENDING_DELETIONS_LEVEL: i32 = 9;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,
-    max: TIERED_STORAGE_LEVEL,
+    max: PENDING_DELETIONS_LEVEL,
 };
 
 /// The levels of `strom.version` that a process supports.

@@ -8,6 +8,7 @@ mod error;
 mod gateway;
 mod mirror;
 mod partition;
+mod pending_deletions;
 mod producer_ids;
 mod records;
 mod remote_data;
@@ -21,7 +22,7 @@ mod topic;
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use strom_types::{BrokerId, MetadataOffset, TopicId, TopicIdPartition};
 use uuid::Uuid;
 
@@ -45,6 +46,7 @@ use security::SecurityImage;
 
 pub(crate) use delta::ChangedKeys;
 pub(crate) use partition::uuid_bytes;
+pub(crate) use pending_deletions::pending_deletion_record;
 pub(crate) use remote_data::is_tiered;
 pub(crate) use restore::topic_restore_record;
 pub(crate) use security::{acl_record, coded, quota_entity, quota_record, token_record};
@@ -64,6 +66,8 @@ pub struct Image {
     recovered_after: MetadataOffset,
     topics: OrdMap<TopicId, Arc<TopicImage>>,
     topic_names: OrdMap<Arc<str>, TopicId>,
+    /// Topics whose deletion waits for a restore point.
+    pending_deletions: OrdSet<TopicId>,
     /// Deleted topics that may still have objects in the object store.
     removed_topics: OrdMap<TopicId, RemovedTopicImage>,
     restored_cluster: Option<Arc<RestoredCluster>>,
@@ -99,6 +103,7 @@ impl Image {
             recovered_after: MetadataOffset(0),
             topics: OrdMap::new(),
             topic_names: OrdMap::new(),
+            pending_deletions: OrdSet::new(),
             removed_topics: OrdMap::new(),
             restored_cluster: None,
             topic_restores: OrdMap::new(),

@@ -13,6 +13,10 @@ pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// Topic config that only a new topic can have: the topic in a backup that it is a copy of.
 pub(crate) const RESTORE_TOPIC: &str = "strom.restore.topic";
+/// Topic config: the topic is not in the backup.
+pub(crate) const BACKUP_DISABLE: &str = "strom.backup.disable";
+/// Broker config.
+pub(crate) const BACKUP_ENABLE: &str = "strom.backup.enable";
 /// Broker config.
 pub(crate) const CORDONED: &str = "cordoned.log.dirs";
 

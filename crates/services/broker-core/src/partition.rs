@@ -111,6 +111,8 @@ struct Inner {
     moving_log: MovingLog,
     /// The producers at the offset where an empty log is about to begin.
     remote_producers: Option<(Offset, Bytes)>,
+    /// The topic is deleted after the next restore point, which must have all its records.
+    is_deletion_pending: bool,
     mirror: MirrorRole,
     /// Only while this replica leads a partition of a mirror that forwards writes.
     mirror_writes: Option<Box<MirrorWrites>>,
@@ -152,6 +154,7 @@ impl Partition {
             is_log_loaded: false,
             moving_log: MovingLog::default(),
             remote_producers: None,
+            is_deletion_pending: false,
             mirror: MirrorRole::default(),
             mirror_writes: None,
         };

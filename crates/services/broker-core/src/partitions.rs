@@ -6,6 +6,7 @@ mod dir_moves;
 mod directories;
 mod lost_metadata;
 mod mirrors;
+mod pending_deletions;
 mod reassignments;
 mod recovery;
 mod replica_events;
@@ -51,6 +52,8 @@ pub struct Partitions {
     restoring: RestoringLogs,
     /// The mirrors whose states the partitions have.
     mirrors: Mutex<Arc<Mirrors>>,
+    /// The topics whose partitions know that their deletion is pending.
+    pending_deletions: Mutex<BTreeSet<TopicId>>,
 }
 
 impl Partitions {
@@ -73,6 +76,7 @@ impl Partitions {
             reassignments: Reassignments::default(),
             restoring: RestoringLogs::default(),
             mirrors: Mutex::default(),
+            pending_deletions: Mutex::default(),
         }
     }
 
@@ -107,6 +111,7 @@ impl Partitions {
         let MetadataChange { image, delta } = change;
         self.context.emit(PartitionEvent::MetadataChanged(change.clone()));
         self.apply_mirrors(image);
+        self.apply_pending_deletions(image);
         self.track_reassignments(change);
         self.remove_gone(change);
         self.end_gone_restores(image);
@@ -211,6 +216,7 @@ impl Partitions {
         };
         let partition = self.new_partition(key, topic, config.clone(), log);
         partition.set_mirror_role(MirrorRole::of(image.mirrors(), key));
+        partition.set_deletion_pending(image.is_deletion_pending(key.topic_id));
         partition.set_moving(self.has_future_log(key));
         self.hosted.write().insert(key, partition.clone());
         if let Some(error) = partition.log().quarantined() {

@@ -1,4 +1,4 @@
-//! DeleteTopics, by id or by name.
+//! DeleteTopics, by id or by name. The deletion of a topic in the backup is pending until a restore point completes it.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,11 @@ use strom_types::{ErrorCode, TopicId};
 
 use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::BACKUP_LEVEL;
-use crate::image::{Image, RemovedTopicImage, TopicImage};
+use crate::features::{BACKUP_LEVEL, PENDING_DELETIONS_LEVEL};
+use crate::image::{
+    ConfigResource, Image, ImageError, RemovedTopicImage, TopicImage, pending_deletion_record,
+};
+use crate::topic_settings::{BACKUP_DISABLE, BACKUP_ENABLE};
 
 pub(super) fn delete_topics(
     builder: &mut MetadataBatchBuilder,
@@ -24,9 +27,7 @@ pub(super) fn delete_topics(
         ));
     }
     let base = builder.image.clone();
-    // Brokers upload the records of all topics while backups are enabled.
-    let has_backups = base.restore_point().is_some()
-        || base.feature_level() >= BACKUP_LEVEL && context.configs(&base).broker_bool("strom.backup.enable");
+    let has_backups = context.configs(&base).broker_bool(BACKUP_ENABLE);
     let mut named_times: BTreeMap<TopicId, usize> = BTreeMap::new();
     for topic in request.topics.iter().filter_map(|named| find(&base, named).ok()) {
         *named_times.entry(topic.id).or_default() += 1;
@@ -42,16 +43,14 @@ pub(super) fn delete_topics(
             Ok(topic) if named_times.get(&topic.id) == Some(&1) => {
                 result.name = topic.name.to_string();
                 result.topic_id = topic_id_bytes(topic.id);
-                let topic_id = topic_id_bytes(topic.id);
-                builder
-                    .push(Record::RemoveTopic(v1::RemoveTopicRecord { topic_id }))
-                    .map_err(|error| broken(&error))?;
-                if topic.may_have_remote_data || has_backups {
-                    let removed = RemovedTopicImage::of(topic, context.wall);
-                    builder
-                        .push(Record::RemovedTopic(removed.to_record()))
-                        .map_err(|error| broken(&error))?;
-                }
+                let written = if !needs_restore_point(&base, has_backups, topic) {
+                    remove(builder, context, has_backups, topic)
+                } else if base.is_deletion_pending(topic.id) {
+                    Ok(())
+                } else {
+                    builder.push(pending_deletion_record(topic.id))
+                };
+                written.map_err(|error| broken(&error))?;
             }
             Ok(_) => result.error = Some(refuse(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             Err(error) => result.error = Some(error),
@@ -62,6 +61,52 @@ pub(super) fn delete_topics(
         results,
         metadata_offset: 0,
     }))
+}
+
+pub(super) fn complete_deletions(
+    builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
+    topics: &[TopicId],
+) -> Result<Reply, CommandError> {
+    let base = builder.image.clone();
+    let has_backups = context.configs(&base).broker_bool(BACKUP_ENABLE);
+    for topic in topics.iter().filter_map(|id| base.topic(*id)) {
+        remove(builder, context, has_backups, topic).map_err(|error| broken(&error))?;
+    }
+    Ok(Reply::Change(v1::ChangeReply::default()))
+}
+
+/// Whether the deletion of this topic waits for a restore point. `has_backups` is `strom.backup.enable`. Internal topics
+/// cannot be restored alone, and a topic whose restore has not completed any partition has no records of its own.
+pub(crate) fn needs_restore_point(image: &Image, has_backups: bool, topic: &TopicImage) -> bool {
+    let is_left_out = image
+        .config(&ConfigResource::Topic(topic.id))
+        .and_then(|own| own.get(BACKUP_DISABLE))
+        .is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
+    has_backups
+        && image.feature_level() >= PENDING_DELETIONS_LEVEL
+        && !is_left_out
+        && !topic.internal
+        && topic.partitions.values().any(|state| !state.restoring)
+}
+
+fn remove(
+    builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
+    has_backups: bool,
+    topic: &TopicImage,
+) -> Result<(), ImageError> {
+    let topic_id = topic_id_bytes(topic.id);
+    builder.push(Record::RemoveTopic(v1::RemoveTopicRecord { topic_id }))?;
+    // Brokers upload the records of all topics while backups are enabled.
+    let may_have_objects = topic.may_have_remote_data
+        || builder.image.restore_point().is_some()
+        || has_backups && builder.image.feature_level() >= BACKUP_LEVEL;
+    if may_have_objects {
+        let removed = RemovedTopicImage::of(topic, context.wall);
+        builder.push(Record::RemovedTopic(removed.to_record()))?;
+    }
+    Ok(())
 }
 
 fn find<'a>(image: &'a Image, named: &v1::TopicName) -> Result<&'a TopicImage, CommandError> {

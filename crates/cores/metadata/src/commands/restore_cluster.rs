@@ -189,6 +189,7 @@ pub(super) fn waiting(new: PartitionState, last_epoch: LeaderEpoch) -> Partition
 }
 
 /// Restores a record that is not about partitions. Those of processes and of the old cluster's objects are left out.
+/// So are pending deletions: the topic still existed at the restore point.
 fn restore_record(
     builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,

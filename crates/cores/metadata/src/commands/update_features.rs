@@ -9,7 +9,7 @@ use strom_types::{ErrorCode, NodeId};
 
 use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{FIRST_LEVEL, FeatureRange, STROM_VERSION, SUPPORTED};
+use crate::features::{FIRST_LEVEL, FeatureRange, PENDING_DELETIONS_LEVEL, STROM_VERSION, SUPPORTED};
 use crate::image::{GatewayImage, Image};
 
 /// Limit of processes that an error lists.
@@ -105,6 +105,14 @@ fn check(
         return Err(format!(
             "there are records of level {}, which lower levels cannot read.",
             image.level_in_use()
+        ));
+    }
+    if level < PENDING_DELETIONS_LEVEL
+        && let Some(topic) = image.pending_deletions().next()
+    {
+        return Err(format!(
+            "the deletion of the topic {} waits for a restore point. Try again when the topic is gone.",
+            topic.name
         ));
     }
     let unfit = without_support(image, controllers, level);

@@ -40,6 +40,16 @@ pub struct BrokerCommand {
     pub command: v1::RestorePointCommand,
 }
 
+/// How well backups work.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RestorePointStatus {
+    /// Age of the last restore point, not counting the time in which nothing has changed. `None` = there is none, or
+    /// backups are disabled.
+    pub age: Option<Duration>,
+    /// Why the last attempts have failed.
+    pub obstacle: Option<String>,
+}
+
 /// The output of `ControllerCore::next_batch`.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NextBatch {

@@ -11,7 +11,7 @@ use strom_proto::v1::restore_point_command::Command;
 use strom_proto::v1::restore_point_report::Report;
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono, WallMs};
 
-use super::model::BrokerCommand;
+use super::model::{BrokerCommand, RestorePointStatus};
 use crate::commands::ControllerSettings;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
 use crate::image::Image;
@@ -92,16 +92,6 @@ pub(super) struct RestorePointContext<'a> {
     pub(super) settings: &'a ControllerSettings,
     pub(super) now: Mono,
     pub(super) wall: WallMs,
-}
-
-/// How well backups work.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct RestorePointStatus {
-    /// Age of the last restore point, not counting the time in which nothing has changed. `None` = there is none, or
-    /// backups are disabled.
-    pub age: Option<Duration>,
-    /// Why the last attempts have failed.
-    pub obstacle: Option<String>,
 }
 
 pub(super) struct RestorePoints {
@@ -193,6 +183,16 @@ impl RestorePoints {
 
     pub(super) fn take_commands(&mut self) -> Vec<BrokerCommand> {
         take(&mut self.commands)
+    }
+
+    /// Takes the next restore point at this time, unless it is due earlier.
+    pub(super) fn take_by(&mut self, latest: Mono) {
+        self.due = self.due.map(|due| due.min(latest));
+    }
+
+    /// The last restore point that is known to be in the object store.
+    pub(super) fn stored_index(&self) -> Option<MetadataOffset> {
+        self.stored.map(|stored| MetadataOffset(stored.id.index))
     }
 
     /// When [`advance`](Self::advance) has something to do.

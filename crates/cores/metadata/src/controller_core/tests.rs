@@ -1,5 +1,6 @@
 //! Tests of the controller core.
 
+mod deletions;
 mod large;
 mod restore_points;
 

@@ -5,7 +5,7 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::TopicIdPartition;
 
-use super::{ConfigResource, Image, TopicImage};
+use super::{ConfigResource, Image, TopicImage, pending_deletion_record};
 use crate::features::STROM_VERSION;
 
 /// Partitions in one packed record: about 8 KiB.
@@ -70,6 +70,10 @@ impl Image {
             .chain(gateways)
             .chain(controllers)
             .chain(topics)
+            .chain(
+                self.pending_deletions()
+                    .map(|topic| pending_deletion_record(topic.id)),
+            )
             .chain(removed_topics)
             .chain(restore_point)
             .chain(configs)

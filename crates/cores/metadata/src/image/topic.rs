@@ -19,3 +19,14 @@ pub struct TopicImage {
     /// Numbered from 0 without gaps.
     pub partitions: OrdMap<i32, Arc<PartitionState>>,
 }
+
+impl TopicImage {
+    /// The partitions without a leader. Those that are being restored do not count, since clients have never written to
+    /// them.
+    pub fn offline_partitions(&self) -> impl Iterator<Item = i32> + '_ {
+        self.partitions
+            .iter()
+            .filter(|(_, state)| state.leader.is_none() && !state.restoring)
+            .map(|(partition, _)| *partition)
+    }
+}

@@ -92,6 +92,7 @@ impl Partition {
     pub fn append_produced(&self, batch: ValidatedBatch, ack: Ack) -> Result<(), ProduceError> {
         let mut inner = self.inner.lock();
         if inner.defers_writes() {
+            inner.check_not_deleted()?;
             return Ok(self.defer_write(&mut inner, batch, ack)?);
         }
         inner.check_write_order(&batch.batch.header)?;
@@ -151,6 +152,7 @@ impl Partition {
             inner
                 .replica
                 .admit_produce(self.now_with_lease(), options.acks, options.leader_epoch)?;
+        inner.check_not_deleted()?;
         inner.mirror.admit(&self.log.local(), &batch.header)?;
         let joining = match options.transaction {
             None => None,

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use strom_remote_log::backup::TombstoneTimes;
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{ErrorCode, LeaderEpoch, Offset};
 
-use super::Partition;
 use super::compaction_holds::CompactionHold;
+use super::{Inner, Partition};
 
 /// The end of a led log while high watermarks stand still.
 pub struct HeldEnd {
@@ -19,12 +19,32 @@ pub struct HeldEnd {
     pub compaction: Option<CompactionHold>,
 }
 
+impl Inner {
+    /// Refuses records that the last restore point of the topic might lack. Transaction markers do not come here.
+    pub(super) fn check_not_deleted(&self) -> Result<(), ErrorCode> {
+        match self.is_deletion_pending {
+            true => Err(ErrorCode::UnknownTopicOrPartition),
+            false => Ok(()),
+        }
+    }
+}
+
 impl Partition {
+    /// Call this before the partition can lead, and when the metadata changes.
+    pub(crate) fn set_deletion_pending(&self, is_pending: bool) {
+        self.inner.lock().is_deletion_pending = is_pending;
+    }
+
     /// `None` if this replica does not lead. Call this once high watermarks stand still. It takes the partition's lock,
     /// so no step is left that began before.
     pub fn held_end(&self) -> Option<HeldEnd> {
         let inner = self.inner.lock();
         let (leader_epoch, end) = inner.replica.restore_point_end()?;
+        // Records above the high watermark have been acknowledged with acks=1, or may still be acknowledged.
+        let end = match inner.is_deletion_pending {
+            true => self.log.local().log_end_offset(),
+            false => end,
+        };
         let is_compacted = inner.config.cleanup_policy.compact;
         Some(HeldEnd {
             leader_epoch,

@@ -1,5 +1,7 @@
 //! DeleteTopics (key 20): deletes topics by name, or from version 6 on by id.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use itertools::Itertools;
 use strom_grpc_client::RetrySafety;
@@ -13,13 +15,15 @@ use strom_proto::v1;
 use strom_security::acl::{Operation, ResourceType};
 use strom_types::{ErrorCode, TopicId};
 
-use super::admin::{ApiError, Deadline, change, send_valid};
+use super::admin::{ApiError, Deadline, change, send_valid, wait_until};
 use super::call::unary;
 use super::{Call, Start};
 
 const BY_ID_SINCE_VERSION: i16 = 6;
 /// Clients handle THROTTLING_QUOTA_EXCEEDED from this version on.
 const QUOTA_SINCE_VERSION: i16 = 5;
+/// The wait for a restore point ends up to this much before the client's timeout, so that the client gets the reason.
+const REPLY_MARGIN_MAX: Duration = Duration::from_secs(1);
 
 pub(super) fn start(call: Call, body: Decoder) -> Start {
     unary(call, body, handle)
@@ -113,11 +117,44 @@ async fn delete(
         |mut stub, request| async move { stub.delete_topics(request).await },
     )
     .await?;
-    let deleted = |result: &v1::DeleteTopicResult| match &result.error {
-        Some(error) => Err(ApiError::of_item(Some(error))),
-        None => Ok((changed.outcome(None), result.clone())),
+    let results = changed.reply.results.iter();
+    let accepted = results.filter(|result| result.error.is_none());
+    let ids: Vec<TopicId> = accepted
+        .filter_map(|result| TopicId::from_slice(&result.topic_id))
+        .collect();
+    // The metadata shows the end of the wait, whichever controller is active by then.
+    let left = deadline.left();
+    let limit = left.saturating_sub(REPLY_MARGIN_MAX.min(left / 4));
+    wait_until(call, limit, |image| {
+        !ids.iter().any(|id| image.is_deletion_pending(*id))
+    })
+    .await;
+    let image = call.gateway.metadata().image();
+    let deleted = |result: &v1::DeleteTopicResult| {
+        let pending = TopicId::from_slice(&result.topic_id).and_then(|id| pending_deletion(&image, id));
+        match (&result.error, pending) {
+            (Some(error), _) => Err(ApiError::of_item(Some(error))),
+            (None, Some(reason)) => Ok((
+                ApiError::refused(ErrorCode::RequestTimedOut, reason),
+                result.clone(),
+            )),
+            (None, None) => Ok((changed.outcome(None), result.clone())),
+        }
     };
     Ok(changed.reply.results.iter().map(deleted).collect())
+}
+
+/// What the deletion of a topic waits for, if it is pending.
+pub(super) fn pending_deletion(image: &Image, id: TopicId) -> Option<String> {
+    let topic = image.topic(id).filter(|_| image.is_deletion_pending(id))?;
+    let obstacle = match topic.offline_partitions().next() {
+        Some(partition) => format!("That needs a leader for partition {partition}."),
+        None => "`strom cluster doctor` shows what prevents restore points.".to_owned(),
+    };
+    Some(format!(
+        "The topic accepts no more records, and is deleted once the backup has a restore point with all its records. \
+         {obstacle} To delete it at once, set strom.backup.disable=true for the topic."
+    ))
 }
 
 type DeletedTopic = (ApiError, v1::DeleteTopicResult);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use itertools::Itertools;
 use strom_config::{
-    ConfigMap, Entry, Source, describe_broker, describe_client_metrics, describe_cluster_default,
+    ConfigMap, Entry, Kind, Source, describe_broker, describe_client_metrics, describe_cluster_default,
     describe_group, describe_topic,
 };
 use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResource;
@@ -23,6 +23,7 @@ use strom_types::{BrokerId, ErrorCode, validate_topic_name};
 use super::admin::ApiError;
 use super::call::unary;
 use super::config_layers::Layers;
+use super::delete_topics::pending_deletion;
 use super::list_config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, acl_resource};
 use super::{Call, Start};
 
@@ -119,7 +120,9 @@ fn entries(
                 )
             })?;
             let own = image.config_map(&ConfigResource::Topic(topic.id));
-            Ok(describe_topic(&own, layers.view()))
+            let mut entries = describe_topic(&own, layers.view());
+            entries.extend(pending_deletion(image, topic.id).map(deletion_entry));
+            Ok(entries)
         }
         BROKER if name.is_empty() => Ok(describe_cluster_default(layers.view().dynamic_default)),
         BROKER => {
@@ -145,6 +148,20 @@ fn entries(
             Ok(describe_group(&own, layers.view()))
         }
         other => Err(invalid(format!("Unsupported resource type: {other}"))),
+    }
+}
+
+/// Kafka's protocol has no field for this state. The entry counts as a default, so that no tool copies it.
+fn deletion_entry(reason: String) -> Entry {
+    Entry {
+        name: "strom.deletion.pending".to_owned(),
+        value: Some(reason),
+        source: Source::Default,
+        sensitive: false,
+        read_only: true,
+        synonyms: Vec::new(),
+        kind: Kind::String,
+        doc: "What the deletion of this topic waits for.",
     }
 }
 

@@ -436,3 +436,14 @@ fn an_existing_topic_cannot_become_a_copy() {
         other => panic!("{other:?}"),
     }
 }
+
+#[test]
+fn a_topic_whose_deletion_was_pending_is_restored_as_an_ordinary_one() {
+    let (old, mut records) = backup();
+    let id = old.image.topic_by_name("orders").expect("exists").id;
+    let record = Some(crate::image::pending_deletion_record(id));
+    records.push(v1::MetadataRecord { record });
+    let mut new = cluster(&[4, 5, 6]);
+    new.run(part(&new, &records, true)).expect("restored");
+    assert!(new.image.topic(id).is_some() && !new.image.is_deletion_pending(id));
+}

@@ -1,7 +1,9 @@
 //! CreateTopics with `strom.restore.topic`.
 
 use strom_kafka_codec::messages::*;
-use strom_metadata::{BACKUP_LEVEL, ConfigResource};
+use strom_metadata::{BACKUP_LEVEL, ConfigResource, PENDING_DELETIONS_LEVEL};
+use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
 
 use super::cluster::Cluster;
 
@@ -92,4 +94,29 @@ async fn impossible_restores_are_explained() {
     larger.topics[0].num_partitions = 3;
     assert_eq!(outcome(&cluster.send(7, &larger).await).0, 37);
     assert!(cluster.controller.image().topic_by_name("new").is_none());
+}
+
+#[tokio::test]
+async fn a_deletion_that_waits_for_a_restore_point_is_explained() {
+    let cluster = Cluster::with_topics()
+        .await
+        .at_level(PENDING_DELETIONS_LEVEL)
+        .await;
+    let record = Some(Record::Config(v1::ConfigRecord {
+        resource_type: v1::ConfigResourceType::Broker.into(),
+        resource_name: String::new(),
+        key: "strom.backup.enable".to_owned(),
+        value: Some("true".to_owned()),
+    }));
+    cluster.controller.commit(vec![v1::MetadataRecord { record }]);
+    let request = DeleteTopicsRequest {
+        topic_names: vec!["orders".into()],
+        timeout_ms: 2_000,
+        ..Default::default()
+    };
+    // This controller takes no restore points.
+    let response = cluster.send(5, &request).await;
+    let message = response.responses[0].error_message.as_deref().unwrap_or_default();
+    assert_eq!(response.responses[0].error_code, 7, "{message}");
+    assert!(message.contains("strom.backup.disable=true"), "{message}");
 }
