@@ -1,6 +1,7 @@
 //! End-to-end tests of backups. A folder serves as the object store.
 
 mod costs;
+mod deleted_topics;
 mod history;
 mod refusals;
 mod restores;

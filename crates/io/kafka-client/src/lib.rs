@@ -3,6 +3,7 @@
 
 pub mod acls;
 pub mod address;
+mod backup;
 mod client;
 pub mod cluster;
 pub mod configs;

@@ -16,6 +16,7 @@ pub(super) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::ConsumerGroupDescribe
             | ApiKey::ListGroups
             | ApiKey::DescribeConfigs
+            | ApiKey::DescribeBackup
             | ApiKey::DescribeCluster
             | ApiKey::DescribeQuorum
             | ApiKey::DescribeLogDirs

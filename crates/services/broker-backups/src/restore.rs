@@ -13,6 +13,7 @@ mod open_transactions;
 mod partitions;
 mod remote_segments;
 mod sources;
+mod topic_search;
 
 use std::sync::Arc;
 use std::time::Duration;

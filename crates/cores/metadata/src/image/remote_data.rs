@@ -46,7 +46,7 @@ impl RemovedTopicImage {
         })
     }
 
-    pub(crate) fn to_record(&self) -> v1::RemovedTopicRecord {
+    pub fn to_record(&self) -> v1::RemovedTopicRecord {
         v1::RemovedTopicRecord {
             topic_id: topic_id_bytes(self.id),
             name: self.name.to_string(),

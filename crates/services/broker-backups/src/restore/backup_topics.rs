@@ -1,5 +1,6 @@
 //! Looks up topics and times in the cluster's own backup, for gateways and their clients.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,17 +8,18 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, Timeline};
 use strom_broker_core::broker::Broker;
-use strom_metadata::{ConfigResource, RestoreOrigin, TopicImage};
+use strom_config::Effective;
+use strom_metadata::{ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
 use strom_proto::convert::{service_error, topic_id_bytes};
 use strom_proto::v1;
-use strom_remote_log::backup::RestorePoint;
-use strom_runtime::Clock;
+use strom_remote_log::backup::{RestorePoint, RestorePointId};
 use strom_types::datetime::rfc3339;
-use strom_types::{ErrorCode, TopicIdPartition, WallMs};
+use strom_types::{ErrorCode, TopicId, TopicIdPartition, WallMs};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::sources::ranges;
+use super::topic_search::{LastPoint, NamedTopics, TopicSearch, UnreadPoint};
 
 /// How long the description of the backup is kept. A large backup has many objects to list.
 const DESCRIBED_FOR: Duration = Duration::from_secs(30);
@@ -29,6 +31,12 @@ const PARTITIONS_AT_ONCE: usize = 16;
 const CLOCK_LEAD_MAX_MS: i64 = 60_000;
 /// Limit of gaps in a reply.
 const GAPS_MAX: usize = 1_000;
+/// Limit of deleted topics in a reply.
+const DELETED_TOPICS_MAX: usize = 1_000;
+/// Limit of deleted topics that an error lists.
+const NAMED_MAX: usize = 10;
+/// A search for a topic gives up after this many damaged restore points.
+const DAMAGED_POINTS_MAX: usize = 100;
 /// Topic config: the topic is not in the backup.
 const BACKUP_DISABLE: &str = "strom.backup.disable";
 
@@ -37,7 +45,7 @@ const BACKUP_DISABLE: &str = "strom.backup.disable";
 pub struct BackupTopics {
     /// `None` without an object store.
     backup: Option<Backup>,
-    clock: Clock,
+    broker: Broker,
     /// `strom.restore.allow.missing` of the broker.
     allows_missing: bool,
     described: Arc<Mutex<Option<(Instant, v1::DescribeBackupReply)>>>,
@@ -58,7 +66,7 @@ impl BackupTopics {
         let storage = broker.context().remote_storage();
         BackupTopics {
             backup: storage.map(|storage| Backup::new(storage.store.clone(), &storage.cluster_id)),
-            clock: broker.clock().clone(),
+            broker: broker.clone(),
             allows_missing: broker.config().settings.bool("strom.restore.allow.missing"),
             described: Arc::default(),
         }
@@ -73,15 +81,20 @@ impl BackupTopics {
     /// Finds a topic at the time of the request.
     pub async fn find(&self, request: &v1::FindBackupTopicRequest) -> Reply<v1::BackupTopic> {
         let backup = self.backup()?;
-        let point = self.restore_point(request.time_ms.map(WallMs)).await?;
+        let allows_missing = request.allow_missing || self.allows_missing;
+        let (name, wanted_time) = (request.topic.as_str(), request.time_ms.map(WallMs));
+        let point = match (wanted_time, self.topic_deleted_at(name, wanted_time)) {
+            (Some(time), None) => self.point_at(time).await?,
+            (_, deleted) => self.last_point(name, deleted, allows_missing).await?,
+        };
         let (_, metadata) = backup
             .metadata(point.metadata)
             .await
             .map_err(|error| unreadable(&error))?;
         let time = rfc3339(point.id.time.0);
         let topic = metadata
-            .topic_by_name(&request.topic)
-            .ok_or_else(|| refuse(format!("The backup has no topic '{}' at {time}.", request.topic)))?;
+            .topic_by_name(name)
+            .ok_or_else(|| self.no_such_topic(name, Some(point.id.time)))?;
         if topic.internal {
             return Err(refuse(format!(
                 "'{}' is an internal topic, which only a whole cluster can restore.",
@@ -98,7 +111,8 @@ impl BackupTopics {
                 topic.name
             )));
         }
-        if !request.allow_missing && !self.allows_missing {
+        if !allows_missing {
+            check_leaders(&point, topic)?;
             let checked = timeout(CHECK_MAX, check_records(backup, point.clone(), topic)).await;
             checked.unwrap_or(Ok(()))?;
         }
@@ -125,31 +139,106 @@ impl BackupTopics {
         })
     }
 
-    /// A time in the future usually has the wrong time zone. It would restore the mistake that is to be undone.
-    async fn restore_point(&self, time: Option<WallMs>) -> Reply<RestorePoint> {
-        let point = self
-            .backup()?
-            .find(time)
+    /// The topic with this name that was deleted at exactly this time. Several topics may have had the name.
+    fn topic_deleted_at(&self, name: &str, time: Option<WallMs>) -> Option<TopicId> {
+        let image = self.broker.metadata().image();
+        let mut removed = image.removed_topics();
+        let found = removed.find(|topic| *topic.name == *name && Some(topic.removed_at) == time);
+        found.map(|topic| topic.id)
+    }
+
+    /// The last restore point with a topic of this name, or with the `wanted` one of them.
+    async fn last_point(
+        &self,
+        name: &str,
+        wanted: Option<TopicId>,
+        allows_missing: bool,
+    ) -> Reply<RestorePoint> {
+        let backup = self.backup()?;
+        let found = search(backup, name, wanted)
             .await
             .map_err(|error| unreadable(&error))?;
-        let now = self.clock.wall();
-        match time.filter(|time| time.0 > now.max(point.id.time).0.saturating_add(CLOCK_LEAD_MAX_MS)) {
-            Some(time) => Err(refuse(format!(
+        let LastPoint { id, damaged } = found.ok_or_else(|| self.no_such_topic(name, None))?;
+        if let Some(damaged) = damaged.filter(|_| !allows_missing) {
+            return Err(refuse(format!(
+                "Cannot restore the topic: the restore point of {} is damaged, and earlier ones may lack the last \
+                 records. Restore an earlier one with --time {}.",
+                rfc3339(damaged.time.0),
+                rfc3339(id.time.0)
+            )));
+        }
+        backup.restore_point(id).await.map_err(|error| unreadable(&error))
+    }
+
+    /// Names what can be restored instead. Without a time, no restore point has the topic.
+    fn no_such_topic(&self, name: &str, time: Option<WallMs>) -> v1::ServiceError {
+        let image = self.broker.metadata().image();
+        let deleted = latest_deletions(&image);
+        let namesake = deleted.iter().find(|topic| *topic.name == *name);
+        let others = deleted
+            .iter()
+            .map(|topic| &*topic.name)
+            .filter(|other| *other != name);
+        let others: Vec<&str> = others.take(NAMED_MAX).collect();
+        let advice = match (namesake, time) {
+            (Some(topic), Some(_)) => format!(
+                " A topic with this name was deleted at {0}. Restore it with --time {0}.",
+                rfc3339(topic.removed_at.0)
+            ),
+            _ if image.topic_by_name(name).is_some() => {
+                " The topic with this name was created later.".to_owned()
+            }
+            _ if others.is_empty() => String::new(),
+            _ => format!(" These topics were deleted last: {}.", others.join(", ")),
+        };
+        let time = time.map_or_else(|| "any restore point".to_owned(), |time| rfc3339(time.0));
+        refuse(format!("The backup has no topic '{name}' at {time}.{advice}"))
+    }
+
+    /// A time in the future usually has the wrong time zone. It would restore the mistake that is to be undone.
+    async fn point_at(&self, time: WallMs) -> Reply<RestorePoint> {
+        let point = self
+            .backup()?
+            .find(Some(time))
+            .await
+            .map_err(|error| unreadable(&error))?;
+        let now = self.broker.clock().wall();
+        if time.0 > now.max(point.id.time).0.saturating_add(CLOCK_LEAD_MAX_MS) {
+            return Err(refuse(format!(
                 "{} is in the future: it is {} now. Check the time zone.",
                 rfc3339(time.0),
                 rfc3339(now.0)
-            ))),
-            None => Ok(point),
+            )));
         }
+        Ok(point)
     }
 
-    /// The times that can be restored.
+    /// The times and the deleted topics that can be restored.
     pub async fn describe(&self) -> Reply<v1::DescribeBackupReply> {
+        let mut reply = self.times().await?;
+        // The metadata is more recent than the listing.
+        let image = self.broker.metadata().image();
+        reply.enabled = self.broker.partitions().with_layers(&image, |layers| {
+            Effective::broker(layers).bool("strom.backup.enable")
+        });
+        if reply.restore_points == 0 {
+            return Ok(reply);
+        }
+        let stored = image.restore_point().and_then(|point| point.stored);
+        reply.last_ms = reply.last_ms.max(stored.map_or(0, |stored| stored.time_ms));
+        let deleted = latest_deletions(&image).into_iter().take(DELETED_TOPICS_MAX);
+        let deleted = deleted.filter(|topic| topic.removed_at.0 >= reply.first_ms);
+        reply.deleted_topics = deleted.map(RemovedTopicImage::to_record).collect();
+        Ok(reply)
+    }
+
+    async fn times(&self) -> Reply<v1::DescribeBackupReply> {
         let backup = self.backup()?;
         // Requests at the same time wait for one listing.
         let mut described = self.described.lock().await;
         if let Some((at, reply)) = &*described
             && at.elapsed() < DESCRIBED_FOR
+            && reply.restore_points > 0
         {
             return Ok(reply.clone());
         }
@@ -159,6 +248,72 @@ impl BackupTopics {
         *described = Some((Instant::now(), reply.clone()));
         Ok(reply)
     }
+}
+
+/// The deleted topics, the latest first.
+fn latest_deletions(image: &Image) -> Vec<&RemovedTopicImage> {
+    let mut deleted: Vec<&RemovedTopicImage> = image.removed_topics().collect();
+    deleted.sort_by_key(|topic| Reverse(topic.removed_at));
+    deleted
+}
+
+async fn search(
+    backup: &Backup,
+    name: &str,
+    wanted: Option<TopicId>,
+) -> Result<Option<LastPoint>, BackupError> {
+    let timeline = backup.timeline().await?;
+    // This fails if there are no restore points.
+    timeline.find(None)?;
+    let mut search = TopicSearch::new(timeline.points().to_vec(), wanted);
+    let mut damaged = 0;
+    loop {
+        let id = match search.outcome() {
+            Ok(found) => return Ok(found),
+            Err(UnreadPoint(id)) => id,
+        };
+        match named_topics(backup, id, name).await {
+            Ok(topics) => search.add(id, Some(topics)),
+            Err(error) if error.is_damage() && damaged < DAMAGED_POINTS_MAX => {
+                damaged += 1;
+                search.add(id, None);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+async fn named_topics(backup: &Backup, id: RestorePointId, name: &str) -> Result<NamedTopics, BackupError> {
+    let point = backup.restore_point(id).await?;
+    let (_, metadata) = backup.metadata(point.metadata).await?;
+    let live = metadata.topic_by_name(name);
+    let deleted = metadata.removed_topics().filter(|topic| *topic.name == *name);
+    let deleted = deleted.map(|topic| (topic.id, topic.removed_at)).collect();
+    Ok(NamedTopics {
+        live: live.map(|topic| topic.id),
+        is_outdated: live.is_some_and(|topic| outdated_partition(&point, topic).is_some()),
+        deleted,
+    })
+}
+
+/// The first partition of the topic that had no leader at the restore point.
+fn outdated_partition(point: &RestorePoint, topic: &TopicImage) -> Option<i32> {
+    topic.partitions.keys().copied().find(|number| {
+        let end = point.partitions.get(&TopicIdPartition::new(topic.id, *number));
+        end.is_some_and(|end| end.is_outdated)
+    })
+}
+
+fn check_leaders(point: &RestorePoint, topic: &TopicImage) -> Reply<()> {
+    let Some(partition) = outdated_partition(point, topic) else {
+        return Ok(());
+    };
+    Err(refuse(format!(
+        "Cannot restore the topic: {}-{partition} had no leader at {}, so the backup may lack its last records. Try an \
+         earlier time, or restore the other records with --allow-missing (strom.restore.allow.missing=true).",
+        topic.name,
+        rfc3339(point.id.time.0)
+    )))
 }
 
 /// Fails if objects with records of the topic are missing. It reads no records, so it does not find all damage.
@@ -204,5 +359,7 @@ fn description(timeline: &Timeline) -> v1::DescribeBackupReply {
         last_ms: points.last().map_or(0, |id| id.time.0),
         interval_ms: i64::try_from(timeline.interval().as_millis()).unwrap_or(i64::MAX),
         gaps,
+        restore_points: i64::try_from(points.len()).unwrap_or(i64::MAX),
+        ..Default::default()
     }
 }

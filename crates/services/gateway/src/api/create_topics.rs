@@ -138,9 +138,9 @@ async fn create(
         topics: topics.clone(),
         validate_only,
     };
-    let changed = match topics.iter().any(restored_topics::is_restored) {
+    let (changed, topics) = match topics.iter().any(restored_topics::is_restored) {
         true => Box::pin(restored_topics::call_controllers(call, deadline, request)).await?,
-        false => call_controllers(call, deadline, request).await?,
+        false => (call_controllers(call, deadline, request).await?, topics),
     };
     let results = &changed.reply.results;
     if !validate_only {

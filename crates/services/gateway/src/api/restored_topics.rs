@@ -9,7 +9,7 @@ use strom_types::datetime::{parse, rfc3339};
 use super::Call;
 use super::admin::{ApiError, CommittedChange, Deadline, change};
 
-/// The topic in the backup: `NAME` for the newest restore point, or `NAME@TIME`.
+/// The topic in the backup: `NAME` for the last restore point with such a topic, or `NAME@TIME`.
 const RESTORE_TOPIC: &str = "strom.restore.topic";
 const ALLOW_MISSING: &str = "strom.restore.allow.missing";
 
@@ -17,21 +17,24 @@ pub(super) fn is_restored(topic: &v1::NewTopic) -> bool {
     topic.configs.contains_key(RESTORE_TOPIC)
 }
 
-/// The controllers reply as to CreateTopics.
+/// The controllers reply as to CreateTopics. Also returns the requested topic with the time of its restore point, which
+/// the reply to a dry run names.
 pub(super) async fn call_controllers(
     call: &Call,
     deadline: Deadline,
     request: v1::CreateTopicsRequest,
-) -> Result<CommittedChange<v1::CreateTopicsReply>, ApiError> {
+) -> Result<(CommittedChange<v1::CreateTopicsReply>, Vec<v1::NewTopic>), ApiError> {
     let request = restore_request(call, deadline, request).await?;
-    change(
+    let topics: Vec<v1::NewTopic> = request.topic.iter().cloned().collect();
+    let changed = change(
         call,
         deadline,
         RetrySafety::Idempotent,
         request,
         |mut stub, request| async move { stub.restore_topic(request).await },
     )
-    .await
+    .await?;
+    Ok((changed, topics))
 }
 
 async fn restore_request(

@@ -62,6 +62,7 @@ rows! { SERIAL:
     DeleteShareGroupOffsets => delete_share_group_offsets::start, [Delete Group, Read Topic];
     DeleteTopics => delete_topics::start, [Delete Cluster, Delete Topic, Describe Topic];
     DescribeAcls => acls::describe, (cluster Describe);
+    DescribeBackup => describe_backup::start, (cluster Describe);
     DescribeClientQuotas => client_quotas::describe, (cluster DescribeConfigs);
     DescribeCluster => describe_cluster::start, [Describe Cluster];
     DescribeConfigs => describe_configs::start, [DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster];

@@ -46,6 +46,12 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
             min_isr: 1,
             ..Default::default()
         }),
+        Record::RemovedTopic(v1::RemovedTopicRecord {
+            topic_id: Bytes::from_static(&[8; 16]),
+            name: "customers".into(),
+            partitions: 3,
+            removed_ms: 105 * SECOND,
+        }),
     ];
     let metadata_index = MetadataOffset(1);
     let metadata = MetadataCopy {
@@ -104,6 +110,8 @@ async fn times_and_gaps_are_listed() {
     let found: Value = serde_json::from_str(&ran.out).unwrap();
     assert_eq!(found["restore_points"], 4);
     assert_eq!(found["gaps"][0]["duration_ms"], 3_890_000);
+    assert_eq!(found["deleted_topics"][0]["name"], "customers");
+    assert_eq!(found["deleted_topics"][0]["deleted"], "1970-01-01T00:01:45.000Z");
 }
 
 #[tokio::test]
@@ -140,7 +148,7 @@ async fn wrong_addresses_are_explained() {
     let root = TempDir::new().unwrap();
     let empty = format!("--from file://{}", root.path().display());
     for (arguments, code, hint) in [
-        ("", ExitCode::Usage, "use --from"),
+        ("--option a=b", ExitCode::Usage, "use --from"),
         ("--from bucket", ExitCode::Usage, "--from is not an address"),
         (&*empty, ExitCode::Failed, "there is no backup in file://"),
         (
@@ -149,7 +157,7 @@ async fn wrong_addresses_are_explained() {
             "cannot read /no/such/file",
         ),
     ] {
-        let ran = strom(format!("backup list {arguments}").trim_end()).await;
+        let ran = strom(&format!("backup list {arguments}")).await;
         assert!(
             ran.code == code && ran.err.contains(hint),
             "{arguments}: {:?} {}",

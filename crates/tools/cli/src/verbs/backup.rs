@@ -1,4 +1,4 @@
-//! `strom backup`: reads backups in an object store. It needs no running cluster and changes nothing.
+//! `strom backup`: reads backups in an object store. With the address of the store, it needs no running cluster.
 
 mod address;
 mod list;
@@ -8,11 +8,13 @@ use clap::{Args, Subcommand};
 use strom_backup_reader::BackupError;
 
 use self::address::AddressArgs;
+use crate::args::ConnectionArgs;
 use crate::exit::Error;
-use crate::output::{Format, Output};
+use crate::output::Output;
 
 const EXAMPLES: &str = "\
 Examples:
+  strom backup list -b kafka:9092
   strom backup list --from s3://my-bucket/strom
   strom backup verify --config server.properties --time 2026-12-22T14:02:00Z
 
@@ -26,24 +28,28 @@ pub struct BackupArgs {
     verb: BackupVerb,
     #[command(flatten)]
     address: AddressArgs,
-    /// Output format
-    #[arg(long, short, value_enum, default_value_t, global = true)]
-    output: Format,
+    #[command(flatten)]
+    connect: ConnectionArgs,
 }
 
 #[derive(Subcommand, Clone, Debug)]
 enum BackupVerb {
-    /// Show the times that can be restored
+    /// Show the times and the deleted topics that can be restored
+    ///
+    /// Without --from and --config, this asks the running cluster.
     #[command(visible_alias = "ls")]
     List,
     Verify(verify::VerifyArgs),
 }
 
 pub(crate) async fn run(args: BackupArgs, output: &mut Output) -> Result<(), Error> {
-    output.format = args.output;
+    args.connect.apply(output);
+    if matches!(args.verb, BackupVerb::List) && !args.address.is_given() {
+        return list::of_cluster(&args.connect.client(), output).await;
+    }
     let backup = args.address.open().await?;
     match &args.verb {
-        BackupVerb::List => list::run(&backup, output).await,
+        BackupVerb::List => list::of_store(&backup, output).await,
         BackupVerb::Verify(args) => Box::pin(verify::run(args, &backup, output)).await,
     }
 }

@@ -308,6 +308,13 @@ impl BrokerControl for FakeBroker {
                 from_ms: 20_000,
                 until_ms: 60_000,
             }],
+            deleted_topics: vec![v1::RemovedTopicRecord {
+                name: "old".to_owned(),
+                removed_ms: 70_000,
+                ..Default::default()
+            }],
+            restore_points: 5,
+            enabled: true,
         }))
     }
 }

@@ -120,3 +120,27 @@ async fn a_deletion_that_waits_for_a_restore_point_is_explained() {
     assert_eq!(response.responses[0].error_code, 7, "{message}");
     assert!(message.contains("strom.backup.disable=true"), "{message}");
 }
+
+#[tokio::test]
+async fn the_backup_is_described_with_its_deleted_topics() {
+    let cluster = Cluster::with_topics().await;
+    let all = cluster.send(0, &DescribeBackupRequest::default()).await;
+    assert_eq!((all.error_code, all.last_ms, all.gaps.len()), (0, 90_000, 1));
+    assert_eq!(all.deleted_topics[0].deleted_ms, 70_000);
+    let other = DescribeBackupRequest {
+        topics: Some(vec!["other".into()]),
+    };
+    assert!(cluster.send(0, &other).await.deleted_topics.is_empty());
+}
+
+#[tokio::test]
+async fn a_dry_run_names_the_restore_point() {
+    let cluster = Cluster::with_topics().await.at_level(BACKUP_LEVEL).await;
+    let mut request = restore("new", &[("strom.restore.topic", "old")]);
+    request.validate_only = true;
+    let response = cluster.send(7, &request).await;
+    let mut configs = response.topics[0].configs.iter().flatten();
+    let source = configs.find(|config| config.name.as_str() == "strom.restore.topic");
+    let source = source.and_then(|config| config.value.as_deref());
+    assert_eq!(source, Some("old@1970-01-01T00:00:00.000Z"));
+}

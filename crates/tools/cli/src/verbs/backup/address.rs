@@ -22,6 +22,10 @@ pub(super) struct AddressArgs {
 }
 
 impl AddressArgs {
+    pub(super) fn is_given(&self) -> bool {
+        self.from.is_some() || self.config.is_some() || !self.options.is_empty()
+    }
+
     pub(super) async fn open(&self) -> Result<Backup, Error> {
         let mut options = self.options.clone();
         let url = match (&self.from, &self.config) {

@@ -1,12 +1,16 @@
-//! `strom backup list`: shows the times that can be restored.
+//! `strom backup list`: shows the times and the deleted topics that can be restored.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use serde::Serialize;
-use strom_backup_reader::{Backup, Timeline};
+use strom_backup_reader::{Backup, BackupError, Timeline};
+use strom_kafka_codec::messages::DescribeBackupResponse;
+use strom_kafka_codec::messages::describe_backup_response as response;
 
 use crate::datetime::rfc3339;
 use crate::exit::Error;
+use crate::kafka::Client;
 use crate::output::{Block, Output, View};
 
 #[derive(Serialize)]
@@ -15,9 +19,18 @@ struct RestorableTimes {
     first: String,
     last: String,
     interval_ms: u64,
-    restore_points: usize,
+    restore_points: i64,
     /// Times that cannot be restored.
     gaps: Vec<Gap>,
+    /// The latest first.
+    deleted_topics: Vec<DeletedTopic>,
+}
+
+#[derive(Serialize)]
+struct DeletedTopic {
+    name: String,
+    partitions: i32,
+    deleted: String,
 }
 
 #[derive(Serialize)]
@@ -28,21 +41,26 @@ struct Gap {
 }
 
 impl RestorableTimes {
-    fn of(cluster_id: &str, timeline: &Timeline) -> Option<Self> {
-        let (first, last) = timeline.points().first().zip(timeline.points().last())?;
-        let gaps = timeline.gaps().map(|gap| Gap {
-            from: rfc3339(gap.start.0),
-            until: rfc3339(gap.end.0),
-            duration_ms: u64::try_from(gap.end.0 - gap.start.0).unwrap_or(0),
+    fn of(backup: &DescribeBackupResponse) -> Self {
+        let gaps = backup.gaps.iter().map(|gap| Gap {
+            from: rfc3339(gap.from_ms),
+            until: rfc3339(gap.until_ms),
+            duration_ms: u64::try_from(gap.until_ms.saturating_sub(gap.from_ms)).unwrap_or(0),
         });
-        Some(RestorableTimes {
-            cluster_id: cluster_id.to_owned(),
-            first: rfc3339(first.time.0),
-            last: rfc3339(last.time.0),
-            interval_ms: u64::try_from(timeline.interval().as_millis()).unwrap_or(u64::MAX),
-            restore_points: timeline.points().len(),
+        let deleted = backup.deleted_topics.iter().map(|topic| DeletedTopic {
+            name: topic.name.to_string(),
+            partitions: topic.partitions,
+            deleted: rfc3339(topic.deleted_ms),
+        });
+        RestorableTimes {
+            cluster_id: backup.cluster_id.to_string(),
+            first: rfc3339(backup.first_ms),
+            last: rfc3339(backup.last_ms),
+            interval_ms: u64::try_from(backup.interval_ms).unwrap_or(0),
+            restore_points: backup.restore_points,
             gaps: gaps.collect(),
-        })
+            deleted_topics: deleted.collect(),
+        }
     }
 }
 
@@ -70,22 +88,98 @@ impl View for RestorableTimes {
             let gaps = self.gaps.iter().map(gap).collect();
             blocks.push(Block::table(&["FROM", "UNTIL", "DURATION"], gaps));
         }
+        if !self.deleted_topics.is_empty() {
+            let row = |topic: &DeletedTopic| {
+                vec![
+                    topic.name.clone(),
+                    topic.partitions.to_string(),
+                    topic.deleted.clone(),
+                ]
+            };
+            let rows = self.deleted_topics.iter().map(row).collect();
+            blocks.push(Block::Line(String::new()));
+            blocks.push(Block::table(&["DELETED TOPIC", "PARTITIONS", "DELETED AT"], rows));
+        }
         blocks
     }
 }
 
-pub(super) async fn run(backup: &Backup, output: &mut Output) -> Result<(), Error> {
-    let timeline = backup.timeline().await?;
-    match RestorableTimes::of(backup.cluster_id(), &timeline) {
-        Some(times) => output.show(&times),
+pub(super) async fn of_cluster(client: &Client, output: &mut Output) -> Result<(), Error> {
+    match client.describe_backup(None).await? {
+        Some(backup) => show(&backup, output),
         None => Err(Error::failed(
-            format!(
-                "the backup of cluster {} has no restore points yet",
-                backup.cluster_id()
-            ),
-            "the first one follows when all older records are in the object store; `strom cluster doctor` shows what prevents it",
+            "this cluster cannot describe its backup: it runs an older release, or is not Strom",
+            "use --from with the address of the object store, or --config with the configuration file of a node",
         )),
     }
+}
+
+pub(super) async fn of_store(backup: &Backup, output: &mut Output) -> Result<(), Error> {
+    let timeline = backup.timeline().await?;
+    let points = timeline.points();
+    let first_ms = points.first().map_or(0, |id| id.time.0);
+    let mut deleted_topics = match deleted_topics(backup, &timeline).await {
+        Ok(topics) => topics,
+        Err(error) if error.is_damage() => {
+            output.note(&format!("cannot list the deleted topics: {error}"));
+            Vec::new()
+        }
+        Err(error) => return Err(error.into()),
+    };
+    deleted_topics.retain(|topic| topic.deleted_ms >= first_ms);
+    deleted_topics.sort_by_key(|topic| Reverse(topic.deleted_ms));
+    let gaps = timeline.gaps().map(|gap| response::BackupGap {
+        from_ms: gap.start.0,
+        until_ms: gap.end.0,
+    });
+    let described = DescribeBackupResponse {
+        cluster_id: backup.cluster_id().to_owned().into(),
+        restore_points: i64::try_from(points.len()).unwrap_or(i64::MAX),
+        first_ms,
+        last_ms: points.last().map_or(0, |id| id.time.0),
+        interval_ms: i64::try_from(timeline.interval().as_millis()).unwrap_or(i64::MAX),
+        gaps: gaps.collect(),
+        deleted_topics,
+        ..Default::default()
+    };
+    show(&described, output)
+}
+
+/// The deleted topics at the newest restore point, and those whose deletion was waiting for it.
+async fn deleted_topics(
+    backup: &Backup,
+    timeline: &Timeline,
+) -> Result<Vec<response::DeletedTopic>, BackupError> {
+    let Ok(newest) = timeline.find(None) else {
+        return Ok(Vec::new());
+    };
+    let point = backup.restore_point(newest).await?;
+    let (_, image) = backup.metadata(point.metadata).await?;
+    let removed = image.removed_topics().map(|topic| response::DeletedTopic {
+        name: topic.name.to_string().into(),
+        partitions: topic.partitions,
+        deleted_ms: topic.removed_at.0,
+    });
+    let pending = image.pending_deletions().map(|topic| response::DeletedTopic {
+        name: topic.name.to_string().into(),
+        partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        deleted_ms: newest.time.0,
+    });
+    Ok(removed.chain(pending).collect())
+}
+
+fn show(backup: &DescribeBackupResponse, output: &mut Output) -> Result<(), Error> {
+    if backup.restore_points == 0 {
+        return Err(Error::failed(
+            format!(
+                "the backup of cluster {} has no restore points yet",
+                backup.cluster_id.as_str()
+            ),
+            "with strom.backup.enable=true, the first one follows when all older records are in the object store; `strom \
+             cluster doctor` shows what prevents it",
+        ));
+    }
+    output.show(&RestorableTimes::of(backup))
 }
 
 /// The two largest units, such as `2 h 5 min`.

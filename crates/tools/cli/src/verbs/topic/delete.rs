@@ -1,7 +1,7 @@
 //! `strom topic delete`: deletes topics.
 
 use clap::Args;
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, is_internal_topic};
 
 use crate::args::TopicNames;
 use crate::changes::outcome::Outcomes;
@@ -29,10 +29,15 @@ pub(super) async fn run(args: &DeleteArgs, client: &Client, output: &mut Output)
         // Do not ask about a topic that does not exist.
         client.topics(&names).await?;
     }
-    output.confirm(
-        &format!("to delete, with all records: {}", names.join(", ")),
-        args.yes,
-    )?;
+    let plan = format!("to delete, with all records: {}", names.join(", "));
+    if output.is_attended() && !args.yes && are_backed_up(&names, client).await {
+        let plan = format!(
+            "{plan}\nThe backup keeps the records for strom.backup.retention.ms, and `strom topic restore` restores them."
+        );
+        output.confirm_at_terminal(&plan, false)?;
+    } else {
+        output.confirm(&plan, args.yes)?;
+    }
     let mut outcomes = Outcomes::default();
     for name in names {
         match delete_topic(client, &name).await {
@@ -43,4 +48,21 @@ pub(super) async fn run(args: &DeleteArgs, client: &Client, output: &mut Output)
         }
     }
     outcomes.finish(output)
+}
+
+/// Whether the cluster's backup has all these topics. False if that is unknown.
+async fn are_backed_up(names: &[String], client: &Client) -> bool {
+    let Ok(Some(backup)) = client.describe_backup(None).await else {
+        return false;
+    };
+    if !backup.is_enabled || backup.restore_points == 0 || names.iter().any(|name| is_internal_topic(name)) {
+        return false;
+    }
+    let left_out = client.topics_config(names, "strom.backup.disable").await;
+    let left_out = left_out.unwrap_or_default();
+    names.iter().all(|name| {
+        left_out
+            .get(name)
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
+    })
 }

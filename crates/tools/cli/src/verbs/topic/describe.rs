@@ -12,6 +12,9 @@ use crate::kafka::partition_names::counted;
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
 
+/// An entry among the configs of a topic whose deletion waits for a restore point.
+const DELETION_PENDING: &str = "strom.deletion.pending";
+
 /// Show the leader, replicas and ISR of each partition, and the configs of topics that differ from their defaults
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DescribeArgs {
@@ -28,6 +31,9 @@ struct TopicDescription {
     id: String,
     internal: bool,
     replication_factor: usize,
+    /// What the deletion of the topic waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pending_deletion: Option<String>,
     configs: Vec<Config>,
     partitions: Vec<Partition>,
 }
@@ -74,6 +80,9 @@ impl View for Descriptions {
                 topic.replication_factor,
                 if topic.internal { "  internal" } else { "" },
             )));
+            if let Some(reason) = &topic.pending_deletion {
+                blocks.push(Block::Line(format!("Deletion pending. {reason}")));
+            }
             blocks.push(partition_table(&topic.partitions, self.offsets));
             if !topic.configs.is_empty() {
                 let row = |config: &Config| {
@@ -141,6 +150,8 @@ pub(super) async fn run(args: &DescribeArgs, client: &Client, output: &mut Outpu
 
 async fn describe(topic: &TopicView, offsets: bool, client: &Client) -> Result<TopicDescription, KafkaError> {
     let entries = client.describe_configs(&Resource::topic(&topic.name)).await?;
+    let deletion = entries.iter().find(|entry| entry.key == DELETION_PENDING);
+    let pending_deletion = deletion.and_then(|entry| entry.value.clone());
     let configs = entries.into_iter().filter(|entry| !entry.is_default);
     let (starts, ends) = if offsets {
         (
@@ -173,6 +184,7 @@ async fn describe(topic: &TopicView, offsets: bool, client: &Client) -> Result<T
             .map(|p| p.replicas.len())
             .max()
             .unwrap_or(0),
+        pending_deletion,
         configs: configs
             .map(|c| Config {
                 key: c.key,

@@ -19,6 +19,8 @@ use crate::output::{Block, Output, View};
 use crate::progress::Progress;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Limit of deleted topics that a note lists.
+const NAMESAKES_MAX: usize = 5;
 const RESTORE_TOPIC: &str = "strom.restore.topic";
 const STALLED: &str = "the brokers keep trying, and `strom cluster doctor --admin HOST:PORT,…` with their admin ports names the \
                        cause; if records are damaged, delete the new topic, and restore another time or with --allow-missing";
@@ -29,7 +31,7 @@ pub(crate) struct RestoreArgs {
     /// Topic in the backup
     #[arg(value_name = "TOPIC")]
     topic: String,
-    /// Time to restore, such as 2026-12-22T14:02:00Z [default: the newest restore point]
+    /// Time to restore, such as 2026-12-22T14:02:00Z [default: the last restore point with the topic]
     #[arg(long, value_name = "TIME")]
     time: Option<Timestamp>,
     /// Name of the new topic [default: the same name, if the topic was deleted]
@@ -91,9 +93,15 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         configs,
         validate_only: args.dry_run,
     };
-    let created = create_topic(client, &spec)
-        .await
-        .map_err(|error| explain(error, args))?;
+    let created = create_topic(client, &spec).await;
+    let is_name_taken = created
+        .as_ref()
+        .is_err_and(|error| error.code() == Some(ErrorCode::TopicAlreadyExists));
+    if args.time.is_none() && (created.is_ok() || is_name_taken) {
+        let may_exist = is_name_taken || name != args.topic;
+        note_namesakes(&args.topic, may_exist, client, output).await;
+    }
+    let created = created.map_err(|error| explain(error, args))?;
     let partitions = created.num_partitions;
     // The cluster returns the time of the restore point that it has chosen.
     let found = created
@@ -119,6 +127,24 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
     })
 }
 
+/// Names the deleted topics if several topics have had this name. For example, a producer may have created an empty one
+/// after the deletion. `may_exist` is false if a topic with the name can only be the restored one.
+async fn note_namesakes(topic: &str, may_exist: bool, client: &Client, output: &mut Output) {
+    // This is only a hint, and needs another permission.
+    let Ok(Some(backup)) = client.describe_backup(Some(topic)).await else {
+        return;
+    };
+    let deleted = backup.deleted_topics.iter().take(NAMESAKES_MAX);
+    let times: Vec<String> = deleted.map(|topic| rfc3339(topic.deleted_ms)).collect();
+    if times.len() > 1 || times.len() == 1 && may_exist && client.topic(topic).await.is_ok() {
+        output.note(&format!(
+            "several topics have had the name {topic}, and the default is the newest one. To restore one that was deleted, \
+             use --time with the time of its deletion: {}",
+            times.join(", ")
+        ));
+    }
+}
+
 fn explain(error: KafkaError, args: &RestoreArgs) -> Error {
     match error {
         error if error.code() == Some(ErrorCode::TopicAlreadyExists) && args.to.is_none() => Error::failed(
@@ -132,7 +158,7 @@ fn explain(error: KafkaError, args: &RestoreArgs) -> Error {
             ..
         } if args.configs.is_empty() => Error::failed(
             message,
-            "`strom backup list` shows the times that can be restored, and `strom backup verify` checks one",
+            "`strom backup list` shows the times and deleted topics that can be restored, and `strom backup verify` checks one",
         ),
         error => error.into(),
     }

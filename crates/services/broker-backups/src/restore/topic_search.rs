@@ -1,0 +1,139 @@
+//! Finds the last restore point with a topic, and reads only a few of them. It uses no I/O.
+//!
+//! The metadata of each restore point lists the topics that were deleted before. So a binary search finds the deletion.
+//! Times serve only as its first guess, because clocks may have been wrong.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use strom_remote_log::backup::RestorePointId;
+use strom_types::{TopicId, WallMs};
+
+/// A restore point at which all partitions had a leader is preferred if it is at most this much older.
+const COMPLETE_WITHIN_MS: i64 = 300_000;
+/// Limit of restore points that are read to find one.
+const COMPLETE_WITHIN_POINTS: usize = 60;
+
+/// The topics with the wanted name at one restore point.
+#[derive(Clone, Default, Debug)]
+pub(super) struct NamedTopics {
+    pub(super) live: Option<TopicId>,
+    /// A partition of the live topic had no leader.
+    pub(super) is_outdated: bool,
+    /// With the time of their deletion.
+    pub(super) deleted: BTreeMap<TopicId, WallMs>,
+}
+
+/// The search continues once this restore point has been read.
+#[derive(PartialEq, Debug)]
+pub(super) struct UnreadPoint(pub(super) RestorePointId);
+
+#[derive(PartialEq, Debug)]
+pub(super) struct LastPoint {
+    pub(super) id: RestorePointId,
+    /// A later restore point that cannot be read, and may have more records of the topic.
+    pub(super) damaged: Option<RestorePointId>,
+}
+
+pub(super) struct TopicSearch {
+    /// By index, without the damaged ones.
+    points: Vec<RestorePointId>,
+    damaged: Vec<RestorePointId>,
+    read: BTreeMap<RestorePointId, NamedTopics>,
+    /// `None` = the last topic that had the name.
+    wanted: Option<TopicId>,
+}
+
+impl TopicSearch {
+    pub(super) fn new(mut points: Vec<RestorePointId>, wanted: Option<TopicId>) -> Self {
+        points.sort_unstable();
+        TopicSearch {
+            points,
+            damaged: Vec::new(),
+            read: BTreeMap::new(),
+            wanted,
+        }
+    }
+
+    /// `None` = the restore point is damaged.
+    pub(super) fn add(&mut self, id: RestorePointId, topics: Option<NamedTopics>) {
+        let Some(mut topics) = topics else {
+            self.points.retain(|point| *point != id);
+            self.damaged.push(id);
+            return;
+        };
+        let is_wanted = |topic: &TopicId| self.wanted.is_none_or(|wanted| wanted == *topic);
+        topics.live = topics.live.filter(is_wanted);
+        topics.deleted.retain(|topic, _| is_wanted(topic));
+        self.read.insert(id, topics);
+    }
+
+    /// `None` if no restore point has the topic.
+    pub(super) fn outcome(&self) -> Result<Option<LastPoint>, UnreadPoint> {
+        let mut points = self.points.as_slice();
+        // A topic may have been created and deleted between two restore points. Then an older one had the name.
+        while let Some((last, earlier)) = points.split_last() {
+            let topics = self.topics_at(*last)?;
+            if topics.live.is_some() {
+                let next = self.points.get(points.len());
+                let is_between = |id: &&RestorePointId| *id > last && next.is_none_or(|next| *id < next);
+                return Ok(Some(LastPoint {
+                    id: self.last_complete(points)?.unwrap_or(*last),
+                    damaged: self.damaged.iter().filter(is_between).max().copied(),
+                }));
+            }
+            if topics.deleted.is_empty() {
+                break;
+            }
+            points = self.before_last_deletion(earlier, &topics.deleted)?;
+        }
+        Ok(None)
+    }
+
+    fn topics_at(&self, id: RestorePointId) -> Result<&NamedTopics, UnreadPoint> {
+        self.read.get(&id).ok_or(UnreadPoint(id))
+    }
+
+    /// The restore points at which one of these topics was not deleted yet.
+    fn before_last_deletion<'a>(
+        &self,
+        points: &'a [RestorePointId],
+        deleted: &BTreeMap<TopicId, WallMs>,
+    ) -> Result<&'a [RestorePointId], UnreadPoint> {
+        let time = deleted.values().max();
+        let guess = points.iter().rposition(|id| Some(&id.time) <= time).unwrap_or(0);
+        let mut open = 0..points.len();
+        while !open.is_empty() {
+            let guessed = [guess, guess + 1].into_iter().find(|at| open.contains(at));
+            let at = guessed.unwrap_or(open.start + open.len() / 2);
+            let Some(id) = points.get(at) else { break };
+            let known = &self.topics_at(*id)?.deleted;
+            match deleted.keys().all(|topic| known.contains_key(topic)) {
+                true => open.end = at,
+                false => open.start = at + 1,
+            }
+        }
+        Ok(points.get(..open.start).unwrap_or_default())
+    }
+
+    /// The newest of the last restore points at which the topic of the very last one had all its leaders.
+    fn last_complete(&self, points: &[RestorePointId]) -> Result<Option<RestorePointId>, UnreadPoint> {
+        let Some(last) = points.last() else {
+            return Ok(None);
+        };
+        let topic = self.topics_at(*last)?.live;
+        let recent = points.iter().rev().take(COMPLETE_WITHIN_POINTS);
+        for id in recent.take_while(|id| last.time.0.saturating_sub(id.time.0) <= COMPLETE_WITHIN_MS) {
+            let topics = self.topics_at(*id)?;
+            if topics.live != topic {
+                break;
+            }
+            if !topics.is_outdated {
+                return Ok(Some(*id));
+            }
+        }
+        Ok(None)
+    }
+}

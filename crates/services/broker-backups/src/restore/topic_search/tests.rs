@@ -1,0 +1,149 @@
+//! Tests of the search for the last restore point with a topic.
+
+use std::ops::Range;
+
+use strom_types::MetadataOffset;
+use uuid::Uuid;
+
+use super::*;
+
+const POINTS: u64 = 10_000;
+
+/// A restore point every 10 s.
+struct History {
+    /// The restore points that have each of the topics with the name.
+    topics: Vec<Range<u64>>,
+    outdated: Range<u64>,
+    damaged: Range<u64>,
+    /// How wrong the clock was at the deletions.
+    clock_error_ms: i64,
+}
+
+fn topic(number: usize) -> TopicId {
+    TopicId(Uuid::from_u128(number as u128 + 1))
+}
+
+fn point(index: u64) -> RestorePointId {
+    RestorePointId {
+        index: MetadataOffset(index),
+        time: WallMs(index as i64 * 10_000),
+        previous_until: None,
+    }
+}
+
+impl History {
+    fn of(topics: &[(u64, u64)]) -> History {
+        History {
+            topics: topics.iter().map(|(first, end)| *first..*end).collect(),
+            outdated: 0..0,
+            damaged: 0..0,
+            clock_error_ms: 0,
+        }
+    }
+
+    fn read(&self, index: u64) -> Option<NamedTopics> {
+        let deleted = self
+            .topics
+            .iter()
+            .enumerate()
+            .filter(|(_, points)| points.end <= index);
+        let deleted = deleted.map(|(number, points)| {
+            let time = point(points.end).time.0 - 1 + self.clock_error_ms;
+            (topic(number), WallMs(time))
+        });
+        let topics = NamedTopics {
+            live: self
+                .topics
+                .iter()
+                .position(|points| points.contains(&index))
+                .map(topic),
+            is_outdated: self.outdated.contains(&index),
+            deleted: deleted.collect(),
+        };
+        (!self.damaged.contains(&index)).then_some(topics)
+    }
+
+    /// The outcome, and the number of restore points that were read.
+    fn search(&self, wanted: Option<TopicId>) -> (Option<LastPoint>, usize) {
+        let mut search = TopicSearch::new((0..POINTS).map(point).collect(), wanted);
+        let mut reads = 0;
+        loop {
+            match search.outcome() {
+                Ok(found) => return (found, reads),
+                Err(UnreadPoint(id)) => search.add(id, self.read(id.index.get())),
+            }
+            reads += 1;
+        }
+    }
+
+    fn last(&self, wanted: Option<TopicId>) -> Option<u64> {
+        self.search(wanted).0.map(|found| found.id.index.get())
+    }
+}
+
+#[test]
+fn the_last_topic_with_the_name_is_found() {
+    for (topics, last) in [
+        (&[][..], None),
+        (&[(5, POINTS)], Some(POINTS - 1)),
+        (&[(5, POINTS - 1)], Some(POINTS - 2)),
+        (&[(0, 1)], Some(0)),
+        (&[(5, 70), (70, 900)], Some(899)),
+        (&[(5, 70), (900, POINTS)], Some(POINTS - 1)),
+        // No restore point has the second topic.
+        (&[(5, 70), (900, 900)], Some(69)),
+        (&[(0, 0)], None),
+    ] {
+        assert_eq!(History::of(topics).last(None), last, "{topics:?}");
+    }
+}
+
+#[test]
+fn an_earlier_topic_with_the_name_is_found_by_its_id() {
+    let history = History::of(&[(5, 70), (70, 900), (900, POINTS)]);
+    assert_eq!(history.last(Some(topic(0))), Some(69));
+    assert_eq!(history.last(Some(topic(7))), None);
+}
+
+#[test]
+fn a_wrong_clock_costs_only_a_few_requests() {
+    for (clock_error_ms, reads_max) in [(0, 3), (-30_000_000, 18), (900_000_000, 18)] {
+        let history = History {
+            clock_error_ms,
+            ..History::of(&[(4_000, 4_003)])
+        };
+        assert_eq!(history.last(None), Some(4_002));
+        let (_, reads) = history.search(None);
+        assert!(reads <= reads_max, "{clock_error_ms}: {reads}");
+    }
+}
+
+#[test]
+fn a_damaged_restore_point_matters_only_if_it_may_have_more_records() {
+    for (damaged, last, doubt) in [
+        (POINTS - 3..POINTS, 899, None),
+        (901..905, 899, None),
+        (898..900, 897, Some(899)),
+    ] {
+        let history = History {
+            damaged,
+            ..History::of(&[(5, 900)])
+        };
+        let expected = LastPoint {
+            id: point(last),
+            damaged: doubt.map(point),
+        };
+        assert_eq!(history.search(None).0, Some(expected));
+    }
+}
+
+#[test]
+fn a_recent_restore_point_with_all_leaders_is_preferred() {
+    for (outdated, last) in [(890..900, 889), (800..900, 899)] {
+        let history = History {
+            outdated,
+            ..History::of(&[(5, 900)])
+        };
+        assert_eq!(history.last(None), Some(last));
+    }
+}
