@@ -71,6 +71,7 @@ const OF_A_TOPIC = [
   "/produce?from=0:1000",
   "/produce?from=0:1004",
   "/delete-records",
+  "/delete",
 ];
 const OF_A_GROUP = ["", "/reset"];
 const OF_A_SUBJECT = ["", "?version=1", "?with=none", "/new", "/delete", "/delete?permanent=true"];

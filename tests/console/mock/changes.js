@@ -101,7 +101,7 @@ function deleteRecords(cluster, { before, partitions, execute }, name) {
   return { executed: Boolean(execute), partitions: rows };
 }
 
-function createTopic(cluster, { name, partitions, replicas, execute }) {
+function createTopic(cluster, { name, partitions, replicas, configs, execute }) {
   if (!/^[\w.-]+$/.test(name))
     throw new RequestError(
       422,
@@ -111,7 +111,14 @@ function createTopic(cluster, { name, partitions, replicas, execute }) {
     );
   if (cluster.topics.has(name)) throw new RequestError(409, "conflict", `topic ${name} exists already`);
   if (execute) cluster.topics.set(name, cluster.makeTopic(name, partitions ?? 3));
-  return { executed: Boolean(execute), partitions: partitions ?? 3, replicas: replicas ?? 3 };
+  const [source, time = new Date(cluster.now() - 5000).toISOString()] =
+    configs?.["strom.restore.topic"]?.split("@") ?? [];
+  return {
+    executed: Boolean(execute),
+    partitions: partitions ?? 3,
+    replicas: replicas ?? 3,
+    restored_from: source && `${source}@${time}`,
+  };
 }
 
 function resetGroup(cluster, { group: id, topics, to, execute }) {

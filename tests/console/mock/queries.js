@@ -143,6 +143,13 @@ const settings = (own) => ({
     ),
     setting("retention.ms", "604800000", "long", "Time that records are retained.", own["retention.ms"]),
     setting(
+      "strom.backup.disable",
+      "false",
+      "boolean",
+      "Leave this topic out of backups.",
+      own["strom.backup.disable"],
+    ),
+    setting(
       "unclean.leader.election.enable",
       "false",
       "boolean",
@@ -159,14 +166,18 @@ const moving = (cluster) =>
     copied: Math.min(move.bytes, Math.round((move.bytes * (cluster.now() - began)) / 40_000)),
   }));
 
-/** The backup of a week, with an outage of an hour. */
+/** The backup of a week, with an outage of an hour and a deleted topic. */
 function backup(cluster) {
   const last = cluster.now() - 5000;
   return {
+    enabled: true,
     first_ms: last - 7 * 86_400_000,
     last_ms: last,
     interval_ms: 10_000,
     gaps: [{ from_ms: last - 90_000_000, until_ms: last - 86_400_000 }],
+    deleted_topics: [
+      { name: "old-invoices", partitions: 3, deleted_ms: Math.floor(last / 3_600_000) * 3_600_000 - 750 },
+    ],
   };
 }
 

@@ -1,4 +1,4 @@
-//! `api/backup`: the times to which the cluster's backup can restore.
+//! `api/backup`: the times and the deleted topics that the cluster's backup can restore.
 
 use std::sync::Arc;
 
@@ -21,10 +21,22 @@ enum Report {
 /// In milliseconds since the Unix epoch. `first_ms` is 0 if there is no restore point yet.
 #[derive(Serialize, Deserialize)]
 pub(super) struct BackupTimes {
+    /// Older gateways report neither this nor deleted topics.
+    #[serde(default)]
+    enabled: bool,
     first_ms: i64,
     last_ms: i64,
     interval_ms: i64,
     gaps: Vec<Gap>,
+    #[serde(default)]
+    deleted_topics: Vec<DeletedTopic>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct DeletedTopic {
+    name: String,
+    partitions: i32,
+    deleted_ms: i64,
 }
 
 #[derive(Serialize, Deserialize)]

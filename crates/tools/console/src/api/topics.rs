@@ -139,6 +139,9 @@ pub(super) struct CreateResult {
     executed: bool,
     partitions: Option<i32>,
     replicas: Option<i16>,
+    /// The topic in the backup and the time of its restore point.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restored_from: Option<String>,
 }
 
 pub(super) async fn create(
@@ -158,10 +161,14 @@ pub(super) async fn create(
         validate_only: !new.execute,
     };
     let created = create_topic(&user.session.client, &topic).await?;
+    let mut configs = created.configs.iter().flatten();
+    let source = configs.find(|config| config.name.as_str() == "strom.restore.topic");
+    let source = source.and_then(|config| config.value.as_deref());
     Ok(Json(CreateResult {
         executed: new.execute,
         partitions: (created.num_partitions > 0).then_some(created.num_partitions),
         replicas: (created.replication_factor > 0).then_some(created.replication_factor),
+        restored_from: source.filter(|source| !source.is_empty()).map(str::to_owned),
     }))
 }
 

@@ -28,6 +28,7 @@ async fn times_and_gaps_are_shown() {
     let times = json!({
         "first_ms": 1000, "last_ms": 90_000, "interval_ms": 10_000,
         "gaps": [{ "from_ms": 20_000, "until_ms": 60_000 }],
+        "enabled": true, "deleted_topics": [{ "name": "orders", "partitions": 3, "deleted_ms": 70_000 }],
     });
     assert_eq!(backup(times.clone()).await, (StatusCode::OK, times));
 }

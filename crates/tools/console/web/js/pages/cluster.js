@@ -1,5 +1,6 @@
 // The start page: health of the cluster, brokers and controllers.
 
+import { backupFact, loadBackup } from "../backup-state.js";
 import { rateChart } from "../chart.js";
 import { diskMeter, fullest } from "../disks.js";
 import { ago, byteRate, bytes, clock, count, duration, plural, rate } from "../format.js";
@@ -28,6 +29,7 @@ export const clusterPage = {
     behind: fetch("groups", { behind: "true", sort: "lag", order: "desc", per_page: GROUPS_SHOWN }),
     slow: fetch("slow-requests", { sort: "took_ms", order: "desc", per_page: REQUESTS_SHOWN }),
     brokers: fetch("brokers", listQuery(page, { sort: "id" })),
+    backup: loadBackup(page, fetch),
     mirrors: loadMirrors(fetch, { per_page: 1 }),
     ...(session.services.includes("connect") && { connect: fetch("connect") }),
   }),
@@ -82,6 +84,7 @@ function overview(page, cluster) {
       fact("Topics", h("a", { href: address(["topics"]) }, count(cluster.topics))),
       fact("Partitions", count(cluster.partitions)),
       cluster.under_replicated > 0 && fact("Under-replicated", unwell(cluster.under_replicated), true),
+      backupFact(page.data.backup, cluster.as_of),
     ),
   );
 }

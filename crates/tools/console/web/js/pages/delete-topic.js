@@ -1,6 +1,7 @@
 // Deletes a topic. The user has to enter its name.
 
 import { path, post } from "../api.js";
+import { isBackedUp, loadBackup } from "../backup-state.js";
 import { failureOf, form, perform, submitButton, textField, valueOf } from "../form.js";
 import { count, plural } from "../format.js";
 import { heading } from "../heading.js";
@@ -16,6 +17,8 @@ export const deleteTopicPage = {
   load: (page, fetch) => ({
     topic: fetchTopic(page, fetch),
     groups: fetch(path`topics/${page.parameters.topic}/groups`),
+    backup: loadBackup(page, fetch),
+    configs: fetch(`${topicPath(page)}/configs`).catch(() => null),
   }),
   view: (page) => {
     const { topic } = page.parameters;
@@ -40,10 +43,19 @@ function deletion(page, topic, groups) {
         ? "Enter the topic's name first"
         : null;
   const records = topic.records === null ? "all records" : plural(topic.records, "record");
+  const contents = `${records} in ${plural(topic.partitions, "partition")}`;
   return form(
     { class: "narrow" },
     remove,
-    h("p", {}, `This permanently deletes ${records} in ${plural(topic.partitions, "partition")}.`),
+    isBackedUp(page.data.backup, topic, page.data.configs?.configs)
+      ? h(
+          "p",
+          {},
+          `This deletes ${contents}. The backup keeps the topic, and you can `,
+          h("a", { href: address(["restore"], { topic: topic.name }) }, "restore"),
+          " it until its restore points expire.",
+        )
+      : h("p", {}, `This permanently deletes ${contents}.`),
     topic.records_per_second > 0 &&
       notice(
         "warn",
