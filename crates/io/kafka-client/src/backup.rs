@@ -7,13 +7,13 @@ use strom_kafka_codec::messages::{
 
 use super::{Client, Deadline, KafkaError, Target};
 
-/// Servers that support this level of `strom.version` have the request, at any finalized level. Other servers would close
-/// the connection.
+/// Servers that support this level of `strom.version` have the request, at any finalized level. Other servers would
+/// close the connection.
 const DESCRIBE_BACKUP_LEVEL: i16 = 9;
 
 impl Client {
-    /// The times that can be restored, and the deleted topics: those with the name `topic`, or all. `None` if the server
-    /// does not have this request.
+    /// The times that can be restored, and the deleted topics: those with the name `topic`, or all. `None` if the
+    /// server does not have this request.
     pub async fn describe_backup(
         &self,
         topic: Option<&str>,

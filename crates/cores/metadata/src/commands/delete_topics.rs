@@ -76,8 +76,8 @@ pub(super) fn complete_deletions(
     Ok(Reply::Change(v1::ChangeReply::default()))
 }
 
-/// Whether the deletion of this topic waits for a restore point. `has_backups` is `strom.backup.enable`. Internal topics
-/// cannot be restored alone, and a topic whose restore has not completed any partition has no records of its own.
+/// Whether the deletion of this topic waits for a restore point. `has_backups` is `strom.backup.enable`. Internal
+/// topics cannot be restored alone. A topic has no records of its own while all its partitions are being restored.
 pub(crate) fn needs_restore_point(image: &Image, has_backups: bool, topic: &TopicImage) -> bool {
     let is_left_out = image
         .config(&ConfigResource::Topic(topic.id))

@@ -20,8 +20,8 @@ const TOPICS_PER_BATCH: usize = 4_096;
 
 /// What the active controller knows about pending deletions beside the image. A new one takes another restore point.
 pub(super) struct PendingDeletions {
-    /// The index since which each deletion is pending and all partitions of the topic have a leader. Every later restore
-    /// point has all its records. A topic with an offline partition is missing here.
+    /// The index since which each deletion is pending and all partitions of the topic have a leader. Every later
+    /// restore point has all its records. A topic with an offline partition is missing here.
     led_since: BTreeMap<TopicId, MetadataOffset>,
     /// The time of the last restore point, or of the one that was requested last.
     last_point: Mono,
