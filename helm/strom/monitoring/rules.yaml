@@ -141,6 +141,12 @@ groups:
         annotations:
           summary: "The newest restore point is {{ $value | humanizeDuration }} old."
           description: "A restore would lose everything since then. The status of brokers and controllers names the cause."
+      - alert: StromBackupDamaged
+        expr: increase(strom_broker_backup_failed_verifications_total{job="strom"}[150m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has found a restore point with missing or damaged objects."
+          description: "Its log names them. Run `strom backup verify`, and find out what deletes objects in the bucket."
       - alert: StromUploadLag
         expr: >-
           sum by (instance) (kafka_server_brokertopicmetrics_remotecopylagbytes{job="strom"})

@@ -1,10 +1,12 @@
 //! End-to-end tests of backups. A folder serves as the object store.
 
+mod cleanup;
 mod costs;
 mod deleted_topics;
 mod history;
 mod refusals;
 mod restores;
+mod resumption;
 mod tiered;
 
 use std::path::PathBuf;
@@ -24,7 +26,7 @@ fn url(store: &TempDir) -> String {
     format!("file://{}", store.path().display())
 }
 
-const DAMAGED: &str = "the last restore point in the object store is damaged";
+const DAMAGED: &str = "the last restore point is missing or damaged";
 
 /// Allows the warnings of the test that damages restore points. They come
 /// from threads that name no cluster, so they count for all tests here.

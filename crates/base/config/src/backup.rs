@@ -1,7 +1,5 @@
 //! The configuration of backups as typed values.
 
-use std::time::Duration;
-
 use crate::effective::Effective;
 use crate::layers::BrokerLayers;
 
@@ -12,19 +10,18 @@ pub struct TopicBackup {
     pub has_backups: bool,
     /// `strom.backup.disable` of the topic.
     pub is_left_out: bool,
-    /// `strom.backup.retention.ms`.
-    pub retention: Duration,
+    /// For brokers to set: the topic has been left out since this index of the metadata, or an earlier one.
+    pub left_out_index: u64,
 }
 
 impl TopicBackup {
     /// `from` has the topic's configuration, and `layers` that of the broker.
     pub(crate) fn resolve(from: &Effective<'_>, layers: BrokerLayers<'_>) -> Self {
         let broker = Effective::broker(layers);
-        let retention_ms = broker.int("strom.backup.retention.ms");
         TopicBackup {
             has_backups: broker.bool("strom.backup.enable"),
             is_left_out: from.bool("strom.backup.disable"),
-            retention: Duration::from_millis(u64::try_from(retention_ms).unwrap_or(0)),
+            left_out_index: 0,
         }
     }
 

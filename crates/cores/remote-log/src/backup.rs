@@ -1,12 +1,19 @@
-//! The objects of backups, and how a partition's log at a restore point is put together from them. See `OVERVIEW.md`.
+//! Backups: their objects, what brokers upload for a restore point, how a log is put together from it, and what the cleanup
+//! deletes. See `OVERVIEW.md`.
 
 mod assembly;
 mod composition;
 mod expiration;
+mod held_log;
 mod increments;
+mod log_copies;
 mod metadata_copy;
 mod names;
+mod needs;
+mod participant;
+mod planner;
 mod progress;
+mod report;
 mod restore_point;
 mod tombstones;
 
@@ -14,14 +21,16 @@ pub use assembly::{
     AssembledLog, LogPiece, MissingRecords, PieceObject, SegmentEnd, StoredSection, assemble,
     assemble_existing, reusable_segments,
 };
-pub use composition::{CompositionError, ReportedPartition, RestorePointHead, decode_report, encode_report};
-pub use expiration::{NeededObjects, is_expired};
+pub use composition::{CompositionError, RestorePointHead};
+pub use expiration::{Expiry, ExpiryTerms, NeededObjects};
+pub use held_log::{HeldLog, LogDetails, LogKind};
 pub use increments::{INDEX_TAIL_BYTES, IncrementSection, IncrementsIndex};
+pub use log_copies::CopyJob;
 pub use metadata_copy::MetadataCopy;
 pub use names::{BackupFolder, BackupObjectId, FullLogUploadId, IncrementsId, RestorePointId};
-pub use progress::{
-    FinishedCopy, LogAtPoint, PartitionPlan, PartitionProgress, UploadedRecords, plan_compacted,
-    plan_partition,
-};
-pub use restore_point::{FullLogUpload, KeptIncrements, PartitionEnd, RestorePoint};
+pub use needs::{BackupNeeds, BackupUse, FrozenBackup};
+pub use participant::{Participant, PreviousPoint};
+pub use planner::{Backlog, BackupLimits, Increment, PlannedObject, PlannedPart, Planner};
+pub use report::{CollectedParts, PartReport, ReportedPartition};
+pub use restore_point::{FullLogUpload, KeptIncrements, PartitionEnd, RestorePoint, SinceCopy};
 pub use tombstones::TombstoneTimes;

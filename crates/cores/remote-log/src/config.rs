@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_types::WallMs;
+use crate::retired::NeededSegments;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
@@ -14,21 +14,14 @@ pub struct Config {
     /// `file.delete.delay.ms`: how long objects stay after they were removed from the manifest, so that reads of them can
     /// end.
     pub file_delete_delay: Duration,
-    /// Whether restore points need what is removed from the log.
+    /// Whether new restore points have the records of the log.
     pub is_backed_up: bool,
-    /// `strom.backup.retention.ms`: how long they need it.
-    pub backup_retention: Duration,
+    /// Of the segments that leave the log.
+    pub needed: NeededSegments,
     /// With backups, records are uploaded after this time, also if their segment is not complete.
     pub active_segment_interval: Duration,
     /// The leader lists its objects at this interval. Objects that are not needed are deleted at this age.
     pub orphan_interval: Duration,
-}
-
-impl Config {
-    /// The time of removal that segments get if they are kept for restore points.
-    pub(crate) fn retires_at(&self, now: WallMs) -> Option<WallMs> {
-        self.is_backed_up.then_some(now)
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,6 +1,6 @@
 //! The inputs of [`RemoteLog::step`](crate::RemoteLog::step).
 
-use strom_types::{Mono, Offset, WallMs};
+use strom_types::{MetadataOffset, Mono, Offset, WallMs};
 
 use crate::config::Config;
 use crate::local_log::LocalLog;
@@ -20,6 +20,8 @@ pub struct LeaderTime {
     /// A leader that was replaced may not have noticed it yet. The next leader does not read what the old one writes
     /// from then on, so the old one must not delete anything because of that.
     pub led_at: Mono,
+    /// The broker has applied the metadata up to this index.
+    pub metadata: MetadataOffset,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -30,6 +32,8 @@ pub enum Event {
     ConfigChanged(Config),
     /// DeleteRecords was called with this offset, which is at most the high watermark.
     RecordsDeleted(Offset),
+    /// Restore points wait for the records of the active segment.
+    UploadRequested,
 
     /// The newest manifest. `None`: the listing contains none.
     ManifestRead(Option<Manifest>),

@@ -139,11 +139,9 @@ impl SegmentIndexer {
         Ok(())
     }
 
-    /// For an increment, which needs no footer: the size of its records, and the leader epoch of the last one.
-    pub fn finish_increment(self) -> (u64, LeaderEpoch) {
-        let epochs = self.footer.leader_epochs;
-        let last_epoch = epochs.last().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
-        (self.position, last_epoch)
+    /// The size of the records so far.
+    pub fn records_len(&self) -> u64 {
+        self.position
     }
 
     /// Returns the footer, which is the end of the object, and the answer to [`Effect::Upload`](crate::Effect::Upload).

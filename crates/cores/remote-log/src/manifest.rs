@@ -146,6 +146,8 @@ mod tests {
             let mut manifest = manifest(segments);
             let retired = manifest.segments.iter().map(|segment| RetiredSegment {
                 segment: *segment,
+                removed_index: Some(strom_types::MetadataOffset(7)),
+                is_diverged: true,
                 removed_at: WallMs(1_700_000_000_000),
                 leader_epochs: vec![(LeaderEpoch(2), 0)],
             });

@@ -1,7 +1,5 @@
 //! What readers, retention and metrics ask.
 
-use std::ops::Range;
-
 use strom_types::{LeaderEpoch, Offset};
 
 use crate::epochs;
@@ -46,9 +44,9 @@ impl RemoteLog {
         self.segments().last().map(|segment| segment.end_offset)
     }
 
-    /// Whether segments have all of these records, also if some are no longer part of the log.
-    pub fn has_all(&self, offsets: &Range<Offset>) -> bool {
-        self.part.has_all(offsets)
+    /// Some leader has deleted the records below this offset.
+    pub fn deleted_end(&self) -> Offset {
+        self.part.manifest().log_start
     }
 
     /// The segment with this offset, which must not be below [`log_start`](Self::log_start).

@@ -67,7 +67,7 @@ impl RemoteLog {
         (found > own).then_some(Alarm::NewerLeader { found, own })
     }
 
-    fn take_over(&mut self, at: LeaderTime, manifest: Manifest, effects: &mut Vec<Effect>) {
+    fn take_over(&mut self, at: LeaderTime, mut manifest: Manifest, effects: &mut Vec<Effect>) {
         let remote_end = manifest.end();
         let end = match self.rules.follow_local_history {
             true => self.agreed_end(&manifest),
@@ -80,11 +80,11 @@ impl RemoteLog {
             }));
         }
         self.manifests.take_over(manifest.id);
-        let retire = self.config.retires_at(at.wall);
         let was_backup_only = manifest.is_backup_only;
-        self.part.take_over(manifest, end, retire);
+        self.take_over_retired(&mut manifest.retired);
+        self.part.take_over(manifest, end, at.wall);
         if was_backup_only {
-            self.part.advance_log_start(self.local.start, retire);
+            self.part.advance_log_start(self.local.start, at.wall);
         }
         let (reached, start) = (self.part.manifest().end(), self.local.start);
         let is_tiered = self.config.mode.is_tiered();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_types::{LeaderEpoch, Mono, TopicIdPartition, WallMs};
+use strom_types::{LeaderEpoch, Mono, TopicIdPartition};
 use uuid::Uuid;
 
 use crate::config::{Config, RemoteMode};
@@ -14,6 +14,7 @@ use crate::names::ManifestId;
 use crate::remote_part::RemotePart;
 use crate::request::Request;
 use crate::retention::new_log_start;
+use crate::retired::diverged_until;
 use crate::rules::Rules;
 use crate::segment::Upload;
 use crate::written_manifests::WrittenManifests;
@@ -109,10 +110,8 @@ impl RemoteLog {
         match event {
             Event::LogChanged(log) => self.local = log,
             Event::ConfigChanged(config) => self.on_config_changed(at, config),
-            Event::RecordsDeleted(offset) => {
-                self.part
-                    .advance_log_start(offset, self.config.retires_at(at.wall));
-            }
+            Event::RecordsDeleted(offset) => self.part.advance_log_start(offset, at.wall),
+            Event::UploadRequested => self.open_upload_at = at.now,
             Event::ManifestRead(manifest) => self.on_manifest_read(at, manifest, effects),
             Event::Uploaded(uploaded) => self.on_uploaded(at, uploaded),
             Event::ManifestWritten => self.on_manifest_written(at),
@@ -126,6 +125,7 @@ impl RemoteLog {
         if self.is_ready {
             effects.extend(self.manifests.confirm(at.led_at).map(Effect::RangeStored));
             self.expire(at);
+            self.expire_retired(at);
             self.begin_upload(at, effects);
             self.begin_manifest(at, effects);
             self.begin_deletion(at, effects);
@@ -153,21 +153,17 @@ impl RemoteLog {
 
     /// Removes what is no longer to be kept from the manifest.
     fn expire(&mut self, at: LeaderTime) {
-        let retire = self.config.retires_at(at.wall);
-        let retention_ms = i64::try_from(self.config.backup_retention.as_millis()).unwrap_or(i64::MAX);
-        self.part
-            .forget_retired(WallMs(at.wall.0.saturating_sub(retention_ms)));
         match self.config.mode {
-            RemoteMode::Disabled => return self.part.remove_all(retire),
+            RemoteMode::Disabled => return self.part.remove_all(at.wall),
             // Local retention and DeleteRecords decide which records the log has.
-            RemoteMode::BackedUp => return self.part.advance_log_start(self.local.start, retire),
+            RemoteMode::BackedUp => return self.part.advance_log_start(self.local.start, at.wall),
             RemoteMode::BackupStopped => return,
             RemoteMode::Enabled | RemoteMode::CopyDisabled => {}
         }
         let manifest = self.part.manifest();
         let total_bytes = self.part.records_bytes() + self.local.only_local_bytes(manifest.end());
         if let Some(start) = new_log_start(&manifest.segments, total_bytes, &self.config, at.wall) {
-            self.part.advance_log_start(start, retire);
+            self.part.advance_log_start(start, at.wall);
         }
     }
 
@@ -201,12 +197,10 @@ impl RemoteLog {
             .filter(|_| self.config.mode != RemoteMode::BackedUp);
         let expiration = oldest.zip(retention_ms);
         let expiration = expiration.map(|(oldest, kept_ms)| oldest.newest_ms.saturating_add(kept_ms));
-        let kept_ms = i64::try_from(self.config.backup_retention.as_millis()).unwrap_or(i64::MAX);
-        let retired = self
-            .part
-            .oldest_removal()
-            .map(|time| time.0.saturating_add(kept_ms));
-        let expires_ms = expiration.into_iter().chain(retired).min()?;
+        let retired = self.part.manifest().retired.iter();
+        let diverged = retired.filter_map(|retired| diverged_until(retired, &self.config));
+        let diverged = diverged.filter(|until| *until >= at.wall).map(|until| until.0);
+        let expires_ms = expiration.into_iter().chain(diverged).min()?;
         let left = u64::try_from(expires_ms.saturating_sub(at.wall.0)).unwrap_or(0);
         Some(at.now + Duration::from_millis(left.saturating_add(1)).min(EXPIRATION_CHECK_MAX))
     }

@@ -1,9 +1,10 @@
 //! The manifest that the leader works on, and what follows from it.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use strom_types::{Offset, TopicIdPartition, WallMs};
+use strom_types::{MetadataOffset, Offset, TopicIdPartition, WallMs};
 
 use crate::epochs;
 use crate::manifest::Manifest;
@@ -66,30 +67,23 @@ impl RemotePart {
     }
 
     /// Takes over a former leader's manifest, except for records from `end` on. Records that were deleted since this
-    /// leader began stay deleted. `retire` is the time of removal for segments that restore points may need.
-    pub(crate) fn take_over(&mut self, manifest: Manifest, end: Offset, retire: Option<WallMs>) {
+    /// leader began stay deleted.
+    pub(crate) fn take_over(&mut self, manifest: Manifest, end: Offset, now: WallMs) {
         let deleted_up_to = self.manifest.log_start;
-        self.change(|own, removed| {
+        self.change(|own, _| {
             *own = manifest;
             own.log_start = own.log_start.min(end);
-            let kept = own
-                .segments
-                .partition_point(|segment| segment.id.base_offset < end);
-            let replaced: Vec<_> = own.segments.drain(kept..).collect();
-            if let Some(last) = own.segments.last_mut()
-                && last.end_offset > end
-            {
-                let whole = *last;
-                last.end_offset = end;
-                // The object stays in any case, so it is not among the removed ones.
-                if retire.is_some() {
-                    remove(own, removed, &[whole], retire);
-                }
-            }
-            remove(own, removed, &replaced, retire);
+            let kept = own.segments.partition_point(|segment| segment.end_offset <= end);
+            let replaced = own.segments.split_off(kept);
+            let shared = replaced.first().filter(|segment| segment.id.base_offset < end);
+            own.segments.extend(shared.map(|segment| RemoteSegment {
+                end_offset: end,
+                ..*segment
+            }));
+            retire(own, &replaced, now, true);
             own.leader_epochs.retain(|(_, start)| *start < end);
         });
-        self.advance_log_start(deleted_up_to, retire);
+        self.advance_log_start(deleted_up_to, now);
     }
 
     pub(crate) fn append(&mut self, uploaded: &UploadedSegment) {
@@ -100,17 +94,17 @@ impl RemotePart {
     }
 
     /// Removes the segments that end at or below the new log start.
-    pub(crate) fn advance_log_start(&mut self, log_start: Offset, retire: Option<WallMs>) {
+    pub(crate) fn advance_log_start(&mut self, log_start: Offset, now: WallMs) {
         if log_start <= self.manifest.log_start {
             return;
         }
-        self.change(|manifest, removed| {
+        self.change(|manifest, _| {
             manifest.log_start = log_start;
             let below = manifest
                 .segments
                 .partition_point(|segment| segment.end_offset <= log_start);
             let below: Vec<_> = manifest.segments.drain(..below).collect();
-            remove(manifest, removed, &below, retire);
+            retire(manifest, &below, now, false);
             let epochs = &mut manifest.leader_epochs;
             let next = epochs.partition_point(|(_, start)| *start <= log_start);
             epochs.drain(..next.saturating_sub(1));
@@ -120,59 +114,71 @@ impl RemotePart {
         });
     }
 
-    pub(crate) fn remove_all(&mut self, retire: Option<WallMs>) {
+    pub(crate) fn remove_all(&mut self, now: WallMs) {
         if !self.manifest.segments.is_empty() {
-            self.change(|manifest, removed| {
+            self.change(|manifest, _| {
                 let all = std::mem::take(&mut manifest.segments);
-                remove(manifest, removed, &all, retire);
+                retire(manifest, &all, now, false);
                 manifest.leader_epochs.clear();
             });
         }
     }
 
-    /// Gives up the retired segments that were removed from the log before this time.
-    pub(crate) fn forget_retired(&mut self, before: WallMs) {
-        let is_due = |retired: &RetiredSegment| retired.removed_at < before;
-        if !self.manifest.retired.iter().any(is_due) {
+    /// Sets [`RetiredSegment::removed_index`]. `index` also gets the offsets of the log's segments.
+    pub(crate) fn mark_retired(
+        &mut self,
+        index: impl Fn(&RetiredSegment, &[Range<Offset>]) -> Option<MetadataOffset>,
+    ) {
+        let is_right = |retired: &RetiredSegment| retired.removed_index == index(retired, &self.ranges);
+        if self.manifest.retired.iter().all(is_right) {
+            return;
+        }
+        let live = self.ranges.clone();
+        self.change(|manifest, _| {
+            for retired in &mut manifest.retired {
+                retired.removed_index = index(retired, &live);
+            }
+        });
+    }
+
+    /// Gives up retired segments, so that their objects are deleted.
+    pub(crate) fn forget_retired(&mut self, is_due: impl Fn(&RetiredSegment) -> bool) {
+        if !self.manifest.retired.iter().any(&is_due) {
             return;
         }
         self.change(|manifest, removed| {
             let due = manifest.retired.extract_if(.., |retired| is_due(retired));
             let due: Vec<_> = due.map(|retired| retired.segment).collect();
             // After an unclean leader election, a part of the segment may still belong to the log.
-            let is_needed = |id| {
-                let retired = manifest.retired.iter().map(|retired| &retired.segment);
-                let mut all = manifest.segments.iter().chain(retired);
-                all.any(|segment| segment.id == id)
-            };
-            removed.extend(due.iter().filter(|segment| !is_needed(segment.id)));
+            let retired = manifest.retired.iter().map(|retired| &retired.segment);
+            let mut named: BTreeSet<SegmentId> = manifest
+                .segments
+                .iter()
+                .chain(retired)
+                .map(|one| one.id)
+                .collect();
+            removed.extend(due.iter().filter(|segment| named.insert(segment.id)));
         });
     }
 
-    /// When the oldest retired segment was removed from the log.
-    pub(crate) fn oldest_removal(&self) -> Option<WallMs> {
-        self.manifest
+    /// How far the segments that end at or below `bound` have all records from an offset on. Some may no longer be part of
+    /// the log.
+    pub(crate) fn reach(&self, from: Offset, bound: Offset) -> Offset {
+        let retired = self
+            .manifest
             .retired
             .iter()
-            .map(|retired| retired.removed_at)
-            .min()
-    }
-
-    /// Whether segments have all of these records. Some may no longer be part of the log.
-    pub(crate) fn has_all(&self, offsets: &Range<Offset>) -> bool {
-        let retired = self.manifest.retired.iter().map(|retired| &retired.segment);
-        let next = self
-            .manifest
-            .segments
-            .partition_point(|segment| segment.end_offset <= offsets.start);
-        let live = self.manifest.segments.iter().skip(next);
-        let mut reached = offsets.start;
-        for segment in retired.chain(live) {
-            if segment.id.base_offset <= reached {
-                reached = reached.max(segment.end_offset);
-            }
-        }
-        reached >= offsets.end
+            .filter(|retired| !retired.is_diverged);
+        let live = &self.manifest.segments;
+        let next = live.partition_point(|segment| segment.end_offset <= from);
+        let segments = retired
+            .map(|retired| &retired.segment)
+            .chain(live.iter().skip(next));
+        let segments = segments.filter(|segment| segment.end_offset <= bound);
+        segments.fold(from, |reached, segment| match segment.id.base_offset <= reached {
+            true => reached.max(segment.end_offset),
+            false => reached,
+        })
     }
 
     /// Whether the segment is part of the log, or may still be named by the newest written manifest.
@@ -214,21 +220,14 @@ impl RemotePart {
     }
 }
 
-/// Removes segments from the log. With a time of removal, restore points may still need them.
-fn remove(
-    manifest: &mut Manifest,
-    removed: &mut Vec<RemoteSegment>,
-    segments: &[RemoteSegment],
-    retire: Option<WallMs>,
-) {
-    let Some(removed_at) = retire else {
-        removed.extend(segments);
-        return;
-    };
+/// Call this for segments that have left the log.
+fn retire(manifest: &mut Manifest, segments: &[RemoteSegment], now: WallMs, is_diverged: bool) {
     let history = &manifest.leader_epochs;
     let retired = segments.iter().map(|segment| RetiredSegment {
         segment: *segment,
-        removed_at,
+        removed_at: now,
+        removed_index: None,
+        is_diverged,
         leader_epochs: epochs::covering(history, &(segment.id.base_offset..segment.end_offset)),
     });
     manifest.retired.extend(retired);

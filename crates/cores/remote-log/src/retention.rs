@@ -91,7 +91,7 @@ mod tests {
                 retention_bytes: *retention_bytes,
                 file_delete_delay: Duration::ZERO,
                 is_backed_up: false,
-                backup_retention: Duration::ZERO,
+                needed: crate::NeededSegments::NONE,
                 active_segment_interval: Duration::from_secs(3_600),
                 orphan_interval: Duration::from_secs(24 * 3_600),
             };

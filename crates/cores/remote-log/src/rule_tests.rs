@@ -11,7 +11,7 @@ mod uploads;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_types::{LeaderEpoch, Mono, Offset, TopicId, TopicIdPartition, WallMs};
+use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicId, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use crate::*;
@@ -21,7 +21,6 @@ const EPOCH: LeaderEpoch = LeaderEpoch(5);
 const NOW_MS: i64 = 1_700_000_000_000;
 const DELETE_DELAY: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-const BACKUP_RETENTION: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 fn config(mode: RemoteMode) -> Config {
     Config {
@@ -30,7 +29,7 @@ fn config(mode: RemoteMode) -> Config {
         retention_bytes: None,
         file_delete_delay: DELETE_DELAY,
         is_backed_up: false,
-        backup_retention: BACKUP_RETENTION,
+        needed: NeededSegments::NONE,
         active_segment_interval: Duration::from_secs(3_600),
         orphan_interval: Duration::from_secs(24 * 3_600),
     }
@@ -108,6 +107,7 @@ impl Bench {
                 now: Mono(1),
                 wall: WallMs(NOW_MS),
                 led_at: Mono(0),
+                metadata: MetadataOffset(50),
             },
         }
     }

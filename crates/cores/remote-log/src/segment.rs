@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use strom_proto::v1;
-use strom_types::{LeaderEpoch, Offset, WallMs};
+use strom_types::{LeaderEpoch, MetadataOffset, Offset, WallMs};
 use uuid::Uuid;
 
 use crate::epochs;
@@ -70,11 +70,15 @@ impl RemoteSegment {
     }
 }
 
-/// A segment that is no longer part of the log, but still needed by restore points.
+/// A segment that is no longer part of the log, but may still be needed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RetiredSegment {
     pub segment: RemoteSegment,
     pub removed_at: WallMs,
+    /// The index of the metadata when the log last had records only in this segment. `None` while it may have some.
+    pub removed_index: Option<MetadataOffset>,
+    /// An unclean leader election has replaced its records, or some of them.
+    pub is_diverged: bool,
     /// Where the leader epochs of its records begin. The first one may begin before the segment.
     pub leader_epochs: Vec<(LeaderEpoch, Offset)>,
 }
@@ -84,6 +88,8 @@ impl RetiredSegment {
         v1::RetiredSegment {
             segment: Some(self.segment.to_proto()),
             removed_ms: self.removed_at.0,
+            removed_index: self.removed_index.map_or(0, MetadataOffset::get),
+            diverged: self.is_diverged,
             leader_epochs: epochs::to_proto(&self.leader_epochs),
         }
     }
@@ -93,6 +99,8 @@ impl RetiredSegment {
         Some(RetiredSegment {
             segment: RemoteSegment::from_proto(retired.segment.as_ref()?)?,
             removed_at: WallMs(retired.removed_ms),
+            removed_index: (retired.removed_index > 0).then_some(MetadataOffset(retired.removed_index)),
+            is_diverged: retired.diverged,
             leader_epochs: epochs::from_proto(&retired.leader_epochs)?,
         })
     }

@@ -21,8 +21,7 @@ impl RemoteLog {
             self.part.mark_changed();
         }
         if is_tiered {
-            self.part
-                .advance_log_start(self.local.start, self.config.retires_at(at.wall));
+            self.part.advance_log_start(self.local.start, at.wall);
             self.manifests.forget_stored();
         }
     }
@@ -77,15 +76,16 @@ impl RemoteLog {
         stored.or(has_none.then_some(0))
     }
 
-    /// Restore points need no increments for the records below this offset.
-    pub fn uploaded_end(&self) -> Offset {
+    /// Every later leader will find all records from `from` up to the returned offset in segments, so restore points need
+    /// no increments for them. Some of the segments may be retired.
+    pub fn segments_reach(&self, from: Offset) -> Offset {
         match self.stored() {
-            Some(stored) => stored.remote_end,
+            Some(stored) => self.part.reach(from, stored.remote_end),
             // Tiered records leave the disks only when every later leader will find them.
             None if self.config.mode == RemoteMode::Enabled => {
-                self.local.start.min(self.part.manifest().end())
+                self.part.reach(from, Offset::MAX).min(self.local.start).max(from)
             }
-            None => 0,
+            None => from,
         }
     }
 

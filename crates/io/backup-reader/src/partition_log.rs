@@ -11,7 +11,7 @@ use strom_remote_log::backup::{
 use strom_remote_log::{
     MANIFEST_BYTES_MAX, Manifest, ManifestId, ObjectId, PartitionFolder, RemoteSegment, SegmentId,
 };
-use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
+use strom_types::{Offset, TopicIdPartition};
 
 use crate::error::BackupError;
 use crate::partition_logs::PartitionLogs;
@@ -20,17 +20,6 @@ use crate::partition_logs::PartitionLogs;
 const MANIFESTS_TRIED: usize = 2;
 /// Listings of a partition that may give different results before the attempt is given up.
 const LISTINGS_MAX: usize = 5;
-
-/// A partition that a restore point does not have.
-const EMPTY: PartitionEnd = PartitionEnd {
-    log_start: 0,
-    end: 0,
-    last_epoch: LeaderEpoch::NONE,
-    first_increment: None,
-    is_compacted: false,
-    copy: None,
-    is_outdated: false,
-};
 
 /// The records of a partition at a restore point.
 #[derive(Clone, Debug)]
@@ -87,7 +76,12 @@ impl PartitionLogs {
         partition: TopicIdPartition,
         sections: &[StoredSection],
     ) -> Result<PartitionLog, BackupError> {
-        let end = self.point.partitions.get(&partition).cloned().unwrap_or(EMPTY);
+        let end = self
+            .point
+            .partitions
+            .get(&partition)
+            .cloned()
+            .unwrap_or(PartitionEnd::empty(0));
         let (store, folder) = (&self.backup.store, self.backup.partition_folder(partition));
         let has_objects = end.log_start < end.end && (!end.is_compacted || end.copy.is_some());
         let objects = match has_objects {

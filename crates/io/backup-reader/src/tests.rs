@@ -173,9 +173,7 @@ impl TestBackup {
             end: 26,
             last_epoch: EPOCH,
             first_increment: Some(MetadataOffset(40)),
-            is_compacted: false,
-            copy: None,
-            is_outdated: false,
+            ..PartitionEnd::empty(0)
         };
         let point = RestorePoint {
             id: RestorePointId {

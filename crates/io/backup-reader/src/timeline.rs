@@ -95,7 +95,8 @@ impl Timeline {
             self.points.get(next),
         );
         let holds = |before: &RestorePointId| match after {
-            Some(after) => !self.gap(before, after).is_some_and(|gap| gap.contains(&time)),
+            // The restore point still held at the start of the gap.
+            Some(after) => self.gap(before, after).is_none_or(|gap| time <= gap.start),
             None => {
                 let age = u64::try_from(time.0.saturating_sub(before.time.0)).unwrap_or(0);
                 Duration::from_millis(age) <= NEWEST_MAX + self.interval * 3
@@ -147,6 +148,7 @@ mod tests {
             (109, 100),
             (500, 110),
             (905, 900),
+            (910, 910),
             (2_005, 2_000),
             (5_000, 2_010),
         ] {

@@ -43,7 +43,7 @@ pub use dirs::{LogDirs, MissingDir};
 pub use error::{AppendError, LogError, ReadError};
 pub use log::{
     CompleteSegment, CompletedMutation, Log, LogExtent, LogLayout, LogListener, LogSegments, Mutation,
-    TieredLog, snapshot_stable_offset,
+    RecordHold, TieredLog, snapshot_stable_offset,
 };
 pub use producers::{AbortedTransaction, NewTransaction, ProducerError, ProducerState};
 pub use retention::Retention;

@@ -173,3 +173,26 @@ fn transactions_of_uploaded_segments_do_not_stay_open() {
     new.append_as_leader(batch(1, 10, 1_000, 1), lead(1)).unwrap();
     assert_eq!(new.last_stable_offset(2).unwrap(), 2);
 }
+
+#[test]
+fn held_records_stay_readable_after_the_log_start_has_passed_them() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = filled(&dir);
+    let first = log.read(0, 1, 10, true).unwrap().records;
+    let held = RecordHold::new(log.clone());
+    log.set_log_start_offset(9).unwrap();
+    assert!(matches!(
+        log.read(0, 1, 10, true),
+        Err(ReadError::OffsetOutOfRange { log_start: 9, .. })
+    ));
+    assert_eq!(held.read(0, 1, 10).unwrap().records, first);
+    assert!(
+        RecordHold::new(log.clone()).read(0, 1, 10).is_err(),
+        "it was deleted before this hold"
+    );
+    let size = log.size_bytes();
+    drop(held);
+    log.set_log_start_offset(10).unwrap();
+    assert!(log.size_bytes() < size, "the segments go with the hold");
+}

@@ -1,39 +1,41 @@
 //! Backups. The active controller stops the high watermarks of all brokers for a moment, which is a restore point. Then
 //! each leader uploads the records that are not in the object store yet, and one broker writes where all logs end.
-//! `strom-remote-log` has the formats and decides what is missing.
+//! `strom-remote-log` has the formats and makes the decisions.
 
 mod cleanup;
 mod controller_stream;
 mod copies;
 mod error;
 mod first_point;
+mod frozen;
+mod held_partition;
 mod hold;
 mod increments;
 mod part;
-mod plans;
+mod verification;
 mod writer;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::Images;
 use strom_broker_core::remote_log::RemoteStorage;
-use strom_config::Effective;
 use strom_grpc_client::Peers;
 use strom_locks::Mutex;
-use strom_proto::v1;
-use strom_remote_log::backup::{BackupFolder, PartitionProgress, RestorePoint};
-use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs};
+use strom_remote_log::backup::{
+    BackupFolder, BackupLimits, BackupUse, CollectedParts, Participant, RestorePoint, TombstoneTimes,
+};
 use tokio::runtime::Handle;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
-use tokio::time::Instant;
 
-use copies::LogCopies;
+use cleanup::CleanupState;
+use error::BackupError;
 use first_point::FolderCheck;
 use hold::HeldPartitions;
-use part::StoredPart;
-use writer::CollectedParts;
+
+/// Compacted logs that are copied at the same time.
+const COPIES_MAX: usize = 2;
 
 /// This broker's part in backups. Cheap to clone.
 #[derive(Clone)]
@@ -48,8 +50,10 @@ struct Inner {
     /// `None` without `strom.object.store.url`.
     store: Option<BackupStore>,
     state: Mutex<State>,
-    parts: CollectedParts,
-    copies: LogCopies,
+    part_collected: Notify,
+    copies: Semaphore,
+    /// Locked while a cleanup runs.
+    cleanup: Arc<tokio::sync::Mutex<CleanupState>>,
 }
 
 /// The object store, and the runtime for requests to it.
@@ -58,71 +62,65 @@ pub struct BackupStore {
     pub runtime: Handle,
 }
 
-#[derive(Default)]
 struct State {
-    /// The partitions at the current restore point, until they are uploaded.
+    participant: Participant,
+    /// The partitions while the high watermarks stand still.
     held: Option<HeldPartitions>,
     /// The upload for the last restore point.
     upload: Option<AbortHandle>,
-    /// What this broker has uploaded for a restore point that may not be stored yet.
-    uploaded: Option<StoredPart>,
-    progress: HashMap<TopicIdPartition, LedProgress>,
-    /// The last restore point in the object store, if this broker has written or read it.
+    parts: CollectedParts,
+    /// The last restore point that this broker has written or read.
     last: Option<Arc<RestorePoint>>,
-    /// When this broker looked for expired objects last.
-    cleaned_at: Option<Instant>,
     folder: FolderCheck,
-}
-
-/// What a leader remembers of its partition. It is valid in one leader epoch.
-#[derive(Clone)]
-struct LedProgress {
-    leader_epoch: LeaderEpoch,
-    /// The local log at the last restore point: its start and its end.
-    log: (Offset, Offset),
-    is_left_out: bool,
-    /// When this broker first took part with the partition.
-    since: WallMs,
-    progress: PartitionProgress,
 }
 
 impl Backup {
     pub fn new(broker: Broker, images: Images, peers: Peers, store: Option<BackupStore>) -> Self {
+        let limits = broker.config().remote_limits();
+        let participant = Participant::new(BackupLimits {
+            increments_bytes_max: limits.increments_bytes_max,
+            copy_bytes_min: limits.copy_bytes_min,
+            copy_interval: limits.copy_interval,
+            tombstones: TombstoneTimes::new(limits.tombstone_retention),
+        });
+        let state = State {
+            participant,
+            held: None,
+            upload: None,
+            parts: CollectedParts::default(),
+            last: None,
+            folder: FolderCheck::default(),
+        };
         let inner = Inner {
             broker,
             images,
             peers,
             store,
-            state: Mutex::default(),
-            parts: CollectedParts::default(),
-            copies: LogCopies::default(),
+            state: Mutex::new(state),
+            part_collected: Notify::new(),
+            copies: Semaphore::new(COPIES_MAX),
+            cleanup: Arc::default(),
         };
         Backup {
             inner: Arc::new(inner),
         }
     }
 
-    fn limits(&self) -> strom_config::RemoteLimits {
-        let store = self.inner.store.as_ref();
-        store.map(|store| store.storage.limits).unwrap_or_default()
+    fn usage(&self) -> BackupUse {
+        self.inner.broker.partitions().backup_use(&(self.inner.images)())
     }
 
-    /// `strom.backup.enable`.
-    fn is_enabled(&self) -> bool {
-        let partitions = self.inner.broker.partitions();
-        partitions.with_layers(&(self.inner.images)(), |layers| {
-            Effective::broker(layers).bool("strom.backup.enable")
-        })
-    }
-
-    /// Takes the part of another broker, if this one writes the restore point.
-    pub fn collect(&self, part: &v1::RestorePointPart) -> Result<(), error::BackupError> {
-        self.inner.parts.add(part, &(self.inner.images)())
+    fn store(&self) -> Result<&BackupStore, BackupError> {
+        self.inner.store.as_ref().ok_or(BackupError::NoStore)
     }
 }
 
 impl BackupStore {
     fn folder(&self) -> BackupFolder {
         BackupFolder::new(&self.storage.cluster_id)
+    }
+
+    fn reader(&self) -> strom_backup_reader::Backup {
+        strom_backup_reader::Backup::new(self.storage.requests(), &self.storage.cluster_id)
     }
 }

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use strom_grpc_client::{MetadataCache, MetadataChange};
 use strom_locks::RwLock;
 use strom_metadata::Image;
+use strom_remote_log::backup::{BackupNeeds, RestorePointId};
 use strom_replication::{IsrChange, Lease, TimeWithLease};
 use strom_runtime::Clock;
-use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition, WallMs};
+use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition};
 use tokio::sync::{mpsc, watch};
 
 use crate::damaged_logs::DamagedLogs;
@@ -57,6 +58,10 @@ pub enum PartitionEvent {
     TieringChanged {
         key: TopicIdPartition,
     },
+    /// A restore point waits for the records of the active segment.
+    UploadRequested {
+        key: TopicIdPartition,
+    },
     /// DeleteRecords was called for a tiered partition.
     RecordsDeleted {
         key: TopicIdPartition,
@@ -80,8 +85,8 @@ pub struct BrokerContext {
     lease: RwLock<Lease>,
     committed_metadata: watch::Sender<CommittedMetadata>,
     restore_point_image: watch::Sender<Option<Arc<Image>>>,
-    /// The time of the last restore point that is known to be stored. 0 = there is none.
-    backed_up_ms: AtomicI64,
+    last_restore_point: RwLock<Option<RestorePointId>>,
+    backup_needs: RwLock<BackupNeeds>,
     events: mpsc::UnboundedSender<PartitionEvent>,
     metrics: Metrics,
     fetch_outbox: FetchOutbox,
@@ -113,7 +118,8 @@ impl BrokerContext {
                 index: MetadataOffset(0),
             }),
             restore_point_image: watch::Sender::new(None),
-            backed_up_ms: AtomicI64::new(0),
+            last_restore_point: RwLock::new(None),
+            backup_needs: RwLock::new(BackupNeeds::default()),
             events,
             metrics,
             fetch_outbox: FetchOutbox::default(),
@@ -214,10 +220,14 @@ impl BrokerContext {
         self.restore_point_image.subscribe()
     }
 
-    /// The time of the last restore point that is known to be stored.
-    pub(crate) fn backed_up_at(&self) -> Option<WallMs> {
-        let time = self.backed_up_ms.load(Ordering::Relaxed);
-        (time > 0).then_some(WallMs(time))
+    /// The last restore point that the metadata shows as stored. All later ones continue it.
+    pub(crate) fn last_restore_point(&self) -> Option<RestorePointId> {
+        *self.last_restore_point.read()
+    }
+
+    /// What restore points still need of retired segments and removed topics.
+    pub fn backup_needs(&self) -> &RwLock<BackupNeeds> {
+        &self.backup_needs
     }
 
     /// Call this for each metadata change, in order.
@@ -225,11 +235,15 @@ impl BrokerContext {
         let Some(point) = image.restore_point() else {
             return;
         };
-        let stored_ms = point.stored.map_or(0, |stored| stored.time_ms);
-        self.backed_up_ms.store(stored_ms, Ordering::Relaxed);
+        *self.last_restore_point.write() = point.stored.map(RestorePointId::from);
         if point.index == image.index {
             self.restore_point_image.send_replace(Some(image.clone()));
         }
+    }
+
+    /// Asks the partition's remote log to upload the active segment now.
+    pub fn request_upload(&self, key: TopicIdPartition) {
+        self.emit(PartitionEvent::UploadRequested { key });
     }
 
     pub(crate) fn emit(&self, event: PartitionEvent) {

@@ -53,6 +53,7 @@ struct Inner {
     scrub_damage: Counter,
     compaction_bytes: Family<Operation, Counter>,
     hold_seconds: HoldSeconds,
+    backup_damage: Counter,
 }
 
 /// Counters that Kafka has, too.
@@ -131,6 +132,11 @@ impl Metrics {
     /// Records how long high watermarks stood still for a restore point.
     pub fn held(&self, took: Duration) {
         self.inner.hold_seconds.0.observe(took.as_secs_f64());
+    }
+
+    /// Counts a check of the backup that has found missing or damaged objects.
+    pub fn backup_damaged(&self) {
+        self.inner.backup_damage.inc();
     }
 
     /// Counts a request for ISR changes.
@@ -260,6 +266,11 @@ impl Inner {
             "strom_broker_restore_point_hold_seconds",
             "Time for which acknowledgements waited because of a restore point",
             self.hold_seconds.0.clone(),
+        );
+        registry.register(
+            "strom_broker_backup_failed_verifications",
+            "Checks of restore points that have found missing or damaged objects",
+            self.backup_damage.clone(),
         );
     }
 }

@@ -21,7 +21,7 @@ use strom_config::TieredStorageConfig;
 use strom_locks::Mutex;
 use strom_remote_log::{Effect, Event, LeaderTime};
 use strom_runtime::Shutdown;
-use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
+use strom_types::{LeaderEpoch, TopicIdPartition};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -57,11 +57,10 @@ struct Inner {
     stopped: Shutdown,
 }
 
-#[derive(Clone, Copy)]
 struct PartitionChange {
     key: TopicIdPartition,
-    /// DeleteRecords was called with this offset.
-    deleted: Option<Offset>,
+    /// What to pass to the remote log after the comparison.
+    event: Option<Event>,
 }
 
 /// The leader knows more about the object store: a follower may join the ISR now, or a deletion be complete.
@@ -92,7 +91,7 @@ impl RemoteLogs {
 
     /// Call this for every event, in order.
     pub(crate) fn on_partition_event(&self, event: &PartitionEvent) {
-        let (key, deleted) = match event {
+        let (key, event) = match event {
             PartitionEvent::EmptyFollower { key, epoch } => {
                 let search = RemoteEndSearch::EmptyFollower(*key, *epoch);
                 return self.inner.searches.lock().push(search);
@@ -102,14 +101,15 @@ impl RemoteLogs {
                 return self.inner.searches.lock().push(search);
             }
             PartitionEvent::LeaderReady { key, .. } | PartitionEvent::TieringChanged { key } => (*key, None),
-            PartitionEvent::RecordsDeleted { key, before } => (*key, Some(*before)),
+            PartitionEvent::RecordsDeleted { key, before } => (*key, Some(Event::RecordsDeleted(*before))),
+            PartitionEvent::UploadRequested { key } => (*key, Some(Event::UploadRequested)),
             _ => return,
         };
-        self.inner.changed.lock().push(PartitionChange { key, deleted });
+        self.inner.changed.lock().push(PartitionChange { key, event });
     }
 
     fn compare_later(&self, key: TopicIdPartition) {
-        let change = PartitionChange { key, deleted: None };
+        let change = PartitionChange { key, event: None };
         self.inner.changed.lock().push(change);
     }
 
@@ -173,14 +173,17 @@ impl RemoteLogs {
 
     /// Passes an event to the remote log of a leadership, unless that has ended, and carries out the effects.
     fn step(&self, partition: &Arc<Partition>, leader_epoch: LeaderEpoch, event: Event) {
-        let at = LeaderTime {
-            now: partition.clock().mono(),
-            wall: partition.expiry_time(),
-            led_at: self.inner.metadata.lock().as_of(),
-        };
+        let (wall, led_at) = (partition.expiry_time(), self.inner.metadata.lock().as_of());
         let mut effects = Vec::new();
         let is_read = matches!(event, Event::ManifestRead(_));
         partition.remote().change(leader_epoch, |led| {
+            let at = LeaderTime {
+                now: partition.clock().mono(),
+                wall,
+                led_at,
+                // Read under the lock, so that no restore point notes the log start between the index and the step.
+                metadata: *self.inner.broker.applied().borrow(),
+            };
             led.log.step(at, event, &mut effects);
             led.next_tick = led.next_tick.filter(|next| *next > at.now);
             let due = led.log.next_tick();

@@ -140,7 +140,7 @@ impl BrokerNode {
             cluster: ClusterEvents::new(self.id()),
             calls: BTreeMap::new(),
             controller_session: ControllerSession::new(ctx, now, self.controllers),
-            backup: Backup::default(),
+            backup: Backup::new(ctx),
             damaged: BTreeMap::new(),
             refused: BTreeMap::new(),
             stopping: false,
@@ -231,8 +231,8 @@ impl BrokerNode {
             }
             Body::Request { call, request } => RequestHandler::new(self, ctx, (from, call)).serve(request),
             Body::Answer { call, answer } => self.handle_answer(ctx, call, &answer),
-            Body::BucketAnswer { call, found } => {
-                BackupParticipant::new(self, ctx).handle_bucket_answer(call, found);
+            Body::BucketAnswer { call, answer } => {
+                BackupParticipant::new(self, ctx).handle_bucket_answer(call, &answer);
             }
             Body::RestorePointPart(part) => {
                 if let Some(process) = &mut self.process {

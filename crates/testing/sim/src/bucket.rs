@@ -4,15 +4,19 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use strom_remote_log::backup::{BackupObjectId, RestorePoint, StoredSection};
+use strom_remote_log::backup::{
+    BackupObjectId, FullLogUploadId, RestorePoint, RestorePointId, StoredSection,
+};
+use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 
 use crate::disk::Entries;
-use crate::message::{Addr, Body, BucketRequest, Object};
+use crate::message::{Addr, Body, BucketAnswer, BucketRequest, Object, ObjectName};
 use crate::node_context::NodeContext;
 
 #[derive(Default)]
 pub(crate) struct Bucket {
-    objects: BTreeMap<BackupObjectId, Object>,
+    /// With their modification times.
+    objects: BTreeMap<ObjectName, (Object, WallMs)>,
 }
 
 impl Bucket {
@@ -20,64 +24,111 @@ impl Bucket {
         let Body::BucketRequest { call, request } = body else {
             return;
         };
-        let found = match request {
-            BucketRequest::Get(id) => self.objects.get(&id).cloned(),
-            BucketRequest::Put(id, object) => {
-                let is_new = self.objects.insert(id, object).is_none();
-                if let BackupObjectId::RestorePoint(_) = id
-                    && is_new
-                {
-                    self.check(ctx, id);
-                }
-                None
+        let answer = match request {
+            BucketRequest::Get(name) => BucketAnswer::Found(self.get(name).cloned()),
+            BucketRequest::List => {
+                let listed = self
+                    .objects
+                    .iter()
+                    .map(|(name, (_, modified))| (*name, *modified));
+                BucketAnswer::Listed(listed.collect())
+            }
+            BucketRequest::Put(name, object) => {
+                self.put(ctx, name, object);
+                BucketAnswer::Done
+            }
+            BucketRequest::Delete(names) => {
+                self.delete(ctx, names);
+                BucketAnswer::Done
             }
         };
-        ctx.send(Addr::Bucket, from, Body::BucketAnswer { call, found });
+        ctx.send(Addr::Bucket, from, Body::BucketAnswer { call, answer });
     }
 
-    fn check(&self, ctx: &mut NodeContext, id: BackupObjectId) {
+    fn put(&mut self, ctx: &mut NodeContext, name: ObjectName, object: Object) {
+        let is_new = !self.objects.contains_key(&name);
+        if is_new {
+            let result = ctx.restore_points.record_upload(name, &object);
+            ctx.invariants.check(format_args!("{name:?}"), result);
+        }
+        self.objects.insert(name, (object, ctx.wall(Addr::Bucket)));
+        if is_new && let Some(id) = name.restore_point() {
+            self.check(ctx, id);
+        }
+    }
+
+    fn delete(&mut self, ctx: &mut NodeContext, mut names: Vec<ObjectName>) {
+        names.retain(|name| self.objects.remove(name).is_some());
+        let points = names.iter().filter_map(ObjectName::restore_point).count();
+        ctx.restore_points.expired += u64::try_from(points).unwrap_or(0);
+        // No restore point needs another one.
+        if names.len() > points {
+            self.check_all(ctx);
+        }
+    }
+
+    /// Every restore point can be restored, even if the controllers have given it up.
+    pub(crate) fn check_all(&self, ctx: &mut NodeContext) {
+        self.restore_points().for_each(|id| self.check(ctx, id));
+    }
+
+    fn check(&self, ctx: &mut NodeContext, id: RestorePointId) {
         let result = match self.restore_point(id) {
-            Some(point) => {
-                let metadata = self.encoded(BackupObjectId::Metadata(point.metadata));
-                let facts = &mut ctx.restore_points;
-                facts.stored(&ctx.invariants, &point, metadata, self.sections())
-            }
+            Some(point) => ctx.restore_points.check(&ctx.invariants, &point, self),
             None => Err("is damaged".to_owned()),
         };
         ctx.invariants.check(format_args!("{id:?}"), result);
     }
 
-    fn encoded(&self, id: BackupObjectId) -> Option<&Bytes> {
-        match self.objects.get(&id)? {
-            Object::Encoded(content) => Some(content),
-            Object::Increments(_) => None,
-        }
+    fn get(&self, name: ObjectName) -> Option<&Object> {
+        self.objects.get(&name).map(|(object, _)| object)
     }
 
-    fn restore_point(&self, id: BackupObjectId) -> Option<RestorePoint> {
-        RestorePoint::decode(self.encoded(id)?).ok()
+    fn restore_point(&self, id: RestorePointId) -> Option<RestorePoint> {
+        self.get(ObjectName::Backup(id.into()))?.restore_point()
+    }
+
+    fn restore_points(&self) -> impl Iterator<Item = RestorePointId> {
+        self.objects.keys().filter_map(ObjectName::restore_point)
     }
 
     /// The last restore point.
     pub(crate) fn newest(&self) -> Option<RestorePoint> {
-        let points = self.objects.keys().filter_map(|id| match id {
-            BackupObjectId::RestorePoint(id) => Some(*id),
-            _ => None,
-        });
-        self.restore_point(points.max()?.into())
+        self.restore_point(self.restore_points().max()?)
     }
 
-    /// All increments with their records.
-    fn sections(&self) -> impl Iterator<Item = (StoredSection, &Entries)> {
-        let increments = self.objects.iter().filter_map(|(id, object)| match (id, object) {
-            (BackupObjectId::Increments(id), Object::Increments(sections)) => Some((*id, sections)),
-            _ => None,
-        });
-        increments.flat_map(|(object, sections)| {
-            sections.iter().map(move |(section, entries)| {
+    pub(crate) fn metadata(&self, index: MetadataOffset) -> Option<&Bytes> {
+        match self.get(ObjectName::Backup(BackupObjectId::Metadata(index)))? {
+            Object::Encoded(content) => Some(content),
+            Object::Increments(_) | Object::Copy(_) => None,
+        }
+    }
+
+    pub(crate) fn log_copy(&self, key: TopicIdPartition, id: FullLogUploadId) -> Option<&Entries> {
+        match self.get(ObjectName::Copy(key, id))? {
+            Object::Copy(entries) => Some(entries),
+            Object::Encoded(_) | Object::Increments(_) => None,
+        }
+    }
+
+    /// The increments of a partition with their records.
+    pub(crate) fn sections(&self, key: TopicIdPartition) -> Vec<(StoredSection, &Entries)> {
+        let increments = self
+            .objects
+            .iter()
+            .filter_map(|(name, (object, _))| match (name, object) {
+                (ObjectName::Backup(BackupObjectId::Increments(id)), Object::Increments(sections)) => {
+                    Some((*id, sections))
+                }
+                _ => None,
+            });
+        let mut found = Vec::new();
+        for (object, sections) in increments {
+            for (section, entries) in sections.iter().filter(|(section, _)| section.partition == key) {
                 let section = section.clone();
-                (StoredSection { object, section }, entries)
-            })
-        })
+                found.push((StoredSection { object, section }, entries));
+            }
+        }
+        found
     }
 }

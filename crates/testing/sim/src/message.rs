@@ -4,11 +4,14 @@ use bytes::Bytes;
 use strom_groups as groups;
 use strom_proto::v1;
 use strom_raft_node::{IncomingSnapshot, RaftId};
-use strom_remote_log::backup::{BackupObjectId, IncrementSection};
+use strom_remote_log::backup::{
+    BackupObjectId, FullLogUploadId, IncrementSection, RestorePoint, RestorePointId,
+};
 use strom_replication::{Acks, EpochEnd, FetchReply, FollowerFetch};
 use strom_transactions as transactions;
 use strom_types::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, ProducerBatch, ProducerId, TopicIdPartition,
+    WallMs,
 };
 
 use crate::disk::Entries;
@@ -67,8 +70,7 @@ pub(crate) enum Body {
     },
     BucketAnswer {
         call: u64,
-        /// What a GET request has found.
-        found: Option<Object>,
+        answer: BucketAnswer,
     },
     /// From a broker to the one that writes the restore point.
     RestorePointPart(v1::RestorePointPart),
@@ -89,6 +91,8 @@ impl Body {
             Body::BucketRequest { request, .. } => match request {
                 BucketRequest::Put(..) => "put",
                 BucketRequest::Get(_) => "get",
+                BucketRequest::List => "list",
+                BucketRequest::Delete(_) => "delete",
             },
             Body::BucketAnswer { .. } => "stored",
             Body::RestorePointPart(_) => "restore-point-part",
@@ -113,17 +117,62 @@ impl Body {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum ObjectName {
+    Backup(BackupObjectId),
+    Copy(TopicIdPartition, FullLogUploadId),
+}
+
+impl ObjectName {
+    pub(crate) fn restore_point(&self) -> Option<RestorePointId> {
+        match self {
+            ObjectName::Backup(BackupObjectId::RestorePoint(id)) => Some(*id),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) enum Object {
     /// A restore point or a copy of the metadata, in its format.
     Encoded(Bytes),
     Increments(Vec<(IncrementSection, Entries)>),
+    /// A copy of a compacted log.
+    Copy(Entries),
+}
+
+impl Object {
+    pub(crate) fn restore_point(&self) -> Option<RestorePoint> {
+        match self {
+            Object::Encoded(content) => RestorePoint::decode(content).ok(),
+            Object::Increments(_) | Object::Copy(_) => None,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
 pub(crate) enum BucketRequest {
-    Put(BackupObjectId, Object),
-    Get(BackupObjectId),
+    Put(ObjectName, Object),
+    Get(ObjectName),
+    List,
+    Delete(Vec<ObjectName>),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum BucketAnswer {
+    Done,
+    Found(Option<Object>),
+    /// All objects with their modification times.
+    Listed(Vec<(ObjectName, WallMs)>),
+}
+
+impl BucketAnswer {
+    pub(crate) fn restore_point(&self) -> Option<RestorePoint> {
+        match self {
+            BucketAnswer::Found(found) => found.as_ref()?.restore_point(),
+            BucketAnswer::Done | BucketAnswer::Listed(_) => None,
+        }
+    }
 }
 
 /// Requests to controllers.

@@ -39,6 +39,8 @@ impl Summary {
                 total.recoveries += outcome.recoveries;
                 total.deliveries += outcome.deliveries;
                 total.restore_points += outcome.restore_points;
+                total.expired_points += outcome.expired_points;
+                total.log_copies += outcome.log_copies;
             }
             Err(what) => {
                 self.failed.push((seed, what));
@@ -51,7 +53,8 @@ impl Summary {
         let total = &self.total;
         format!(
             "{} seeds, {} s simulated: {} faults, {} leader epochs, {} controller terms, {} acked, {} read, {} commits, \
-             {} transactions, {} late ends, {} recoveries, {} shared, {} restore points, {} failed",
+             {} transactions, {} late ends, {} recoveries, {} shared, {} restore points, {} expired, {} log copies, \
+             {} failed",
             self.seeds,
             total.nanos / 1_000_000_000,
             total.faults_injected,
@@ -65,6 +68,8 @@ impl Summary {
             total.recoveries,
             total.deliveries,
             total.restore_points,
+            total.expired_points,
+            total.log_copies,
             self.failed.len()
         )
     }

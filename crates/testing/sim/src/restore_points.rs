@@ -1,7 +1,9 @@
 //! The rule of restore points: they have everything that was visible before their moment, and nothing that was appended
-//! after it. It is checked when a restore point appears in the object store.
+//! after it. It is checked when a restore point appears in the object store, and again after each cleanup.
 
-use std::collections::BTreeMap;
+mod copies;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use strom_metadata::Image;
@@ -11,7 +13,8 @@ use strom_remote_log::backup::{
 };
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition};
 
-use crate::disk::{Entries, Entry, ModelLog};
+use crate::bucket::Bucket;
+use crate::disk::{Entry, ModelLog};
 use crate::invariants::{CheckResult, InvariantChecker, PartitionFacts, has_last_records, last_records};
 
 /// The cluster when the record of a restore point was committed.
@@ -26,8 +29,14 @@ struct Moment {
 #[derive(Default)]
 pub(crate) struct RestorePointFacts {
     moments: BTreeMap<MetadataOffset, Moment>,
-    /// Number of restore points in the object store.
-    pub count: u64,
+    /// The restore points that have been in the object store.
+    pub stored: BTreeSet<MetadataOffset>,
+    /// Number of those that were deleted.
+    pub expired: u64,
+    /// The restore points at which the copies of compacted logs end.
+    pub copies: BTreeSet<(TopicIdPartition, MetadataOffset)>,
+    /// Number of offsets in each increment.
+    increments: BTreeMap<(TopicIdPartition, MetadataOffset), u64>,
 }
 
 impl RestorePointFacts {
@@ -58,32 +67,24 @@ impl RestorePointFacts {
         self.moments.insert(image.index, moment);
     }
 
-    /// Checks a new restore point. `metadata` is its object with the metadata, and `stored` are all increments.
-    pub(crate) fn stored<'a>(
-        &mut self,
+    /// Restores all partitions from the objects in the bucket, and compares them with the restore point's moment.
+    pub(crate) fn check(
+        &self,
         invariants: &InvariantChecker,
         point: &RestorePoint,
-        metadata: Option<&Bytes>,
-        stored: impl Iterator<Item = (StoredSection, &'a Entries)>,
+        bucket: &Bucket,
     ) -> CheckResult {
-        self.count += 1;
         let moment = self.moments.get(&point.id.index);
         let moment = moment.ok_or("was never committed")?;
-        moment.is_described_by(metadata.ok_or("has no metadata")?)?;
-        let mut sections: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (stored, entries) in stored {
-            let key = stored.section.partition;
-            sections.entry(key).or_default().push((stored, entries));
-        }
+        moment.is_described_by(bucket.metadata(point.metadata).ok_or("has no metadata")?)?;
         let unknown = PartitionFacts::default();
         for (key, _) in moment.image.partitions() {
             let end = point.partitions.get(&key);
             let end = end.ok_or_else(|| format!("lacks {key}"))?;
-            let sections = sections.get(&key).map_or(&[][..], Vec::as_slice);
             let facts = invariants.facts.get(&key).unwrap_or(&unknown);
             moment
                 .ends_well(key, end)
-                .and_then(|()| restore(point.id.index, end, sections))
+                .and_then(|()| restore(bucket, point.id.index, key, end))
                 .and_then(|log| moment.is_complete(key, facts, end, &log))
                 .map_err(|why| format!("{key}: {why}"))?;
         }
@@ -152,19 +153,25 @@ impl Moment {
 
 /// Puts the log of a partition together.
 fn restore<'a>(
+    bucket: &'a Bucket,
     at: MetadataOffset,
+    key: TopicIdPartition,
     partition: &PartitionEnd,
-    sections: &[(StoredSection, &'a Entries)],
 ) -> Result<BTreeMap<Offset, &'a Entry>, String> {
+    let sections = bucket.sections(key);
     let known: Vec<StoredSection> = sections.iter().map(|(stored, _)| stored.clone()).collect();
     let pieces = assemble(at, partition, None, &known).map_err(|error| error.to_string())?;
     let mut log = BTreeMap::new();
     for piece in pieces {
-        let source = sections.iter().find(|(stored, _)| {
+        let section = sections.iter().find(|(stored, _)| {
             piece.object == PieceObject::Increments(stored.object)
                 && piece.position == stored.section.position
         });
-        let (_, entries) = source.ok_or("has a piece that was never uploaded")?;
+        let entries = match piece.object {
+            PieceObject::Copy(id) => bucket.log_copy(key, id),
+            PieceObject::Increments(_) | PieceObject::Segment(_) => section.map(|(_, entries)| *entries),
+        };
+        let entries = entries.ok_or_else(|| format!("RestorePoint: lacks {:?}", piece.object))?;
         let wanted = entries
             .iter()
             .filter(|(offset, _)| (piece.start..piece.end).contains(offset));

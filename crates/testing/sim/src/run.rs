@@ -49,8 +49,12 @@ pub struct Outcome {
     pub recoveries: u64,
     /// Records that share groups delivered, with repetitions.
     pub deliveries: u64,
-    /// Restore points in the object store.
+    /// Restore points that have reached the object store.
     pub restore_points: u64,
+    /// Restore points that the cleanup has deleted.
+    pub expired_points: u64,
+    /// Copies of compacted logs.
+    pub log_copies: u64,
 }
 
 /// Runs a seed. An error describes the violation and the state of the cluster.
@@ -80,6 +84,7 @@ fn run_phases(settings: Settings) -> Result<Outcome, String> {
     }
     world.converge()?;
     world.check_history()?;
+    world.check_restore_points()?;
     Ok(world.outcome())
 }
 
@@ -276,6 +281,12 @@ impl World {
         }
     }
 
+    fn check_restore_points(&mut self) -> Result<(), String> {
+        self.bucket.check_all(&mut self.ctx);
+        let violation = self.ctx.invariants.violation.as_ref();
+        violation.map_or(Ok(()), |what| Err(self.describe(what)))
+    }
+
     fn outcome(&self) -> Outcome {
         let facts = self.ctx.invariants.facts.values();
         Outcome {
@@ -292,7 +303,9 @@ impl World {
             terms: u64::try_from(self.ctx.invariants.terms()).unwrap_or(0),
             recoveries: u64::from(self.recovered),
             deliveries: self.ctx.invariants.shares.deliveries,
-            restore_points: self.ctx.restore_points.count,
+            restore_points: u64::try_from(self.ctx.restore_points.stored.len()).unwrap_or(0),
+            expired_points: self.ctx.restore_points.expired,
+            log_copies: u64::try_from(self.ctx.restore_points.copies.len()).unwrap_or(0),
         }
     }
 }

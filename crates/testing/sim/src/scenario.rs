@@ -1,11 +1,17 @@
 //! Scenarios: which features the clients of a seed use, and the broker settings for them.
 
+use std::time::Duration;
+
 /// The topic that brokers compact. Its records have few keys.
 pub(crate) const COMPACTED_TOPIC: &str = "c";
 /// Transactional ids that a coordinator keeps in [`Scenario::Idle`].
 pub(crate) const TRANSACTIONAL_IDS_MAX: usize = 8;
 /// Retention of committed offsets in [`Scenario::Idle`].
 pub(crate) const OFFSETS_RETENTION_MS: i64 = 3_000;
+/// In [`Scenario::Backups`], a compacted log is copied when its increments have more batches than this.
+pub(crate) const COPY_BATCHES_MIN: u64 = 24;
+/// It is also copied when its first increment is older than this.
+pub(crate) const COPY_INTERVAL: Duration = Duration::from_secs(4);
 
 /// The features that the clients of a run use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

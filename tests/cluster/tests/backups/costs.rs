@@ -21,7 +21,7 @@ async fn segments_and_copies_of_compacted_logs_share_the_upload_rate() {
     let cluster = single(&store)
         .setting("strom.backup.enable", "false")
         .setting("remote.log.manager.copy.max.bytes.per.second", &RATE.to_string())
-        .allow_log("is still to be copied")
+        .allow_log("are still to be uploaded")
         .start()
         .await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;

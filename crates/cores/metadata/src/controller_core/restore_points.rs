@@ -117,6 +117,8 @@ pub(super) struct RestorePoints {
     given_up: Option<(u64, StoredPoint)>,
     /// Until this time, nothing had changed since `stored`.
     unchanged_until: WallMs,
+    /// Passed on from the broker that cleans up the backup to all others.
+    oldest_index: u64,
     commands: Vec<BrokerCommand>,
 }
 
@@ -138,6 +140,7 @@ impl RestorePoints {
             stored: None,
             given_up: None,
             unchanged_until: WallMs(0),
+            oldest_index: 0,
             commands: Vec::new(),
         }
     }
@@ -272,6 +275,7 @@ impl RestorePoints {
         self.send(&Command::Begin(v1::BeginHold {
             metadata_index: at.image.index.get(),
             stored: self.stored.map(|stored| stored.id),
+            oldest_index: self.oldest_index,
         }));
     }
 
@@ -387,12 +391,14 @@ impl RestorePoints {
             (Some(Report::Obstacle(reason)), Phase::Holding { .. } | Phase::Storing { .. }) if is_current => {
                 self.fail(now, format!("broker {broker}: {reason}"));
             }
-            (Some(Report::Stored(_)), Phase::Storing { point, .. }) if is_current => {
+            (Some(Report::Stored(stored)), Phase::Storing { point, .. }) if is_current => {
+                self.oldest_index = self.oldest_index.max(stored.oldest_index);
                 let point = *point;
                 self.stored(point);
                 self.succeed();
             }
-            (Some(Report::Stored(_)), _) => {
+            // During a hold, the brokers already know which restore point the next one continues.
+            (Some(Report::Stored(_)), Phase::Idle | Phase::Storing { .. }) => {
                 if let Some((_, point)) = self.given_up.take_if(|(hold, _)| *hold == report.hold) {
                     self.stored(point);
                 }

@@ -1,51 +1,128 @@
-//! Which objects of backups are no longer needed.
+//! The cleanup of a backup. Only restore points expire by time. Every other object is deleted because no remaining
+//! restore point needs it.
+//!
+//! A restore point is a *dead end* if the newest one does not descend from it: the controllers had given it up, or the
+//! active one changed before it knew that the restore point was stored. A dead end can be restored like any other. But it says
+//! nothing about what later restore points need, and they do not cover its records.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use strom_types::{MetadataOffset, WallMs};
+use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 
-use super::names::BackupObjectId;
-use super::restore_point::RestorePoint;
+use super::names::{BackupObjectId, FullLogUploadId, RestorePointId};
+use super::restore_point::{PartitionEnd, RestorePoint};
 
-/// Whether a restore point is too old. The newest one is always kept.
-pub fn is_expired(time: WallMs, retention: Duration, now: WallMs) -> bool {
-    let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
-    time.0.saturating_add(retention_ms) < now.0
+/// When restore points expire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ExpiryTerms {
+    /// `strom.backup.retention.ms`.
+    pub retention: Duration,
+    /// Restore points stay this much longer, so that a restore can end. Younger increments are never deleted, because
+    /// their restore point may still be on its way to the object store.
+    pub delay: Duration,
+    /// By the broker's clock.
+    pub now: WallMs,
+    /// The oldest restore point from which a topic is being restored.
+    pub pinned: Option<MetadataOffset>,
 }
 
-/// The first objects that restore points need.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct NeededObjects<'a> {
-    metadata: MetadataOffset,
-    compacted: MetadataOffset,
-    increments: MetadataOffset,
-    newest: &'a RestorePoint,
+#[derive(Clone, Copy, Debug)]
+struct ListedPoint {
+    id: RestorePointId,
+    /// By the object store's clock.
+    age: Duration,
+    is_dead_end: bool,
 }
 
-impl<'a> NeededObjects<'a> {
-    /// `oldest` and `newest` are the first and the last restore point that are kept.
-    pub fn of(oldest: &RestorePoint, newest: &'a RestorePoint) -> Self {
-        NeededObjects {
-            metadata: oldest.metadata,
-            compacted: first_increment(oldest, true),
-            // Segments have the others, also those of earlier restore points.
-            increments: first_increment(newest, false),
-            newest,
-        }
-    }
+/// The restore points in the object store, up to the one that the broker has just written.
+#[derive(Debug)]
+pub struct Expiry {
+    /// By index.
+    points: Vec<ListedPoint>,
+    terms: ExpiryTerms,
+}
 
-    /// Whether an object other than a restore point is needed.
-    pub fn contain(&self, object: &BackupObjectId) -> bool {
-        match object {
-            BackupObjectId::RestorePoint(_) => true,
-            BackupObjectId::Metadata(index) => *index >= self.metadata,
-            BackupObjectId::Increments(id) if id.compacted => id.index >= self.compacted,
-            BackupObjectId::Increments(id) => {
-                let kept = &self.newest.kept_increments;
-                id.index >= self.increments || kept.iter().any(|kept| kept.contains(id.index))
+impl Expiry {
+    /// `listed` has the restore points with the times at which the object store received them. `None` if it lacks
+    /// `newest`: such a listing is no evidence of anything.
+    pub fn new(
+        mut listed: Vec<(RestorePointId, WallMs)>,
+        newest: RestorePointId,
+        terms: ExpiryTerms,
+    ) -> Option<Self> {
+        listed.retain(|(id, _)| id.index <= newest.index);
+        listed.sort_unstable();
+        let (_, store_time) = *listed.iter().find(|(id, _)| id.index == newest.index)?;
+        // From the newest one back, each name leads to the restore point that it continues.
+        let mut next: Option<RestorePointId> = None;
+        let points = listed.into_iter().rev().map(|(id, modified)| {
+            let may_be_continued = next.is_some_and(|next| next.previous_until >= Some(id.time));
+            if may_be_continued || next.is_none() {
+                next = Some(id);
             }
+            // If the clock went back before this one, the names prove nothing.
+            let is_continued = may_be_continued && id.previous_until < Some(id.time);
+            ListedPoint {
+                id,
+                age: age(modified, store_time),
+                is_dead_end: !is_continued,
+            }
+        });
+        let mut points: Vec<ListedPoint> = points.collect();
+        points.reverse();
+        Some(Expiry { points, terms })
+    }
+
+    /// The number of restore points that are older than `limit`, by the broker's clock and by that of the object store.
+    /// A restore point is at least as old as later ones, whatever its own times are.
+    fn count_older(&self, limit: Duration) -> usize {
+        let is_older = |point: &ListedPoint| point.age.min(age(point.id.time, self.terms.now)) > limit;
+        self.points.iter().rposition(is_older).map_or(0, |last| last + 1)
+    }
+
+    /// The restore points that can become the oldest one, the best one first. Use the first that can be read.
+    pub fn oldest_candidates(&self) -> impl Iterator<Item = RestorePointId> + '_ {
+        let expired = self.count_older(self.terms.retention.saturating_add(self.terms.delay));
+        let is_suitable = |point: &&ListedPoint| {
+            !point.is_dead_end && self.terms.pinned.is_none_or(|pinned| point.id.index <= pinned)
+        };
+        // A restore point before a younger one may still be on its way.
+        let settled = self.count_older(self.terms.delay);
+        let candidates = self.points.iter().take(settled.min(expired + 1)).rev();
+        candidates.filter(is_suitable).map(|point| point.id)
+    }
+
+    /// The restore points to delete if `oldest` stays, oldest first.
+    pub fn before(&self, oldest: RestorePointId) -> impl Iterator<Item = RestorePointId> + '_ {
+        let ids = self.points.iter().map(|point| point.id);
+        ids.take_while(move |id| id.index < oldest.index)
+    }
+
+    /// What is needed once the restore points [`before`](Self::before) `oldest` are deleted. `None`: all stay.
+    pub fn needed<'a>(
+        &self,
+        oldest: Option<&'a RestorePoint>,
+        newest: &'a RestorePoint,
+    ) -> NeededObjects<'a> {
+        let settled = self.count_older(self.terms.delay).checked_sub(1);
+        let settled = settled.and_then(|last| self.points.get(last));
+        let young = settled.map_or(0, |point| point.id.index.get().saturating_add(1));
+        let dead_ends = self.points.iter().filter(|point| point.is_dead_end);
+        let first = |compacted| oldest.map_or(MetadataOffset(0), |oldest| first_increment(oldest, compacted));
+        NeededObjects {
+            oldest,
+            newest,
+            compacted: first(true),
+            segmented: first(false),
+            not_in_segments: first_increment(newest, false).min(MetadataOffset(young)),
+            dead_ends: dead_ends.map(|point| point.id.index).collect(),
         }
     }
+}
+
+fn age(time: WallMs, now: WallMs) -> Duration {
+    Duration::from_millis(u64::try_from(now.0.saturating_sub(time.0)).unwrap_or(0))
 }
 
 fn first_increment(point: &RestorePoint, compacted: bool) -> MetadataOffset {
@@ -56,77 +133,61 @@ fn first_increment(point: &RestorePoint, compacted: bool) -> MetadataOffset {
     first.min().unwrap_or(point.id.index).min(point.id.index)
 }
 
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
+/// The objects that the remaining restore points need.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NeededObjects<'a> {
+    oldest: Option<&'a RestorePoint>,
+    newest: &'a RestorePoint,
+    /// The first increments of each kind that any restore point can need.
+    compacted: MetadataOffset,
+    segmented: MetadataOffset,
+    /// Segments have the records of earlier increments, except for the kept ones and those of dead ends.
+    not_in_segments: MetadataOffset,
+    dead_ends: BTreeSet<MetadataOffset>,
+}
 
-    use strom_types::{BrokerId, LeaderEpoch, TopicId, TopicIdPartition};
-    use uuid::Uuid;
-
-    use super::*;
-    use crate::backup::names::{IncrementsId, RestorePointId};
-    use crate::backup::restore_point::{KeptIncrements, PartitionEnd};
-
-    /// The last partition is compacted.
-    fn point(index: u64, metadata: u64, first: [u64; 3]) -> RestorePoint {
-        let partition = |(number, first): (i32, u64)| {
-            let end = PartitionEnd {
-                log_start: 0,
-                end: 9,
-                last_epoch: LeaderEpoch(1),
-                first_increment: (first > 0).then_some(MetadataOffset(first)),
-                is_compacted: number == 2,
-                copy: None,
-                is_outdated: false,
-            };
-            (TopicIdPartition::new(TopicId::from_bytes([1; 16]), number), end)
-        };
-        RestorePoint {
-            id: RestorePointId {
-                index: MetadataOffset(index),
-                time: WallMs(0),
-                previous_until: None,
-            },
-            metadata: MetadataOffset(metadata),
-            interval: Duration::from_secs(1),
-            partitions: (0..).zip(first).map(partition).collect::<BTreeMap<_, _>>(),
-            kept_increments: Vec::new(),
+impl NeededObjects<'_> {
+    /// Whether an object other than a restore point is needed.
+    pub fn contain(&self, object: &BackupObjectId) -> bool {
+        match object {
+            BackupObjectId::RestorePoint(_) => true,
+            BackupObjectId::Metadata(index) => self.oldest.is_none_or(|oldest| *index >= oldest.metadata),
+            BackupObjectId::Increments(id) if id.compacted => id.index >= self.compacted,
+            BackupObjectId::Increments(id) => {
+                let kept = &self.newest.kept_increments;
+                let is_only_source =
+                    self.dead_ends.contains(&id.index) || kept.iter().any(|kept| kept.contains(id.index));
+                id.index >= self.not_in_segments || id.index >= self.segmented && is_only_source
+            }
         }
     }
 
-    #[test]
-    fn increments_go_once_segments_or_later_copies_have_their_records() {
-        let oldest = point(50, 40, [30, 0, 20]);
-        let mut newest = point(90, 80, [0, 70, 85]);
-        newest.kept_increments = vec![KeptIncrements {
-            first: MetadataOffset(55),
-            last: MetadataOffset(56),
-            until: WallMs(9),
-        }];
-        let needed = NeededObjects::of(&oldest, &newest);
-        let increments = |index, compacted| {
-            needed.contain(&BackupObjectId::Increments(IncrementsId {
-                index: MetadataOffset(index),
-                broker: BrokerId(1),
-                uuid: Uuid::nil(),
-                compacted,
-            }))
-        };
-        assert_eq!(
-            [69, 70, 54, 55, 56, 57].map(|index| increments(index, false)),
-            [false, true, false, true, true, false]
-        );
-        assert_eq!([19, 20].map(|index| increments(index, true)), [false, true]);
-        let metadata = |index| needed.contain(&BackupObjectId::Metadata(MetadataOffset(index)));
-        assert!(!metadata(39) && metadata(40));
+    /// The partitions that may have copies which the `expired` restore point still needed, or which were never used.
+    pub fn with_replaced_copies(&self, expired: &RestorePoint) -> Vec<TopicIdPartition> {
+        let basis = |end: &PartitionEnd| end.is_compacted.then_some((end.copy, end.first_increment));
+        let partitions = self.oldest.into_iter().flat_map(|oldest| &oldest.partitions);
+        let replaced =
+            partitions.filter(|(key, end)| expired.partitions.get(key).and_then(basis) != basis(end));
+        replaced.map(|(key, _)| *key).collect()
     }
 
-    #[test]
-    fn restore_points_expire() {
-        let retention = Duration::from_millis(100);
-        let now = WallMs(1_000);
-        assert!(is_expired(WallMs(899), retention, now));
-        assert!(!is_expired(WallMs(900), retention, now));
-        assert!(!is_expired(WallMs(i64::MAX), retention, now));
+    pub fn contain_copy(&self, partition: TopicIdPartition, copy: FullLogUploadId) -> bool {
+        let named_by = |point: &RestorePoint| Some(point.partitions.get(&partition)?.copy?.id);
+        let Some(oldest) = self.oldest else {
+            return true;
+        };
+        let is_named = [oldest, self.newest].map(named_by).contains(&Some(copy));
+        let may_be_named_later = match copy.index() {
+            // Leaders give up a copy unless the increments at its end are still needed.
+            Some(index) => {
+                let end = oldest.partitions.get(&partition).filter(|end| end.is_compacted);
+                index >= end.and_then(|end| end.first_increment).unwrap_or(oldest.id.index)
+            }
+            None => named_by(oldest).is_none_or(|named| copy.end_offset >= named.end_offset),
+        };
+        is_named || may_be_named_later
     }
 }
+
+#[cfg(test)]
+mod tests;

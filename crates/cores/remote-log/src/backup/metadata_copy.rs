@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
 use strom_types::MetadataOffset;
 
 use crate::frame::{FormatError, METADATA_COPY};
@@ -16,6 +17,20 @@ pub struct MetadataCopy {
 impl MetadataCopy {
     /// No valid object is larger. A million partitions take about 37 MB.
     pub const BYTES_MAX: u64 = METADATA_COPY.bytes_max;
+
+    /// Leaves out the records that only concern the backup of the original cluster.
+    pub fn new(index: MetadataOffset, records: impl Iterator<Item = v1::MetadataRecord>) -> Self {
+        let is_restored = |record: &v1::MetadataRecord| {
+            !matches!(
+                record.record,
+                Some(Record::RestorePoint(_) | Record::PendingDeletion(_))
+            )
+        };
+        MetadataCopy {
+            index,
+            records: records.filter(is_restored).collect(),
+        }
+    }
 
     /// The content of the object.
     pub fn encode(self) -> Vec<u8> {
@@ -37,8 +52,6 @@ impl MetadataCopy {
 
 #[cfg(test)]
 mod tests {
-    use strom_proto::v1::metadata_record::Record;
-
     use super::*;
 
     #[test]

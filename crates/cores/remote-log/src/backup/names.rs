@@ -15,8 +15,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use strom_proto::v1;
 use strom_types::{BrokerId, MetadataOffset, Offset, WallMs};
-use uuid::Uuid;
+use uuid::{Builder, Uuid, Version};
 
 use crate::names::{OFFSET_DIGITS, PartitionFolder, number};
 
@@ -26,6 +27,7 @@ const TIME_MAX: i64 = 999_999_999_999_999;
 const INTERVALS_MAX: i64 = 3;
 const BROKER_DIGITS: usize = 10;
 const COPIES: &str = "/copies";
+const COPY_INDEX_MASK: u64 = (1 << 56) - 1;
 
 /// Identifies a restore point. The order is that of the cluster's history, also if its clocks were wrong.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -36,6 +38,16 @@ pub struct RestorePointId {
     pub time: WallMs,
     /// Until this time, nothing had changed since the previous restore point. `None` if there is no previous one.
     pub previous_until: Option<WallMs>,
+}
+
+impl From<v1::StoredRestorePoint> for RestorePointId {
+    fn from(id: v1::StoredRestorePoint) -> Self {
+        RestorePointId {
+            index: MetadataOffset(id.index),
+            time: WallMs(id.time_ms),
+            previous_until: (id.previous_until_ms > 0).then_some(WallMs(id.previous_until_ms)),
+        }
+    }
 }
 
 impl RestorePointId {
@@ -67,6 +79,24 @@ pub struct FullLogUploadId {
     /// Exclusive.
     pub end_offset: Offset,
     pub uuid: Uuid,
+}
+
+impl FullLogUploadId {
+    /// The UUID has version 8, which is for custom formats. Its last seven bytes are the index of the restore point.
+    pub fn new(end_offset: Offset, index: MetadataOffset, random: Uuid) -> Self {
+        let (random, _) = random.as_u64_pair();
+        let bytes = Uuid::from_u64_pair(random, index.get() & COPY_INDEX_MASK).into_bytes();
+        FullLogUploadId {
+            end_offset,
+            uuid: Builder::from_custom_bytes(bytes).into_uuid(),
+        }
+    }
+
+    /// The restore point at which the log ended there. `None` for the copies of feature level 8, whose UUIDs are random.
+    pub fn index(&self) -> Option<MetadataOffset> {
+        let (_, low) = self.uuid.as_u64_pair();
+        (self.uuid.get_version() == Some(Version::Custom)).then_some(MetadataOffset(low & COPY_INDEX_MASK))
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -240,10 +270,10 @@ mod tests {
     fn copies_are_beside_the_segments() {
         let partition = TopicIdPartition::new(TopicId(Uuid::from_u128(7)), 12);
         let folder = PartitionFolder::new("c", partition);
-        let copy = FullLogUploadId {
-            end_offset: 500,
-            uuid: Uuid::from_u128(3),
-        };
+        let copy = FullLogUploadId::new(500, MetadataOffset(1 << 40), Uuid::max());
+        assert_eq!(copy.index(), Some(MetadataOffset(1 << 40)));
+        let uuid = Builder::from_random_bytes([8; 16]).into_uuid();
+        assert_eq!(FullLogUploadId { uuid, ..copy }.index(), None);
         let name = folder.copy_name(copy);
         assert_eq!(folder.parse_copy(&name), Some(copy));
         assert_eq!(folder.parse(&name), None);

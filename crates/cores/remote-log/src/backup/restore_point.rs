@@ -41,6 +41,16 @@ pub struct PartitionEnd {
     /// The partition had no leader. This is its end at the last restore point at which it had one, so the log may lack
     /// records that were visible.
     pub is_outdated: bool,
+    pub since_copy: SinceCopy,
+}
+
+/// The increments that a compacted log needs besides its copy.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SinceCopy {
+    /// An estimate.
+    pub bytes: u64,
+    /// The time of the first one. `None` if there are none, and in restore points of feature level 8.
+    pub first_at: Option<WallMs>,
 }
 
 /// A copy of a compacted log.
@@ -52,13 +62,14 @@ pub struct FullLogUpload {
     pub made_at: WallMs,
 }
 
-/// Increments that are kept, although the log has other records since (unclean leader election), or lacks them
-/// (retention while the object store was not available).
+/// Increments that are kept as long as their restore points, because segments will never have all of their records: the
+/// records were deleted before their upload, or an unclean leader election has replaced them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeptIncrements {
     /// The restore points that they were written for. Both are included.
     pub first: MetadataOffset,
     pub last: MetadataOffset,
+    /// Only for writers of feature level 8, which give the increments up at this time.
     pub until: WallMs,
 }
 
@@ -135,6 +146,23 @@ impl RestorePoint {
 }
 
 impl PartitionEnd {
+    /// A log without records, whose next record has this offset.
+    pub const fn empty(end: Offset) -> Self {
+        PartitionEnd {
+            log_start: end,
+            end,
+            last_epoch: LeaderEpoch::NONE,
+            first_increment: None,
+            is_compacted: false,
+            copy: None,
+            is_outdated: false,
+            since_copy: SinceCopy {
+                bytes: 0,
+                first_at: None,
+            },
+        }
+    }
+
     pub(super) fn to_proto(&self, topic: usize, partition: i32) -> v1::RestorePointPartition {
         v1::RestorePointPartition {
             topic: u32::try_from(topic).unwrap_or(u32::MAX),
@@ -147,6 +175,8 @@ impl PartitionEnd {
             copy: self.copy.map(FullLogUpload::to_proto),
             outdated: self.is_outdated,
             needs_old_increments: false,
+            increment_bytes: self.since_copy.bytes,
+            increments_since_ms: self.since_copy.first_at.map_or(0, |time| time.0),
         }
     }
 
@@ -162,6 +192,11 @@ impl PartitionEnd {
             is_compacted: partition.compacted,
             copy,
             is_outdated: partition.outdated,
+            since_copy: SinceCopy {
+                bytes: partition.increment_bytes,
+                first_at: (partition.increments_since_ms > 0)
+                    .then_some(WallMs(partition.increments_since_ms)),
+            },
         };
         let fits = copy.is_none_or(|copy| end.is_compacted && (0..=end.end).contains(&copy.id.end_offset));
         (end.log_start >= 0 && end.end >= end.log_start && fits).then_some(end)
@@ -204,9 +239,7 @@ mod tests {
             end: 90,
             last_epoch: LeaderEpoch(4),
             first_increment: Some(MetadataOffset(11)),
-            is_compacted: false,
-            copy: None,
-            is_outdated: false,
+            ..PartitionEnd::empty(0)
         }
     }
 
@@ -249,6 +282,10 @@ mod tests {
         let compacted = PartitionEnd {
             is_compacted: true,
             copy: Some(copy),
+            since_copy: SinceCopy {
+                bytes: 90,
+                first_at: Some(WallMs(8)),
+            },
             ..end()
         };
         let empty = PartitionEnd {

@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use strom_datadriven::Random;
-use strom_types::{LeaderEpoch, Mono, Offset, TopicId, TopicIdPartition, WallMs};
+use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicId, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use super::broker::{Broker, Leading, SEGMENT_RECORDS_MAX};
 use super::checks::{self, CommittedRecords, Verdict};
 use super::store::{Record, Request, Store};
-use crate::{Config, Effect, Event, LeaderTime, Leadership, RemoteLog, RemoteMode, RequestKind, Rules};
+use crate::{
+    Config, Effect, Event, LeaderTime, Leadership, NeededSegments, RemoteLog, RemoteMode, RequestKind, Rules,
+};
 
 const MS: u64 = 1_000_000;
 const HOUR: u64 = 3_600_000 * MS;
@@ -60,9 +62,9 @@ impl World {
             retention_bytes: rng.chance(30).then_some(1_500),
             file_delete_delay: Duration::from_secs(rng.below(3) * 30),
             is_backed_up: rng.chance(30),
-            backup_retention: Duration::from_secs(5 * 3_600),
+            needed: NeededSegments::NONE,
             active_segment_interval: Duration::from_secs(3_600),
-            orphan_interval: Duration::from_secs(24 * 3_600),
+            orphan_interval: Duration::from_secs(8 * 3_600),
         };
         let mut world = World {
             brokers: (0..3)
@@ -196,6 +198,7 @@ impl World {
             now: self.now,
             wall,
             led_at: leading.led_at,
+            metadata: MetadataOffset(1),
         };
         let epoch = leading.epoch;
         let mut effects = Vec::new();

@@ -4,13 +4,21 @@ use super::*;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
+/// All restore points below `oldest` are deleted.
+fn with_backups(mode: RemoteMode, oldest: u64) -> Event {
+    Event::ConfigChanged(Config {
+        is_backed_up: true,
+        needed: NeededSegments {
+            oldest: MetadataOffset(oldest),
+            end: Offset::MAX,
+        },
+        ..config(mode)
+    })
+}
+
 fn led(mode: RemoteMode, local: LocalLog, manifest: Option<Manifest>) -> (Bench, Vec<Effect>) {
     let mut bench = Bench::new(mode, local);
-    let config = Config {
-        is_backed_up: true,
-        ..config(mode)
-    };
-    assert_eq!(bench.step(Event::ConfigChanged(config)), [Effect::ReadManifest]);
+    assert_eq!(bench.step(with_backups(mode, 0)), [Effect::ReadManifest]);
     let effects = bench.step(Event::ManifestRead(manifest));
     assert!(bench.log.is_ready());
     (bench, effects)
@@ -53,8 +61,11 @@ fn a_topic_that_is_not_tiered_has_only_local_records() {
         .map(|one| one.segment.id.base_offset)
         .collect();
     assert_eq!(retired, [0, 10]);
-    assert!(bench.log.has_all(&(5..30)));
-    assert!(!bench.log.has_all(&(5..31)));
+    bench.pass_second();
+    assert_eq!(
+        [5, 30, 31].map(|from| bench.log.segments_reach(from)),
+        [30, 30, 31]
+    );
     // Clients do not read there.
     assert_eq!(bench.log.log_start(20), 20);
 }
@@ -66,10 +77,12 @@ fn retired_segments_are_deleted_when_no_restore_point_needs_them() {
     write(&mut bench, &effects);
     let effects = bench.step(Event::RecordsDeleted(10));
     assert_eq!(write(&mut bench, &effects).retired.len(), 1);
-    let effects = bench.pass(BACKUP_RETENTION);
-    assert!(!deleted(&effects).contains(&expired));
+    let effects = bench.pass(30 * DAY);
+    assert!(written(&effects).is_none(), "no clock deletes them");
     bench.step(Event::Deleted);
-    let effects = bench.pass(Duration::from_millis(1));
+    let effects = bench.step(with_backups(RemoteMode::Enabled, 51));
+    assert!(written(&effects).is_none(), "its hold may have been under way");
+    let effects = bench.step(with_backups(RemoteMode::Enabled, 52));
     assert_eq!(write(&mut bench, &effects).retired.len(), 0);
     let effects = bench.pass(DELETE_DELAY);
     assert!(deleted(&effects).contains(&expired));
@@ -85,10 +98,16 @@ fn what_an_unclean_election_replaces_is_kept_for_restore_points() {
     assert_eq!(ends, [10, 15]);
     let retired: Vec<_> = manifest.retired.iter().map(|one| one.segment).collect();
     assert_eq!(retired, [segment(10, 20), segment(20, 30)]);
-    // The first one still has records of the log.
-    let effects = bench.pass(BACKUP_RETENTION + HOUR);
+    bench.pass_second();
+    assert_eq!(bench.log.segments_reach(0), 15);
+    // Even without restore points, they stay for a week.
+    assert!(written(&bench.step(with_backups(RemoteMode::Enabled, 99))).is_none());
+    assert!(written(&bench.pass(6 * DAY)).is_none());
+    bench.step(Event::Deleted);
+    let effects = bench.pass(DAY);
     assert_eq!(write(&mut bench, &effects).retired.len(), 0);
     let deleted = deleted(&bench.pass(DELETE_DELAY));
+    // The first one still has records of the log.
     let [shared, replaced] = [(10, 20), (20, 30)].map(|(base, end)| ObjectId::from(segment(base, end).id));
     assert!(deleted.contains(&replaced) && !deleted.contains(&shared));
 }
@@ -98,6 +117,8 @@ fn retired_segments_count_towards_the_limit_of_a_manifest() {
     let retired = RetiredSegment {
         segment: segment(0, 10),
         removed_at: WallMs(NOW_MS),
+        removed_index: Some(MetadataOffset(1)),
+        is_diverged: false,
         leader_epochs: Vec::new(),
     };
     for (count, expected) in [(SEGMENTS_MAX - 2, vec![(20, 30)]), (SEGMENTS_MAX - 1, vec![])] {
@@ -114,13 +135,13 @@ fn retired_segments_count_towards_the_limit_of_a_manifest() {
 #[test]
 fn a_new_leader_needs_no_increments_for_records_that_have_left_its_disk() {
     let (mut bench, _) = led(RemoteMode::Enabled, local(20, 30), Some(manifest(&[(0, 30)])));
-    assert_eq!((bench.log.stored(), bench.log.uploaded_end()), (None, 20));
+    assert_eq!((bench.log.stored(), bench.log.segments_reach(0)), (None, 20));
     bench.finish_write();
     bench.pass_second();
-    assert_eq!(bench.log.uploaded_end(), 30);
+    assert_eq!(bench.log.segments_reach(0), 30);
     let (bench, _) = led(RemoteMode::BackedUp, local(20, 30), Some(manifest(&[(0, 30)])));
     assert_eq!(
-        bench.log.uploaded_end(),
+        bench.log.segments_reach(0),
         0,
         "local retention does not wait for uploads"
     );
@@ -138,4 +159,29 @@ fn an_empty_leader_keeps_all_segments_for_restore_points() {
     let retired: Vec<_> = manifest.retired.iter().map(|one| one.segment).collect();
     assert_eq!(retired, [segment(0, 10), segment(10, 20)]);
     assert_eq!(manifest.retired[1].leader_epochs, [(LeaderEpoch(2), 0)]);
+}
+
+#[test]
+fn a_restore_point_that_waits_gets_the_active_segment_at_once() {
+    let (mut bench, effects) = led(RemoteMode::BackedUp, local(0, 10), Some(manifest(&[(0, 10)])));
+    let first = uploads(&effects)[0];
+    let effects = bench.step(uploaded(&first));
+    assert_eq!(upload_ranges(&effects), []);
+    let mut log = local(0, 10);
+    (log.end, log.last_stable_offset) = (18, 18);
+    assert_eq!(upload_ranges(&bench.step(Event::LogChanged(log))), []);
+    assert_eq!(upload_ranges(&bench.step(Event::UploadRequested)), [(15, 18)]);
+}
+
+#[test]
+fn retired_segments_stay_while_they_are_the_only_copy_of_the_log() {
+    let (mut bench, effects) = led(RemoteMode::BackedUp, local(0, 10), Some(manifest(&[(0, 10)])));
+    write(&mut bench, &effects);
+    let effects = bench.step(with_backups(RemoteMode::Disabled, 0));
+    assert_eq!(
+        write(&mut bench, &effects).retired[0].removed_index,
+        Some(MetadataOffset(50))
+    );
+    let effects = bench.step(with_backups(RemoteMode::BackedUp, 99));
+    assert_eq!(write(&mut bench, &effects).retired[0].removed_index, None);
 }

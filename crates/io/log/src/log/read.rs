@@ -29,11 +29,23 @@ impl Log {
         bound: Offset,
         min_one: bool,
     ) -> Result<ReadChunk, ReadError> {
+        self.read_held(Offset::MAX, from, max_bytes, bound, min_one)
+    }
+
+    /// Also reads records below the log start, from `held` on, as far as their segments still exist.
+    pub(super) fn read_held(
+        &self,
+        held: Offset,
+        from: Offset,
+        max_bytes: usize,
+        bound: Offset,
+        min_one: bool,
+    ) -> Result<ReadChunk, ReadError> {
         let mut use_index = true;
         loop {
             let (plan, log_start, log_end) = {
                 let mut state = self.opened()?;
-                let read_range = state.read_range(from, max_bytes, bound, min_one)?;
+                let read_range = state.read_range(held, from, max_bytes, bound, min_one)?;
                 let (log_start, log_end) = (state.offsets.start, state.offsets.end);
                 if let Some(picked) = state.tail.pick(read_range) {
                     let (base_offset, next_offset) = (picked.base_offset, picked.next_offset);
@@ -58,7 +70,7 @@ impl Log {
             };
             let Some(plan) = plan else {
                 let state = self.opened()?;
-                let read_range = state.read_range(from, max_bytes, bound, min_one)?;
+                let read_range = state.read_range(held, from, max_bytes, bound, min_one)?;
                 return Ok(state.first_in_memory(read_range).unwrap_or(nothing));
             };
             let found = self.files.execute(&plan)?;
@@ -100,7 +112,7 @@ impl Log {
         min_one: bool,
     ) -> Result<Option<TailChunk>, ReadError> {
         let state = self.opened()?;
-        let read_range = state.read_range(from, max_bytes, bound, min_one)?;
+        let read_range = state.read_range(Offset::MAX, from, max_bytes, bound, min_one)?;
         Ok(state.tail.pick(read_range).map(|picked| TailChunk {
             pieces: picked.pieces,
             size_bytes: picked.size_bytes,
@@ -215,13 +227,15 @@ impl LogState {
 
     fn read_range(
         &self,
+        held: Offset,
         from: Offset,
         max_bytes: usize,
         bound: Offset,
         min_one: bool,
     ) -> Result<ReadRange, ReadError> {
         debug_assert!(matches!(self.phase, Phase::Open));
-        if from < self.offsets.start || from > self.offsets.end {
+        let start = self.offsets.start.min(held.max(self.log_start_of_segments()));
+        if from < start || from > self.offsets.end {
             let (log_start, log_end) = (self.offsets.start, self.offsets.end);
             return Err(ReadError::OffsetOutOfRange {
                 offset: from,

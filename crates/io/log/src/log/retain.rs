@@ -162,13 +162,17 @@ impl LogFiles {
     }
 
     /// Removes segments that lie wholly below the log start from the log's memory. The caller holds the `io` lock and
-    /// then calls [`OldFiles::discard`]. A segment stays until a later checkpoint if the writer still
-    /// needs it or a replay of the write-ahead log could restore it.
+    /// then calls [`OldFiles::discard`]. A segment stays until a later checkpoint if the writer or a
+    /// [`RecordHold`](super::RecordHold) still needs it, or a replay of the write-ahead log could restore it.
     pub(super) fn take_old_segments(&self, state: &mut LogState) -> OldFiles {
         let written_base = state.offsets.written.segment_base;
+        let kept = match self.dir.is_full() {
+            true => state.offsets.start,
+            false => state.held_start(),
+        };
         let below = state
             .segments
-            .partition_point(|segment| segment.base_offset <= state.offsets.start);
+            .partition_point(|segment| segment.base_offset <= kept);
         let old = state.segments.iter().take(below.saturating_sub(1));
         let removable =
             |segment: &&Segment| segment.base_offset < written_base && !self.dir.wal.counts(segment.wal_seq);

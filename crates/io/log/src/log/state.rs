@@ -8,6 +8,7 @@ use strom_types::Offset;
 
 use super::page_cache::FileReads;
 use super::recent_producers::RecentProducers;
+use super::record_hold::RecordHolds;
 use super::shared::epoch_journal::EpochStart;
 use super::unsynced::{PendingSync, UnsyncedFiles};
 use crate::config::LogConfig;
@@ -72,6 +73,7 @@ pub(crate) struct LogState {
     pub(crate) replacements: u64,
     pub(crate) cleaned: CleanerCheckpoint,
     pub(crate) reads: Reads,
+    pub(crate) holds: RecordHolds,
 }
 
 /// The log's offsets. `start` ≤ `end`, and `durable`, `entered` and `written` ≤ `end`. The tail holds everything from
@@ -198,6 +200,7 @@ impl LogState {
             replacements: 0,
             cleaned: CleanerCheckpoint::default(),
             reads: Reads::default(),
+            holds: RecordHolds::default(),
         }
     }
 

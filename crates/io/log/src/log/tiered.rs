@@ -20,6 +20,8 @@ pub struct LogSegments {
     pub leader_epochs: Vec<(LeaderEpoch, Offset)>,
     /// Oldest first.
     pub complete: Vec<CompleteSegment>,
+    /// Where the active segment begins.
+    pub active_base: Offset,
     pub active_bytes: u64,
 }
 
@@ -88,6 +90,10 @@ impl TieredLog<'_> {
             log_end: state.offsets.end,
             leader_epochs: state.epochs.entries().to_vec(),
             complete: complete.filter(|segment| segment.end_offset > from).collect(),
+            active_base: state
+                .segments
+                .last()
+                .map_or(state.offsets.end, |active| active.base_offset),
             active_bytes: state.segments.last().map_or(0, |active| active.size),
         })
     }

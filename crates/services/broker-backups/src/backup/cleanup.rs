@@ -1,213 +1,166 @@
-//! Deletes restore points that have expired, and the objects that only they needed.
+//! Deletes restore points that have expired, and then the objects that only they needed. The broker that writes the
+//! restore points does this.
 
-use std::collections::HashSet;
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use strom_object_store::ObjectStore;
+use futures::{StreamExt, TryStreamExt, stream};
+use strom_metadata::Image;
 use strom_remote_log::PartitionFolder;
-use strom_remote_log::backup::{
-    BackupFolder, BackupObjectId, FullLogUpload, NeededObjects, RestorePoint, RestorePointId, is_expired,
-};
-use strom_types::{TopicIdPartition, WallMs};
+use strom_remote_log::backup::{Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
+use strom_types::{MetadataOffset, TopicId, TopicIdPartition};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::error::BackupError;
+use super::part::is_newer_format;
+use super::verification::Verification;
 use super::{Backup, BackupStore};
 
+/// Partitions whose copies are listed at the same time.
+const LISTINGS_MAX: usize = 8;
+
+#[derive(Default)]
+pub(super) struct CleanupState {
+    began_at: Option<Instant>,
+    verification: Verification,
+}
+
 impl Backup {
-    /// Cleans up in the background if it is due. Call this after each restore point that this broker has written.
-    pub(super) fn clean_up_later(&self) {
-        let now = Instant::now();
-        let is_due = {
-            let mut state = self.inner.state.lock();
-            let is_due = state
-                .cleaned_at
-                .is_none_or(|at| now.duration_since(at) >= self.limits().cleanup_interval);
-            if is_due {
-                state.cleaned_at = Some(now);
-            }
-            is_due
-        };
-        let Some(store) = self.inner.store.as_ref().filter(|_| is_due) else {
+    /// Cleans up in the background, and then verifies what is left. `newest` has just been written.
+    pub(super) fn clean_up_if_due(&self, store: &BackupStore, newest: Arc<RestorePoint>) {
+        let Ok(mut state) = self.inner.cleanup.clone().try_lock_owned() else {
             return;
         };
-        let this = self.clone();
+        let interval = store.storage.limits.cleanup_interval;
+        if state.began_at.is_some_and(|at| at.elapsed() < interval) {
+            return;
+        }
+        state.began_at = Some(Instant::now());
+        let (this, reader) = (self.clone(), store.reader());
         store.runtime.spawn(async move {
-            let cleaned = match &this.inner.store {
-                Some(store) => this.clean_up(store).await,
-                None => Ok(0),
-            };
-            match cleaned {
-                Ok(0) => {}
-                Ok(objects) => info!(objects, "deleted expired objects of backups"),
-                Err(error) => warn!(%error, "cannot delete expired objects of backups"),
+            let oldest = this.clean_up(&newest).await.unwrap_or_else(|error| {
+                warn!(%error, "cannot delete expired objects of backups");
+                None
+            });
+            let is_damaged = state.verification.finds_damage(&reader, &newest, oldest).await;
+            if is_damaged {
+                this.inner.broker.metrics().backup_damaged();
             }
         });
     }
 
-    /// Returns the number of deleted objects.
-    async fn clean_up(&self, store: &BackupStore) -> Result<usize, BackupError> {
-        let Some(newest) = self.inner.state.lock().last.clone() else {
-            return Ok(0);
+    /// Returns the oldest restore point that is left, if it is known.
+    async fn clean_up(&self, newest: &RestorePoint) -> Result<Option<RestorePoint>, BackupError> {
+        let (store, context) = (self.store()?, self.inner.broker.context());
+        let (requests, folder) = (store.storage.requests(), store.folder());
+        let listed = store.reader().restore_points().await?;
+        let terms = ExpiryTerms {
+            retention: self.retention(),
+            delay: store.storage.limits.expiry_delay,
+            now: context.expiry_clock().now(),
+            pinned: pinned_point(&(self.inner.images)(), &store.storage.cluster_id),
         };
-        let (requests, folder) = (store.requests(), store.folder());
-        let now = self.inner.broker.context().expiry_clock().now();
-        let points = list(&requests, &folder, &folder.points()).await?;
-        let (expired, kept) = divide(
-            &points,
-            newest.id,
-            self.retention() + self.limits().expiry_delay,
-            now,
-        );
-        let oldest = match kept.first() {
-            Some(id) => read(&requests, &folder, *id).await?,
-            None => newest.as_ref().clone(),
+        let Some(expiry) = Expiry::new(listed, newest.id, terms) else {
+            return Ok(None);
         };
-        let mut deleted = 0;
-        if let Some(first) = expired.first() {
-            let first = read(&requests, &folder, *first).await?;
-            deleted += delete_old_copies(store, &first, &oldest).await?;
-        }
-        let needed = NeededObjects::of(&oldest, &newest);
-        let mut names: Vec<String> = Vec::new();
+        let oldest = first_readable(store, expiry.oldest_candidates().collect()).await?;
+        let expired: Vec<RestorePointId> = oldest
+            .iter()
+            .flat_map(|oldest| expiry.before(oldest.id))
+            .collect();
+        let first_expired = first_readable(store, expired.clone()).await?;
+        // Restore points go first, so that each one that is listed has all of its objects.
+        requests
+            .delete(expired.iter().map(|id| folder.name((*id).into())).collect())
+            .await?;
+        let needed = expiry.needed(oldest.as_ref(), newest);
+        let mut names = Vec::new();
         for kind in [
             folder.metadata(),
             folder.increments(false),
             folder.increments(true),
         ] {
-            let objects = list(&requests, &folder, &kind).await?;
-            let unneeded = objects.iter().filter(|(object, _)| !needed.contain(object));
-            names.extend(unneeded.map(|(object, _)| folder.name(*object)));
+            let listed = requests
+                .list_all(&kind)
+                .await?
+                .into_iter()
+                .map(|object| object.name);
+            names.extend(
+                listed.filter(|name| folder.parse(name).is_some_and(|object| !needed.contain(&object))),
+            );
         }
-        deleted += names.len() + expired.len();
+        if let Some(expired) = &first_expired {
+            names.extend(unneeded_copies(store, &needed, needed.with_replaced_copies(expired)).await?);
+        }
+        let objects = expired.len() + names.len();
         requests.delete(names).await?;
-        // The first one goes last. If something fails before, it still shows which copies are old.
-        let mut expired = expired.into_iter().map(|id| folder.name(id.into()));
-        let first = expired.next();
-        requests.delete(expired.collect()).await?;
-        requests.delete(first.into_iter().collect()).await?;
-        Ok(deleted)
+        if objects > 0 {
+            info!(objects, "deleted expired objects of backups");
+        }
+        if let Some(oldest) = &oldest {
+            context.backup_needs().write().advance(oldest.id.index);
+            if (self.inner.images)().removed_topics().next().is_some() {
+                let topics = removed_topics(store, oldest).await?;
+                context.backup_needs().write().set_expired_topics(topics);
+            }
+        }
+        Ok(oldest)
     }
 }
 
-/// Divides the restore points before the newest one into expired and kept ones, oldest first. The clock of the object
-/// store must agree with `now`, so that one wrong clock cannot delete the whole backup.
-fn divide(
-    listed: &[(BackupObjectId, WallMs)],
-    newest: RestorePointId,
-    retention: Duration,
-    now: WallMs,
-) -> (Vec<RestorePointId>, Vec<RestorePointId>) {
-    let store_time = listed.iter().map(|(_, modified)| *modified).max();
-    let now = store_time.map_or(now, |time| time.min(now));
-    let points = listed.iter().filter_map(|(object, _)| match object {
-        BackupObjectId::RestorePoint(id) if id.index < newest.index => Some(*id),
-        _ => None,
-    });
-    let mut points: Vec<RestorePointId> = points.collect();
-    points.sort_unstable();
-    points
-        .into_iter()
-        .partition(|id| is_expired(id.time, retention, now))
-}
-
-/// The objects, and when the store received them.
-async fn list(
-    store: &ObjectStore,
-    folder: &BackupFolder,
-    kind: &str,
-) -> Result<Vec<(BackupObjectId, WallMs)>, BackupError> {
-    let mut found = Vec::new();
-    let mut objects = store.list(kind);
-    while let Some(page) = objects.next_page().await? {
-        found.extend(
-            page.iter()
-                .filter_map(|object| Some((folder.parse(&object.name)?, object.modified))),
-        );
-    }
-    Ok(found)
-}
-
-async fn read(
-    store: &ObjectStore,
-    folder: &BackupFolder,
-    id: RestorePointId,
-) -> Result<RestorePoint, BackupError> {
-    let name = folder.name(id.into());
-    let content = store.get(&name, RestorePoint::BYTES_MAX).await?;
-    RestorePoint::decode(&content).map_err(|error| BackupError::Format { name, error })
-}
-
-/// Deletes the copies of compacted logs that are older than those which the restore point `oldest` uses. `expired` is an
-/// earlier one.
-async fn delete_old_copies(
-    store: &BackupStore,
-    expired: &RestorePoint,
-    oldest: &RestorePoint,
-) -> Result<usize, BackupError> {
-    let copy_in = |point: &RestorePoint, key| point.partitions.get(key)?.copy;
-    let replaced = expired.partitions.keys().filter_map(|key| {
-        let (old, current) = (copy_in(expired, key), copy_in(oldest, key)?);
-        (old != Some(current)).then_some((*key, current))
-    });
-    let mut deleted = 0;
-    for (key, current) in replaced {
-        deleted += delete_copies_before(store, key, &current).await?;
-    }
-    Ok(deleted)
-}
-
-async fn delete_copies_before(
-    store: &BackupStore,
-    key: TopicIdPartition,
-    current: &FullLogUpload,
-) -> Result<usize, BackupError> {
-    let requests = store.requests();
-    let folder = PartitionFolder::new(&store.storage.cluster_id, key);
-    let mut objects = requests.list(&folder.copies());
-    let mut copies = Vec::new();
-    while let Some(page) = objects.next_page().await? {
-        copies.extend(
-            page.into_iter()
-                .filter(|object| folder.parse_copy(&object.name).is_some()),
-        );
-    }
-    let current = folder.copy_name(current.id);
-    let Some(current) = copies.iter().find(|object| object.name == current) else {
-        return Ok(0);
+/// The oldest restore point of this cluster from which a topic is being restored.
+fn pinned_point(image: &Image, cluster_id: &str) -> Option<MetadataOffset> {
+    let is_restoring = |id| {
+        image
+            .topic(id)
+            .is_some_and(|topic| topic.partitions.values().any(|state| state.restoring))
     };
-    let old = copies.iter().filter(|object| object.modified < current.modified);
-    let old: HashSet<String> = old.map(|object| object.name.clone()).collect();
-    let count = old.len();
-    requests.delete(old.into_iter().collect()).await?;
-    Ok(count)
+    let restores = image.topic_restores();
+    let running =
+        restores.filter(|(id, restore)| *restore.origin.cluster_id == *cluster_id && is_restoring(*id));
+    running.map(|(_, restore)| restore.origin.index).min()
 }
 
-#[cfg(test)]
-mod tests {
-    use strom_types::MetadataOffset;
-
-    use super::*;
-
-    #[test]
-    fn a_clock_that_jumps_ahead_deletes_no_restore_points() {
-        let day = |day: u64| WallMs(i64::try_from(day).unwrap() * 86_400_000);
-        let points = [1, 5, 10].map(|number| RestorePointId {
-            index: MetadataOffset(number),
-            time: day(number),
-            previous_until: None,
-        });
-        let week = Duration::from_secs(7 * 86_400);
-        let expected = (vec![points[0]], vec![points[1]]);
-        let mut listed = points.map(|id| (id.into(), id.time));
-        assert_eq!(divide(&listed, points[2], week, day(10)), expected);
-        assert_eq!(
-            divide(&listed, points[2], week, day(400)),
-            expected,
-            "the broker's"
-        );
-        listed[2].1 = day(400);
-        assert_eq!(divide(&listed, points[2], week, day(10)), expected, "the store's");
+/// Skips restore points that are damaged. They cannot be restored, so they need nothing.
+pub(super) async fn first_readable(
+    store: &BackupStore,
+    ids: Vec<RestorePointId>,
+) -> Result<Option<RestorePoint>, BackupError> {
+    for id in ids {
+        match store.reader().restore_point(id).await {
+            Ok(point) => return Ok(Some(point)),
+            Err(error) if error.is_damage() && !is_newer_format(&error) => {}
+            Err(error) => return Err(error.into()),
+        }
     }
+    Ok(None)
+}
+
+/// The topics that were deleted before a restore point.
+pub(super) async fn removed_topics(
+    store: &BackupStore,
+    point: &RestorePoint,
+) -> Result<BTreeSet<TopicId>, BackupError> {
+    let (_, metadata) = store.reader().metadata(point.metadata).await?;
+    Ok(metadata.removed_topics().map(|topic| topic.id).collect())
+}
+
+async fn unneeded_copies(
+    store: &BackupStore,
+    needed: &NeededObjects<'_>,
+    partitions: Vec<TopicIdPartition>,
+) -> Result<Vec<String>, BackupError> {
+    let listings = stream::iter(partitions).map(|key| async move {
+        let folder = PartitionFolder::new(&store.storage.cluster_id, key);
+        let listed = store.storage.requests().list_all(&folder.copies()).await?;
+        let is_unneeded = |name: &String| {
+            folder
+                .parse_copy(name)
+                .is_some_and(|copy| !needed.contain_copy(key, copy))
+        };
+        let names = listed.into_iter().map(|object| object.name);
+        Ok::<Vec<String>, BackupError>(names.filter(is_unneeded).collect())
+    });
+    listings.buffer_unordered(LISTINGS_MAX).try_concat().await
 }

@@ -19,7 +19,7 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 /// How often to check whether backups are enabled.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// How long to wait for a command before checking whether compaction still has to wait.
+/// If the controller does not end a hold in this time, compaction and retention go on.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 const REPORTS_AHEAD: usize = 16;
 
@@ -48,20 +48,21 @@ impl Backup {
     pub async fn run(self, stop: Shutdown) {
         let follow = async {
             loop {
-                if !self.is_enabled() {
+                if !self.usage().is_enabled {
                     sleep(CHECK_INTERVAL).await;
                     continue;
                 }
                 if let Err(reason) = self.follow_controller().await {
                     debug!(%reason, "the stream for restore points broke");
                 }
-                self.release_compaction();
+                self.drop_held();
                 sleep(RECONNECT_PAUSE).await;
             }
         };
         tokio::select! {
             () = stop.cancelled() => {}
             () = follow => {}
+            () = self.follow_frozen_backup() => {}
         }
     }
 
@@ -80,7 +81,7 @@ impl Backup {
         let mut commands = opened.map_err(|status| status.to_string())?.into_inner();
         loop {
             let Ok(next) = timeout(IDLE_MAX, commands.message()).await else {
-                self.release_compaction_if_late();
+                self.drop_held();
                 continue;
             };
             let next = next.map_err(|status| status.to_string())?;
@@ -99,26 +100,28 @@ impl Backup {
         }
     }
 
+    fn drop_held(&self) {
+        let held = self.inner.state.lock().held.take();
+        drop(held);
+    }
+
     /// Lets the high watermarks go on, and stores this broker's part of the restore point in the background.
     async fn end_hold(&self, hold: u64, taken: Option<v1::TakenRestorePoint>, reports: &Reports) {
         let held = self.release(hold).await;
+        self.begin_due_copies();
         let Some(taken) = taken else {
             return;
         };
-        let (Some(held), Some(store)) = (held, &self.inner.store) else {
+        let (Some(held), Ok(store)) = (held, self.store()) else {
             return reports.failed(hold, &BackupError::HoldTooShort).await;
         };
         let (this, reports) = (self.clone(), reports.clone());
         let upload = store.runtime.spawn(async move {
-            let is_writer = taken.writer == this.inner.broker.id().get();
-            let stored = match &this.inner.store {
-                Some(store) => this.store(store, &taken, held).await,
-                None => Err(BackupError::NoStore),
-            };
-            match stored {
-                Ok(()) if is_writer => {
-                    let stored = Report::Stored(v1::RestorePointStored {});
-                    reports.send(hold, stored).await;
+            match this.store_part(&taken, held).await {
+                Ok(()) if taken.writer == this.inner.broker.id().get() => {
+                    let oldest_index = this.inner.broker.context().backup_needs().read().oldest().get();
+                    let stored = v1::RestorePointStored { oldest_index };
+                    reports.send(hold, Report::Stored(stored)).await;
                 }
                 Ok(()) => {}
                 Err(error) => {

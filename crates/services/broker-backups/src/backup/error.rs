@@ -1,9 +1,10 @@
 //! Why a restore point cannot be stored. Operators see these errors in the health of the active controller.
 
+use strom_broker_core::partition::Partition;
 use strom_log::{LogError, ReadError};
 use strom_object_store::Error as StoreError;
+use strom_remote_log::IndexError;
 use strom_remote_log::backup::CompositionError;
-use strom_remote_log::{FormatError, IndexError};
 use thiserror::Error;
 
 #[derive(Debug, Error)]
@@ -14,8 +15,8 @@ pub enum BackupError {
     FirstPoint(String),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("cannot read {name}: {error}")]
-    Format { name: String, error: FormatError },
+    #[error(transparent)]
+    Reader(#[from] strom_backup_reader::BackupError),
     #[error(transparent)]
     Log(#[from] LogError),
     #[error(transparent)]
@@ -28,8 +29,6 @@ pub enum BackupError {
     HoldTooShort,
     #[error("{mib} MiB of older records are still to be uploaded")]
     Behind { mib: u64 },
-    #[error("the compacted log of {topic}-{partition} is still to be copied to the object store")]
-    NotCopied { topic: String, partition: i32 },
     #[error("it has not read yet which records of {topic}-{partition} are in the object store")]
     ManifestUnread { topic: String, partition: i32 },
     #[error("it no longer leads {topic}-{partition}")]
@@ -40,4 +39,15 @@ pub enum BackupError {
     WriterUnreachable { broker: i32, reason: String },
     #[error("other brokers have not uploaded their records in time")]
     PartsMissing,
+    #[error("the report of a broker is malformed")]
+    MalformedPart,
+}
+
+impl BackupError {
+    pub(super) fn leadership_lost(partition: &Partition) -> Self {
+        BackupError::LeadershipLost {
+            topic: partition.topic().to_string(),
+            partition: partition.key().partition,
+        }
+    }
 }

@@ -40,10 +40,7 @@ impl Backup {
     }
 
     fn search_folder(&self, store: &BackupStore) {
-        let (this, backup) = (
-            self.clone(),
-            strom_backup_reader::Backup::new(store.requests(), &store.storage.cluster_id),
-        );
+        let (this, backup) = (self.clone(), store.reader());
         store.runtime.spawn(async move {
             let outcome = backup.check_unused().await.map_err(|error| error.to_string());
             this.inner.state.lock().folder = FolderCheck {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use strom_broker_core::partition::HeldEnd;
 use strom_metadata::restore_point_hold_max;
 use strom_proto::v1;
 use strom_runtime::join;
@@ -11,8 +10,9 @@ use strom_types::{MetadataOffset, Mono, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use super::Backup;
 use super::error::BackupError;
-use super::{Backup, State};
+use super::held_partition::HeldPartition;
 
 /// High watermarks go on after this many times the wait of the controllers, whatever happens.
 const HOLD_FACTOR: u32 = 2;
@@ -25,17 +25,14 @@ const TICKS_PER_TURN: usize = 1_024;
 pub(super) struct HeldPartitions {
     hold: u64,
     since: Mono,
-    /// The last restore point in the object store.
-    pub(super) stored: Option<v1::StoredRestorePoint>,
-    pub(super) ends: BTreeMap<TopicIdPartition, HeldEnd>,
+    pub(super) partitions: BTreeMap<TopicIdPartition, HeldPartition>,
 }
 
 impl Backup {
     /// Stops the high watermarks. Returns whether a partition has changed since the last restore point.
     pub(super) async fn hold(&self, hold: u64, begin: v1::BeginHold) -> Result<bool, BackupError> {
-        let store = self.inner.store.as_ref().ok_or(BackupError::NoStore)?;
-        self.check_first_point(store)?;
-        self.follow_stored(begin.stored);
+        self.check_first_point(self.store()?)?;
+        self.begin_hold(&begin);
         let index = MetadataOffset(begin.metadata_index);
         let mut applied = self.inner.broker.applied().subscribe();
         let reached = timeout(METADATA_MAX, applied.wait_for(|applied| *applied >= index)).await;
@@ -46,24 +43,37 @@ impl Backup {
         let since = self.inner.broker.clock().mono();
         context.pause_high_watermarks(restore_point_hold_max(&image).saturating_mul(HOLD_FACTOR));
         let (id, partitions) = (self.inner.broker.id(), self.inner.broker.partitions().clone());
-        let note_ends = move || -> BTreeMap<TopicIdPartition, HeldEnd> {
+        let note_ends = move || -> BTreeMap<TopicIdPartition, HeldPartition> {
             let led = image.partitions().filter(|(_, state)| state.leader == Some(id));
-            let ends = led.filter_map(|(key, _)| {
+            let held = led.filter_map(|(key, _)| {
                 let partition = partitions.get(key)?;
-                Some((key, partition.held_end()?))
+                let end = partition.held_end()?;
+                Some((key, HeldPartition { partition, end }))
             });
-            ends.collect()
+            held.collect()
         };
-        let ends = join(spawn_blocking(note_ends)).await;
+        let partitions = join(spawn_blocking(note_ends)).await;
         let mut state = self.inner.state.lock();
-        let has_changes = ends.iter().any(|(key, end)| state.has_changed(*key, end));
+        let has_changes = partitions
+            .iter()
+            .any(|(key, held)| state.participant.has_changed(*key, &held.end.log));
         state.held = Some(HeldPartitions {
             hold,
             since,
-            stored: begin.stored,
-            ends,
+            partitions,
         });
         Ok(has_changes)
+    }
+
+    /// The last restore point is stored or given up.
+    fn begin_hold(&self, begin: &v1::BeginHold) {
+        let needs = self.inner.broker.context().backup_needs();
+        needs.write().advance(MetadataOffset(begin.oldest_index));
+        let mut state = self.inner.state.lock();
+        if let Some(upload) = state.upload.take() {
+            upload.abort();
+        }
+        state.participant.begin_hold(begin.stored.map(Into::into));
     }
 
     /// Lets the high watermarks go on. Returns the partitions of this hold if they stood still until now.
@@ -91,13 +101,5 @@ impl Backup {
         let now = self.inner.broker.clock().mono();
         self.inner.broker.metrics().held(now.since(held.since));
         was_held.then_some(held)
-    }
-}
-
-impl State {
-    fn has_changed(&self, key: TopicIdPartition, end: &HeldEnd) -> bool {
-        let known = self.progress.get(&key);
-        let known = known.filter(|known| known.leader_epoch == end.leader_epoch);
-        known.is_none_or(|known| !known.is_left_out && known.log != (end.log_start, end.end))
     }
 }

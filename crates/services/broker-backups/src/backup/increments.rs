@@ -1,29 +1,19 @@
-//! Uploads the records that are not in the object store yet: one object for all partitions of this broker.
+//! Uploads an object with records of several partitions: increments, or the copy of a compacted log.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use strom_broker_core::partition::Partition;
+use strom_log::RecordHold;
 use strom_object_store::{ObjectStore, Upload as ObjectUpload};
-use strom_remote_log::backup::{IncrementSection, IncrementsIndex};
+use strom_remote_log::backup::{Increment, IncrementSection, IncrementsIndex};
 use strom_remote_log::{SegmentId, SegmentIndexer, Upload};
 use strom_runtime::join;
-use strom_types::{LeaderEpoch, Offset};
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
 use super::Backup;
 use super::error::BackupError;
-
-/// Records of one partition, which the broker has led in this epoch.
-pub(super) struct RecordRange {
-    pub(super) partition: Arc<Partition>,
-    pub(super) leader_epoch: LeaderEpoch,
-    pub(super) offsets: Range<Offset>,
-    /// Leader epochs of the log.
-    pub(super) history: Vec<(LeaderEpoch, Offset)>,
-}
+use super::held_partition::led_high_watermark;
 
 /// An object with records of several partitions, which is being uploaded. It uses at most 64 MiB of memory.
 pub(super) struct IncrementsObject {
@@ -51,20 +41,26 @@ impl IncrementsObject {
     }
 
     /// Returns the size of the records.
-    pub(super) async fn add(&mut self, range: RecordRange) -> Result<u64, BackupError> {
+    pub(super) async fn add(
+        &mut self,
+        increment: Increment,
+        partition: &Arc<Partition>,
+        held: RecordHold,
+    ) -> Result<u64, BackupError> {
         let id = SegmentId {
-            base_offset: range.offsets.start,
-            leader_epoch: range.leader_epoch,
+            base_offset: increment.offsets.start,
+            leader_epoch: increment.leader_epoch,
             uuid: Uuid::nil(),
         };
-        let upload = Upload {
-            id,
-            end_offset: range.offsets.end,
-        };
-        let mut indexer = SegmentIndexer::new(upload);
-        while indexer.next_offset() < upload.end_offset {
+        let (end_offset, held) = (increment.offsets.end, Arc::new(held));
+        let mut indexer = SegmentIndexer::new(Upload { id, end_offset });
+        while indexer.next_offset() < end_offset {
+            let (source, held) = (partition.clone(), held.clone());
+            let read = move || source.read_for_upload::<BackupError>(&held, indexer, end_offset);
             let records;
-            (indexer, records) = read_piece(range.partition.clone(), indexer, upload).await?;
+            (indexer, records) = join(spawn_blocking(read)).await?;
+            // A follower may truncate its log, and then has other records or none.
+            led_high_watermark(partition, increment.leader_epoch)?;
             if records.is_empty() {
                 break;
             }
@@ -73,20 +69,15 @@ impl IncrementsObject {
             }
             self.object.write(records).await?;
         }
-        let (length, last_epoch) = indexer.finish_increment();
-        let known_epoch = range
-            .history
-            .last()
-            .map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
-        if last_epoch > known_epoch {
-            return Err(BackupError::LeadershipLost {
-                topic: range.partition.topic().to_string(),
-                partition: range.partition.key().partition,
-            });
-        }
+        let length = indexer.records_len();
         let bytes = self.position..self.position + length;
         self.position = bytes.end;
-        let section = IncrementSection::new(range.partition.key(), range.offsets, bytes, &range.history);
+        let section = IncrementSection::new(
+            increment.partition,
+            increment.offsets,
+            bytes,
+            &increment.leader_epochs,
+        );
         self.index.sections.push(section);
         Ok(length)
     }
@@ -96,13 +87,4 @@ impl IncrementsObject {
         self.object.finish().await?;
         Ok(())
     }
-}
-
-async fn read_piece(
-    partition: Arc<Partition>,
-    indexer: SegmentIndexer,
-    upload: Upload,
-) -> Result<(SegmentIndexer, Bytes), BackupError> {
-    let read = move || partition.read_for_upload(indexer, upload.end_offset);
-    join(spawn_blocking(read)).await
 }

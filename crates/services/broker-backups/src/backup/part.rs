@@ -1,261 +1,151 @@
 //! This broker's part of a restore point: it uploads its increments, and reports to the writer where its partitions end.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_object_store::{Error as StoreError, ObjectStore};
+use futures::future::try_join_all;
+use strom_backup_reader::BackupError as ReaderError;
 use strom_proto::v1;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
 use strom_remote_log::FormatError;
-use strom_remote_log::backup::{IncrementsId, RestorePoint, RestorePointId, encode_report};
-use strom_runtime::{join, random_id};
-use strom_types::{BrokerId, MetadataOffset, TopicIdPartition, WallMs};
+use strom_remote_log::backup::{
+    Backlog, Increment, IncrementsId, PlannedPart, Planner, PreviousPoint, RestorePointId,
+};
+use strom_runtime::{join, memory_limit, random_id};
+use strom_types::{BrokerId, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use super::copies::CopyJob;
+use super::Backup;
 use super::error::BackupError;
+use super::held_partition::{HeldPartition, led_high_watermark};
 use super::hold::HeldPartitions;
-use super::increments::{IncrementsObject, RecordRange};
-use super::plans::{NextPoint, Plans};
-use super::{Backup, BackupStore, LedProgress};
+use super::increments::IncrementsObject;
 
 /// How long to wait until high watermarks reach the ends of their partitions.
 const REPLICATION_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const REPORT_MAX: Duration = Duration::from_secs(30);
-/// The next restore point begins in this time, or in two intervals.
-const NEXT_MAX: Duration = Duration::from_secs(600);
+/// Large increments are divided among this many objects of each kind, if the process has this much memory for each.
+const OBJECTS_MAX: u64 = 4;
+const MEMORY_PER_OBJECT: u64 = 1 << 30;
 
-/// What this broker has uploaded for a restore point. It counts once the restore point is stored.
-pub(super) struct StoredPart {
-    index: MetadataOffset,
-    progress: HashMap<TopicIdPartition, LedProgress>,
-    /// Compacted logs to copy as of this restore point.
-    copies: Vec<CopyJob>,
-    /// By then, this broker knows whether the restore point was stored.
-    copies_until: Instant,
-}
-
-impl BackupStore {
-    pub(super) fn requests(&self) -> ObjectStore {
-        self.storage.requests()
-    }
-}
-
-pub(super) fn restore_point_id(id: &v1::StoredRestorePoint) -> RestorePointId {
-    RestorePointId {
-        index: MetadataOffset(id.index),
-        time: WallMs(id.time_ms),
-        previous_until: (id.previous_until_ms > 0).then_some(WallMs(id.previous_until_ms)),
-    }
-}
+type Partitions = BTreeMap<TopicIdPartition, HeldPartition>;
 
 impl Backup {
-    /// `stored` is the last restore point in the object store. If this broker has taken part in it, its leaders continue
-    /// from there.
-    pub(super) fn follow_stored(&self, stored: Option<v1::StoredRestorePoint>) {
-        let index = stored.map(|stored| MetadataOffset(stored.index));
-        let part = {
-            let mut state = self.inner.state.lock();
-            if let Some(upload) = state.upload.take() {
-                upload.abort();
-            }
-            state.uploaded.take()
-        };
-        let Some(part) = part.filter(|part| Some(part.index) == index) else {
-            return;
-        };
-        self.inner.state.lock().progress = part.progress;
-        for job in part.copies {
-            self.copy_log(job);
-        }
-    }
-
-    /// Compaction goes on, because the controllers no longer ask for anything.
-    pub(super) fn release_compaction(&self) {
-        let mut state = self.inner.state.lock();
-        state.held = None;
-        if let Some(part) = &mut state.uploaded {
-            part.copies.clear();
-        }
-    }
-
-    /// The same, if the next restore point should have begun long ago.
-    pub(super) fn release_compaction_if_late(&self) {
-        let uploaded = self
-            .inner
-            .state
-            .lock()
-            .uploaded
-            .as_ref()
-            .map(|part| part.copies_until);
-        if uploaded.is_some_and(|until| until <= Instant::now()) {
-            self.release_compaction();
-        }
-    }
-
     /// Uploads what the restore point needs of this broker. The writer also writes the restore point.
-    pub(super) async fn store(
+    pub(super) async fn store_part(
         &self,
-        store: &BackupStore,
         taken: &v1::TakenRestorePoint,
         held: HeldPartitions,
     ) -> Result<(), BackupError> {
-        let id = restore_point_id(&taken.id.unwrap_or_default());
-        let is_writer = BrokerId(taken.writer) == self.inner.broker.id();
-        let previous = match is_writer || self.knows_too_little(&held) {
-            true => self.previous(store, held.stored.as_ref()).await?,
-            false => None,
-        };
-        let next = NextPoint::new(&id, held.stored.as_ref(), self.tombstones());
-        let (this, ends, before) = (self.clone(), held.ends, previous.clone());
-        let plan = move || this.plan(next, ends, before.as_deref());
-        let mut plans = join(spawn_blocking(plan)).await?;
-        let now = self.inner.broker.clock().wall();
-        let unchanged = plans
-            .values_mut()
-            .filter(|planned| planned.plan.increment.is_empty());
-        unchanged.for_each(|planned| planned.release_compaction(now));
-        self.wait_for_replication(&plans).await?;
-        self.upload(store, id.index, &mut plans).await?;
-        let now = self.inner.broker.clock().wall();
-        let copies = plans
-            .values_mut()
-            .filter_map(|planned| planned.take_copy_job(id.index, now));
-        let copies = copies.collect();
-        let progress = plans.iter().map(|(key, planned)| (*key, planned.progress()));
-        let interval = Duration::from_millis(u64::try_from(taken.interval_ms).unwrap_or(0));
-        let part = StoredPart {
-            index: id.index,
-            progress: progress.collect(),
-            copies,
-            copies_until: Instant::now() + NEXT_MAX.max(interval.saturating_mul(2)),
-        };
-        let ends = plans
-            .into_iter()
-            .map(|(key, planned)| (key, planned.plan))
-            .collect();
-        let report = v1::RestorePointPart {
-            index: id.index.get(),
-            broker_id: self.inner.broker.id().get(),
-            broker_epoch: self.inner.broker.epoch().get(),
-            ..encode_report(&ends)
-        };
-        self.inner.state.lock().uploaded = Some(part);
+        let (broker, partitions) = (&self.inner.broker, held.partitions);
+        let id = RestorePointId::from(taken.id.unwrap_or_default());
+        let is_writer = BrokerId(taken.writer) == broker.id();
+        let previous = self.previous(&partitions, is_writer).await?;
+        let planner = self.inner.state.lock().participant.planner(id, previous.clone());
+        let (planner, partitions) = join(spawn_blocking(move || plan(planner, partitions))).await?;
+        let part = planner.finish().map_err(|backlog| self.reduce(backlog))?;
+        let increments = self.upload(&part, partitions).await?;
+        let report = part.report(increments).encode(broker.id(), broker.epoch());
+        self.inner.state.lock().participant.uploaded(part);
         match is_writer {
             true => {
                 self.collect(&report)?;
-                self.write(store, taken, previous).await
+                self.write(taken, previous.point()).await
             }
             false => self.report_to(BrokerId(taken.writer), report).await,
         }
     }
 
-    /// Whether another broker led a partition at the last restore point.
-    fn knows_too_little(&self, held: &HeldPartitions) -> bool {
-        let state = self.inner.state.lock();
-        held.ends.iter().any(|(key, end)| {
-            let known = state.progress.get(key);
-            known.is_none_or(|known| known.leader_epoch != end.leader_epoch)
-        })
-    }
-
-    /// Reads a restore point, unless this broker knows it. `None` if there is none.
-    async fn previous(
-        &self,
-        store: &BackupStore,
-        id: Option<&v1::StoredRestorePoint>,
-    ) -> Result<Option<Arc<RestorePoint>>, BackupError> {
-        let Some(id) = id.map(restore_point_id) else {
-            return Ok(None);
-        };
-        let known = self.inner.state.lock().last.clone();
-        if let Some(known) = known.filter(|known| known.id == id) {
-            return Ok(Some(known));
-        }
-        let name = store.folder().name(id.into());
-        let content = match store.requests().get(&name, RestorePoint::BYTES_MAX).await {
-            Err(StoreError::NotFound { .. }) => {
-                warn!(%name, "the last restore point is missing in the object store");
-                return Ok(None);
+    /// The last stored restore point, as far as this broker needs it.
+    async fn previous(&self, partitions: &Partitions, is_writer: bool) -> Result<PreviousPoint, BackupError> {
+        let id = {
+            let state = self.inner.state.lock();
+            let Some(id) = state.participant.stored() else {
+                return Ok(PreviousPoint::Missing);
+            };
+            let logs = partitions.iter().map(|(key, held)| (*key, &held.end.log));
+            if !is_writer && !state.participant.needs_previous(logs) {
+                return Ok(PreviousPoint::Remembered);
             }
-            content => content?,
+            let last = state.last.clone().filter(|_| state.participant.is_confirmed());
+            if let Some(last) = last.filter(|last| last.id == id) {
+                return Ok(PreviousPoint::Read(last));
+            }
+            id
         };
-        let point = match RestorePoint::decode(&content) {
-            Ok(point) => Arc::new(point),
-            Err(error @ FormatError::NewerVersion { .. }) => return Err(BackupError::Format { name, error }),
+        match self.store()?.reader().restore_point(id).await {
+            Ok(point) => Ok(PreviousPoint::Read(Arc::new(point))),
             // Otherwise, there would never be a next one.
-            Err(error) => {
-                warn!(%name, %error, "the last restore point in the object store is damaged");
-                return Ok(None);
+            Err(error) if error.is_damage() && !is_newer_format(&error) => {
+                warn!(%error, "the last restore point is missing or damaged, so the backup begins again");
+                Ok(PreviousPoint::Missing)
             }
-        };
-        self.inner.state.lock().last = Some(point.clone());
-        Ok(Some(point))
+            Err(error) => Err(error.into()),
+        }
     }
 
-    /// Waits for a moment until the high watermarks have reached the ends of their partitions. Otherwise, the next leader
-    /// could lack some of these records, and would have to upload its whole log.
-    async fn wait_for_replication(&self, plans: &Plans) -> Result<(), BackupError> {
-        let deadline = Instant::now() + REPLICATION_MAX;
-        for planned in plans.values() {
-            let partition = &planned.partition;
-            loop {
-                let (topic, number) = (partition.topic(), partition.key().partition);
-                let led = partition.led_high_watermark();
-                let led = led.filter(|(epoch, _)| *epoch == planned.held.leader_epoch);
-                let (_, high_watermark) = led.ok_or_else(|| BackupError::LeadershipLost {
-                    topic: topic.to_string(),
-                    partition: number,
-                })?;
-                if high_watermark >= planned.held.end || Instant::now() >= deadline {
-                    break;
-                }
-                sleep(POLL_INTERVAL).await;
+    /// Begins the uploads that a later restore point can build on.
+    fn reduce(&self, backlog: Backlog) -> BackupError {
+        for key in backlog.segments {
+            self.inner.broker.context().request_upload(key);
+        }
+        for job in backlog.copies {
+            let begins = self.inner.state.lock().participant.begin_copy(job);
+            if begins {
+                self.copy_log(job);
             }
         }
-        Ok(())
+        BackupError::Behind {
+            mib: backlog.bytes.div_ceil(1 << 20),
+        }
     }
 
-    /// Increments of compacted partitions are in an object of their own, because they are kept longer.
+    /// Compaction and retention of each partition go on as soon as its records are read.
     async fn upload(
         &self,
-        store: &BackupStore,
-        index: MetadataOffset,
-        plans: &mut Plans,
-    ) -> Result<(), BackupError> {
-        for compacted in [false, true] {
+        part: &PlannedPart,
+        mut partitions: Partitions,
+    ) -> Result<Vec<IncrementsId>, BackupError> {
+        let objects = part.objects((memory_limit() / MEMORY_PER_OBJECT).clamp(1, OBJECTS_MAX));
+        let (mut ids, mut uploads) = (Vec::new(), Vec::new());
+        for object in objects {
             let id = IncrementsId {
-                index,
+                index: part.id().index,
                 broker: self.inner.broker.id(),
                 uuid: random_id(),
-                compacted,
+                compacted: object.compacted,
             };
-            let wanted = plans.values_mut().filter(|planned| {
-                planned.plan.end.is_compacted == compacted && !planned.plan.increment.is_empty()
-            });
-            let mut object = None;
-            for planned in wanted {
-                let object = object.get_or_insert_with(|| {
-                    IncrementsObject::begin(&store.requests(), &store.folder().name(id.into()))
-                });
-                let range = RecordRange {
-                    partition: planned.partition.clone(),
-                    leader_epoch: planned.held.leader_epoch,
-                    offsets: planned.plan.increment.clone(),
-                    history: planned.history.clone(),
-                };
-                let bytes = object.add(range).await?;
-                planned.plan.progress.add_increment(bytes);
-                planned.release_compaction(self.inner.broker.clock().wall());
-            }
-            if let Some(object) = object {
-                object.finish().await?;
-            }
+            let held = |increment: Increment| Some((partitions.remove(&increment.partition)?, increment));
+            ids.push(id);
+            uploads.push(self.upload_object(id, object.increments.into_iter().filter_map(held).collect()));
         }
+        drop(partitions);
+        try_join_all(uploads).await?;
+        Ok(ids)
+    }
+
+    async fn upload_object(
+        &self,
+        id: IncrementsId,
+        increments: Vec<(HeldPartition, Increment)>,
+    ) -> Result<(), BackupError> {
+        let (store, deadline) = (self.store()?, Instant::now() + REPLICATION_MAX);
+        let mut object = IncrementsObject::begin(&store.storage.requests(), &store.folder().name(id.into()));
+        for (HeldPartition { partition, end }, increment) in increments {
+            // Otherwise, the next leader could lack some of these records, and would have to upload its whole log.
+            while led_high_watermark(&partition, end.log.leader_epoch)? < end.log.end
+                && Instant::now() < deadline
+            {
+                sleep(POLL_INTERVAL).await;
+            }
+            object.add(increment, &partition, end.records).await?;
+            drop(end.compaction);
+        }
+        object.finish().await?;
         store.storage.succeeded();
         Ok(())
     }
@@ -277,4 +167,24 @@ impl Backup {
             .map(drop)
             .map_err(|status| unreachable(status.message().to_owned()))
     }
+}
+
+/// May read the files of logs.
+fn plan(mut planner: Planner, partitions: Partitions) -> Result<(Planner, Partitions), BackupError> {
+    for (key, held) in &partitions {
+        planner.add(*key, held.log()?, held)?;
+        // The answers of a follower's log would not be those of the restore point.
+        led_high_watermark(&held.partition, held.end.log.leader_epoch)?;
+    }
+    Ok((planner, partitions))
+}
+
+pub(super) fn is_newer_format(error: &ReaderError) -> bool {
+    matches!(
+        error,
+        ReaderError::Format {
+            error: FormatError::NewerVersion { .. },
+            ..
+        }
+    )
 }

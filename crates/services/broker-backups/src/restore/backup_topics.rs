@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, Timeline};
+use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, Timeline, outdated_partitions};
 use strom_broker_core::broker::Broker;
-use strom_config::Effective;
 use strom_metadata::{ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
 use strom_proto::convert::{service_error, topic_id_bytes};
 use strom_proto::v1;
@@ -158,7 +157,7 @@ impl BackupTopics {
         let found = search(backup, name, wanted)
             .await
             .map_err(|error| unreadable(&error))?;
-        let LastPoint { id, damaged } = found.ok_or_else(|| self.no_such_topic(name, None))?;
+        let LastPoint { id, topic, damaged } = found.ok_or_else(|| self.no_such_topic(name, None))?;
         if let Some(damaged) = damaged.filter(|_| !allows_missing) {
             return Err(refuse(format!(
                 "Cannot restore the topic: the restore point of {} is damaged, and earlier ones may lack the last \
@@ -167,7 +166,12 @@ impl BackupTopics {
                 rfc3339(id.time.0)
             )));
         }
-        backup.restore_point(id).await.map_err(|error| unreadable(&error))
+        let last = backup
+            .restore_point(id)
+            .await
+            .map_err(|error| unreadable(&error))?;
+        let complete = backup.prefer_complete(last, Some(topic)).await;
+        complete.map_err(|error| unreadable(&error))
     }
 
     /// Names what can be restored instead. Without a time, no restore point has the topic.
@@ -218,9 +222,7 @@ impl BackupTopics {
         let mut reply = self.times().await?;
         // The metadata is more recent than the listing.
         let image = self.broker.metadata().image();
-        reply.enabled = self.broker.partitions().with_layers(&image, |layers| {
-            Effective::broker(layers).bool("strom.backup.enable")
-        });
+        reply.enabled = self.broker.partitions().backup_use(&image).is_enabled;
         if reply.restore_points == 0 {
             return Ok(reply);
         }
@@ -291,21 +293,15 @@ async fn named_topics(backup: &Backup, id: RestorePointId, name: &str) -> Result
     let deleted = deleted.map(|topic| (topic.id, topic.removed_at)).collect();
     Ok(NamedTopics {
         live: live.map(|topic| topic.id),
-        is_outdated: live.is_some_and(|topic| outdated_partition(&point, topic).is_some()),
         deleted,
     })
 }
 
-/// The first partition of the topic that had no leader at the restore point.
-fn outdated_partition(point: &RestorePoint, topic: &TopicImage) -> Option<i32> {
-    topic.partitions.keys().copied().find(|number| {
-        let end = point.partitions.get(&TopicIdPartition::new(topic.id, *number));
-        end.is_some_and(|end| end.is_outdated)
-    })
-}
-
 fn check_leaders(point: &RestorePoint, topic: &TopicImage) -> Reply<()> {
-    let Some(partition) = outdated_partition(point, topic) else {
+    let Some(partition) = outdated_partitions(point, Some(topic.id))
+        .first()
+        .map(|key| key.partition)
+    else {
         return Ok(());
     };
     Err(refuse(format!(

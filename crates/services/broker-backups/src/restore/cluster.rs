@@ -194,7 +194,7 @@ fn parts(records: Vec<v1::MetadataRecord>) -> Vec<Vec<v1::MetadataRecord>> {
 mod tests {
     use strom_proto::v1::metadata_record::Record;
     use strom_remote_log::backup::{PartitionEnd, RestorePointId};
-    use strom_types::{LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, WallMs};
+    use strom_types::{MetadataOffset, TopicId, TopicIdPartition, WallMs};
 
     use super::*;
 
@@ -202,13 +202,8 @@ mod tests {
     fn partitions_without_a_leader_need_permission() {
         for is_outdated in [false, true] {
             let end = PartitionEnd {
-                log_start: 0,
-                end: 9,
-                last_epoch: LeaderEpoch(1),
-                first_increment: None,
-                is_compacted: false,
-                copy: None,
                 is_outdated,
+                ..PartitionEnd::empty(9)
             };
             let point = RestorePoint {
                 id: RestorePointId {

@@ -224,9 +224,7 @@ mod tests {
             end: 900,
             last_epoch: LeaderEpoch(3),
             first_increment: None,
-            is_compacted: false,
-            copy: None,
-            is_outdated: false,
+            ..PartitionEnd::empty(0)
         };
         assert_eq!(continues_at(&end), 900);
         end.is_outdated = true;

@@ -11,17 +11,10 @@ use std::collections::BTreeMap;
 use strom_remote_log::backup::RestorePointId;
 use strom_types::{TopicId, WallMs};
 
-/// A restore point at which all partitions had a leader is preferred if it is at most this much older.
-const COMPLETE_WITHIN_MS: i64 = 300_000;
-/// Limit of restore points that are read to find one.
-const COMPLETE_WITHIN_POINTS: usize = 60;
-
 /// The topics with the wanted name at one restore point.
 #[derive(Clone, Default, Debug)]
 pub(super) struct NamedTopics {
     pub(super) live: Option<TopicId>,
-    /// A partition of the live topic had no leader.
-    pub(super) is_outdated: bool,
     /// With the time of their deletion.
     pub(super) deleted: BTreeMap<TopicId, WallMs>,
 }
@@ -33,6 +26,7 @@ pub(super) struct UnreadPoint(pub(super) RestorePointId);
 #[derive(PartialEq, Debug)]
 pub(super) struct LastPoint {
     pub(super) id: RestorePointId,
+    pub(super) topic: TopicId,
     /// A later restore point that cannot be read, and may have more records of the topic.
     pub(super) damaged: Option<RestorePointId>,
 }
@@ -76,11 +70,12 @@ impl TopicSearch {
         // A topic may have been created and deleted between two restore points. Then an older one had the name.
         while let Some((last, earlier)) = points.split_last() {
             let topics = self.topics_at(*last)?;
-            if topics.live.is_some() {
+            if let Some(topic) = topics.live {
                 let next = self.points.get(points.len());
                 let is_between = |id: &&RestorePointId| *id > last && next.is_none_or(|next| *id < next);
                 return Ok(Some(LastPoint {
-                    id: self.last_complete(points)?.unwrap_or(*last),
+                    id: *last,
+                    topic,
                     damaged: self.damaged.iter().filter(is_between).max().copied(),
                 }));
             }
@@ -116,24 +111,5 @@ impl TopicSearch {
             }
         }
         Ok(points.get(..open.start).unwrap_or_default())
-    }
-
-    /// The newest of the last restore points at which the topic of the very last one had all its leaders.
-    fn last_complete(&self, points: &[RestorePointId]) -> Result<Option<RestorePointId>, UnreadPoint> {
-        let Some(last) = points.last() else {
-            return Ok(None);
-        };
-        let topic = self.topics_at(*last)?.live;
-        let recent = points.iter().rev().take(COMPLETE_WITHIN_POINTS);
-        for id in recent.take_while(|id| last.time.0.saturating_sub(id.time.0) <= COMPLETE_WITHIN_MS) {
-            let topics = self.topics_at(*id)?;
-            if topics.live != topic {
-                break;
-            }
-            if !topics.is_outdated {
-                return Ok(Some(*id));
-            }
-        }
-        Ok(None)
     }
 }

@@ -1,7 +1,7 @@
 //! The part of the partition's log that is in the object store.
 
 use bytes::Bytes;
-use strom_log::ReadError;
+use strom_log::{ReadError, RecordHold};
 use strom_remote_log::{IndexError, SegmentIndexer};
 use strom_replication::{Event, RoleKind};
 use strom_types::{LeaderEpoch, Offset};
@@ -64,16 +64,17 @@ impl Partition {
         }
     }
 
-    /// Reads and checks the next records below `end`. There are none if the log has only a gap left. Reads files.
+    /// Reads and checks the next held records below `end`. There are none if the log has only a gap left. Reads files.
     pub fn read_for_upload<E>(
         &self,
+        held: &RecordHold,
         mut indexer: SegmentIndexer,
         end: Offset,
     ) -> Result<(SegmentIndexer, Bytes), E>
     where
         E: From<ReadError> + From<IndexError>,
     {
-        let read = self.log().read(indexer.next_offset(), PIECE_BYTES, end, true);
+        let read = held.read(indexer.next_offset(), PIECE_BYTES, end);
         if read.is_err() {
             self.stop_if_damaged();
         }

@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use strom_remote_log::backup::TombstoneTimes;
+use strom_log::RecordHold;
+use strom_remote_log::RemoteLog;
+use strom_remote_log::backup::{HeldLog, LogKind, TombstoneTimes};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 
 use super::compaction_holds::CompactionHold;
 use super::{Inner, Partition};
 
-/// The end of a led log while high watermarks stand still.
+/// A led log while high watermarks stand still. Its records stay readable until this is dropped.
 pub struct HeldEnd {
-    pub leader_epoch: LeaderEpoch,
-    /// On this disk.
-    pub log_start: Offset,
-    /// Everything that clients have seen is below. The high watermark may have yet to reach it.
-    pub end: Offset,
-    /// `None` unless the topic is compacted.
-    pub compaction: Option<CompactionHold>,
+    pub log: HeldLog,
+    /// The topic is tiered, and the leader has not read yet where the log begins. `log` has the start on this disk.
+    pub lacks_log_start: bool,
+    pub records: RecordHold,
+    pub compaction: CompactionHold,
 }
 
 impl Inner {
@@ -45,13 +45,34 @@ impl Partition {
             true => self.log.local().log_end_offset(),
             false => end,
         };
-        let is_compacted = inner.config.cleanup_policy.compact;
-        Some(HeldEnd {
+        let kind = match inner.config.backup.is_enabled() {
+            true if inner.config.cleanup_policy.compact => LogKind::Compacted,
+            true => LogKind::Segmented,
+            false => LogKind::LeftOut,
+        };
+        let (records, remote) = (RecordHold::new(self.log()), self.log.remote());
+        let log_start = remote.log_start(records.start());
+        // Segments are never uploaded below the manifest's log start, even if this disk still has such records.
+        let deleted_end = remote
+            .led(RemoteLog::deleted_end)
+            .filter(|_| kind == LogKind::Segmented);
+        let log = HeldLog {
             leader_epoch,
-            log_start: self.log.local().log_start_offset(),
+            kind,
+            log_start: log_start.unwrap_or(records.start()).max(deleted_end.unwrap_or(0)),
             end,
-            compaction: is_compacted.then(|| self.compaction_holds.hold(end)),
+        };
+        Some(HeldEnd {
+            log,
+            lacks_log_start: log_start.is_err() && kind != LogKind::LeftOut,
+            records,
+            compaction: self.compaction_holds.hold(end),
         })
+    }
+
+    /// Compaction goes on, but keeps all tombstones and transaction markers.
+    pub fn hold_tombstones(&self) -> CompactionHold {
+        self.compaction_holds.hold(Offset::MAX)
     }
 
     /// The epoch in which this replica leads, also while it still prepares to serve, and its high watermark.
@@ -64,9 +85,15 @@ impl Partition {
     /// How long backups need tombstones and transaction markers.
     pub fn tombstone_retention(&self) -> Duration {
         let backup = self.config().backup;
-        let last = self.context.backed_up_at().filter(|_| !backup.is_left_out);
+        // Until a restore point without the topic is stored, a later one could still continue its log.
+        let last = self.context.last_restore_point();
+        let last = last.filter(|last| !backup.is_left_out || last.index.get() <= backup.left_out_index);
         let limits = self.context.remote_storage().map(|storage| storage.limits);
         let times = TombstoneTimes::new(limits.unwrap_or_default().tombstone_retention);
-        times.retention(backup.is_enabled(), last, self.expiry_time())
+        times.retention(
+            backup.is_enabled(),
+            last.map(|last| last.time),
+            self.expiry_time(),
+        )
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use strom_config::{BrokerLayers, Durability, Effective, RemoteLogMode, TopicBackup, TopicConfig};
 use strom_log::LogConfig;
 use strom_metadata::{BACKUP_LEVEL, ConfigResource, Delta, Image, TopicImage};
+use strom_remote_log::backup::BackupUse;
 use strom_types::TopicId;
 
 use super::Partitions;
@@ -16,18 +17,13 @@ use crate::config::deletes_old_data;
 
 impl Partitions {
     pub(super) fn configs_changed(&self, image: &Image, delta: &Delta) {
-        let has_backups = || {
-            self.with_layers(image, |layers| {
-                Effective::broker(layers).bool("strom.backup.enable")
-            })
-        };
         let all = delta.configs.iter().any(|r| match r {
             ConfigResource::BrokerDefault => true,
             ConfigResource::Broker(id) => *id == self.config.broker_id,
             _ => false,
         });
         // Backups begin with a new feature level.
-        let all = all || delta.cluster && has_backups();
+        let all = all || delta.cluster && self.backup_use(image).is_enabled;
         let mut topics: HashSet<TopicId> = delta
             .configs
             .iter()
@@ -104,6 +100,11 @@ impl Partitions {
         };
         let backup = TopicBackup {
             has_backups: config.backup.has_backups && image.feature_level() >= BACKUP_LEVEL,
+            left_out_index: if config.backup.is_left_out {
+                image.index.get()
+            } else {
+                0
+            },
             ..config.backup
         };
         let expires = deletes_old_data(&self.config.settings);
@@ -148,6 +149,17 @@ impl Partitions {
         let names =
             |path: &String| path == "*" || dir == Path::new(path) || dir.parent() == Some(Path::new(path));
         cordoned.iter().any(names)
+    }
+
+    /// Whether the cluster has backups, or has had some.
+    pub fn backup_use(&self, image: &Image) -> BackupUse {
+        let is_enabled = self.with_layers(image, |layers| {
+            Effective::broker(layers).bool("strom.backup.enable")
+        });
+        BackupUse {
+            is_enabled,
+            last_attempt: image.restore_point().map(|point| point.index),
+        }
     }
 
     /// `strom.scrub.interval.ms`. Zero = off.

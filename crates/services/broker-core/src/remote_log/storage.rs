@@ -49,6 +49,12 @@ impl RemoteStorage {
         self.store.with_deadline(self.limits.request_timeout)
     }
 
+    /// The same for uploads, whose requests have parts of 32 MiB.
+    pub fn uploads(&self) -> ObjectStore {
+        self.store
+            .with_deadline(self.limits.request_timeout.saturating_mul(3))
+    }
+
     /// Waits until these bytes may be uploaded. Segments and copies of compacted logs share the rate.
     pub async fn wait_for_rate(&self, mut bytes: u64, clock: &Clock, bytes_per_second: impl Fn() -> f64) {
         loop {

@@ -34,6 +34,7 @@ pub(crate) async fn sort_partition_events(
             | PartitionEvent::TieringChanged { .. }
             | PartitionEvent::EmptyFollower { .. }
             | PartitionEvent::UncleanLeader { .. }
+            | PartitionEvent::UploadRequested { .. }
             | PartitionEvent::RecordsDeleted { .. }
             | PartitionEvent::MetadataChanged(_)) => {
                 let _ = leaderships.send(event);

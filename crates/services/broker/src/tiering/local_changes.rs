@@ -7,7 +7,8 @@ use strom_broker_core::partition::Partition;
 use strom_broker_core::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode};
 use strom_config::TopicConfig;
 use strom_log::LogError;
-use strom_remote_log::{Config, Event, Leadership, RemoteLog, RemoteMode};
+use strom_remote_log::backup::BackupUse;
+use strom_remote_log::{Config, Event, Leadership, NeededSegments, RemoteLog, RemoteMode};
 use strom_runtime::{Shutdown, random_id};
 use strom_types::{LeaderEpoch, Offset};
 use tracing::{debug, warn};
@@ -18,35 +19,47 @@ impl RemoteLogs {
     /// Compares the changed partitions, or `all`, with what their remote logs know. May read the files of logs.
     pub(super) fn compare(&self, changed: &[PartitionChange], all: bool, stop: &Shutdown) {
         let partitions = self.inner.broker.partitions();
+        let usage = partitions.backup_use(&(self.inner.images)());
         for change in changed.iter().take_while(|_| !stop.is_triggered()) {
             let Some(partition) = partitions.get(change.key) else {
                 continue;
             };
-            self.compare_partition(&partition);
-            if let (Some(offset), Some(leader_epoch)) = (change.deleted, partition.remote().leader_epoch()) {
-                self.step(&partition, leader_epoch, Event::RecordsDeleted(offset));
+            self.compare_partition(&partition, usage);
+            if let (Some(event), Some(leader_epoch)) = (&change.event, partition.remote().leader_epoch()) {
+                self.step(&partition, leader_epoch, event.clone());
+                // The remote log may want the active segment now.
+                self.compare_partition(&partition, usage);
             }
         }
         if all {
             self.inner.uploads.set_uploads_max(self.settings().uploads_max);
             partitions.for_each(|partition| {
                 if !stop.is_triggered() {
-                    self.compare_partition(partition);
+                    self.compare_partition(partition, usage);
                 }
             });
         }
     }
 
-    fn compare_partition(&self, partition: &Arc<Partition>) {
+    fn compare_partition(&self, partition: &Arc<Partition>, usage: BackupUse) {
         let topic = partition.config();
+        let needed = self
+            .inner
+            .broker
+            .context()
+            .backup_needs()
+            .read()
+            .segments(partition.key(), usage);
         let Some(mode) = remote_mode(&topic) else {
-            return self.stop_backup(partition, &topic);
+            return self.stop_backup(partition, &topic, needed);
         };
         let Some(leader_epoch) = partition.led_epoch() else {
             return;
         };
-        let (config, (local, stable_end)) =
-            (self.remote_config(&topic, mode), local_log::position(partition));
+        let (config, (local, stable_end)) = (
+            self.remote_config(&topic, mode, needed),
+            local_log::position(partition),
+        );
         let now = partition.clock().mono();
         let known = partition.remote().change(leader_epoch, |led| {
             let has_new_log = led.local != local || led.log.wants_open_records(now, stable_end);
@@ -86,7 +99,7 @@ impl RemoteLogs {
     }
 
     /// Backups were disabled. The objects stay, so that the cluster can still be restored.
-    fn stop_backup(&self, partition: &Arc<Partition>, topic: &TopicConfig) {
+    fn stop_backup(&self, partition: &Arc<Partition>, topic: &TopicConfig, needed: NeededSegments) {
         let Some(leader_epoch) = partition.remote().leader_epoch() else {
             return;
         };
@@ -95,7 +108,7 @@ impl RemoteLogs {
             let config = Config {
                 retention_ms: None,
                 retention_bytes: None,
-                ..self.remote_config(topic, RemoteMode::BackupStopped)
+                ..self.remote_config(topic, RemoteMode::BackupStopped, needed)
             };
             self.configure(partition, leader_epoch, config);
         }
@@ -139,7 +152,7 @@ impl RemoteLogs {
         Ok(())
     }
 
-    fn remote_config(&self, topic: &TopicConfig, mode: RemoteMode) -> Config {
+    fn remote_config(&self, topic: &TopicConfig, mode: RemoteMode, needed: NeededSegments) -> Config {
         let limits = self.inner.storage.limits;
         let expires = topic.cleanup_policy.delete;
         let retention_bytes = topic.retention_bytes.filter(|_| expires);
@@ -149,7 +162,7 @@ impl RemoteLogs {
             retention_bytes: retention_bytes.and_then(|bytes| u64::try_from(bytes).ok()),
             file_delete_delay: Duration::from_millis(u64::try_from(topic.file_delete_delay_ms).unwrap_or(0)),
             is_backed_up: topic.backup.has_backups,
-            backup_retention: topic.backup.retention,
+            needed,
             active_segment_interval: limits.active_segment_interval,
             orphan_interval: limits.orphan_interval,
         }

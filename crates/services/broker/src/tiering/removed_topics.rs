@@ -1,11 +1,9 @@
 //! Deletes the objects of removed topics, and reports to the controllers when none are left.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use strom_config::Effective;
 use strom_grpc_client::{CallError, RetrySafety};
-use strom_metadata::Image;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_remote_log::topic_folder;
@@ -37,14 +35,8 @@ impl RemoteLogs {
     /// `empty` has the topics whose objects were deleted before.
     pub(super) async fn delete_topics_once(&self, empty: &mut HashSet<TopicId>) {
         let (broker, now) = (&self.inner.broker, self.inner.broker.clock().wall());
-        let image = (self.inner.images)();
-        let kept_since = now.0.saturating_sub(self.kept_for_backups(&image));
-        let removed: Vec<(TopicId, WallMs)> = image
-            .topics_to_purge(broker.id(), now)
-            .map(|topic| (topic.id, topic.removed_at))
-            .filter(|(_, removed_at)| removed_at.0 < kept_since)
-            .collect();
-        empty.retain(|id| removed.iter().any(|(removed, _)| removed == id));
+        let removed = self.unneeded_topics(now);
+        empty.retain(|id| removed.contains_key(id));
         for (id, removed_at) in removed {
             let age = u64::try_from(now.0.saturating_sub(removed_at.0)).unwrap_or(0);
             let is_final = Duration::from_millis(age) > self.inner.storage.limits.late_write_max;
@@ -63,17 +55,18 @@ impl RemoteLogs {
         }
     }
 
-    /// How long restore points need the objects of a removed topic, in milliseconds.
-    fn kept_for_backups(&self, image: &Image) -> i64 {
-        if image.restore_point().is_none() {
-            return 0;
-        }
-        let retention_ms = self.inner.broker.partitions().with_layers(image, |layers| {
-            Effective::broker(layers).int("strom.backup.retention.ms")
-        });
-        let limits = self.inner.storage.limits;
-        let delay_ms = (limits.expiry_delay + limits.cleanup_interval).as_millis();
-        retention_ms.saturating_add(i64::try_from(delay_ms).unwrap_or(i64::MAX))
+    /// The removed topics whose objects this broker deletes, and when they were removed.
+    fn unneeded_topics(&self, now: WallMs) -> BTreeMap<TopicId, WallMs> {
+        let (broker, image) = (&self.inner.broker, (self.inner.images)());
+        let usage = broker.partitions().backup_use(&image);
+        let needs = broker.context().backup_needs().read();
+        let expired = needs
+            .expired_topics()
+            .iter()
+            .filter_map(|id| image.removed_topic(*id));
+        let removed = image.topics_to_purge(broker.id(), now).chain(expired);
+        let unneeded = removed.filter(|topic| !needs.include_removed(topic.id, usage));
+        unneeded.map(|topic| (topic.id, topic.removed_at)).collect()
     }
 
     /// Returns the number of deleted objects.

@@ -1,11 +1,13 @@
 //! Copies the records of a complete segment to the object store, piece by piece. Producers and replication do not wait
 //! for it: few pieces are read from the disks at the same time, and no lock is held meanwhile.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use strom_broker_core::partition::Partition;
 use strom_locks::Mutex;
+use strom_log::RecordHold;
 use strom_remote_log::{AbortedTransaction, Event, FOOTER_BYTES_MAX, SegmentIndexer, SegmentState, Upload};
 use strom_runtime::{join, memory_limit};
 use tokio::sync::Semaphore;
@@ -69,13 +71,14 @@ impl RequestSender {
     }
 
     async fn copy(&self, upload: Upload) -> Result<Event, RequestError> {
-        let store = self.logs.inner.storage.requests();
+        let store = self.logs.inner.storage.uploads();
+        let held = Arc::new(RecordHold::new(self.partition.log()));
         let mut object = store.upload(&self.folder().name(upload.id.into()));
         let mut indexer = SegmentIndexer::new(upload);
         while indexer.next_offset() < upload.end_offset {
             self.check_leadership()?;
             let records;
-            (indexer, records) = self.read_piece(indexer, upload).await?;
+            (indexer, records) = self.read_piece(held.clone(), indexer, upload).await?;
             if records.is_empty() {
                 break;
             }
@@ -95,12 +98,13 @@ impl RequestSender {
 
     async fn read_piece(
         &self,
+        held: Arc<RecordHold>,
         indexer: SegmentIndexer,
         upload: Upload,
     ) -> Result<(SegmentIndexer, Bytes), RequestError> {
         let _permit = self.logs.inner.uploads.reads.acquire().await;
         let partition = self.partition.clone();
-        let read = move || partition.read_for_upload(indexer, upload.end_offset);
+        let read = move || partition.read_for_upload(&held, indexer, upload.end_offset);
         join(spawn_blocking(read)).await
     }
 

@@ -1,6 +1,10 @@
 //! A broker's part in restore points, as in `crates/services/broker-backups/src/backup` without tasks.
 
+mod cleanup;
+mod copies;
+mod held_records;
 mod part;
+mod requests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,71 +13,91 @@ use strom_metadata::Image;
 use strom_proto::v1;
 use strom_proto::v1::restore_point_command::Command;
 use strom_proto::v1::restore_point_report::Report;
-use strom_remote_log::backup::{PartitionProgress, ReportedPartition, TombstoneTimes, decode_report};
-use strom_types::{BrokerId, LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
+use strom_remote_log::backup::{
+    BackupLimits, BackupNeeds, CollectedParts, HeldLog, LogKind, PartReport, Participant, TombstoneTimes,
+};
+use strom_types::{BrokerId, LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition, WallMs};
 
 use super::BrokerNode;
 use crate::controller_client::controller;
-use crate::message::{Body, ControllerRequest};
+use crate::disk::ModelLog;
+use crate::message::{Addr, Body, BucketAnswer, ControllerRequest};
 use crate::mutants::Mutant;
 use crate::network::Link;
 use crate::node_context::NodeContext;
-use crate::scenario::Scenario;
+use crate::scenario::{COPY_BATCHES_MIN, COPY_INTERVAL, Scenario};
 
+use cleanup::Cleanup;
+use copies::LogCopy;
+use held_records::HeldRecords;
 use part::PartUpload;
 
 const HOLD_MAX: Duration = Duration::from_millis(100);
-/// Restore points whose parts are kept.
-const RESTORE_POINTS_MAX: usize = 2;
+/// `strom.backup.retention.ms`.
+const RETENTION: Duration = Duration::from_secs(2);
+/// Limits for the increments of one restore point. A compacted log gets about 15 batches per second, so one failed
+/// restore point may exceed the lower limit. With the higher one, increments span several seconds.
+const INCREMENT_BATCHES_MAX: [u64; 2] = [32, 300];
 /// Production's times, shortened.
 const TOMBSTONES: TombstoneTimes = TombstoneTimes {
     continued_for: Duration::from_secs(4),
     clock_difference_max: Duration::from_secs(1),
 };
 
-#[derive(Default)]
 pub(super) struct Backup {
+    participant: Participant,
+    needs: BackupNeeds,
     /// The stream to the active controller.
     stream: Option<Link>,
     /// A hold that begins once this broker has the metadata.
     begun: Option<(u64, v1::BeginHold)>,
     held: Option<HeldPartitions>,
     upload: Option<PartUpload>,
-    /// What was uploaded for a restore point that may not be stored yet.
-    uploaded: Option<(MetadataOffset, Progress)>,
-    progress: Progress,
+    copies: Vec<LogCopy>,
+    cleanup: Option<Cleanup>,
+    cleanup_began_at: Option<Mono>,
     /// The parts of restore points that this broker writes.
-    parts: BTreeMap<MetadataOffset, BTreeMap<BrokerId, Partitions>>,
+    parts: CollectedParts,
     /// The metadata at the last restore point.
     image: Option<Image>,
-}
-
-type Partitions = BTreeMap<TopicIdPartition, ReportedPartition>;
-type Progress = BTreeMap<TopicIdPartition, LedProgress>;
-
-/// What a leader remembers of its partition. It is valid in one leader epoch.
-#[derive(Clone)]
-struct LedProgress {
-    end: HeldEnd,
-    progress: PartitionProgress,
 }
 
 /// The partitions that this broker led when the high watermarks stood still.
 struct HeldPartitions {
     hold: u64,
-    /// The last restore point in the object store.
-    stored: Option<v1::StoredRestorePoint>,
-    ends: BTreeMap<TopicIdPartition, HeldEnd>,
+    partitions: BTreeMap<TopicIdPartition, HeldPartition>,
 }
 
-#[derive(Clone, Copy, PartialEq)]
-struct HeldEnd {
-    leader_epoch: LeaderEpoch,
-    log_start: Offset,
-    end: Offset,
+struct HeldPartition {
+    log: HeldLog,
+    records: HeldRecords,
 }
 
 impl Backup {
+    pub(super) fn new(ctx: &mut NodeContext) -> Self {
+        let [low, high] = INCREMENT_BATCHES_MAX;
+        let is_low = ctx.scenario == Scenario::Backups && ctx.rng.one_in(2);
+        let limits = BackupLimits {
+            increments_bytes_max: if is_low { low } else { high },
+            copy_bytes_min: COPY_BATCHES_MIN,
+            copy_interval: COPY_INTERVAL,
+            tombstones: TOMBSTONES,
+        };
+        Backup {
+            participant: Participant::new(limits),
+            needs: BackupNeeds::default(),
+            stream: None,
+            begun: None,
+            held: None,
+            upload: None,
+            copies: Vec::new(),
+            cleanup: None,
+            cleanup_began_at: None,
+            parts: CollectedParts::default(),
+            image: None,
+        }
+    }
+
     pub(super) fn applied(&mut self, image: &Image) {
         if image
             .restore_point()
@@ -83,36 +107,21 @@ impl Backup {
         }
     }
 
-    /// Compaction must not pass this offset while a restore point needs the partition's records.
-    pub(super) fn compactable_end(&self, key: TopicIdPartition) -> Offset {
-        let uploading = self.upload.as_ref().and_then(PartUpload::unread);
+    /// While a restore point or a copy needs the partition's records, compaction must keep all tombstones and must not
+    /// pass this offset.
+    pub(super) fn compaction_hold(&self, key: TopicIdPartition) -> Option<Offset> {
+        let uploading = self.upload.as_ref().map(|upload| &upload.held);
         let held = [self.held.as_ref(), uploading].into_iter().flatten();
-        let ends = held.filter_map(|held| Some(held.ends.get(&key)?.end));
-        ends.min().unwrap_or(Offset::MAX)
+        let ends = held.filter_map(|held| Some(held.partitions.get(&key)?.log.end));
+        let is_copied = self.copies.iter().any(|copy| copy.is_reading(key));
+        ends.min().or(is_copied.then_some(Offset::MAX))
     }
 
     /// Takes the part of a broker for a restore point that this one writes.
     pub(super) fn collect(&mut self, part: &v1::RestorePointPart) {
-        if let Ok(partitions) = decode_report(part) {
-            let of_point = self.parts.entry(MetadataOffset(part.index)).or_default();
-            of_point.insert(BrokerId(part.broker_id), partitions);
-            while self.parts.len() > RESTORE_POINTS_MAX {
-                self.parts.pop_first();
-            }
+        if let Some(report) = PartReport::decode(part) {
+            self.parts.add(BrokerId(part.broker_id), report);
         }
-    }
-
-    /// Leaders continue after the last stored restore point if they have taken part in it.
-    fn follow_stored(&mut self, stored: Option<&v1::StoredRestorePoint>) {
-        self.upload = None;
-        let index = stored.map(|stored| MetadataOffset(stored.index));
-        if let Some((_, progress)) = self.uploaded.take().filter(|(at, _)| Some(*at) == index) {
-            self.progress = progress;
-        }
-    }
-
-    fn has_changed(&self, (key, end): (&TopicIdPartition, &HeldEnd)) -> bool {
-        self.progress.get(key).is_none_or(|known| known.end != *end)
     }
 }
 
@@ -132,6 +141,47 @@ impl<'a> BackupParticipant<'a> {
             self.connect();
             self.hold();
             self.advance_upload();
+            self.advance_copies();
+            self.advance_cleanup();
+        }
+    }
+
+    fn backup(&mut self) -> Option<&mut Backup> {
+        self.node.process.as_mut().map(|process| &mut process.backup)
+    }
+
+    /// The log and its high watermark. Fails if the broker no longer leads the partition in this epoch.
+    fn led_log(
+        &self,
+        key: TopicIdPartition,
+        epoch: LeaderEpoch,
+    ) -> Result<(&ModelLog, Offset), &'static str> {
+        let replica = &self
+            .node
+            .partition(key)
+            .map_err(|_| "a partition is gone")?
+            .replica;
+        if replica.restore_point_end().is_none_or(|(led, _)| led != epoch) {
+            return Err("another broker leads a partition");
+        }
+        let log = self.node.disk.logs.get(&key).ok_or("a log is gone")?;
+        Ok((log, replica.high_watermark()))
+    }
+
+    pub(super) fn handle_bucket_answer(&mut self, call: u64, answer: &BucketAnswer) {
+        let Some(backup) = self.backup() else { return };
+        for copy in &mut backup.copies {
+            copy.requests.complete(call);
+        }
+        if let Some(cleanup) = &mut backup.cleanup {
+            cleanup.complete(call, answer);
+        }
+        if backup
+            .upload
+            .as_mut()
+            .is_some_and(|upload| upload.complete(call, answer))
+        {
+            self.advance_upload();
         }
     }
 
@@ -147,6 +197,7 @@ impl<'a> BackupParticipant<'a> {
         if process.backup.stream.is_some_and(is_open) {
             return;
         }
+        (process.backup.begun, process.backup.held) = (None, None);
         process.backup.stream = self.ctx.connect(own, to);
         let hello = v1::RestorePointHello {
             broker_id: self.node.id().get(),
@@ -169,7 +220,11 @@ impl<'a> BackupParticipant<'a> {
         }
     }
 
-    pub(super) fn obey(&mut self, command: v1::RestorePointCommand) {
+    pub(super) fn obey(&mut self, from: Addr, command: v1::RestorePointCommand) {
+        let stream = self.backup().and_then(|backup| backup.stream);
+        if stream.is_none_or(|link| link.to != from) {
+            return;
+        }
         let hold = command.hold;
         match command.command {
             Some(Command::Begin(begin)) => {
@@ -194,26 +249,31 @@ impl<'a> BackupParticipant<'a> {
         let Some((hold, begin)) = process.backup.begun.take_if(is_due) else {
             return;
         };
-        process.backup.follow_stored(begin.stored.as_ref());
+        let backup = &mut process.backup;
+        backup.needs.advance(MetadataOffset(begin.oldest_index));
+        backup.upload = None;
+        backup.participant.begin_hold(begin.stored.map(Into::into));
         process.lease.pause_high_watermarks(now + HOLD_MAX);
-        let logs = &self.node.disk.logs;
-        let ends = process.partitions.iter().filter_map(|(key, partition)| {
+        let (logs, facts) = (&self.node.disk.logs, &self.ctx.invariants.facts);
+        let partitions = process.partitions.iter().filter_map(|(key, partition)| {
             let (leader_epoch, end) = partition.replica.restore_point_end()?;
-            let log_start = logs.get(key)?.start();
-            let held = HeldEnd {
+            let records = HeldRecords(logs.get(key)?.clone());
+            let log = HeldLog {
                 leader_epoch,
-                log_start,
+                kind: match facts.get(key).is_some_and(|facts| facts.is_compacted) {
+                    true => LogKind::Compacted,
+                    false => LogKind::Segmented,
+                },
+                log_start: records.0.start(),
                 end,
             };
-            Some((*key, held))
+            Some((*key, HeldPartition { log, records }))
         });
-        let ends: BTreeMap<_, _> = ends.collect();
-        let has_changes = ends.iter().any(|end| process.backup.has_changed(end));
-        process.backup.held = Some(HeldPartitions {
-            hold,
-            stored: begin.stored,
-            ends,
-        });
+        let partitions: BTreeMap<_, _> = partitions.collect();
+        let has_changes = partitions
+            .iter()
+            .any(|(key, held)| backup.participant.has_changed(*key, &held.log));
+        backup.held = Some(HeldPartitions { hold, partitions });
         self.report(hold, Report::Held(v1::HighWatermarksHeld { has_changes }));
     }
 
@@ -226,6 +286,8 @@ impl<'a> BackupParticipant<'a> {
         process.backup.begun.take_if(|(begun, _)| *begun == hold);
         let held = process.backup.held.take_if(|held| held.hold == hold);
         let held = held.filter(|_| process.lease.resume_high_watermarks(now));
+        let due = process.backup.participant.due_copies();
+        process.backup.copies.extend(due.into_iter().map(LogCopy::new));
         for key in self.node.partitions() {
             self.node.tick(self.ctx, key);
         }

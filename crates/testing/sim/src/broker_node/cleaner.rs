@@ -48,8 +48,8 @@ impl BrokerNode {
             replica.deletable_end()
         };
         let most = log.last_stable_offset(committed).min(log.durable());
-        let backup_end = process.backup.compactable_end(key);
-        let most = most.min(backup_end);
+        let hold = process.backup.compaction_hold(key);
+        let most = most.min(hold.unwrap_or(Offset::MAX));
         // Segments end anywhere, so the active one may begin at any offset up to `most`.
         let end = match ctx.rng.one_in(2) {
             true => most,
@@ -61,7 +61,7 @@ impl BrokerNode {
             // The copy in another directory may still have records that the tombstones delete.
             may_drop_tombstones: replica.may_drop_tombstones(at)
                 && !self.disk.future_logs.contains_key(&key)
-                && backup_end == Offset::MAX,
+                && hold.is_none(),
             tombstones_kept,
             keep_epoch_starts: !ctx.is_without(Mutant::EpochStarts),
             keep_last_batch: !ctx.is_without(Mutant::LastBatch),

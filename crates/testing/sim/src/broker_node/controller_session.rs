@@ -201,7 +201,7 @@ impl BrokerNode {
                 }
             }
             ControllerReply::Updates(updates) => self.handle_updates(ctx, call, updates),
-            ControllerReply::RestorePoint(command) => BackupParticipant::new(self, ctx).obey(command),
+            ControllerReply::RestorePoint(command) => BackupParticipant::new(self, ctx).obey(from, command),
             reply => self.handle_reply_to_call(ctx, (call, &reply)),
         }
     }

@@ -68,9 +68,7 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
             end,
             last_epoch: LeaderEpoch::NONE,
             first_increment: None,
-            is_compacted: false,
-            copy: None,
-            is_outdated: false,
+            ..PartitionEnd::empty(0)
         };
         let key = TopicIdPartition::new(TOPIC, 0);
         let point = RestorePoint {

@@ -84,9 +84,7 @@ fn log(log_start: Offset, end: Offset, last_epoch: i32) -> PartitionEnd {
         end,
         last_epoch: LeaderEpoch(last_epoch),
         first_increment: None,
-        is_compacted: false,
-        copy: None,
-        is_outdated: false,
+        ..PartitionEnd::empty(0)
     }
 }
 
@@ -164,6 +162,8 @@ fn an_unclean_election_does_not_mix_logs() {
     manifest.retired.push(RetiredSegment {
         segment: segment(50, 80, 3),
         removed_at: WallMs(1),
+        removed_index: None,
+        is_diverged: false,
         leader_epochs: epochs(before),
     });
     let sections = [
@@ -267,6 +267,8 @@ impl World {
                 self.retired.push(RetiredSegment {
                     segment: *segment,
                     removed_at: WallMs(1),
+                    removed_index: None,
+                    is_diverged: false,
                     leader_epochs: history.clone(),
                 });
                 segment.end_offset = end;

@@ -13,7 +13,6 @@ const POINTS: u64 = 10_000;
 struct History {
     /// The restore points that have each of the topics with the name.
     topics: Vec<Range<u64>>,
-    outdated: Range<u64>,
     damaged: Range<u64>,
     /// How wrong the clock was at the deletions.
     clock_error_ms: i64,
@@ -35,7 +34,6 @@ impl History {
     fn of(topics: &[(u64, u64)]) -> History {
         History {
             topics: topics.iter().map(|(first, end)| *first..*end).collect(),
-            outdated: 0..0,
             damaged: 0..0,
             clock_error_ms: 0,
         }
@@ -57,7 +55,6 @@ impl History {
                 .iter()
                 .position(|points| points.contains(&index))
                 .map(topic),
-            is_outdated: self.outdated.contains(&index),
             deleted: deleted.collect(),
         };
         (!self.damaged.contains(&index)).then_some(topics)
@@ -131,19 +128,9 @@ fn a_damaged_restore_point_matters_only_if_it_may_have_more_records() {
         };
         let expected = LastPoint {
             id: point(last),
+            topic: topic(0),
             damaged: doubt.map(point),
         };
         assert_eq!(history.search(None).0, Some(expected));
-    }
-}
-
-#[test]
-fn a_recent_restore_point_with_all_leaders_is_preferred() {
-    for (outdated, last) in [(890..900, 889), (800..900, 899)] {
-        let history = History {
-            outdated,
-            ..History::of(&[(5, 900)])
-        };
-        assert_eq!(history.last(None), Some(last));
     }
 }

@@ -1,0 +1,164 @@
+//! What restore points need of the objects that others delete: retired segments, and the objects of removed topics.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use strom_types::{MetadataOffset, Offset, TopicId, TopicIdPartition};
+
+use super::restore_point::RestorePoint;
+use crate::retired::NeededSegments;
+
+/// The backup of a cluster whose backups are disabled. It stays as it is, but needs nothing newer.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct FrozenBackup {
+    /// The last restore point in the metadata when the backup was read.
+    last_attempt: MetadataOffset,
+    ends: BTreeMap<TopicIdPartition, Offset>,
+    topics: BTreeSet<TopicId>,
+}
+
+impl FrozenBackup {
+    /// `newest` is `None` if a listing shows no restore points. `removed` are the removed topics in its metadata.
+    pub fn new(
+        last_attempt: MetadataOffset,
+        newest: Option<&RestorePoint>,
+        removed: BTreeSet<TopicId>,
+    ) -> Self {
+        let partitions = newest.iter().flat_map(|point| &point.partitions);
+        let ends: BTreeMap<_, _> = partitions.map(|(key, end)| (*key, end.end)).collect();
+        FrozenBackup {
+            last_attempt,
+            topics: ends.keys().map(|key| key.topic_id).chain(removed).collect(),
+            ends,
+        }
+    }
+}
+
+/// Whether a cluster has backups, by its metadata and configuration.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BackupUse {
+    /// `strom.backup.enable`.
+    pub is_enabled: bool,
+    /// The last restore point in the metadata, whether it was stored or not.
+    pub last_attempt: Option<MetadataOffset>,
+}
+
+/// What a broker knows about the needs of restore points. Without evidence, everything is needed.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct BackupNeeds {
+    oldest: Option<MetadataOffset>,
+    expired_topics: BTreeSet<TopicId>,
+    frozen: Option<FrozenBackup>,
+}
+
+impl BackupNeeds {
+    /// All restore points below this index are deleted.
+    pub fn oldest(&self) -> MetadataOffset {
+        self.oldest.unwrap_or(MetadataOffset(0))
+    }
+
+    pub fn advance(&mut self, oldest: MetadataOffset) {
+        self.oldest = self.oldest.max(Some(oldest));
+    }
+
+    /// The removed topics in the metadata of the oldest restore point. Only the broker that cleans up knows them.
+    pub fn expired_topics(&self) -> &BTreeSet<TopicId> {
+        &self.expired_topics
+    }
+
+    pub fn set_expired_topics(&mut self, topics: BTreeSet<TopicId>) {
+        self.expired_topics = topics;
+    }
+
+    pub fn freeze(&mut self, backup: FrozenBackup) {
+        self.frozen = Some(backup);
+    }
+
+    fn frozen(&self, usage: BackupUse) -> Option<&FrozenBackup> {
+        let frozen = self.frozen.as_ref();
+        frozen.filter(|frozen| !usage.is_enabled && Some(frozen.last_attempt) == usage.last_attempt)
+    }
+
+    pub fn segments(&self, partition: TopicIdPartition, usage: BackupUse) -> NeededSegments {
+        let end = match self.frozen(usage) {
+            Some(frozen) => frozen.ends.get(&partition).copied().unwrap_or(0),
+            None if usage.is_enabled || usage.last_attempt.is_some() => Offset::MAX,
+            None => 0,
+        };
+        let oldest = self.oldest();
+        NeededSegments { oldest, end }
+    }
+
+    /// Whether restore points may need the objects of a topic that the metadata shows as removed.
+    pub fn include_removed(&self, topic: TopicId, usage: BackupUse) -> bool {
+        let is_known = self
+            .frozen(usage)
+            .is_none_or(|frozen| frozen.topics.contains(&topic));
+        usage.last_attempt.is_some() && is_known && !self.expired_topics.contains(&topic)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use strom_types::WallMs;
+
+    use super::*;
+    use crate::backup::{PartitionEnd, RestorePointId};
+
+    const TOPICS: [TopicId; 3] = [
+        TopicId::from_bytes([1; 16]),
+        TopicId::from_bytes([2; 16]),
+        TopicId::from_bytes([3; 16]),
+    ];
+
+    /// Where the needed segments of the first topic end, and which topics are needed after their removal.
+    fn needed(needs: &BackupNeeds, is_enabled: bool, last_attempt: Option<u64>) -> (Offset, [bool; 3]) {
+        let last_attempt = last_attempt.map(MetadataOffset);
+        let usage = BackupUse {
+            is_enabled,
+            last_attempt,
+        };
+        let segments = needs.segments(TopicIdPartition::new(TOPICS[0], 0), usage);
+        (
+            segments.end,
+            TOPICS.map(|topic| needs.include_removed(topic, usage)),
+        )
+    }
+
+    #[test]
+    fn everything_is_needed_until_the_cleanup_finds_otherwise() {
+        let mut needs = BackupNeeds::default();
+        assert_eq!(needed(&needs, false, None), (0, [false; 3]));
+        assert_eq!(needed(&needs, true, None), (Offset::MAX, [false; 3]));
+        assert_eq!(needed(&needs, false, Some(9)), (Offset::MAX, [true; 3]));
+        needs.set_expired_topics([TOPICS[1]].into());
+        assert_eq!(needed(&needs, true, Some(9)), (Offset::MAX, [true, false, true]));
+    }
+
+    #[test]
+    fn a_disabled_backup_keeps_its_own_records_only() {
+        let newest = RestorePoint {
+            id: RestorePointId {
+                index: MetadataOffset(8),
+                time: WallMs(1),
+                previous_until: None,
+            },
+            metadata: MetadataOffset(7),
+            interval: Duration::ZERO,
+            partitions: [(TopicIdPartition::new(TOPICS[0], 0), PartitionEnd::empty(50))].into(),
+            kept_increments: Vec::new(),
+        };
+        let mut needs = BackupNeeds::default();
+        needs.freeze(FrozenBackup::new(
+            MetadataOffset(9),
+            Some(&newest),
+            [TOPICS[1]].into(),
+        ));
+        assert_eq!(needed(&needs, false, Some(9)), (50, [true, true, false]));
+        assert_eq!(needed(&needs, true, Some(9)), (Offset::MAX, [true; 3]));
+        assert_eq!(needed(&needs, false, Some(12)), (Offset::MAX, [true; 3]));
+        needs.freeze(FrozenBackup::new(MetadataOffset(9), None, BTreeSet::new()));
+        assert_eq!(needed(&needs, false, Some(9)), (0, [false; 3]));
+    }
+}

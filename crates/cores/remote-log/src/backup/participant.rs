@@ -1,0 +1,188 @@
+//! A broker's part in restore points: what it remembers from one to the next, and when it copies compacted logs.
+//!
+//! ```text
+//! begin_hold ─▶ has_changed ─▶ due_copies ─▶ planner ─▶ Planner::finish ─┬─▶ upload ─▶ uploaded ─▶ report to the writer
+//!                                                                        └─▶ Backlog: upload segments, begin_copy
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_types::{TopicIdPartition, WallMs};
+
+use super::held_log::{HeldLog, LogKind};
+use super::log_copies::{CopyJob, LogCopies};
+use super::names::RestorePointId;
+use super::planner::{BackupLimits, LedProgress, PlannedPart, Planner, PlannerBasis};
+use super::restore_point::{FullLogUpload, PartitionEnd, RestorePoint};
+
+/// A failed copy is repeated after this fraction of [`BackupLimits::copy_interval`].
+const COPY_RETRY_FRACTION: u32 = 100;
+
+/// What a broker knows of the last stored restore point, for [`Participant::planner`].
+#[derive(Clone, Debug)]
+pub enum PreviousPoint {
+    /// It was not read, because [`Participant::needs_previous`] is `false`.
+    Remembered,
+    Read(Arc<RestorePoint>),
+    /// There is none in this broker's object store, or it is damaged. All logs are uploaded again.
+    Missing,
+}
+
+impl PreviousPoint {
+    pub fn point(self) -> Option<Arc<RestorePoint>> {
+        match self {
+            PreviousPoint::Read(point) => Some(point),
+            PreviousPoint::Remembered | PreviousPoint::Missing => None,
+        }
+    }
+}
+
+/// The state of one broker. It is lost with the process, and rebuilt from the last restore point.
+#[derive(Debug)]
+pub struct Participant {
+    limits: BackupLimits,
+    /// The last restore point that the controllers know to be stored.
+    stored: Option<RestorePointId>,
+    /// The partitions that this broker led there.
+    progress: Arc<BTreeMap<TopicIdPartition, LedProgress>>,
+    /// The writer has accepted this broker's last part. So both use the same object store, and `stored` is there.
+    is_confirmed: bool,
+    /// It counts once its restore point is stored.
+    uploaded: Option<(RestorePointId, BTreeMap<TopicIdPartition, LedProgress>)>,
+    copies: LogCopies,
+}
+
+impl Participant {
+    pub fn new(limits: BackupLimits) -> Self {
+        Participant {
+            limits,
+            stored: None,
+            progress: Arc::default(),
+            is_confirmed: false,
+            uploaded: None,
+            copies: LogCopies::default(),
+        }
+    }
+
+    /// Call this before the high watermarks stop. The next restore point continues `stored`.
+    pub fn begin_hold(&mut self, stored: Option<RestorePointId>) {
+        let uploaded = self.uploaded.take().filter(|(id, _)| Some(*id) == stored);
+        if stored != self.stored {
+            self.is_confirmed = uploaded.is_some();
+            let progress = uploaded.map(|(_, progress)| progress).unwrap_or_default();
+            self.copies.follow(self.stored.map(|id| id.index), |job| {
+                let led = progress.get(&job.partition)?;
+                let is_same =
+                    led.held.leader_epoch == job.leader_epoch && led.held.kind == LogKind::Compacted;
+                led.progress.stored.first_increment.filter(|_| is_same)
+            });
+            (self.stored, self.progress) = (stored, Arc::new(progress));
+        }
+        self.copies.begin_hold();
+    }
+
+    /// Whether a new restore point would differ from the last one in this partition.
+    pub fn has_changed(&self, partition: TopicIdPartition, log: &HeldLog) -> bool {
+        self.progress.get(&partition).is_none_or(|known| match log.kind {
+            LogKind::LeftOut => (known.held.leader_epoch, known.held.kind) != (log.leader_epoch, log.kind),
+            LogKind::Segmented | LogKind::Compacted => known.held != *log,
+        })
+    }
+
+    /// The compacted logs to copy now, so that their increments can be deleted. Call this after each hold, and report
+    /// the outcome of each job with [`end_copy`](Self::end_copy).
+    pub fn due_copies(&mut self) -> Vec<CopyJob> {
+        let Some(at) = self.stored else {
+            return Vec::new();
+        };
+        let pause = self.limits.copy_interval / COPY_RETRY_FRACTION;
+        let due = self.progress.iter().filter(|(partition, led)| {
+            wants_copy(&led.progress.stored, at.time, &self.limits)
+                && !self.copies.has_any(**partition, at.time, pause)
+        });
+        let jobs = due.map(|(partition, led)| CopyJob {
+            partition: *partition,
+            leader_epoch: led.held.leader_epoch,
+            end: led.held.end,
+            at,
+        });
+        let mut jobs: Vec<CopyJob> = jobs.collect();
+        jobs.retain(|job| self.copies.begin(*job));
+        jobs
+    }
+
+    /// Whether to begin a copy that a [`Backlog`](super::Backlog) asks for.
+    pub fn begin_copy(&mut self, job: CopyJob) -> bool {
+        Some(job.at) > self.stored && self.copies.begin(job)
+    }
+
+    /// Whether a copy that has begun is still of use.
+    pub fn awaits_copy(&self, job: &CopyJob) -> bool {
+        self.copies.is_running(job)
+    }
+
+    /// `None`: the copy has failed.
+    pub fn end_copy(&mut self, job: &CopyJob, upload: Option<FullLogUpload>) {
+        self.copies.end(job, upload);
+    }
+
+    /// The restore point that the next one continues.
+    pub fn stored(&self) -> Option<RestorePointId> {
+        self.stored
+    }
+
+    /// Whether that restore point is known to be in this broker's object store. Otherwise, it must be read from there.
+    pub fn is_confirmed(&self) -> bool {
+        self.is_confirmed
+    }
+
+    /// Whether the plan needs the content of the last restore point, for example because another broker led a partition.
+    pub fn needs_previous<'a>(
+        &self,
+        mut logs: impl Iterator<Item = (TopicIdPartition, &'a HeldLog)>,
+    ) -> bool {
+        let is_unknown = |(partition, log): (_, &HeldLog)| {
+            let known = self.progress.get(&partition);
+            known.is_none_or(|known| known.held.leader_epoch != log.leader_epoch)
+        };
+        !self.is_confirmed || logs.any(is_unknown)
+    }
+
+    /// Begins to plan the restore point `id`. The planner needs nothing more of the participant, so it can take its time.
+    pub fn planner(&mut self, id: RestorePointId, previous: PreviousPoint) -> Planner {
+        self.is_confirmed = false;
+        let basis = |previous| PlannerBasis {
+            stored: self.stored,
+            progress: self.progress.clone(),
+            previous,
+        };
+        let basis = match previous {
+            PreviousPoint::Remembered => basis(None),
+            PreviousPoint::Read(point) => basis(Some(point)),
+            PreviousPoint::Missing => PlannerBasis::default(),
+        };
+        Planner::new(self.limits, id, basis, self.copies.usable())
+    }
+
+    /// All increments of the part are in the object store. Call this before the writer learns of it.
+    pub fn uploaded(&mut self, part: PlannedPart) {
+        if self.uploaded.as_ref().is_none_or(|(other, _)| *other < part.id()) {
+            self.uploaded = Some((part.id(), part.into_progress()));
+        }
+    }
+}
+
+/// A copy is due when the increments have outgrown the last one, so that copies cost no more than increments do.
+fn wants_copy(stored: &PartitionEnd, now: WallMs, limits: &BackupLimits) -> bool {
+    let Some(first_at) = stored.since_copy.first_at else {
+        return false;
+    };
+    let copy_bytes = stored.copy.map_or(0, |copy| copy.bytes);
+    Duration::from_millis(now.0.abs_diff(first_at.0)) > limits.copy_interval
+        || stored.since_copy.bytes > copy_bytes.max(limits.copy_bytes_min)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,265 @@
+//! Tests of one broker over many restore points.
+
+use std::ops::Range;
+
+use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicId};
+use uuid::Uuid;
+
+use super::*;
+use crate::backup::{Backlog, LogDetails, TombstoneTimes};
+
+/// Each record has one byte.
+const LIMITS: BackupLimits = BackupLimits {
+    increments_bytes_max: 1_000,
+    copy_bytes_min: 100,
+    copy_interval: Duration::from_secs(1_000),
+    tombstones: TombstoneTimes {
+        continued_for: Duration::from_secs(1_000),
+        clock_difference_max: Duration::ZERO,
+    },
+};
+
+#[derive(Clone, Copy)]
+struct Log {
+    kind: LogKind,
+    start: Offset,
+    end: Offset,
+    uploaded: Offset,
+}
+
+impl LogDetails for Log {
+    type Error = ();
+
+    fn leader_epochs(&self) -> Result<Vec<(LeaderEpoch, Offset)>, ()> {
+        Ok(vec![(LeaderEpoch(1), 0)])
+    }
+
+    fn bytes(&self, offsets: Range<Offset>) -> Result<u64, ()> {
+        Ok(offsets.end.abs_diff(offsets.start))
+    }
+
+    fn last_stable_offset(&self) -> Offset {
+        self.end
+    }
+
+    fn segments_reach(&self, from: Offset) -> Offset {
+        from.max(self.uploaded)
+    }
+}
+
+fn key(partition: usize) -> TopicIdPartition {
+    TopicIdPartition::new(TopicId::from_bytes([1; 16]), i32::try_from(partition).unwrap())
+}
+
+/// A broker that takes a restore point each second.
+struct Bench {
+    participant: Participant,
+    logs: Vec<Log>,
+    index: u64,
+    stored: Option<RestorePointId>,
+    /// The first partition in the last stored restore point.
+    end: PartitionEnd,
+    running: Vec<CopyJob>,
+}
+
+impl Bench {
+    fn new(kind: LogKind, ends: &[Offset]) -> Self {
+        Bench {
+            participant: Participant::new(LIMITS),
+            logs: ends
+                .iter()
+                .map(|&end| Log {
+                    kind,
+                    start: 0,
+                    end,
+                    uploaded: 0,
+                })
+                .collect(),
+            index: 0,
+            stored: None,
+            end: PartitionEnd::empty(0),
+            running: Vec::new(),
+        }
+    }
+
+    fn hold(&mut self) {
+        self.participant.begin_hold(self.stored);
+        self.running.extend(self.participant.due_copies());
+    }
+
+    fn plan(&mut self, previous: PreviousPoint) -> Result<PlannedPart, Backlog> {
+        self.index += 1;
+        let id = RestorePointId {
+            index: MetadataOffset(self.index),
+            time: WallMs(i64::try_from(self.index).unwrap() * 1_000),
+            previous_until: None,
+        };
+        let mut planner = self.participant.planner(id, previous);
+        for (number, log) in self.logs.iter().enumerate() {
+            let held = HeldLog {
+                leader_epoch: LeaderEpoch(1),
+                kind: log.kind,
+                log_start: log.start,
+                end: log.end,
+            };
+            planner.add(key(number), held, log).unwrap();
+        }
+        let planned = planner.finish();
+        let copies = planned
+            .as_ref()
+            .err()
+            .into_iter()
+            .flat_map(|backlog| &backlog.copies);
+        self.running
+            .extend(copies.filter(|job| self.participant.begin_copy(**job)));
+        planned
+    }
+
+    /// Returns the uploaded records.
+    fn store(&mut self, part: PlannedPart) -> Vec<Range<Offset>> {
+        let objects = part.objects(1).into_iter();
+        let uploaded = objects
+            .flat_map(|object| object.increments)
+            .map(|one| one.offsets);
+        self.end = part.report(Vec::new()).partitions[&key(0)].end.clone();
+        self.stored = Some(part.id());
+        self.participant.uploaded(part);
+        uploaded.collect()
+    }
+
+    fn take(&mut self) -> Result<Vec<Range<Offset>>, Backlog> {
+        self.hold();
+        self.plan(PreviousPoint::Remembered).map(|part| self.store(part))
+    }
+
+    /// Returns their number. The log has ten keys.
+    fn finish_copies(&mut self) -> usize {
+        for job in &self.running {
+            let upload = FullLogUpload {
+                id: job.upload_id(Uuid::nil()),
+                bytes: 10,
+                made_at: job.at.time,
+            };
+            self.participant.end_copy(job, Some(upload));
+        }
+        std::mem::take(&mut self.running).len()
+    }
+
+    fn copy_end(&self) -> Option<Offset> {
+        self.end.copy.map(|copy| copy.id.end_offset)
+    }
+}
+
+#[test]
+fn a_compacted_log_is_copied_once_for_each_time_that_it_is_outgrown() {
+    let mut bench = Bench::new(LogKind::Compacted, &[0]);
+    let mut copies = 0;
+    for _ in 0..100 {
+        bench.logs[0].end += 10;
+        bench.take().unwrap();
+        copies += bench.finish_copies();
+    }
+    assert_eq!((copies, bench.copy_end()), (8, Some(950)));
+}
+
+#[test]
+fn a_copy_counts_only_for_restore_points_that_begin_after_it() {
+    let mut bench = Bench::new(LogKind::Compacted, &[150]);
+    bench.take().unwrap();
+    bench.hold();
+    assert_eq!(bench.finish_copies(), 1);
+    let part = bench.plan(PreviousPoint::Remembered).unwrap();
+    bench.store(part);
+    assert_eq!(
+        bench.copy_end(),
+        None,
+        "compaction may have used records after this restore point"
+    );
+    bench.take().unwrap();
+    assert_eq!((bench.copy_end(), bench.running.len()), (Some(150), 0));
+}
+
+#[test]
+fn a_copy_from_before_a_pause_of_backups_is_not_used() {
+    let mut bench = Bench::new(LogKind::Compacted, &[150]);
+    bench.take().unwrap();
+    bench.logs[0].kind = LogKind::LeftOut;
+    bench.take().unwrap();
+    assert_eq!(bench.finish_copies(), 1);
+    (bench.logs[0].kind, bench.logs[0].end) = (LogKind::Compacted, 160);
+    assert_eq!(bench.take().unwrap().first(), Some(&(0..160)));
+    assert_eq!(bench.copy_end(), None);
+}
+
+#[test]
+fn a_copy_that_retention_has_passed_does_not_prevent_the_next_one() {
+    let mut bench = Bench::new(LogKind::Compacted, &[150]);
+    bench.take().unwrap();
+    bench.logs[0].end = 170;
+    bench.take().unwrap();
+    bench.finish_copies();
+    bench.logs[0].start = 160;
+    for _ in 0..3 {
+        bench.take().unwrap();
+        bench.finish_copies();
+    }
+    assert_eq!(bench.copy_end(), Some(170));
+}
+
+#[test]
+fn a_large_compacted_log_begins_with_a_copy() {
+    let mut bench = Bench::new(LogKind::Compacted, &[500]);
+    for _ in 0..3 {
+        assert_eq!(bench.take().unwrap_err().copies.len(), 1);
+    }
+    assert_eq!(bench.finish_copies(), 1);
+    bench.logs[0].end = 5_000;
+    assert_eq!(
+        bench.take().unwrap().first(),
+        Some(&(500..5_000)),
+        "another copy would not catch up"
+    );
+}
+
+#[test]
+fn a_broker_that_is_behind_uploads_its_largest_segments_first() {
+    let mut bench = Bench::new(LogKind::Segmented, &[100, 700, 20, 300]);
+    let backlog = bench.take().unwrap_err();
+    assert_eq!((backlog.bytes, backlog.segments), (1_000, vec![key(1), key(3)]));
+    (bench.logs[1].uploaded, bench.logs[3].uploaded) = (700, 290);
+    assert_eq!(bench.take().unwrap(), [0..100, 0..20, 290..300]);
+}
+
+#[test]
+fn after_a_failure_the_last_restore_point_must_be_in_the_own_object_store() {
+    let mut bench = Bench::new(LogKind::Segmented, &[50]);
+    bench.take().unwrap();
+    bench.hold();
+    assert!(bench.participant.is_confirmed());
+    let refused = bench.plan(PreviousPoint::Remembered).unwrap();
+    assert_eq!(refused.report(Vec::new()).previous, Some(MetadataOffset(1)));
+    assert_eq!(refused.objects(1), []);
+    bench.participant.uploaded(refused);
+    bench.hold();
+    assert!(bench.participant.needs_previous(std::iter::empty()));
+    bench.logs[0].uploaded = 50;
+    let again = bench.plan(PreviousPoint::Missing).unwrap();
+    assert_eq!(again.report(Vec::new()).previous, None);
+    assert_eq!(
+        again.objects(1).len(),
+        1,
+        "an empty object shows which store has the segments"
+    );
+}
+
+#[test]
+fn large_increments_are_divided_among_objects() {
+    let mut bench = Bench::new(LogKind::Segmented, &[100 << 20; 8]);
+    bench.participant = Participant::new(BackupLimits {
+        increments_bytes_max: u64::MAX,
+        ..LIMITS
+    });
+    let objects = bench.plan(PreviousPoint::Missing).unwrap().objects(4);
+    let sizes: Vec<usize> = objects.iter().map(|object| object.increments.len()).collect();
+    assert_eq!(sizes, [2; 4]);
+}

@@ -1,0 +1,332 @@
+//! Plans a broker's part of one restore point: the increments to upload, or what has to be uploaded first.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
+
+use super::held_log::{HeldLog, LogDetails, LogKind};
+use super::log_copies::CopyJob;
+use super::names::{IncrementsId, RestorePointId};
+use super::progress::{
+    FinishedCopy, LogAtPoint, PartitionPlan, PartitionProgress, plan_compacted, plan_left_out, plan_segmented,
+};
+use super::report::{PartReport, ReportedPartition};
+use super::restore_point::{FullLogUpload, RestorePoint};
+use super::tombstones::TombstoneTimes;
+use crate::epochs::EpochEntry;
+
+/// A backlog is reduced to this fraction of its limit, which leaves room for the records that arrive meanwhile.
+const BACKLOG_FRACTION: u64 = 8;
+/// Increments are divided among several objects only if each gets this much.
+const OBJECT_BYTES_MIN: u64 = 32 << 20;
+
+/// When compacted logs are copied, and how much a restore point may wait for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BackupLimits {
+    /// If a broker has more to upload, segments and copies come first.
+    pub increments_bytes_max: u64,
+    /// Smaller increments cause no copy. A log of twice this size begins with a copy.
+    pub copy_bytes_min: u64,
+    /// A log that has changed is copied after this time, so that old increments can be deleted.
+    pub copy_interval: Duration,
+    pub tombstones: TombstoneTimes,
+}
+
+/// What a leader remembers of its partition. It is valid in one leader epoch.
+#[derive(Debug)]
+pub(super) struct LedProgress {
+    pub(super) held: HeldLog,
+    pub(super) progress: PartitionProgress,
+}
+
+/// The restore point that the plan continues. The default is none.
+#[derive(Default)]
+pub(super) struct PlannerBasis {
+    pub(super) stored: Option<RestorePointId>,
+    pub(super) progress: Arc<BTreeMap<TopicIdPartition, LedProgress>>,
+    pub(super) previous: Option<Arc<RestorePoint>>,
+}
+
+#[derive(Debug)]
+struct PlannedPartition {
+    held: HeldLog,
+    plan: PartitionPlan,
+    leader_epochs: Vec<EpochEntry>,
+    /// About how large the increment is.
+    bytes: u64,
+    /// How much of it segments or a copy could take over.
+    movable_bytes: u64,
+}
+
+/// Created by [`Participant::planner`](super::Participant::planner).
+pub struct Planner {
+    limits: BackupLimits,
+    basis: PlannerBasis,
+    copies: BTreeMap<TopicIdPartition, (CopyJob, FullLogUpload)>,
+    part: PlannedPart,
+}
+
+/// Too much is missing for one restore point. It fails, and a later one finds these records in the object store.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Backlog {
+    pub bytes: u64,
+    /// Upload the active segments of these partitions now.
+    pub segments: Vec<TopicIdPartition>,
+    /// See [`Participant::begin_copy`](super::Participant::begin_copy).
+    pub copies: Vec<CopyJob>,
+}
+
+/// What a broker has to upload for a restore point, and where its partitions end.
+#[derive(Debug)]
+pub struct PlannedPart {
+    id: RestorePointId,
+    previous: Option<RestorePointId>,
+    partitions: BTreeMap<TopicIdPartition, PlannedPartition>,
+}
+
+/// The content of one object with increments.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PlannedObject {
+    /// Increments of compacted partitions have their own objects, because they are kept longer.
+    pub compacted: bool,
+    pub increments: Vec<Increment>,
+}
+
+/// Records of one partition that are to be uploaded.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Increment {
+    pub partition: TopicIdPartition,
+    pub leader_epoch: LeaderEpoch,
+    pub offsets: Range<Offset>,
+    /// Of the log.
+    pub leader_epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+impl Planner {
+    pub(super) fn new(
+        limits: BackupLimits,
+        id: RestorePointId,
+        basis: PlannerBasis,
+        copies: BTreeMap<TopicIdPartition, (CopyJob, FullLogUpload)>,
+    ) -> Self {
+        let part = PlannedPart {
+            id,
+            previous: basis.stored,
+            partitions: BTreeMap::new(),
+        };
+        Planner {
+            limits,
+            basis,
+            copies,
+            part,
+        }
+    }
+
+    /// Call this for each partition that the broker led. It asks for details only if the log has changed.
+    pub fn add<L: LogDetails>(
+        &mut self,
+        key: TopicIdPartition,
+        held: HeldLog,
+        log: &L,
+    ) -> Result<(), L::Error> {
+        let own = self.basis.progress.get(&key);
+        let own = own.filter(|own| own.held.leader_epoch == held.leader_epoch);
+        let previous = own.map(|own| own.progress.clone()).or_else(|| {
+            let point = self.basis.previous.as_ref()?;
+            let stored = point.partitions.get(&key)?;
+            Some(PartitionProgress::after(point.id.index, stored.clone()))
+        });
+        let plan = |leader_epochs: &[EpochEntry]| self.plan(key, held, previous.as_ref(), leader_epochs, log);
+        // A leader does not replace its own records. So the files of an idle log need not be read.
+        let idle = own.filter(|own| own.held.end == held.end);
+        let idle = idle.map(|own| plan(&[(own.progress.stored.last_epoch, 0)]));
+        let (mut plan, leader_epochs) = match idle.filter(|plan| plan.increment.is_empty()) {
+            Some(plan) => (plan, Vec::new()),
+            None if held.kind == LogKind::LeftOut => (plan(&[]), Vec::new()),
+            None => {
+                let leader_epochs = log.leader_epochs()?;
+                (plan(&leader_epochs), leader_epochs)
+            }
+        };
+        let size = |offsets: Range<Offset>| {
+            if offsets.is_empty() {
+                Ok(0)
+            } else {
+                log.bytes(offsets)
+            }
+        };
+        let (from, stored) = (plan.increment.start, &mut plan.progress.stored);
+        let bytes = size(plan.increment.clone())?;
+        let movable_bytes = match held.kind {
+            LogKind::Compacted => {
+                stored.since_copy.bytes = stored.since_copy.bytes.saturating_add(bytes);
+                // Another copy would only chase the end of the log.
+                let follows_copy = self.copies.get(&key).is_some_and(|(job, upload)| {
+                    stored.copy == Some(*upload) && Some(job.at) > self.basis.stored
+                });
+                if follows_copy { 0 } else { bytes }
+            }
+            _ if bytes == 0 => 0,
+            _ => size(from..held.end.min(log.last_stable_offset()))?,
+        };
+        let planned = PlannedPartition {
+            held,
+            plan,
+            leader_epochs,
+            bytes,
+            movable_bytes,
+        };
+        self.part.partitions.insert(key, planned);
+        Ok(())
+    }
+
+    fn plan(
+        &self,
+        key: TopicIdPartition,
+        held: HeldLog,
+        previous: Option<&PartitionProgress>,
+        leader_epochs: &[EpochEntry],
+        details: &impl LogDetails,
+    ) -> PartitionPlan {
+        let id = self.part.id;
+        let log = LogAtPoint {
+            log_start: held.log_start.min(held.end),
+            end: held.end,
+            leader_epochs,
+        };
+        let has_tombstones_since =
+            |earlier: RestorePointId| self.limits.tombstones.is_continued(earlier.time, id.time);
+        match held.kind {
+            LogKind::LeftOut => plan_left_out(id.index, held.end),
+            LogKind::Segmented => {
+                plan_segmented(previous, id.index, &log, |from| details.segments_reach(from))
+            }
+            LogKind::Compacted => {
+                let previous = previous.filter(|_| self.basis.stored.is_some_and(has_tombstones_since));
+                let copy = self.copies.get(&key);
+                let copy = copy.filter(|(job, _)| job.leader_epoch == held.leader_epoch);
+                let copy = copy.map(|(job, upload)| FinishedCopy {
+                    upload: *upload,
+                    at: job.at.index,
+                    is_recent: has_tombstones_since(job.at),
+                });
+                plan_compacted(previous, id, &log, copy)
+            }
+        }
+    }
+
+    pub fn finish(self) -> Result<PlannedPart, Backlog> {
+        let (limits, part) = (self.limits, self.part);
+        let mut movable: Vec<_> = part
+            .partitions
+            .iter()
+            .filter(|(_, one)| one.movable_bytes > 0)
+            .collect();
+        movable.sort_by_key(|(_, one)| Reverse(one.movable_bytes));
+        let mut left: u64 = movable.iter().map(|(_, one)| one.movable_bytes).sum();
+        let left_max = match left > limits.increments_bytes_max {
+            true => limits.increments_bytes_max / BACKLOG_FRACTION,
+            false => left,
+        };
+        let mut backlog = Backlog::default();
+        for (key, one) in movable {
+            let stored = &one.plan.progress.stored;
+            let is_whole_log = stored.is_compacted && one.plan.increment.start == stored.log_start;
+            // It would be copied after this restore point anyway.
+            let is_large = is_whole_log && one.bytes > limits.copy_bytes_min.saturating_mul(2);
+            if left <= left_max && !is_large {
+                continue;
+            }
+            left -= one.movable_bytes;
+            backlog.bytes += one.movable_bytes;
+            match stored.is_compacted {
+                true => backlog.copies.push(CopyJob {
+                    partition: *key,
+                    leader_epoch: one.held.leader_epoch,
+                    end: one.held.end,
+                    at: part.id,
+                }),
+                false => backlog.segments.push(*key),
+            }
+        }
+        match backlog.bytes {
+            0 => Ok(part),
+            _ => Err(backlog),
+        }
+    }
+}
+
+impl PlannedPart {
+    pub fn id(&self) -> RestorePointId {
+        self.id
+    }
+
+    /// The objects to upload: up to `objects_max` of each kind, which can be written at the same time.
+    pub fn objects(&self, objects_max: u64) -> Vec<PlannedObject> {
+        let mut objects: Vec<PlannedObject> = Vec::new();
+        for compacted in [false, true] {
+            let wanted = self.partitions.iter().filter(|(_, one)| {
+                one.plan.progress.stored.is_compacted == compacted && !one.plan.increment.is_empty()
+            });
+            let total: u64 = wanted.clone().map(|(_, one)| one.bytes).sum();
+            let bytes_max = total.div_ceil(objects_max.max(1)).max(OBJECT_BYTES_MIN);
+            let mut bytes = u64::MAX;
+            for (key, one) in wanted {
+                if bytes >= bytes_max {
+                    let increments = Vec::new();
+                    objects.push(PlannedObject {
+                        compacted,
+                        increments,
+                    });
+                    bytes = 0;
+                }
+                bytes += one.bytes;
+                if let Some(object) = objects.last_mut() {
+                    object.increments.push(Increment {
+                        partition: *key,
+                        leader_epoch: one.held.leader_epoch,
+                        offsets: one.plan.increment.clone(),
+                        leader_epochs: one.leader_epochs.clone(),
+                    });
+                }
+            }
+        }
+        if objects.is_empty() && self.previous.is_none() {
+            // Nothing else shows the writer that this broker's segments are in the same object store.
+            objects.push(PlannedObject {
+                compacted: false,
+                increments: Vec::new(),
+            });
+        }
+        objects
+    }
+
+    /// What the writer has to know, once the objects are uploaded under these ids.
+    pub fn report(&self, increments: Vec<IncrementsId>) -> PartReport {
+        let partitions = self.partitions.iter().map(|(key, one)| {
+            let reported = ReportedPartition {
+                end: one.plan.progress.stored.clone(),
+                needs_old_increments: one.plan.needs_old_increments,
+            };
+            (*key, reported)
+        });
+        PartReport {
+            index: self.id.index,
+            previous: self.previous.map(|id| id.index),
+            partitions: partitions.collect(),
+            increments,
+        }
+    }
+
+    pub(super) fn into_progress(self) -> BTreeMap<TopicIdPartition, LedProgress> {
+        let progress = self.partitions.into_iter().map(|(key, one)| {
+            let (held, progress) = (one.held, one.plan.progress);
+            (key, LedProgress { held, progress })
+        });
+        progress.collect()
+    }
+}

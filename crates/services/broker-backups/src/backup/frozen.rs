@@ -1,0 +1,49 @@
+//! Finds out what a backup still needs after backups were disabled, so that newer objects can be deleted.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+
+use strom_remote_log::backup::FrozenBackup;
+use strom_types::MetadataOffset;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::Backup;
+use super::cleanup::{first_readable, removed_topics};
+use super::error::BackupError;
+
+impl Backup {
+    /// Never returns. It looks again at each interval, because an operator may delete the backup.
+    pub(super) async fn follow_frozen_backup(&self) {
+        let Ok(store) = self.store() else {
+            return pending().await;
+        };
+        loop {
+            let usage = self.usage();
+            // By then, the last restore point is stored or will never be.
+            sleep(store.storage.limits.cleanup_interval).await;
+            let is_frozen = !usage.is_enabled && self.usage() == usage;
+            if let Some(last_attempt) = usage.last_attempt.filter(|_| is_frozen) {
+                let this = self.clone();
+                store.runtime.spawn(async move {
+                    if let Err(error) = this.freeze(last_attempt).await {
+                        warn!(%error, "cannot read which objects the disabled backup needs");
+                    }
+                });
+            }
+        }
+    }
+
+    async fn freeze(&self, last_attempt: MetadataOffset) -> Result<(), BackupError> {
+        let store = self.store()?;
+        let listed = store.reader().restore_points().await?;
+        let newest = first_readable(store, listed.iter().rev().map(|(id, _)| *id).collect()).await?;
+        let removed = match &newest {
+            Some(newest) => removed_topics(store, newest).await?,
+            None => BTreeSet::new(),
+        };
+        let frozen = FrozenBackup::new(last_attempt, newest.as_ref(), removed);
+        self.inner.broker.context().backup_needs().write().freeze(frozen);
+        Ok(())
+    }
+}

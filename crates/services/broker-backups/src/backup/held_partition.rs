@@ -1,0 +1,109 @@
+//! A partition that this broker led at a restore point, and what the planner asks about its log.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use strom_broker_core::partition::{HeldEnd, Partition};
+use strom_log::{LogError, LogSegments};
+use strom_remote_log::backup::{HeldLog, LogDetails};
+use strom_types::{LeaderEpoch, Offset};
+
+use super::error::BackupError;
+
+pub(super) struct HeldPartition {
+    pub(super) partition: Arc<Partition>,
+    pub(super) end: HeldEnd,
+}
+
+impl HeldPartition {
+    /// The log at the restore point. A new leader of a tiered partition may have learned its start only afterwards.
+    pub(super) fn log(&self) -> Result<HeldLog, BackupError> {
+        let mut log = self.end.log;
+        if self.end.lacks_log_start {
+            let log_start = self.partition.remote().log_start(log.log_start);
+            log.log_start = log_start.map_err(|_| BackupError::ManifestUnread {
+                topic: self.partition.topic().to_string(),
+                partition: self.partition.key().partition,
+            })?;
+        }
+        Ok(log)
+    }
+}
+
+/// Fails if the broker no longer leads the partition in this epoch.
+pub(super) fn led_high_watermark(
+    partition: &Partition,
+    leader_epoch: LeaderEpoch,
+) -> Result<Offset, BackupError> {
+    match partition.led_high_watermark() {
+        Some((epoch, high_watermark)) if epoch == leader_epoch => Ok(high_watermark),
+        _ => Err(BackupError::leadership_lost(partition)),
+    }
+}
+
+impl LogDetails for HeldPartition {
+    type Error = LogError;
+
+    fn leader_epochs(&self) -> Result<Vec<(LeaderEpoch, Offset)>, LogError> {
+        self.end.records.leader_epochs()
+    }
+
+    fn bytes(&self, offsets: Range<Offset>) -> Result<u64, LogError> {
+        let segments = self.partition.log().tiered().segments_after(offsets.start)?;
+        Ok(bytes_of(&segments, &offsets))
+    }
+
+    fn last_stable_offset(&self) -> Offset {
+        let end = self.end.log.end;
+        self.partition.log().known_last_stable_offset(end).unwrap_or(end)
+    }
+
+    fn segments_reach(&self, from: Offset) -> Offset {
+        let remote = self.partition.remote();
+        let reached = remote.change(self.end.log.leader_epoch, |led| led.log.segments_reach(from));
+        reached.unwrap_or(from)
+    }
+}
+
+/// Records of a segment count as equally large.
+fn bytes_of(log: &LogSegments, offsets: &Range<Offset>) -> u64 {
+    let complete = log.complete.iter();
+    let complete = complete.map(|segment| (segment.base_offset, segment.end_offset, segment.size_bytes));
+    let part = |(start, end, bytes): (Offset, Offset, u64)| {
+        let wanted = offsets.end.min(end) - offsets.start.max(start);
+        let [wanted, all] = [wanted, end - start].map(|count| count.max(0) as f64);
+        (bytes as f64 * (wanted / all.max(1.0))).ceil() as u64
+    };
+    complete
+        .chain([(log.active_base, log.log_end, log.active_bytes)])
+        .map(part)
+        .sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_log::CompleteSegment;
+
+    use super::*;
+
+    #[test]
+    fn only_the_wanted_part_of_a_segment_counts() {
+        let log = LogSegments {
+            log_start: 0,
+            log_end: 30,
+            leader_epochs: Vec::new(),
+            complete: vec![CompleteSegment {
+                base_offset: 10,
+                end_offset: 20,
+                size_bytes: 1_000,
+            }],
+            active_base: 20,
+            active_bytes: 500,
+        };
+        let ranges = [10..30, 15..30, 15..25, 28..30, 30..30];
+        assert_eq!(
+            ranges.map(|offsets| bytes_of(&log, &offsets)),
+            [1_500, 1_000, 750, 100, 0]
+        );
+    }
+}

@@ -1,0 +1,88 @@
+//! What the cleanup deletes, and what its check of the backup finds.
+
+use strom_cluster::codes::NONE;
+use strom_cluster::raw::RawClient;
+use strom_cluster::requests::{create_topic, delete_records, delete_topic, produce_values};
+use strom_cluster::until;
+use strom_testkit::{Cluster, ClusterBuilder, Member};
+use tempfile::TempDir;
+
+use super::{files, next_restore_point, single};
+
+const BROKEN: &str = "a restore point cannot be restored completely";
+
+fn node(store: &TempDir) -> ClusterBuilder {
+    single(store)
+        .setting("strom.backup.interval.ms", "100")
+        .setting("strom.internal.backup.cleanup.interval.ms", "100")
+        .setting("strom.internal.backup.expiry.delay.ms", "100")
+        .setting("remote.log.manager.task.interval.ms", "100")
+        .allow_log(BROKEN)
+}
+
+/// Takes restore points until the condition holds.
+async fn with_restore_points(cluster: &Cluster, store: &TempDir, what: &str, holds: impl Fn() -> bool) {
+    until(what, || async {
+        next_restore_point(cluster, store).await;
+        holds().then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_records_and_topics_leave_the_store_after_their_restore_points() {
+    let store = TempDir::new().unwrap();
+    let cluster = node(&store)
+        .setting("strom.backup.retention.ms", "500")
+        .setting("log.segment.delete.delay.ms", "0")
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let value = "v".repeat(600_000);
+    for topic in ["cut", "gone"] {
+        create_topic(&mut raw, topic, 1, &[("segment.bytes", "1048576")]).await;
+        for _ in 0..2 {
+            produce_values(&mut raw, topic, 0, &[&value]).await;
+        }
+    }
+    let large = || {
+        let segments = files(&store, "segments").into_iter();
+        segments
+            .filter(|file| file.metadata().is_ok_and(|file| file.len() > 500_000))
+            .count()
+    };
+    with_restore_points(&cluster, &store, "both segments are uploaded", || large() >= 2).await;
+    // A damaged restore point does not stop the cleanup.
+    let damaged = files(&store, "points").into_iter().min().unwrap();
+    std::fs::write(&damaged, "damaged").unwrap();
+    assert_eq!(delete_records(&mut raw, "cut", 0, 2).await.1, NONE);
+    assert_eq!(delete_topic(&mut raw, "gone").await, NONE);
+    with_restore_points(&cluster, &store, "all are deleted", || {
+        large() == 0 && !damaged.exists()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_writer_notices_that_objects_are_missing() {
+    let store = TempDir::new().unwrap();
+    let cluster = node(&store).start().await;
+    let failures = || {
+        let name = "strom_broker_backup_failed_verifications_total";
+        cluster.metric(Member::Broker(0), name, &[])
+    };
+    for _ in 0..3 {
+        next_restore_point(&cluster, &store).await;
+    }
+    assert!(failures() < 1.0);
+    for file in files(&store, "increments") {
+        std::fs::remove_file(file).unwrap();
+    }
+    with_restore_points(&cluster, &store, "a check fails", || failures() >= 1.0).await;
+    assert!(
+        cluster
+            .logs()
+            .iter()
+            .any(|line| line.text.contains("changes-0 lacks the offsets 0 to"))
+    );
+}

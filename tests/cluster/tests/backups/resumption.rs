@@ -1,0 +1,93 @@
+//! Restore points resume after a backlog, and in another object store.
+
+use strom_backup_reader::{Backup, PartitionLogs};
+use strom_cluster::codes::NONE;
+use strom_cluster::raw::RawClient;
+use strom_cluster::requests::{alter_config, create_topic, produce_values, wait_served};
+use strom_cluster::until;
+use strom_testkit::Cluster;
+use tempfile::TempDir;
+
+use super::{backed_up, files, next_restore_point, single, url};
+
+/// Checks that all restore points in the store have all their records.
+async fn assert_whole(store: &TempDir) {
+    let backup = Backup::open(&url(store), &[], None).await.unwrap();
+    for (id, _) in backup.restore_points().await.unwrap() {
+        let point = backup.restore_point(id).await.unwrap();
+        let keys: Vec<_> = point.partitions.keys().copied().collect();
+        let logs = PartitionLogs::open(backup.clone(), point, keys.iter().copied().collect());
+        let logs = logs.await.unwrap();
+        for key in keys {
+            assert_eq!(logs.partition(key).await.unwrap().missing, [], "{key} at {id:?}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_that_is_behind_does_not_wait_for_complete_segments() {
+    let store = TempDir::new().unwrap();
+    let cluster = single(&store)
+        .setting("strom.backup.enable", "false")
+        .setting("strom.internal.backup.increments.max.bytes", "1048576")
+        .allow_log("are still to be uploaded")
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "orders", 50, &[]).await;
+    let value = "v".repeat(100_000);
+    for partition in 0..50 {
+        produce_values(&mut raw, "orders", partition, &[&value]).await;
+    }
+    assert_eq!(
+        alter_config(&mut raw, (4, ""), "strom.backup.enable", "true").await,
+        NONE
+    );
+    next_restore_point(&cluster, &store).await;
+    assert!(files(&store, "segments").len() >= 40);
+    assert_whole(&store).await;
+}
+
+async fn write_everywhere(cluster: &Cluster) {
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    for partition in 0..3 {
+        wait_served(&mut raw, "orders", partition).await;
+        produce_values(&mut raw, "orders", partition, &["v"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rolling_restart_with_another_address_gives_two_whole_backups() {
+    const REFUSED: &str = "it does not find the objects of broker";
+    let (old, new) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let builder = backed_up(&old).setting("strom.backup.interval.ms", "200");
+    let mut cluster = builder.allow_log(REFUSED).start().await;
+    create_topic(
+        &mut RawClient::connect(&cluster.bootstrap()).await,
+        "orders",
+        3,
+        &[],
+    )
+    .await;
+    write_everywhere(&cluster).await;
+    next_restore_point(&cluster, &old).await;
+    cluster.set("strom.object.store.url", &url(&new));
+    for broker in 0..3 {
+        cluster.stop_broker(broker).await;
+        cluster.restart_broker(broker).await;
+        cluster.wait_ready().await;
+        write_everywhere(&cluster).await;
+        if broker == 0 {
+            let is_refused = || async {
+                cluster
+                    .logs()
+                    .into_iter()
+                    .find(|line| line.text.contains(REFUSED))
+            };
+            until("a writer refuses a part", is_refused).await;
+        }
+    }
+    next_restore_point(&cluster, &new).await;
+    assert_whole(&old).await;
+    assert_whole(&new).await;
+}
