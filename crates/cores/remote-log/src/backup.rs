@@ -17,6 +17,9 @@ mod report;
 mod restore_point;
 mod tombstones;
 
+#[cfg(test)]
+mod model_tests;
+
 pub use assembly::{
     AssembledLog, LogPiece, MissingRecords, PieceObject, SegmentEnd, StoredSection, assemble,
     assemble_existing, reusable_segments,

@@ -2,8 +2,8 @@
 //! record is lost and that nothing is left over, and must detect when a rule is switched off.
 
 mod broker;
-mod checks;
-mod store;
+pub(crate) mod checks;
+pub(crate) mod store;
 mod world;
 
 use crate::Rules;

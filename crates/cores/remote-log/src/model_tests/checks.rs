@@ -8,7 +8,7 @@ use super::broker::{Broker, SEGMENT_RECORDS_MAX};
 use super::store::{RECORD_BYTES, Record, Store};
 use crate::{Config, ObjectId, RemoteLog};
 
-pub(super) type Verdict = Result<(), String>;
+pub(crate) type Verdict = Result<(), String>;
 
 /// The committed records that must still exist.
 #[derive(Default)]
@@ -83,7 +83,7 @@ pub(super) fn nothing_is_lost(committed: &CommittedRecords, store: &Store, broke
 }
 
 /// Everything that the newest manifest names exists.
-pub(super) fn manifest_is_complete(store: &Store) -> Verdict {
+pub(crate) fn manifest_is_complete(store: &Store) -> Verdict {
     let Some(manifest) = store.newest() else {
         return Ok(());
     };
@@ -135,7 +135,7 @@ pub(super) fn clients_can_read(
 }
 
 /// Only the newest two manifests remain, and what the newest one names.
-pub(super) fn nothing_is_left_over(store: &Store) -> Verdict {
+pub(crate) fn nothing_is_left_over(store: &Store) -> Verdict {
     let manifests = store
         .objects
         .keys()

@@ -7,13 +7,13 @@ use strom_types::{LeaderEpoch, Offset, WallMs};
 
 use crate::{Event, ListedObject, Manifest, ObjectId, RemoteSegment, Upload, UploadedSegment};
 
-pub(super) const RECORD_BYTES: u64 = 10;
+pub(crate) const RECORD_BYTES: u64 = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Record {
-    pub(super) epoch: LeaderEpoch,
-    pub(super) value: u64,
-    pub(super) written_ms: i64,
+pub(crate) struct Record {
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) value: u64,
+    pub(crate) written_ms: i64,
 }
 
 /// The leader epochs of the records, which begin at `start`.
@@ -26,13 +26,13 @@ pub(super) fn epochs_of(start: Offset, records: &[Record]) -> Vec<(LeaderEpoch, 
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Content {
+pub(crate) enum Content {
     Records(Vec<Record>),
     Manifest(Manifest),
 }
 
 #[derive(Debug)]
-pub(super) enum Request {
+pub(crate) enum Request {
     Read,
     Upload(Upload, Vec<Record>),
     Write(Manifest),
@@ -41,13 +41,13 @@ pub(super) enum Request {
 }
 
 #[derive(Default)]
-pub(super) struct Store {
-    pub(super) objects: BTreeMap<ObjectId, (Content, WallMs)>,
+pub(crate) struct Store {
+    pub(crate) objects: BTreeMap<ObjectId, (Content, WallMs)>,
 }
 
 impl Store {
     /// Carries out a request and returns the answer.
-    pub(super) fn apply(&mut self, request: Request, now: WallMs) -> Event {
+    pub(crate) fn apply(&mut self, request: Request, now: WallMs) -> Event {
         match request {
             Request::Read => Event::ManifestRead(self.newest().cloned()),
             Request::Upload(upload, records) => {
@@ -81,7 +81,7 @@ impl Store {
         }
     }
 
-    pub(super) fn newest(&self) -> Option<&Manifest> {
+    pub(crate) fn newest(&self) -> Option<&Manifest> {
         // Manifests come after all segments.
         match self.objects.last_key_value()? {
             (_, (Content::Manifest(manifest), _)) => Some(manifest),
@@ -90,7 +90,7 @@ impl Store {
     }
 
     /// The record that a reader of the segment finds.
-    pub(super) fn read(&self, segment: &RemoteSegment, offset: Offset) -> Option<Record> {
+    pub(crate) fn read(&self, segment: &RemoteSegment, offset: Offset) -> Option<Record> {
         let (Content::Records(records), _) = self.objects.get(&segment.id.into())? else {
             return None;
         };
