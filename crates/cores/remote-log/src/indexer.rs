@@ -54,6 +54,7 @@ pub struct SegmentIndexer {
     next_offset: Offset,
     position: u64,
     newest_ms: i64,
+    has_gaps: bool,
     footer: SegmentFooter,
 }
 
@@ -64,6 +65,7 @@ impl SegmentIndexer {
             next_offset: upload.id.base_offset,
             position: 0,
             newest_ms: NO_TIMESTAMP,
+            has_gaps: false,
             footer: SegmentFooter::default(),
         }
     }
@@ -117,6 +119,7 @@ impl SegmentIndexer {
                 newest_before_ms: self.newest_ms,
             });
         }
+        self.has_gaps |= offset > self.next_offset || header.record_count <= header.last_offset_delta;
         self.next_offset = header.next_offset();
         self.position += batch.bytes.len() as u64;
         self.newest_ms = self.newest_ms.max(header.max_timestamp);
@@ -162,6 +165,7 @@ impl SegmentIndexer {
             records_len: self.position,
             object_len: self.position + bytes,
             newest_ms: self.newest_ms,
+            has_gaps: self.has_gaps || self.next_offset < self.upload.end_offset,
         };
         let leader_epochs = footer.leader_epochs;
         Ok((

@@ -121,6 +121,7 @@ mod tests {
             records_len: 900,
             object_len: 1_000,
             newest_ms: 1_700_000_000_000,
+            has_gaps: false,
         });
         Manifest {
             partition: TopicIdPartition::new(TopicId(Uuid::from_u128(7)), 2),

@@ -105,8 +105,10 @@ impl RemotePart {
                 .partition_point(|segment| segment.end_offset <= log_start);
             let below: Vec<_> = manifest.segments.drain(..below).collect();
             retire(manifest, &below, now, false);
+            // The epoch before the first segment tells a restore which retired one it continues.
+            let base = manifest.segments.first().map_or(0, |first| first.id.base_offset);
             let epochs = &mut manifest.leader_epochs;
-            let next = epochs.partition_point(|(_, start)| *start <= log_start);
+            let next = epochs.partition_point(|(_, start)| *start < base);
             epochs.drain(..next.saturating_sub(1));
             if manifest.segments.is_empty() {
                 manifest.leader_epochs.clear();
@@ -124,30 +126,36 @@ impl RemotePart {
         }
     }
 
-    /// Sets [`RetiredSegment::removed_index`]. `index` also gets the offsets of the log's segments.
-    pub(crate) fn mark_retired(
-        &mut self,
-        index: impl Fn(&RetiredSegment, &[Range<Offset>]) -> Option<MetadataOffset>,
-    ) {
-        let is_right = |retired: &RetiredSegment| retired.removed_index == index(retired, &self.ranges);
-        if self.manifest.retired.iter().all(is_right) {
+    /// Sets [`RetiredSegment::removed_index`] where it is missing.
+    pub(crate) fn mark_retired(&mut self, index: MetadataOffset) {
+        if self
+            .manifest
+            .retired
+            .iter()
+            .all(|retired| retired.removed_index.is_some())
+        {
             return;
         }
-        let live = self.ranges.clone();
         self.change(|manifest, _| {
             for retired in &mut manifest.retired {
-                retired.removed_index = index(retired, &live);
+                retired.removed_index.get_or_insert(index);
             }
         });
     }
 
-    /// Gives up retired segments, so that their objects are deleted.
-    pub(crate) fn forget_retired(&mut self, is_due: impl Fn(&RetiredSegment) -> bool) {
-        if !self.manifest.retired.iter().any(&is_due) {
+    /// Gives up retired segments, so that their objects are deleted. `is_due` also gets the offsets of the log's segments.
+    pub(crate) fn forget_retired(&mut self, is_due: impl Fn(&RetiredSegment, &[Range<Offset>]) -> bool) {
+        if !self
+            .manifest
+            .retired
+            .iter()
+            .any(|retired| is_due(retired, &self.ranges))
+        {
             return;
         }
+        let live = self.ranges.clone();
         self.change(|manifest, removed| {
-            let due = manifest.retired.extract_if(.., |retired| is_due(retired));
+            let due = manifest.retired.extract_if(.., |retired| is_due(retired, &live));
             let due: Vec<_> = due.map(|retired| retired.segment).collect();
             // After an unclean leader election, a part of the segment may still belong to the log.
             let retired = manifest.retired.iter().map(|retired| &retired.segment);
@@ -161,14 +169,14 @@ impl RemotePart {
         });
     }
 
-    /// How far the segments that end at or below `bound` have all records from an offset on. Some may no longer be part of
-    /// the log.
-    pub(crate) fn reach(&self, from: Offset, bound: Offset) -> Offset {
+    /// How far the segments that end at or below `bound` have all records from an offset on. Retired ones count if they
+    /// stay as long as the restore point `at`.
+    pub(crate) fn reach(&self, from: Offset, bound: Offset, at: MetadataOffset) -> Offset {
         let retired = self
             .manifest
             .retired
             .iter()
-            .filter(|retired| !retired.is_diverged);
+            .filter(|retired| !retired.is_diverged && retired.serves(at));
         let live = &self.manifest.segments;
         let next = live.partition_point(|segment| segment.end_offset <= from);
         let segments = retired

@@ -57,6 +57,7 @@ mod tests {
             records_len: size,
             object_len: size + 50,
             newest_ms: NOW - age,
+            has_gaps: false,
         });
         segments.collect()
     }

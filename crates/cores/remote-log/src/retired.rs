@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use strom_types::{MetadataOffset, Offset, WallMs};
 
-use crate::config::{Config, RemoteMode};
+use crate::config::Config;
 use crate::epochs::first_difference;
 use crate::event::LeaderTime;
 use crate::remote_log::RemoteLog;
@@ -19,6 +19,8 @@ const DIVERGED_INTERVALS: u32 = 7;
 pub struct NeededSegments {
     /// All restore points below this index are deleted.
     pub oldest: MetadataOffset,
+    /// Where the log begins in that restore point. `Offset::MAX` if it needs no segments there.
+    pub oldest_start: Offset,
     /// No restore point has records from this offset on.
     pub end: Offset,
 }
@@ -27,14 +29,18 @@ impl NeededSegments {
     /// For a cluster that never had backups.
     pub const NONE: NeededSegments = NeededSegments {
         oldest: MetadataOffset(0),
+        oldest_start: Offset::MAX,
         end: 0,
     };
 
-    /// A restore point notes the log start just before its own record is committed. So the one that follows the index of
-    /// the removal may still have the segment's records.
-    fn include(self, retired: &RetiredSegment) -> bool {
-        let is_recent = |removed: MetadataOffset| removed.get().saturating_add(1) >= self.oldest.get();
-        retired.segment.id.base_offset < self.end && retired.removed_index.is_none_or(is_recent)
+    /// `live` are the offsets of the log's segments. A later restore point can begin before the manifest's log start, if a
+    /// deletion was lost with a leader. Then so does the oldest one.
+    fn include(self, retired: &RetiredSegment, live: &[Range<Offset>]) -> bool {
+        let (base, end) = (retired.segment.id.base_offset, retired.segment.end_offset);
+        let from = base.max(self.oldest_start);
+        let is_replaced = live.iter().any(|live| live.start <= from && end <= live.end);
+        let is_only_source = !retired.is_diverged && from < end && !is_replaced;
+        base < self.end && (retired.serves(self.oldest) || is_only_source)
     }
 }
 
@@ -56,34 +62,15 @@ impl RemoteLog {
             let offsets = segment.id.base_offset..segment.end_offset;
             retired.is_diverged = segment.end_offset > local.end_of_epoch(segment.id.leader_epoch)
                 || first_difference(&retired.leader_epochs, &[offsets], local).is_some();
-            // Until now, restore points have had the records on this disk, even if the manifest calls them deleted.
-            if segment.end_offset > local.start {
-                retired.removed_index = None;
-            }
         }
     }
 
-    /// Notes which retired segments have become unused, and gives up those that nothing needs any more.
+    /// Gives up the retired segments that nothing needs any more.
     pub(crate) fn expire_retired(&mut self, at: LeaderTime) {
         let config = &self.config;
-        let is_uploaded = matches!(config.mode, RemoteMode::Enabled | RemoteMode::BackedUp);
-        let log_start = self.local.start.max(self.part.manifest().log_start);
-        // After a pause of its backups, a topic's records are only in retired segments until they are uploaded again.
-        let is_in_use = |retired: &RetiredSegment, live: &[Range<Offset>]| {
-            let (from, end) = (
-                retired.segment.id.base_offset.max(log_start),
-                retired.segment.end_offset,
-            );
-            let is_replaced = live.iter().any(|live| live.start <= from && end <= live.end);
-            is_uploaded && !retired.is_diverged && from < end && !is_replaced
-        };
-        self.part
-            .mark_retired(|retired, live| match is_in_use(retired, live) {
-                true => None,
-                false => retired.removed_index.or(Some(at.metadata)),
-            });
-        self.part.forget_retired(|retired| {
-            !config.needed.include(retired)
+        self.part.mark_retired(at.metadata);
+        self.part.forget_retired(|retired, live| {
+            !config.needed.include(retired, live)
                 && diverged_until(retired, config).is_none_or(|until| until < at.wall)
         });
     }

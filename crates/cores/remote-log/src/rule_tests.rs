@@ -65,6 +65,7 @@ fn segment(base_offset: Offset, end_offset: Offset) -> RemoteSegment {
         records_len: 100,
         object_len: 110,
         newest_ms: NOW_MS,
+        has_gaps: false,
     }
 }
 
@@ -164,6 +165,7 @@ fn uploaded(upload: &Upload) -> Event {
             records_len: 100,
             object_len: 110,
             newest_ms: NOW_MS,
+            has_gaps: false,
         },
         leader_epochs: vec![(LeaderEpoch(2), upload.id.base_offset)],
     })

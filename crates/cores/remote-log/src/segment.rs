@@ -24,6 +24,8 @@ pub struct RemoteSegment {
     pub object_len: u64,
     /// Largest timestamp of the records, or the time of the upload if they have none.
     pub newest_ms: i64,
+    /// Compaction has removed some records.
+    pub has_gaps: bool,
 }
 
 impl RemoteSegment {
@@ -47,6 +49,7 @@ impl RemoteSegment {
             records_len: self.records_len,
             object_len: self.object_len,
             newest_ms: self.newest_ms,
+            has_gaps: self.has_gaps,
         }
     }
 
@@ -66,6 +69,7 @@ impl RemoteSegment {
             records_len: segment.records_len,
             object_len: segment.object_len,
             newest_ms: segment.newest_ms,
+            has_gaps: segment.has_gaps,
         })
     }
 }
@@ -75,7 +79,7 @@ impl RemoteSegment {
 pub struct RetiredSegment {
     pub segment: RemoteSegment,
     pub removed_at: WallMs,
-    /// The index of the metadata when the log last had records only in this segment. `None` while it may have some.
+    /// The index of the metadata at its removal, or a later one. `None` until a leader has noted it.
     pub removed_index: Option<MetadataOffset>,
     /// An unclean leader election has replaced its records, or some of them.
     pub is_diverged: bool,
@@ -84,6 +88,13 @@ pub struct RetiredSegment {
 }
 
 impl RetiredSegment {
+    /// Whether the segment may have been part of the log at this restore point, or at a later one. A restore point notes
+    /// the log start just before its own record is committed, so the next index after the removal counts, too.
+    pub(crate) fn serves(&self, restore_point: MetadataOffset) -> bool {
+        let removed = self.removed_index;
+        removed.is_none_or(|removed| removed.get().saturating_add(1) >= restore_point.get())
+    }
+
     pub(crate) fn to_proto(&self) -> v1::RetiredSegment {
         v1::RetiredSegment {
             segment: Some(self.segment.to_proto()),

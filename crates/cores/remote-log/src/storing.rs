@@ -1,6 +1,6 @@
 //! Writes the manifest after each change, and decides what may be deleted because of it.
 
-use strom_types::Offset;
+use strom_types::{MetadataOffset, Offset};
 
 use crate::config::{Config, RemoteMode};
 use crate::effect::{Effect, StoredRange};
@@ -76,17 +76,29 @@ impl RemoteLog {
         stored.or(has_none.then_some(0))
     }
 
-    /// Every later leader will find all records from `from` up to the returned offset in segments, so restore points need
-    /// no increments for them. Some of the segments may be retired.
-    pub fn segments_reach(&self, from: Offset) -> Offset {
+    /// Every later leader will find all records from `from` up to the returned offset in segments, as long as the
+    /// restore point `at` exists. So it needs no increments for them. Some of the segments may be retired.
+    pub fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset {
         match self.stored() {
-            Some(stored) => self.part.reach(from, stored.remote_end),
+            Some(stored) => self.part.reach(from, stored.remote_end, at),
             // Tiered records leave the disks only when every later leader will find them.
-            None if self.config.mode == RemoteMode::Enabled => {
-                self.part.reach(from, Offset::MAX).min(self.local.start).max(from)
-            }
+            None if self.config.mode == RemoteMode::Enabled => self
+                .part
+                .reach(from, Offset::MAX, at)
+                .min(self.local.start)
+                .max(from),
             None => from,
         }
+    }
+
+    /// Where the last segment ends from which compaction has removed records, or 0.
+    pub fn gaps_end(&self) -> Offset {
+        let manifest = self.part.manifest();
+        let retired = manifest.retired.iter().map(|retired| &retired.segment);
+        let with_gaps = retired
+            .chain(&manifest.segments)
+            .filter(|segment| segment.has_gaps);
+        with_gaps.map(|segment| segment.end_offset).max().unwrap_or(0)
     }
 
     /// Local records may be deleted below this offset. `Offset::MAX`: there is no limit, as if the topic were not

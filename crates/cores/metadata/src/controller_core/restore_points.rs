@@ -118,7 +118,7 @@ pub(super) struct RestorePoints {
     /// Until this time, nothing had changed since `stored`.
     unchanged_until: WallMs,
     /// Passed on from the broker that cleans up the backup to all others.
-    oldest_index: u64,
+    oldest: Option<v1::StoredRestorePoint>,
     commands: Vec<BrokerCommand>,
 }
 
@@ -140,7 +140,7 @@ impl RestorePoints {
             stored: None,
             given_up: None,
             unchanged_until: WallMs(0),
-            oldest_index: 0,
+            oldest: None,
             commands: Vec::new(),
         }
     }
@@ -275,7 +275,7 @@ impl RestorePoints {
         self.send(&Command::Begin(v1::BeginHold {
             metadata_index: at.image.index.get(),
             stored: self.stored.map(|stored| stored.id),
-            oldest_index: self.oldest_index,
+            oldest: self.oldest,
         }));
     }
 
@@ -387,12 +387,16 @@ impl RestorePoints {
             ) if is_current => {
                 waiting.remove(&broker);
                 *has_changes |= held.has_changes;
+                self.oldest = self
+                    .oldest
+                    .into_iter()
+                    .chain(held.oldest)
+                    .max_by_key(|id| id.index);
             }
             (Some(Report::Obstacle(reason)), Phase::Holding { .. } | Phase::Storing { .. }) if is_current => {
                 self.fail(now, format!("broker {broker}: {reason}"));
             }
-            (Some(Report::Stored(stored)), Phase::Storing { point, .. }) if is_current => {
-                self.oldest_index = self.oldest_index.max(stored.oldest_index);
+            (Some(Report::Stored(_)), Phase::Storing { point, .. }) if is_current => {
                 let point = *point;
                 self.stored(point);
                 self.succeed();

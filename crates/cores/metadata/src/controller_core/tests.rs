@@ -1,6 +1,7 @@
 //! Tests of the controller core.
 
 mod deletions;
+mod holds;
 mod large;
 mod restore_points;
 

@@ -6,7 +6,7 @@
 //! since.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
@@ -93,27 +93,33 @@ pub fn assemble_existing(
     manifest: Option<&Manifest>,
     sections: &[StoredSection],
 ) -> AssembledLog {
-    let segments = manifest
-        .filter(|_| !partition.is_compacted)
-        .map(segment_candidates);
-    let candidates = copy_candidate(partition)
+    let segments = manifest.filter(|_| !partition.is_compacted);
+    let segments = segments.map(|manifest| segment_candidates(at, manifest));
+    let mut candidates: Vec<_> = copy_candidate(partition)
         .into_iter()
         .chain(segments.into_iter().flatten())
-        .chain(section_candidates(at, partition, sections));
-    let mut search = BackwardSearch::new(candidates);
+        .chain(section_candidates(at, partition, sections))
+        .collect();
+    candidates.sort_by_key(|candidate| candidate.closeness);
+    let mut search = BackwardSearch::new(candidates.into_iter());
     let mut log = AssembledLog::default();
-    let (mut end, mut epoch) = (partition.end, partition.last_epoch);
-    while end > partition.log_start {
-        (end, epoch) = match search.with_record_before(end, epoch) {
-            Some(Candidate { piece, history, .. }) => {
-                let start = piece.start.max(partition.log_start);
-                log.pieces.push(LogPiece { start, end, ..piece });
-                (start, epoch_at(history, start - 1))
+    let mut wanted = WantedRecord::new(partition.end, partition.last_epoch, LeaderEpoch(i32::MAX));
+    while wanted.end > partition.log_start {
+        let end = wanted.end;
+        wanted = match search.with_record(&wanted) {
+            Some(found) => {
+                let start = found.piece.start.max(partition.log_start);
+                log.pieces.push(LogPiece {
+                    start,
+                    end,
+                    ..found.piece
+                });
+                wanted.before(&found, start)
             }
             None => {
                 let start = search.next_end().max(partition.log_start);
                 log.missing.push(start..end);
-                (start, LeaderEpoch::NONE)
+                WantedRecord::new(start, LeaderEpoch::NONE, *wanted.epochs.end())
             }
         };
     }
@@ -145,6 +151,18 @@ pub fn reusable_segments(ends: &[SegmentEnd]) -> usize {
     ends.iter().rposition(can_be_last).map_or(0, |at| at + 1)
 }
 
+/// When an object had the records of the log, the best first. Objects with the same offsets differ after an unclean
+/// leader election, or if the topic was compacted for some time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Closeness {
+    /// The restore point names it.
+    Named,
+    /// A segment that has left the log since, at this index.
+    RemovedLater(Option<MetadataOffset>),
+    Current,
+    Earlier,
+}
+
 /// All records of the partition in one object.
 #[derive(Clone, Copy)]
 struct Candidate<'a> {
@@ -152,6 +170,8 @@ struct Candidate<'a> {
     history: &'a [EpochEntry],
     /// Compaction may have removed records because of its last ones, so these cannot be cut off.
     is_compacted: bool,
+    is_diverged: bool,
+    closeness: Closeness,
 }
 
 fn copy_candidate<'a>(partition: &PartitionEnd) -> Option<Candidate<'a>> {
@@ -166,17 +186,14 @@ fn copy_candidate<'a>(partition: &PartitionEnd) -> Option<Candidate<'a>> {
         },
         history: &[],
         is_compacted: true,
+        is_diverged: false,
+        closeness: Closeness::Named,
     })
 }
 
-/// Segments of the log come before retired ones, and newer ones before older ones.
-fn segment_candidates(manifest: &Manifest) -> Vec<Candidate<'_>> {
-    let retired = manifest.retired.iter();
-    let retired = retired.map(|retired| (&retired.segment, retired.leader_epochs.as_slice()));
-    let live = manifest.segments.iter();
-    let live = live.map(|segment| (segment, manifest.leader_epochs.as_slice()));
-    let all = live.rev().chain(retired.rev());
-    all.map(|(segment, history)| Candidate {
+/// Newer segments come first.
+fn segment_candidates(at: MetadataOffset, manifest: &Manifest) -> Vec<Candidate<'_>> {
+    let live = |segment: &RemoteSegment| Candidate {
         piece: LogPiece {
             object: PieceObject::Segment(*segment),
             position: 0,
@@ -184,10 +201,21 @@ fn segment_candidates(manifest: &Manifest) -> Vec<Candidate<'_>> {
             start: segment.id.base_offset,
             end: segment.end_offset,
         },
-        history,
+        history: &manifest.leader_epochs,
         is_compacted: false,
-    })
-    .collect()
+        is_diverged: false,
+        closeness: Closeness::Current,
+    };
+    let retired = manifest.retired.iter().map(|retired| Candidate {
+        history: &retired.leader_epochs,
+        is_diverged: retired.is_diverged,
+        closeness: match retired.serves(at) {
+            true => Closeness::RemovedLater(retired.removed_index),
+            false => Closeness::Earlier,
+        },
+        ..live(&retired.segment)
+    });
+    retired.chain(manifest.segments.iter().map(live)).rev().collect()
 }
 
 /// Sections that reach further back come first.
@@ -216,6 +244,11 @@ fn section_candidates<'a>(
             },
             history: section.leader_epochs.as_slice(),
             is_compacted: object.compacted,
+            is_diverged: false,
+            closeness: match partition.first_increment {
+                Some(first) if first <= object.index => Closeness::Named,
+                _ => Closeness::Earlier,
+            },
         });
     candidates.collect()
 }
@@ -239,21 +272,25 @@ impl<'a> BackwardSearch<'a> {
         }
     }
 
-    /// The best candidate with the last record before `end`, which has this leader epoch.
-    fn with_record_before(&mut self, end: Offset, epoch: LeaderEpoch) -> Option<Candidate<'a>> {
+    /// The best candidate with this record.
+    fn with_record(&mut self, wanted: &WantedRecord) -> Option<Candidate<'a>> {
+        let end = wanted.end;
         while let Some((rank, candidate)) = self.earlier.pop_if(|(_, next)| next.piece.end >= end) {
             self.reached.insert(rank, candidate);
         }
-        let mut first_rank = 0;
-        loop {
-            let (&rank, &candidate) = self.reached.range(first_rank..).next()?;
+        let (mut first_rank, mut doubtful) = (0, None);
+        while let Some((&rank, &candidate)) = self.reached.range(first_rank..).next() {
             if candidate.piece.start >= end || (candidate.is_compacted && candidate.piece.end > end) {
                 self.reached.remove(&rank);
-            } else if agrees(candidate.history, end - 1, epoch) {
-                return Some(candidate);
+            } else if wanted.may_be_in(candidate.history) {
+                if !(wanted.is_in_current_log && candidate.is_diverged) {
+                    return Some(candidate);
+                }
+                doubtful.get_or_insert(candidate);
             }
             first_rank = rank + 1;
         }
+        doubtful
     }
 
     /// Where the last candidate ends that the search has not reached.
@@ -264,10 +301,39 @@ impl<'a> BackwardSearch<'a> {
     }
 }
 
-/// Whether the history has the epoch at this offset, as far as both are known.
-fn agrees(history: &[EpochEntry], offset: Offset, epoch: LeaderEpoch) -> bool {
-    let known = epoch_at(history, offset);
-    known == epoch || known == LeaderEpoch::NONE || epoch == LeaderEpoch::NONE
+/// What is known of the last record before `end`.
+struct WantedRecord {
+    end: Offset,
+    epochs: RangeInclusive<LeaderEpoch>,
+    /// Its epoch is unknown, but no unclean leader election has replaced the record after it.
+    is_in_current_log: bool,
+}
+
+impl WantedRecord {
+    /// If the epoch is not `known`, it is at most that of a `later` record.
+    fn new(end: Offset, known: LeaderEpoch, later: LeaderEpoch) -> Self {
+        WantedRecord {
+            end,
+            epochs: known..=if known == LeaderEpoch::NONE { later } else { known },
+            is_in_current_log: false,
+        }
+    }
+
+    /// The next one to find, if `found` has the records from `start` up to this one.
+    fn before(&self, found: &Candidate<'_>, start: Offset) -> Self {
+        let first = WantedRecord::new(start + 1, epoch_at(found.history, start), *self.epochs.end());
+        let known = epoch_at(found.history, start - 1);
+        let is_segment = matches!(found.piece.object, PieceObject::Segment(_));
+        WantedRecord {
+            is_in_current_log: known == LeaderEpoch::NONE && is_segment && !found.is_diverged,
+            ..WantedRecord::new(start, known, *first.epochs.end())
+        }
+    }
+
+    fn may_be_in(&self, history: &[EpochEntry]) -> bool {
+        let known = epoch_at(history, self.end - 1);
+        known == LeaderEpoch::NONE || self.epochs.contains(&known)
+    }
 }
 
 #[cfg(test)]

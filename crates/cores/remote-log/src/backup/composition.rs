@@ -64,6 +64,7 @@ impl RestorePoint {
                 None if has_leader => return Err(CompositionError::Unreported(key)),
                 None => PartitionEnd {
                     is_outdated: true,
+                    outdated_since: previous.and_then(|previous| known(&key)?.led_at(previous.id)),
                     ..known(&key).cloned().unwrap_or(PartitionEnd::empty(0))
                 },
             };
@@ -204,6 +205,7 @@ mod tests {
         );
         let outdated = PartitionEnd {
             is_outdated: true,
+            outdated_since: Some(first.id.time),
             ..end(7)
         };
         assert_eq!(next(false, Some(&first)).unwrap().partitions[&key(2)], outdated);

@@ -13,6 +13,10 @@ use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 use super::names::{BackupObjectId, FullLogUploadId, RestorePointId};
 use super::restore_point::{PartitionEnd, RestorePoint};
 
+/// Each cleanup lists the copies of one in this many partitions, and of about a thousand at most.
+const SAMPLE_STEP_MIN: usize = 24;
+const SAMPLE_MAX: usize = 1_000;
+
 /// When restore points expire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ExpiryTerms {
@@ -33,6 +37,8 @@ struct ListedPoint {
     /// By the object store's clock.
     age: Duration,
     is_dead_end: bool,
+    /// A later dead end continues an earlier restore point, and may need what that one needs.
+    is_bypassed: bool,
 }
 
 /// The restore points in the object store, up to the one that the broker has just written.
@@ -56,10 +62,14 @@ impl Expiry {
         let (_, store_time) = *listed.iter().find(|(id, _)| id.index == newest.index)?;
         // From the newest one back, each name leads to the restore point that it continues.
         let mut next: Option<RestorePointId> = None;
+        let mut first_fork = WallMs(i64::MAX);
         let points = listed.into_iter().rev().map(|(id, modified)| {
+            let is_bypassed = first_fork < id.time;
             let may_be_continued = next.is_some_and(|next| next.previous_until >= Some(id.time));
             if may_be_continued || next.is_none() {
                 next = Some(id);
+            } else {
+                first_fork = first_fork.min(id.previous_until.unwrap_or(id.time));
             }
             // If the clock went back before this one, the names prove nothing.
             let is_continued = may_be_continued && id.previous_until < Some(id.time);
@@ -67,6 +77,7 @@ impl Expiry {
                 id,
                 age: age(modified, store_time),
                 is_dead_end: !is_continued,
+                is_bypassed,
             }
         });
         let mut points: Vec<ListedPoint> = points.collect();
@@ -85,7 +96,9 @@ impl Expiry {
     pub fn oldest_candidates(&self) -> impl Iterator<Item = RestorePointId> + '_ {
         let expired = self.count_older(self.terms.retention.saturating_add(self.terms.delay));
         let is_suitable = |point: &&ListedPoint| {
-            !point.is_dead_end && self.terms.pinned.is_none_or(|pinned| point.id.index <= pinned)
+            !point.is_dead_end
+                && !point.is_bypassed
+                && self.terms.pinned.is_none_or(|pinned| point.id.index <= pinned)
         };
         // A restore point before a younger one may still be on its way.
         let settled = self.count_older(self.terms.delay);
@@ -162,13 +175,28 @@ impl NeededObjects<'_> {
         }
     }
 
-    /// The partitions that may have copies which the `expired` restore point still needed, or which were never used.
-    pub fn with_replaced_copies(&self, expired: &RestorePoint) -> Vec<TopicIdPartition> {
+    /// The partitions whose copies to list: those with other copies than in the `expired` restore point, and a random
+    /// sample. The sample finds what a failed cleanup or a late upload has left.
+    pub fn with_unneeded_copies(
+        &self,
+        expired: Option<&RestorePoint>,
+        random: usize,
+    ) -> Vec<TopicIdPartition> {
+        let Some(oldest) = self.oldest else {
+            return Vec::new();
+        };
+        let step = (oldest.partitions.len() / SAMPLE_MAX).max(SAMPLE_STEP_MIN);
         let basis = |end: &PartitionEnd| end.is_compacted.then_some((end.copy, end.first_increment));
-        let partitions = self.oldest.into_iter().flat_map(|oldest| &oldest.partitions);
-        let replaced =
-            partitions.filter(|(key, end)| expired.partitions.get(key).and_then(basis) != basis(end));
-        replaced.map(|(key, _)| *key).collect()
+        let listed = oldest
+            .partitions
+            .iter()
+            .enumerate()
+            .filter(|(position, (key, end))| {
+                position % step == random % step
+                    || expired
+                        .is_some_and(|expired| expired.partitions.get(key).and_then(basis) != basis(end))
+            });
+        listed.map(|(_, (key, _))| *key).collect()
     }
 
     pub fn contain_copy(&self, partition: TopicIdPartition, copy: FullLogUploadId) -> bool {
@@ -183,7 +211,9 @@ impl NeededObjects<'_> {
                 let end = oldest.partitions.get(&partition).filter(|end| end.is_compacted);
                 index >= end.and_then(|end| end.first_increment).unwrap_or(oldest.id.index)
             }
-            None => named_by(oldest).is_none_or(|named| copy.end_offset >= named.end_offset),
+            // Of feature level 8. After an unclean leader election, a later copy can be shorter.
+            None => named_by(oldest)
+                .is_none_or(|named| named.index().is_none() || copy.end_offset >= named.end_offset),
         };
         is_named || may_be_named_later
     }

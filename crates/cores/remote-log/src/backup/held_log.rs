@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 /// How the backup keeps the records of a log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,5 +37,7 @@ pub trait LogDetails {
     /// Only the records below it can be uploaded as segments.
     fn last_stable_offset(&self) -> Offset;
     /// See [`RemoteLog::segments_reach`](crate::RemoteLog::segments_reach).
-    fn segments_reach(&self, from: Offset) -> Offset;
+    fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset;
+    /// See [`RemoteLog::gaps_end`](crate::RemoteLog::gaps_end).
+    fn gaps_end(&self) -> Offset;
 }

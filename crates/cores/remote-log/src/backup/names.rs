@@ -50,6 +50,16 @@ impl From<v1::StoredRestorePoint> for RestorePointId {
     }
 }
 
+impl From<RestorePointId> for v1::StoredRestorePoint {
+    fn from(id: RestorePointId) -> Self {
+        v1::StoredRestorePoint {
+            index: id.index.get(),
+            time_ms: id.time.0,
+            previous_until_ms: id.previous_until.map_or(0, |time| time.0),
+        }
+    }
+}
+
 impl RestorePointId {
     /// The time before this restore point for which none exists, because no object could be written or a broker was
     /// away. `None` if there is no gap: the previous one was taken shortly before, or nothing had changed since.

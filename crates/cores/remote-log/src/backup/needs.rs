@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strom_types::{MetadataOffset, Offset, TopicId, TopicIdPartition};
 
+use super::names::RestorePointId;
 use super::restore_point::RestorePoint;
 use crate::retired::NeededSegments;
 
@@ -45,19 +46,31 @@ pub struct BackupUse {
 /// What a broker knows about the needs of restore points. Without evidence, everything is needed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BackupNeeds {
-    oldest: Option<MetadataOffset>,
+    oldest: Option<RestorePointId>,
+    /// Where the logs with segments begin in that restore point. `None` for an outdated one, which is of an unknown index.
+    oldest_starts: BTreeMap<TopicIdPartition, Option<Offset>>,
     expired_topics: BTreeSet<TopicId>,
     frozen: Option<FrozenBackup>,
 }
 
 impl BackupNeeds {
-    /// All restore points below this index are deleted.
-    pub fn oldest(&self) -> MetadataOffset {
-        self.oldest.unwrap_or(MetadataOffset(0))
+    /// All restore points before this one are deleted.
+    pub fn oldest(&self) -> Option<RestorePointId> {
+        self.oldest
     }
 
-    pub fn advance(&mut self, oldest: MetadataOffset) {
-        self.oldest = self.oldest.max(Some(oldest));
+    /// The index of [`oldest`](Self::oldest), or 0.
+    pub fn oldest_index(&self) -> MetadataOffset {
+        self.oldest.map_or(MetadataOffset(0), |id| id.index)
+    }
+
+    pub fn advance(&mut self, oldest: &RestorePoint) {
+        if self.oldest < Some(oldest.id) {
+            let segmented = oldest.partitions.iter().filter(|(_, end)| !end.is_compacted);
+            let starts = segmented.map(|(key, end)| (*key, (!end.is_outdated).then_some(end.log_start)));
+            self.oldest_starts = starts.collect();
+            self.oldest = Some(oldest.id);
+        }
     }
 
     /// The removed topics in the metadata of the oldest restore point. Only the broker that cleans up knows them.
@@ -84,8 +97,16 @@ impl BackupNeeds {
             None if usage.is_enabled || usage.last_attempt.is_some() => Offset::MAX,
             None => 0,
         };
-        let oldest = self.oldest();
-        NeededSegments { oldest, end }
+        let (oldest, oldest_start) = match self.oldest_starts.get(&partition) {
+            Some(Some(start)) => (self.oldest_index(), *start),
+            Some(None) => (MetadataOffset(0), 0),
+            None => (self.oldest_index(), Offset::MAX),
+        };
+        NeededSegments {
+            oldest,
+            oldest_start,
+            end,
+        }
     }
 
     /// Whether restore points may need the objects of a topic that the metadata shows as removed.
@@ -104,7 +125,7 @@ mod tests {
     use strom_types::WallMs;
 
     use super::*;
-    use crate::backup::{PartitionEnd, RestorePointId};
+    use crate::backup::PartitionEnd;
 
     const TOPICS: [TopicId; 3] = [
         TopicId::from_bytes([1; 16]),

@@ -142,7 +142,11 @@ impl Planner {
         });
         let plan = |leader_epochs: &[EpochEntry]| self.plan(key, held, previous.as_ref(), leader_epochs, log);
         // A leader does not replace its own records. So the files of an idle log need not be read.
-        let idle = own.filter(|own| own.held.end == held.end);
+        let idle = own.filter(|own| {
+            let knows_epoch =
+                own.progress.stored.last_epoch != LeaderEpoch::NONE || held.log_start >= held.end;
+            own.held.end == held.end && knows_epoch
+        });
         let idle = idle.map(|own| plan(&[(own.progress.stored.last_epoch, 0)]));
         let (mut plan, leader_epochs) = match idle.filter(|plan| plan.increment.is_empty()) {
             Some(plan) => (plan, Vec::new()),
@@ -198,21 +202,24 @@ impl Planner {
             end: held.end,
             leader_epochs,
         };
-        let has_tombstones_since =
-            |earlier: RestorePointId| self.limits.tombstones.is_continued(earlier.time, id.time);
+        let has_tombstones_since = |earlier| self.limits.tombstones.is_continued(earlier, id.time);
         match held.kind {
             LogKind::LeftOut => plan_left_out(id.index, held.end),
             LogKind::Segmented => {
-                plan_segmented(previous, id.index, &log, |from| details.segments_reach(from))
+                let previous_at = self.basis.stored.map(|stored| stored.index);
+                plan_segmented(previous_at.zip(previous), id.index, &log, details)
             }
             LogKind::Compacted => {
-                let previous = previous.filter(|_| self.basis.stored.is_some_and(has_tombstones_since));
+                let previous = previous.filter(|previous| {
+                    let led_at = self.basis.stored.and_then(|id| previous.stored.led_at(id));
+                    led_at.is_some_and(has_tombstones_since)
+                });
                 let copy = self.copies.get(&key);
                 let copy = copy.filter(|(job, _)| job.leader_epoch == held.leader_epoch);
                 let copy = copy.map(|(job, upload)| FinishedCopy {
                     upload: *upload,
                     at: job.at.index,
-                    is_recent: has_tombstones_since(job.at),
+                    is_recent: has_tombstones_since(job.at.time),
                 });
                 plan_compacted(previous, id, &log, copy)
             }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
+use super::held_log::LogDetails;
 use super::names::RestorePointId;
 use super::restore_point::{FullLogUpload, PartitionEnd, SinceCopy};
 use crate::epochs::{EpochEntry, epoch_at};
@@ -43,6 +44,8 @@ pub(super) struct PartitionProgress {
     pub(super) stored: PartitionEnd,
     /// Increments up to this restore point have no records from this offset on.
     mark: (MetadataOffset, Offset),
+    /// How far segments had the log then. `None` if another leader has planned that restore point.
+    reached: Option<Offset>,
 }
 
 impl PartitionProgress {
@@ -50,6 +53,7 @@ impl PartitionProgress {
         PartitionProgress {
             mark: (index, stored.end),
             stored,
+            reached: None,
         }
     }
 
@@ -61,6 +65,18 @@ impl PartitionProgress {
         let epoch = epoch_at(log.leader_epochs, stored.end - 1);
         let is_unknown = epoch == LeaderEpoch::NONE || stored.last_epoch == LeaderEpoch::NONE;
         !was_left_out && stored.end <= log.end && (is_unknown || epoch == stored.last_epoch)
+    }
+
+    /// Whether segments may never have some records of the restore point `at`, which this is the progress of.
+    fn has_lost_records(&self, at: MetadataOffset, log: &LogAtPoint<'_>, details: &impl LogDetails) -> bool {
+        let stored = &self.stored;
+        let deleted = stored.log_start..log.log_start.min(stored.end);
+        let is_deleted = !deleted.is_empty() && details.segments_reach(deleted.start, at) < deleted.end;
+        let may_be_replaced =
+            self.reached.is_none() && epoch_at(log.leader_epochs, stored.end - 1) == LeaderEpoch::NONE;
+        // The topic may have been compacted for a moment.
+        let may_be_compacted = details.gaps_end() > self.reached.unwrap_or(stored.log_start);
+        is_deleted || may_be_replaced || may_be_compacted
     }
 
     /// The first increment that is still needed if segments have the log up to `reached`, and the next mark if it stays.
@@ -110,29 +126,33 @@ pub(super) fn plan_left_out(at: MetadataOffset, end: Offset) -> PartitionPlan {
     }
 }
 
-/// A partition whose segments are uploaded. `reach` returns how far they have all records from an offset on.
+/// A partition whose segments are uploaded. `previous` has the index of its restore point.
 pub(super) fn plan_segmented(
-    previous: Option<&PartitionProgress>,
+    previous: Option<(MetadataOffset, &PartitionProgress)>,
     at: MetadataOffset,
     log: &LogAtPoint<'_>,
-    reach: impl Fn(Offset) -> Offset,
+    details: &impl LogDetails,
 ) -> PartitionPlan {
-    let continued =
-        previous.filter(|previous| !previous.stored.is_compacted && previous.is_continued_by(log));
+    let (previous_at, continued) = previous
+        .filter(|(_, previous)| !previous.stored.is_compacted && previous.is_continued_by(log))
+        .unzip();
     let bounds = log.bounds(continued);
     let known_end = continued
         .map_or(0, |previous| previous.stored.end)
         .max(bounds.log_start);
     let from = match known_end < log.end {
-        true => reach(known_end).min(log.end),
+        true => details.segments_reach(known_end, at).min(log.end),
         false => log.end,
     };
     let with_increments = continued.filter(|previous| previous.stored.first_increment.is_some());
-    let older = with_increments.and_then(|previous| previous.needed_increments(reach(bounds.log_start)));
-    let has_lost_records = with_increments.is_some_and(|previous| {
-        let deleted = previous.stored.log_start..bounds.log_start.min(previous.stored.end);
-        !deleted.is_empty() && reach(deleted.start) < deleted.end
-    });
+    let reached = match with_increments {
+        Some(_) => details.segments_reach(bounds.log_start, at),
+        None => from,
+    };
+    let older = with_increments.and_then(|previous| previous.needed_increments(reached));
+    let has_lost_records = with_increments
+        .zip(previous_at)
+        .is_some_and(|(previous, at)| previous.has_lost_records(at, log, details));
     let (first, mark) = older.unzip();
     PartitionPlan {
         increment: from..log.end,
@@ -143,6 +163,7 @@ pub(super) fn plan_segmented(
                 ..bounds
             },
             mark: mark.flatten().unwrap_or((at, log.end)),
+            reached: Some(reached),
         },
     }
 }

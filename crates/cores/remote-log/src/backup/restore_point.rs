@@ -41,6 +41,8 @@ pub struct PartitionEnd {
     /// The partition had no leader. This is its end at the last restore point at which it had one, so the log may lack
     /// records that were visible.
     pub is_outdated: bool,
+    /// The time of that restore point. `None` if the partition is not outdated, and at feature level 8.
+    pub outdated_since: Option<WallMs>,
     pub since_copy: SinceCopy,
 }
 
@@ -156,10 +158,19 @@ impl PartitionEnd {
             is_compacted: false,
             copy: None,
             is_outdated: false,
+            outdated_since: None,
             since_copy: SinceCopy {
                 bytes: 0,
                 first_at: None,
             },
+        }
+    }
+
+    /// When a leader's log ended here, if that is known. `id` is the restore point.
+    pub(super) fn led_at(&self, id: RestorePointId) -> Option<WallMs> {
+        match self.is_outdated {
+            true => self.outdated_since,
+            false => Some(id.time),
         }
     }
 
@@ -174,6 +185,7 @@ impl PartitionEnd {
             compacted: self.is_compacted,
             copy: self.copy.map(FullLogUpload::to_proto),
             outdated: self.is_outdated,
+            outdated_since_ms: self.outdated_since.map_or(0, |time| time.0),
             needs_old_increments: false,
             increment_bytes: self.since_copy.bytes,
             increments_since_ms: self.since_copy.first_at.map_or(0, |time| time.0),
@@ -192,6 +204,7 @@ impl PartitionEnd {
             is_compacted: partition.compacted,
             copy,
             is_outdated: partition.outdated,
+            outdated_since: (partition.outdated_since_ms > 0).then_some(WallMs(partition.outdated_since_ms)),
             since_copy: SinceCopy {
                 bytes: partition.increment_bytes,
                 first_at: (partition.increments_since_ms > 0)
@@ -293,6 +306,7 @@ mod tests {
             last_epoch: LeaderEpoch::NONE,
             first_increment: None,
             is_outdated: true,
+            outdated_since: Some(WallMs(7)),
             ..end()
         };
         let partitions = vec![(1, 0, end()), (1, 1, compacted), (2, 0, empty), (3, 5, end())];

@@ -24,7 +24,7 @@ impl TombstoneTimes {
 
     /// Whether a restore point at `time` may continue an earlier one, or a copy of a compacted log.
     pub fn is_continued(&self, earlier: WallMs, time: WallMs) -> bool {
-        age(earlier, time) < self.continued_for
+        age(earlier, time).max(age(time, earlier)) < self.continued_for
     }
 
     /// How long a tombstone stays at least after a compaction pass has found it. `last` is the last restore point in the

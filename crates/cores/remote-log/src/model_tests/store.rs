@@ -8,6 +8,8 @@ use strom_types::{LeaderEpoch, Offset, WallMs};
 use crate::{Event, ListedObject, Manifest, ObjectId, RemoteSegment, Upload, UploadedSegment};
 
 pub(crate) const RECORD_BYTES: u64 = 10;
+/// In a segment, the value at an offset whose record compaction has removed.
+pub(crate) const NO_RECORD: u64 = u64::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Record {
@@ -108,6 +110,7 @@ fn uploaded(upload: Upload, records: &[Record]) -> UploadedSegment {
             records_len,
             object_len: records_len + 5,
             newest_ms: records.last().expect("no upload is empty").written_ms,
+            has_gaps: records.iter().any(|record| record.value == NO_RECORD),
         },
         leader_epochs: epochs_of(upload.id.base_offset, records),
     }

@@ -3,13 +3,19 @@
 use super::*;
 
 const HOUR: Duration = Duration::from_secs(3_600);
+const NEXT_POINT: MetadataOffset = MetadataOffset(51);
 
 /// All restore points below `oldest` are deleted.
 fn with_backups(mode: RemoteMode, oldest: u64) -> Event {
+    with_oldest_start(mode, oldest, Offset::MAX)
+}
+
+fn with_oldest_start(mode: RemoteMode, oldest: u64, oldest_start: Offset) -> Event {
     Event::ConfigChanged(Config {
         is_backed_up: true,
         needed: NeededSegments {
             oldest: MetadataOffset(oldest),
+            oldest_start,
             end: Offset::MAX,
         },
         ..config(mode)
@@ -63,7 +69,7 @@ fn a_topic_that_is_not_tiered_has_only_local_records() {
     assert_eq!(retired, [0, 10]);
     bench.pass_second();
     assert_eq!(
-        [5, 30, 31].map(|from| bench.log.segments_reach(from)),
+        [5, 30, 31].map(|from| bench.log.segments_reach(from, NEXT_POINT)),
         [30, 30, 31]
     );
     // Clients do not read there.
@@ -99,7 +105,7 @@ fn what_an_unclean_election_replaces_is_kept_for_restore_points() {
     let retired: Vec<_> = manifest.retired.iter().map(|one| one.segment).collect();
     assert_eq!(retired, [segment(10, 20), segment(20, 30)]);
     bench.pass_second();
-    assert_eq!(bench.log.segments_reach(0), 15);
+    assert_eq!(bench.log.segments_reach(0, NEXT_POINT), 15);
     // Even without restore points, they stay for a week.
     assert!(written(&bench.step(with_backups(RemoteMode::Enabled, 99))).is_none());
     assert!(written(&bench.pass(6 * DAY)).is_none());
@@ -135,13 +141,16 @@ fn retired_segments_count_towards_the_limit_of_a_manifest() {
 #[test]
 fn a_new_leader_needs_no_increments_for_records_that_have_left_its_disk() {
     let (mut bench, _) = led(RemoteMode::Enabled, local(20, 30), Some(manifest(&[(0, 30)])));
-    assert_eq!((bench.log.stored(), bench.log.segments_reach(0)), (None, 20));
+    assert_eq!(
+        (bench.log.stored(), bench.log.segments_reach(0, NEXT_POINT)),
+        (None, 20)
+    );
     bench.finish_write();
     bench.pass_second();
-    assert_eq!(bench.log.segments_reach(0), 30);
+    assert_eq!(bench.log.segments_reach(0, NEXT_POINT), 30);
     let (bench, _) = led(RemoteMode::BackedUp, local(20, 30), Some(manifest(&[(0, 30)])));
     assert_eq!(
-        bench.log.segments_reach(0),
+        bench.log.segments_reach(0, NEXT_POINT),
         0,
         "local retention does not wait for uploads"
     );
@@ -174,14 +183,15 @@ fn a_restore_point_that_waits_gets_the_active_segment_at_once() {
 }
 
 #[test]
-fn retired_segments_stay_while_they_are_the_only_copy_of_the_log() {
-    let (mut bench, effects) = led(RemoteMode::BackedUp, local(0, 10), Some(manifest(&[(0, 10)])));
+fn retired_segments_stay_while_the_oldest_restore_point_begins_in_them() {
+    let (mut bench, effects) = led(RemoteMode::Enabled, local(0, 20), Some(manifest(&[(0, 20)])));
     write(&mut bench, &effects);
-    let effects = bench.step(with_backups(RemoteMode::Disabled, 0));
-    assert_eq!(
-        write(&mut bench, &effects).retired[0].removed_index,
-        Some(MetadataOffset(50))
-    );
-    let effects = bench.step(with_backups(RemoteMode::BackedUp, 99));
-    assert_eq!(write(&mut bench, &effects).retired[0].removed_index, None);
+    let effects = bench.step(Event::RecordsDeleted(10));
+    write(&mut bench, &effects);
+    bench.pass_second();
+    assert_eq!(bench.log.segments_reach(0, NEXT_POINT), 20);
+    assert_eq!(bench.log.segments_reach(0, MetadataOffset(52)), 0);
+    assert!(written(&bench.step(with_oldest_start(RemoteMode::Enabled, 99, 9))).is_none());
+    let effects = bench.step(with_oldest_start(RemoteMode::Enabled, 100, 10));
+    assert_eq!(write(&mut bench, &effects).retired, []);
 }

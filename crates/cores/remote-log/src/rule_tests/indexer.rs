@@ -94,6 +94,22 @@ fn the_log_may_begin_within_the_first_batch_and_have_gaps() {
 }
 
 #[test]
+fn a_segment_has_gaps_if_any_offset_has_no_record() {
+    let has_gaps = |base_offset, end_offset| {
+        let mut indexer = indexer(base_offset, end_offset);
+        indexer.push(&batch(10, 1, &[5, 5], 10)).unwrap();
+        indexer
+            .finish(SegmentState::default())
+            .unwrap()
+            .1
+            .segment
+            .has_gaps
+    };
+    assert!(!has_gaps(10, 12) && !has_gaps(11, 12));
+    assert!(has_gaps(9, 12) && has_gaps(10, 13));
+}
+
+#[test]
 fn damaged_or_misplaced_records_are_not_uploaded() {
     let first = batch(10, 2, &[5, 5], 10);
     let error = |records: &[u8]| {

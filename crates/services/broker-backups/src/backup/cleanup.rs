@@ -8,9 +8,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use strom_metadata::Image;
 use strom_remote_log::PartitionFolder;
 use strom_remote_log::backup::{Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
+use strom_runtime::random_id;
 use strom_types::{MetadataOffset, TopicId, TopicIdPartition};
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use super::error::BackupError;
 use super::part::is_newer_format;
@@ -47,6 +48,27 @@ impl Backup {
             if is_damaged {
                 this.inner.broker.metrics().backup_damaged();
             }
+        });
+    }
+
+    /// Reads the oldest restore point after another broker's cleanup. It tells which retired segments are still needed.
+    pub(super) fn follow_cleanup(&self, oldest: RestorePointId) {
+        let context = self.inner.broker.context().clone();
+        let is_known = context.backup_needs().read().oldest() >= Some(oldest);
+        let (Ok(store), Ok(state), false) = (
+            self.store(),
+            self.inner.cleanup.clone().try_lock_owned(),
+            is_known,
+        ) else {
+            return;
+        };
+        let reader = store.reader();
+        store.runtime.spawn(async move {
+            match reader.restore_point(oldest).await {
+                Ok(point) => context.backup_needs().write().advance(&point),
+                Err(error) => debug!(%error, "cannot read the oldest restore point"),
+            }
+            drop(state);
         });
     }
 
@@ -90,16 +112,16 @@ impl Backup {
                 listed.filter(|name| folder.parse(name).is_some_and(|object| !needed.contain(&object))),
             );
         }
-        if let Some(expired) = &first_expired {
-            names.extend(unneeded_copies(store, &needed, needed.with_replaced_copies(expired)).await?);
-        }
+        let random = usize::from(random_id().as_fields().1);
+        let partitions = needed.with_unneeded_copies(first_expired.as_ref(), random);
+        names.extend(unneeded_copies(store, &needed, partitions).await?);
         let objects = expired.len() + names.len();
         requests.delete(names).await?;
         if objects > 0 {
             info!(objects, "deleted expired objects of backups");
         }
         if let Some(oldest) = &oldest {
-            context.backup_needs().write().advance(oldest.id.index);
+            context.backup_needs().write().advance(oldest);
             if (self.inner.images)().removed_topics().next().is_some() {
                 let topics = removed_topics(store, oldest).await?;
                 context.backup_needs().write().set_expired_topics(topics);

@@ -89,7 +89,15 @@ impl Backup {
             match command.command {
                 Some(Command::Begin(begin)) => match self.hold(command.hold, begin).await {
                     Ok(has_changes) => {
-                        let held = v1::HighWatermarksHeld { has_changes };
+                        let oldest = self
+                            .inner
+                            .broker
+                            .context()
+                            .backup_needs()
+                            .read()
+                            .oldest()
+                            .map(Into::into);
+                        let held = v1::HighWatermarksHeld { has_changes, oldest };
                         reports.send(command.hold, Report::Held(held)).await;
                     }
                     Err(error) => reports.failed(command.hold, &error).await,
@@ -119,9 +127,9 @@ impl Backup {
         let upload = store.runtime.spawn(async move {
             match this.store_part(&taken, held).await {
                 Ok(()) if taken.writer == this.inner.broker.id().get() => {
-                    let oldest_index = this.inner.broker.context().backup_needs().read().oldest().get();
-                    let stored = v1::RestorePointStored { oldest_index };
-                    reports.send(hold, Report::Stored(stored)).await;
+                    reports
+                        .send(hold, Report::Stored(v1::RestorePointStored {}))
+                        .await;
                 }
                 Ok(()) => {}
                 Err(error) => {

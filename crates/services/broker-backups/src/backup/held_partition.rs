@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strom_broker_core::partition::{HeldEnd, Partition};
 use strom_log::{LogError, LogSegments};
 use strom_remote_log::backup::{HeldLog, LogDetails};
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use super::error::BackupError;
 
@@ -58,10 +58,16 @@ impl LogDetails for HeldPartition {
         self.partition.log().known_last_stable_offset(end).unwrap_or(end)
     }
 
-    fn segments_reach(&self, from: Offset) -> Offset {
+    fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset {
         let remote = self.partition.remote();
-        let reached = remote.change(self.end.log.leader_epoch, |led| led.log.segments_reach(from));
+        let reached = remote.change(self.end.log.leader_epoch, |led| led.log.segments_reach(from, at));
         reached.unwrap_or(from)
+    }
+
+    fn gaps_end(&self) -> Offset {
+        let remote = self.partition.remote();
+        let end = remote.change(self.end.log.leader_epoch, |led| led.log.gaps_end());
+        end.unwrap_or(Offset::MAX)
     }
 }
 

@@ -67,8 +67,9 @@ impl Backup {
 
     /// The last restore point is stored or given up.
     fn begin_hold(&self, begin: &v1::BeginHold) {
-        let needs = self.inner.broker.context().backup_needs();
-        needs.write().advance(MetadataOffset(begin.oldest_index));
+        if let Some(oldest) = begin.oldest {
+            self.follow_cleanup(oldest.into());
+        }
         let mut state = self.inner.state.lock();
         if let Some(upload) = state.upload.take() {
             upload.abort();

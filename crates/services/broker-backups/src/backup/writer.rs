@@ -56,7 +56,7 @@ impl Backup {
             metadata: MetadataOffset(taken.metadata_index),
             interval: Duration::from_millis(u64::try_from(taken.interval_ms).unwrap_or(0)),
             retention: self.retention(),
-            oldest: self.inner.broker.context().backup_needs().read().oldest(),
+            oldest: self.inner.broker.context().backup_needs().read().oldest_index(),
         };
         let existing = image
             .partitions()

@@ -195,6 +195,7 @@ mod tests {
             records_len: 60,
             object_len: 100,
             newest_ms: 0,
+            has_gaps: false,
         };
         let last = last_segment(&store, &[("segment", segment)]).await;
         assert!(last.unwrap().is_none());

@@ -16,7 +16,7 @@ use strom_proto::v1::restore_point_report::Report;
 use strom_remote_log::backup::{
     BackupLimits, BackupNeeds, CollectedParts, HeldLog, LogKind, PartReport, Participant, TombstoneTimes,
 };
-use strom_types::{BrokerId, LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition, WallMs};
+use strom_types::{BrokerId, LeaderEpoch, Mono, Offset, TopicIdPartition, WallMs};
 
 use super::BrokerNode;
 use crate::controller_client::controller;
@@ -250,7 +250,6 @@ impl<'a> BackupParticipant<'a> {
             return;
         };
         let backup = &mut process.backup;
-        backup.needs.advance(MetadataOffset(begin.oldest_index));
         backup.upload = None;
         backup.participant.begin_hold(begin.stored.map(Into::into));
         process.lease.pause_high_watermarks(now + HOLD_MAX);
@@ -274,7 +273,8 @@ impl<'a> BackupParticipant<'a> {
             .iter()
             .any(|(key, held)| backup.participant.has_changed(*key, &held.log));
         backup.held = Some(HeldPartitions { hold, partitions });
-        self.report(hold, Report::Held(v1::HighWatermarksHeld { has_changes }));
+        let oldest = backup.needs.oldest().map(Into::into);
+        self.report(hold, Report::Held(v1::HighWatermarksHeld { has_changes, oldest }));
     }
 
     /// Lets the high watermarks go on. If the restore point is taken, this broker stores its part.

@@ -33,7 +33,7 @@ struct Cluster {
     points: usize,
 }
 
-fn leader(image: Image, ms: u64) -> Node {
+pub(super) fn leader(image: Image, ms: u64) -> Node {
     let configs = [
         ("strom.backup.enable", "true"),
         ("strom.backup.interval.ms", "3600000"),
@@ -95,11 +95,14 @@ impl Cluster {
 
     fn obey(&mut self, BrokerCommand { broker, command }: &BrokerCommand) {
         let report = match &command.command {
-            Some(BrokerOrder::Begin(_)) => Report::Held(v1::HighWatermarksHeld { has_changes: true }),
+            Some(BrokerOrder::Begin(_)) => Report::Held(v1::HighWatermarksHeld {
+                has_changes: true,
+                oldest: None,
+            }),
             Some(BrokerOrder::End(v1::EndHold { taken: Some(taken) })) if taken.writer == broker.get() => {
                 self.points += 1;
                 match self.uploads {
-                    Uploads::Succeed => Report::Stored(v1::RestorePointStored::default()),
+                    Uploads::Succeed => Report::Stored(v1::RestorePointStored {}),
                     Uploads::Fail => Report::Obstacle("no object store".to_owned()),
                     Uploads::Hang => return,
                 }

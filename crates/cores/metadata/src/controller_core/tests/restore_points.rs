@@ -206,7 +206,10 @@ impl World {
             Some(BrokerOrder::Begin(_)) => {
                 (broker.hold, broker.noted) = (command.hold, broker.visible);
                 broker.held_until = self.now + HOLD_MS;
-                let held = Report::Held(v1::HighWatermarksHeld { has_changes: true });
+                let held = Report::Held(v1::HighWatermarksHeld {
+                    has_changes: true,
+                    oldest: None,
+                });
                 self.report(id, command.hold, held);
             }
             Some(BrokerOrder::End(end)) if broker.hold == command.hold => {
@@ -254,11 +257,7 @@ impl World {
             return Ok(());
         }
         self.stored += 1;
-        self.report(
-            taken.writer,
-            hold,
-            Report::Stored(v1::RestorePointStored::default()),
-        );
+        self.report(taken.writer, hold, Report::Stored(v1::RestorePointStored {}));
         let Some(seen) = self.seen.get(&index) else {
             return Err("a restore point is stored before its record is committed".to_owned());
         };

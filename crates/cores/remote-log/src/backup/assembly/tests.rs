@@ -31,6 +31,7 @@ fn segment(base_offset: Offset, end_offset: Offset, leader_epoch: i32) -> Remote
         records_len: 1_000,
         object_len: 1_100,
         newest_ms: 0,
+        has_gaps: false,
     }
 }
 
@@ -172,8 +173,8 @@ fn an_unclean_election_does_not_mix_logs() {
     ];
     let assembled = |log: PartitionEnd| text(&assemble(AT, &log, Some(&manifest), &sections).unwrap());
     assert_eq!(assembled(log(0, 100, 3)), "s0-50 s50-80 i90:80-100");
-    assert_eq!(assembled(log(0, 100, 5)), "s0-60 s60-100");
-    assert_eq!(assembled(log(0, 55, 3)), "s0-55");
+    assert_eq!(assembled(log(0, 100, 5)), "s0-50 s50-60 s60-100");
+    assert_eq!(assembled(log(0, 55, 3)), "s0-50 s50-55");
 }
 
 #[test]

@@ -145,6 +145,13 @@ fn a_dead_end_keeps_its_predecessor_and_its_increments() {
 }
 
 #[test]
+fn a_later_dead_end_keeps_the_restore_point_that_it_continues() {
+    let mut listed = listed();
+    (listed[6].0, listed[7].0) = (id(70, 50), id(80, 60));
+    assert_eq!(oldest(listed, TERMS), Some(50));
+}
+
+#[test]
 fn restore_points_that_a_recovery_of_the_controllers_has_lost_are_dead_ends() {
     let mut listed = listed();
     listed[7].0 = id(80, 50);
@@ -196,6 +203,10 @@ fn copies_go_once_no_restore_point_can_name_them() {
     assert!(is_needed(copy(5, 50)), "a shorter log after an unclean election");
     assert!(!is_needed(copy(400, 30)) && !is_needed(copy(600, 40)));
     assert!(!is_needed(released(499)) && is_needed(released(500)));
-    assert_eq!(needed.with_replaced_copies(&point(10, [10, 10], None)), [key(1)]);
-    assert_eq!(needed.with_replaced_copies(&oldest), []);
+    assert_eq!(
+        needed.with_unneeded_copies(Some(&point(10, [10, 10], None)), 7),
+        [key(1)]
+    );
+    assert_eq!(needed.with_unneeded_copies(Some(&oldest), 7), []);
+    assert_eq!(needed.with_unneeded_copies(None, 25), [key(1)], "a sample");
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use strom_types::TopicIdPartition;
 
-use super::partition::{NO_RECORD, Records, Snapshot, is_tombstone, key_of, number_of};
+use super::partition::{Records, Snapshot, is_tombstone, key_of, number_of};
 use super::world::World;
 use crate::backup::{LogKind, LogPiece, PieceObject, RestorePoint, StoredSection, assemble};
 use crate::model_tests::checks::{Verdict, nothing_is_left_over};
+use crate::model_tests::store::NO_RECORD;
 
 /// The last record of each key, unless it is a tombstone.
 fn last_values(records: Records) -> Records {

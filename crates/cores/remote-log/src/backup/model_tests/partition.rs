@@ -11,13 +11,10 @@ use super::restore_points::limits;
 use super::world::{STORE_CLOCK, World};
 use crate::backup::{FullLogUploadId, HeldLog, LogKind};
 use crate::epochs::{EpochEntry, epoch_at};
-use crate::model_tests::store::{RECORD_BYTES, Record, Request, Store};
+use crate::model_tests::store::{NO_RECORD, RECORD_BYTES, Record, Request, Store};
 use crate::{
     Config, Effect, Event, LeaderTime, Leadership, LocalLog, LocalSegment, RemoteLog, RemoteMode, RequestKind,
 };
-
-/// In a segment, the value at an offset whose record compaction has removed.
-pub(super) const NO_RECORD: u64 = u64::MAX;
 
 pub(super) type Records = Vec<(Offset, Record)>;
 
@@ -128,7 +125,7 @@ pub(super) struct Partition {
     pub(super) lagging_log: Log,
     pub(super) remote: Option<RemoteLog>,
     pub(super) is_compacted: bool,
-    was_compacted: bool,
+    pub(super) was_compacted: bool,
     pub(super) is_tiered: bool,
     pub(super) left_out_at: Option<MetadataOffset>,
     pub(super) removed_at: Option<MetadataOffset>,
@@ -244,6 +241,8 @@ impl World {
         let values: Vec<u64> = (0..appended).map(|_| self.rng.below(1_000_000)).collect();
         let [rolls, follows, lags, cleans] = [15, 30, 5, 20].map(|percent| self.rng.chance(percent));
         let (store_works, now) = (!self.store_fails(), self.wall(leader));
+        // The broker does not let tombstones expire by a clock that has just jumped.
+        let true_time = self.true_time();
         let partition = &mut self.partitions[number];
         let log = &mut partition.log;
         for value in values {
@@ -273,8 +272,8 @@ impl World {
             let retention =
                 limits()
                     .tombstones
-                    .retention(left_out_at.is_none(), last.map(|last| last.time), now);
-            log.compact(now, retention);
+                    .retention(left_out_at.is_none(), last.map(|last| last.time), true_time);
+            log.compact(true_time, retention);
             partition.was_compacted = true;
         } else if cleans {
             partition.apply_retention(store_works);

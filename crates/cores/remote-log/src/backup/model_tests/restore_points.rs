@@ -13,7 +13,6 @@ use strom_types::{BrokerId, MetadataOffset, Offset, TopicIdPartition, WallMs};
 
 use super::partition::{Partition, Snapshot, number_of};
 use super::world::{CONTROLLER_CLOCK, STORE_CLOCK, World};
-use crate::Event;
 use crate::backup::{
     Backlog, BackupLimits, BackupNeeds, BackupUse, CollectedParts, CopyJob, FullLogUpload, IncrementSection,
     IncrementsId, LogDetails, PartReport, Participant, PlannedPart, PreviousPoint, RestorePoint,
@@ -21,6 +20,7 @@ use crate::backup::{
 };
 use crate::epochs::EpochEntry;
 use crate::model_tests::store::RECORD_BYTES;
+use crate::{Event, RemoteLog};
 
 const RETENTION: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -32,7 +32,10 @@ pub(super) fn limits() -> BackupLimits {
         increments_bytes_max: 15 * RECORD_BYTES,
         copy_bytes_min: 6 * RECORD_BYTES,
         copy_interval: Duration::from_secs(20),
-        tombstones: TombstoneTimes::new(Duration::from_secs(30)),
+        tombstones: TombstoneTimes {
+            continued_for: Duration::from_secs(30),
+            clock_difference_max: Duration::from_secs(6),
+        },
     }
 }
 
@@ -66,7 +69,7 @@ pub(super) struct Controller {
     unchanged_until: WallMs,
     storing: Option<Rc<Attempt>>,
     given_up: Option<RestorePointId>,
-    oldest: MetadataOffset,
+    oldest: Option<RestorePointId>,
     writer: usize,
     due: u64,
 }
@@ -81,7 +84,7 @@ impl Controller {
             unchanged_until: WallMs(0),
             storing: None,
             given_up: None,
-            oldest: MetadataOffset(0),
+            oldest: None,
             writer: 0,
             due: 0,
         }
@@ -145,11 +148,15 @@ impl LogDetails for Details<'_> {
         self.0.held.end
     }
 
-    fn segments_reach(&self, from: Offset) -> Offset {
+    fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset {
         self.1
             .remote
             .as_ref()
-            .map_or(from, |remote| remote.segments_reach(from))
+            .map_or(from, |remote| remote.segments_reach(from, at))
+    }
+
+    fn gaps_end(&self) -> Offset {
+        self.1.remote.as_ref().map_or(0, RemoteLog::gaps_end)
     }
 }
 
@@ -175,8 +182,13 @@ impl World {
     fn hold(&mut self) {
         let (stored, time) = (self.controller.stored, self.wall(CONTROLLER_CLOCK));
         self.controller.due = self.turn + INTERVAL.as_secs();
+        let oldest = self.controller.oldest.filter(|_| !self.store_fails());
+        let oldest = oldest.and_then(|id| self.points.get(&id));
         for broker in &mut self.brokers {
-            broker.needs.advance(self.controller.oldest);
+            if let Some((oldest, _)) = oldest {
+                broker.needs.advance(&oldest.point);
+            }
+            self.controller.oldest = self.controller.oldest.max(broker.needs.oldest());
             broker.attempt = None;
             broker.participant.begin_hold(stored);
         }
@@ -233,10 +245,9 @@ impl World {
         }
     }
 
-    fn on_stored(&mut self, id: RestorePointId, metadata: MetadataOffset, oldest: MetadataOffset) {
+    fn on_stored(&mut self, id: RestorePointId, metadata: MetadataOffset) {
         if self.controller.is_storing(id) {
             self.controller.storing = None;
-            self.controller.oldest = self.controller.oldest.max(oldest);
             self.count("restore points");
         } else if self
             .controller
@@ -411,16 +422,13 @@ impl World {
             writer,
             ..
         } = *attempt;
-        let (previous, oldest) = (
-            self.brokers[writer].previous.take(),
-            self.brokers[writer].needs.oldest(),
-        );
+        let previous = self.brokers[writer].previous.take();
         let head = RestorePointHead {
             id,
             metadata,
             interval: INTERVAL,
             retention: RETENTION,
-            oldest,
+            oldest: self.brokers[writer].needs.oldest_index(),
         };
         let existing = attempt.logs.iter().map(|(key, log)| (*key, log.is_some()));
         let previous_point = previous.as_ref().map(|previous| &*previous.point);
@@ -444,7 +452,7 @@ impl World {
             world.points.insert(id, (written, now));
         });
         is_stored.then_some(())?;
-        self.later(2, move |world| world.on_stored(id, metadata, oldest));
+        self.later(2, move |world| world.on_stored(id, metadata));
         if self.brokers[writer].cleanup_at <= self.turn {
             self.brokers[writer].cleanup_at = self.turn + 6;
             self.spawn(writer, move |world| _ = world.expire(writer, point));

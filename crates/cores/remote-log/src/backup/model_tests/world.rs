@@ -86,7 +86,11 @@ impl World {
 
     pub(super) fn wall(&self, clock: usize) -> WallMs {
         let error = if clock == self.skew.0 { self.skew.1 } else { 0 };
-        WallMs(1_700_000_000_000 + i64::try_from(self.turn).unwrap() * 1_000 + error)
+        WallMs(self.true_time().0 + error)
+    }
+
+    pub(super) fn true_time(&self) -> WallMs {
+        WallMs(1_700_000_000_000 + i64::try_from(self.turn).unwrap() * 1_000)
     }
 
     pub(super) fn trace(&self, event: Arguments<'_>) {
@@ -228,6 +232,16 @@ impl World {
         self.trace(format_args!("partition {number}: DeleteRecords up to {offset}"));
     }
 
+    /// A restore point in which a partition has no leader can get the gaps of a later compaction.
+    fn is_outdated(&self, number: usize) -> bool {
+        let partition = &self.partitions[number];
+        let mut ends = self
+            .points
+            .values()
+            .filter_map(|(written, _)| written.point.partitions.get(&partition.key));
+        partition.leader.is_none() || ends.any(|end| end.is_outdated)
+    }
+
     fn disturb_topic(&mut self) {
         let number = self.choose_partition();
         let (settings, is_tiered) = (
@@ -235,6 +249,8 @@ impl World {
             self.partitions[number].is_tiered,
         );
         let is_compacted = self.partitions[number].is_compacted;
+        // Segments keep the gaps of a compaction even if an unclean election loses the records that caused them.
+        let has_gaps = !is_compacted && self.partitions[number].was_compacted;
         let inclusions = if self.partitions[number].left_out_at.is_some() {
             80
         } else {
@@ -245,7 +261,7 @@ impl World {
         }
         if self.happens("clean elections", 40) {
             self.elect(number);
-        } else if !is_tiered && self.happens("unclean elections", 20) {
+        } else if !is_tiered && !has_gaps && self.happens("unclean elections", 20) {
             let partition = &mut self.partitions[number];
             std::mem::swap(&mut partition.log, &mut partition.lagging_log);
             self.elect(number);
@@ -260,7 +276,7 @@ impl World {
             partition.left_out_at = partition.left_out_at.xor(Some(self.index));
         } else if !is_tiered && !is_compacted && self.happens("changes to compact", 15) {
             self.partitions[number].is_compacted = true;
-        } else if is_compacted && self.happens("changes to delete", 15) {
+        } else if is_compacted && !self.is_outdated(number) && self.happens("changes to delete", 15) {
             self.partitions[number].is_compacted = false;
         } else if !is_tiered && !is_compacted && self.happens("changes to tiered", 6) {
             self.partitions[number].is_tiered = true;

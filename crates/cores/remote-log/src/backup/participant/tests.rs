@@ -42,8 +42,12 @@ impl LogDetails for Log {
         self.end
     }
 
-    fn segments_reach(&self, from: Offset) -> Offset {
+    fn segments_reach(&self, from: Offset, _: MetadataOffset) -> Offset {
         from.max(self.uploaded)
+    }
+
+    fn gaps_end(&self) -> Offset {
+        0
     }
 }
 

@@ -20,20 +20,41 @@ fn at(index: u64) -> MetadataOffset {
     MetadataOffset(index)
 }
 
+/// The offsets that are uploaded.
+struct Segments(Range<Offset>);
+
+impl LogDetails for Segments {
+    type Error = ();
+
+    fn leader_epochs(&self) -> Result<Vec<EpochEntry>, ()> {
+        Err(())
+    }
+
+    fn bytes(&self, _: Range<Offset>) -> Result<u64, ()> {
+        Err(())
+    }
+
+    fn last_stable_offset(&self) -> Offset {
+        self.0.end
+    }
+
+    fn segments_reach(&self, from: Offset, _: MetadataOffset) -> Offset {
+        if self.0.contains(&from) { self.0.end } else { from }
+    }
+
+    fn gaps_end(&self) -> Offset {
+        0
+    }
+}
+
 fn segmented(
     previous: Option<&PartitionPlan>,
     index: u64,
     log: LogAtPoint<'_>,
     uploaded: Range<Offset>,
 ) -> PartitionPlan {
-    let reach = |from| {
-        if uploaded.contains(&from) {
-            uploaded.end
-        } else {
-            from
-        }
-    };
-    plan_segmented(previous.map(|plan| &plan.progress), at(index), &log, reach)
+    let previous = previous.map(|plan| (at(index - 10), &plan.progress));
+    plan_segmented(previous, at(index), &log, &Segments(uploaded))
 }
 
 fn compacted(

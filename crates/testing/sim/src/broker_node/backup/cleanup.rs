@@ -122,11 +122,7 @@ impl Cleanup {
 
     fn unneeded(&self, expiry: &Expiry) -> Vec<ObjectName> {
         let needed = expiry.needed(self.oldest.as_ref(), &self.newest);
-        let replaced = self
-            .found
-            .as_ref()
-            .map(|expired| needed.with_replaced_copies(expired));
-        let replaced = replaced.unwrap_or_default();
+        let replaced = needed.with_unneeded_copies(self.found.as_ref(), self.listed.len());
         let is_unneeded = |name: &ObjectName| match name {
             ObjectName::Backup(object) => !needed.contain(object),
             ObjectName::Copy(key, copy) => replaced.contains(key) && !needed.contain_copy(*key, *copy),
@@ -161,7 +157,7 @@ impl BackupParticipant<'_> {
         };
         if cleanup.requests.poll(self.ctx, own) && cleanup.advance(self.ctx.wall(own)) {
             if let Some(oldest) = &cleanup.oldest {
-                backup.needs.advance(oldest.id.index);
+                backup.needs.advance(oldest);
             }
             backup.cleanup = None;
         }

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::ops::Range;
 
 use strom_remote_log::backup::LogDetails;
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use crate::disk::{Entries, ModelLog};
 
@@ -48,7 +48,11 @@ impl LogDetails for ModelLog {
         0
     }
 
-    fn segments_reach(&self, from: Offset) -> Offset {
+    fn segments_reach(&self, from: Offset, _: MetadataOffset) -> Offset {
         from
+    }
+
+    fn gaps_end(&self) -> Offset {
+        0
     }
 }

@@ -81,8 +81,7 @@ impl BackupParticipant<'_> {
             Err(reason) => self.report(hold, Report::Obstacle(reason.to_owned())),
             Ok(()) if !matches!(upload.step, Step::Done) => backup.upload = Some(upload),
             Ok(()) if is_writer => {
-                let oldest_index = backup.needs.oldest().get();
-                self.report(hold, Report::Stored(v1::RestorePointStored { oldest_index }));
+                self.report(hold, Report::Stored(v1::RestorePointStored {}));
             }
             Ok(()) => {}
         }
@@ -243,7 +242,7 @@ impl BackupParticipant<'_> {
             metadata,
             interval: Duration::from_secs(1),
             retention: RETENTION,
-            oldest: backup.needs.oldest(),
+            oldest: backup.needs.oldest_index(),
         };
         let existing = image
             .partitions()

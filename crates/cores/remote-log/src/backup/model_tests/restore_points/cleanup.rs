@@ -48,7 +48,7 @@ impl World {
                     .iter()
                     .filter(|one| one.removed_at.is_some_and(|at| at <= oldest.metadata));
                 let needs = &mut world.brokers[broker].needs;
-                needs.advance(oldest.id.index);
+                needs.advance(oldest);
                 needs.set_expired_topics(removed.map(|one| one.key.topic_id).collect());
             }
         });
@@ -63,7 +63,9 @@ impl World {
             .filter(|id| !needed.contain(id))
             .collect();
         let mut copies = Vec::new();
-        for key in first_expired.map_or(Vec::new(), |first| needed.with_replaced_copies(first)) {
+        self.count("cleanups");
+        let round = usize::try_from(self.count_of("cleanups")).unwrap();
+        for key in needed.with_unneeded_copies(first_expired, round) {
             let listed = self.partitions[number_of(key)].copies.keys();
             let unneeded = listed.filter(|id| !needed.contain_copy(key, **id));
             copies.extend(unneeded.map(|id| (number_of(key), *id)));

@@ -1,0 +1,105 @@
+//! Tests of what the controller tells the brokers when a hold begins.
+
+use strom_proto::v1;
+use strom_proto::v1::restore_point_command::Command;
+use strom_proto::v1::restore_point_report::Report;
+use strom_types::BrokerId;
+
+use super::deletions::leader;
+use super::{Node, at};
+use crate::features::BACKUP_LEVEL;
+use crate::testing::World;
+
+/// A controller with one broker.
+struct Bench {
+    node: Node,
+    ms: u64,
+}
+
+impl Bench {
+    fn new() -> Self {
+        let world = World::with_active(&[1]).at_level(BACKUP_LEVEL);
+        Bench {
+            node: leader(world.image, 0),
+            ms: 0,
+        }
+    }
+
+    /// Runs until the next command, and returns it with its hold.
+    fn command(&mut self) -> (u64, Command) {
+        loop {
+            self.ms += 10;
+            let mut next = self.node.next(self.ms);
+            if let Some(batch) = next.batch {
+                self.node.commit(&batch, self.ms);
+            }
+            if let Some(sent) = next.commands.pop() {
+                return (sent.command.hold, sent.command.command.unwrap());
+            }
+        }
+    }
+
+    fn begin(&mut self) -> (u64, v1::BeginHold) {
+        let (hold, Command::Begin(begin)) = self.command() else {
+            panic!("no hold begins");
+        };
+        (hold, begin)
+    }
+
+    fn report(&mut self, hold: u64, report: Report) {
+        let report = v1::RestorePointReport {
+            hold,
+            report: Some(report),
+        };
+        self.node
+            .core
+            .restore_point_report(BrokerId(1), report, at(self.ms));
+    }
+
+    /// Lets the restore point of this hold fail after it is taken, and returns its id.
+    fn give_up(&mut self, hold: u64, oldest: Option<v1::StoredRestorePoint>) -> v1::StoredRestorePoint {
+        let held = v1::HighWatermarksHeld {
+            has_changes: true,
+            oldest,
+        };
+        self.report(hold, Report::Held(held));
+        let (_, Command::End(v1::EndHold { taken: Some(taken) })) = self.command() else {
+            panic!("no restore point is taken");
+        };
+        self.report(hold, Report::Obstacle("too slow".to_owned()));
+        taken.id.unwrap()
+    }
+}
+
+#[test]
+fn a_restore_point_that_is_stored_late_counts_only_before_the_next_hold() {
+    for is_during_hold in [false, true] {
+        let mut bench = Bench::new();
+        let (first_hold, _) = bench.begin();
+        let first = bench.give_up(first_hold, None);
+        let early = is_during_hold.then(|| bench.begin());
+        bench.report(first_hold, Report::Stored(v1::RestorePointStored {}));
+        let (hold, begin) = early.unwrap_or_else(|| bench.begin());
+        assert_eq!(begin.stored, (!is_during_hold).then_some(first));
+        let continued_ms = begin.stored.map_or(0, |stored| stored.time_ms);
+        assert_eq!(bench.give_up(hold, None).previous_until_ms, continued_ms);
+    }
+}
+
+#[test]
+fn brokers_learn_how_far_the_cleanup_has_come() {
+    let point = |index| {
+        Some(v1::StoredRestorePoint {
+            index,
+            ..Default::default()
+        })
+    };
+    let mut bench = Bench::new();
+    let (mut hold, _) = bench.begin();
+    for (reported, passed_on) in [(point(5), 5), (None, 5), (point(3), 5), (point(9), 9)] {
+        bench.give_up(hold, reported);
+        let (next, begin) = bench.begin();
+        assert_eq!(begin.oldest, point(passed_on));
+        hold = next;
+    }
+}
