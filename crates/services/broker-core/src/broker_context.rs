@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use strom_grpc_client::{MetadataCache, MetadataChange};
 use strom_locks::RwLock;
-use strom_metadata::Image;
-use strom_remote_log::backup::{BackupNeeds, RestorePointId};
+use strom_metadata::{Image, RestorePointImage};
+use strom_remote_log::backup::BackupNeeds;
 use strom_replication::{IsrChange, Lease, TimeWithLease};
 use strom_runtime::Clock;
 use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition};
@@ -85,7 +85,7 @@ pub struct BrokerContext {
     lease: RwLock<Lease>,
     committed_metadata: watch::Sender<CommittedMetadata>,
     restore_point_image: watch::Sender<Option<Arc<Image>>>,
-    last_restore_point: RwLock<Option<RestorePointId>>,
+    last_restore_point: RwLock<Option<RestorePointImage>>,
     backup_needs: RwLock<BackupNeeds>,
     events: mpsc::UnboundedSender<PartitionEvent>,
     metrics: Metrics,
@@ -220,8 +220,8 @@ impl BrokerContext {
         self.restore_point_image.subscribe()
     }
 
-    /// The last restore point that the metadata shows as stored. All later ones continue it.
-    pub(crate) fn last_restore_point(&self) -> Option<RestorePointId> {
+    /// The last restore point in the metadata, whether it was stored or not.
+    pub(crate) fn last_restore_point(&self) -> Option<RestorePointImage> {
         *self.last_restore_point.read()
     }
 
@@ -235,7 +235,7 @@ impl BrokerContext {
         let Some(point) = image.restore_point() else {
             return;
         };
-        *self.last_restore_point.write() = point.stored.map(RestorePointId::from);
+        *self.last_restore_point.write() = Some(point);
         if point.index == image.index {
             self.restore_point_image.send_replace(Some(image.clone()));
         }

@@ -32,8 +32,8 @@ pub struct RestorePointHead {
     pub interval: Duration,
     /// `strom.backup.retention.ms`.
     pub retention: Duration,
-    /// All restore points below this index are deleted.
-    pub oldest: MetadataOffset,
+    /// See [`BackupNeeds::first_increment`](super::BackupNeeds::first_increment).
+    pub first_needed: MetadataOffset,
 }
 
 impl RestorePoint {
@@ -62,11 +62,15 @@ impl RestorePoint {
                     reported.end
                 }
                 None if has_leader => return Err(CompositionError::Unreported(key)),
-                None => PartitionEnd {
-                    is_outdated: true,
-                    outdated_since: previous.and_then(|previous| known(&key)?.led_at(previous.id)),
-                    ..known(&key).cloned().unwrap_or(PartitionEnd::empty(0))
-                },
+                None => {
+                    // Until it has a leader again, it needs these increments and no later ones.
+                    lost.extend(known(&key).filter(|known| !known.is_outdated));
+                    PartitionEnd {
+                        is_outdated: true,
+                        outdated_since: previous.and_then(|previous| known(&key)?.led_at(previous.id)),
+                        ..known(&key).cloned().unwrap_or(PartitionEnd::empty(0))
+                    }
+                }
             };
             partitions.insert(key, end);
         }
@@ -105,7 +109,7 @@ fn kept_increments(
         return head.id.previous_until.map(|_| all).into_iter().collect();
     };
     let mut kept = previous.kept_increments.clone();
-    kept.retain(|kept| kept.last >= head.oldest);
+    kept.retain(|kept| kept.last >= head.first_needed);
     // Increments of compacted partitions are kept anyway.
     let needed = lost.iter().filter(|end| !end.is_compacted);
     if let Some(mut first) = needed.filter_map(|end| end.first_increment).min() {
@@ -153,7 +157,7 @@ mod tests {
             metadata: MetadataOffset(1),
             interval: Duration::from_secs(1),
             retention: Duration::from_secs(100),
-            oldest: MetadataOffset(0),
+            first_needed: MetadataOffset(0),
         }
     }
 
@@ -209,6 +213,7 @@ mod tests {
             ..end(7)
         };
         assert_eq!(next(false, Some(&first)).unwrap().partitions[&key(2)], outdated);
+        assert_eq!(kept(&next(false, Some(&first)).unwrap()), [(7, 10)]);
         assert_eq!(next(false, None).unwrap().partitions[&key(2)].end, 0);
     }
 
@@ -230,7 +235,7 @@ mod tests {
         assert_eq!(kept(&third), [(7, 10), (12, 20)]);
         let later = |oldest| {
             let mut head = head(40);
-            (head.id.time, head.oldest) = (WallMs(i64::MAX), MetadataOffset(oldest));
+            (head.id.time, head.first_needed) = (WallMs(i64::MAX), MetadataOffset(oldest));
             kept(&compose(head, Some(&third), &[(1, 40, true)]))
         };
         assert_eq!(later(10), [(7, 10), (12, 30)], "no clock gives them up");

@@ -122,13 +122,19 @@ impl Expiry {
         let settled = settled.and_then(|last| self.points.get(last));
         let young = settled.map_or(0, |point| point.id.index.get().saturating_add(1));
         let dead_ends = self.points.iter().filter(|point| point.is_dead_end);
-        let first = |compacted| oldest.map_or(MetadataOffset(0), |oldest| first_increment(oldest, compacted));
+        let first = |compacted| {
+            oldest.map_or(MetadataOffset(0), |oldest| {
+                oldest.first_increment(|end| end.is_compacted == compacted)
+            })
+        };
+        // The increments of an outdated partition are among the kept ones, except at feature level 8.
+        let not_in_segments = newest.first_increment(|end| !end.is_compacted && end.outdated_since.is_none());
         NeededObjects {
             oldest,
             newest,
             compacted: first(true),
             segmented: first(false),
-            not_in_segments: first_increment(newest, false).min(MetadataOffset(young)),
+            not_in_segments: not_in_segments.min(MetadataOffset(young)),
             dead_ends: dead_ends.map(|point| point.id.index).collect(),
         }
     }
@@ -136,14 +142,6 @@ impl Expiry {
 
 fn age(time: WallMs, now: WallMs) -> Duration {
     Duration::from_millis(u64::try_from(now.0.saturating_sub(time.0)).unwrap_or(0))
-}
-
-fn first_increment(point: &RestorePoint, compacted: bool) -> MetadataOffset {
-    let partitions = point.partitions.values();
-    let first = partitions
-        .filter(|end| end.is_compacted == compacted)
-        .filter_map(|end| end.first_increment);
-    first.min().unwrap_or(point.id.index).min(point.id.index)
 }
 
 /// The objects that the remaining restore points need.
@@ -212,8 +210,10 @@ impl NeededObjects<'_> {
                 index >= end.and_then(|end| end.first_increment).unwrap_or(oldest.id.index)
             }
             // Of feature level 8. After an unclean leader election, a later copy can be shorter.
-            None => named_by(oldest)
-                .is_none_or(|named| named.index().is_none() || copy.end_offset >= named.end_offset),
+            None => named_by(oldest).is_none_or(|named| {
+                let is_last = named.index().is_some() || named_by(self.newest) == Some(named);
+                !is_last || copy.end_offset >= named.end_offset
+            }),
         };
         is_named || may_be_named_later
     }

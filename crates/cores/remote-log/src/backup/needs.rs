@@ -49,6 +49,7 @@ pub struct BackupNeeds {
     oldest: Option<RestorePointId>,
     /// Where the logs with segments begin in that restore point. `None` for an outdated one, which is of an unknown index.
     oldest_starts: BTreeMap<TopicIdPartition, Option<Offset>>,
+    first_increment: Option<MetadataOffset>,
     expired_topics: BTreeSet<TopicId>,
     frozen: Option<FrozenBackup>,
 }
@@ -59,9 +60,9 @@ impl BackupNeeds {
         self.oldest
     }
 
-    /// The index of [`oldest`](Self::oldest), or 0.
-    pub fn oldest_index(&self) -> MetadataOffset {
-        self.oldest.map_or(MetadataOffset(0), |id| id.index)
+    /// No restore point needs earlier increments, except for compacted partitions.
+    pub fn first_increment(&self) -> MetadataOffset {
+        self.first_increment.unwrap_or(MetadataOffset(0))
     }
 
     pub fn advance(&mut self, oldest: &RestorePoint) {
@@ -69,6 +70,7 @@ impl BackupNeeds {
             let segmented = oldest.partitions.iter().filter(|(_, end)| !end.is_compacted);
             let starts = segmented.map(|(key, end)| (*key, (!end.is_outdated).then_some(end.log_start)));
             self.oldest_starts = starts.collect();
+            self.first_increment = Some(oldest.first_increment(|end| !end.is_compacted));
             self.oldest = Some(oldest.id);
         }
     }
@@ -97,10 +99,11 @@ impl BackupNeeds {
             None if usage.is_enabled || usage.last_attempt.is_some() => Offset::MAX,
             None => 0,
         };
+        let index = self.oldest.map_or(MetadataOffset(0), |id| id.index);
         let (oldest, oldest_start) = match self.oldest_starts.get(&partition) {
-            Some(Some(start)) => (self.oldest_index(), *start),
+            Some(Some(start)) => (index, *start),
             Some(None) => (MetadataOffset(0), 0),
-            None => (self.oldest_index(), Offset::MAX),
+            None => (index, Offset::MAX),
         };
         NeededSegments {
             oldest,

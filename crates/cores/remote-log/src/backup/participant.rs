@@ -133,11 +133,6 @@ impl Participant {
         self.stored
     }
 
-    /// Whether that restore point is known to be in this broker's object store. Otherwise, it must be read from there.
-    pub fn is_confirmed(&self) -> bool {
-        self.is_confirmed
-    }
-
     /// Whether the plan needs the content of the last restore point, for example because another broker led a partition.
     pub fn needs_previous<'a>(
         &self,

@@ -85,6 +85,13 @@ impl RestorePoint {
     /// No valid object is larger. A million partitions take about 25 MB.
     pub const BYTES_MAX: u64 = RESTORE_POINT.bytes_max;
 
+    /// The first increments that these partitions need.
+    pub(super) fn first_increment(&self, counts: impl Fn(&PartitionEnd) -> bool) -> MetadataOffset {
+        let ends = self.partitions.values().filter(|end| counts(end));
+        ends.filter_map(|end| end.first_increment)
+            .fold(self.id.index, Ord::min)
+    }
+
     /// The content of the object.
     pub fn encode(&self) -> Vec<u8> {
         let mut topic_ids: Vec<Bytes> = Vec::new();

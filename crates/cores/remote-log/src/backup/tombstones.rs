@@ -27,8 +27,8 @@ impl TombstoneTimes {
         age(earlier, time).max(age(time, earlier)) < self.continued_for
     }
 
-    /// How long a tombstone stays at least after a compaction pass has found it. `last` is the last restore point in the
-    /// object store, as far as it is known. It counts even if backups are disabled, because they may be enabled again.
+    /// How long a tombstone stays at least after a compaction pass has found it. `last` is the last restore point, even
+    /// one that has failed: a copy may end there. It counts even if backups are disabled, because they may be enabled again.
     pub fn retention(&self, is_backed_up: bool, last: Option<WallMs>, now: WallMs) -> Duration {
         let min = self.continued_for + self.clock_difference_max;
         let may_be_continued = last.is_some_and(|last| age(last, now) < min);

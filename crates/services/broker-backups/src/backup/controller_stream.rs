@@ -118,7 +118,7 @@ impl Backup {
         let held = self.release(hold).await;
         self.begin_due_copies();
         let Some(taken) = taken else {
-            return;
+            return self.abort_upload();
         };
         let (Some(held), Ok(store)) = (held, self.store()) else {
             return reports.failed(hold, &BackupError::HoldTooShort).await;

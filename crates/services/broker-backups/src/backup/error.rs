@@ -37,8 +37,6 @@ pub enum BackupError {
     Composition(#[from] CompositionError),
     #[error("it cannot reach broker {broker}, which writes the restore point: {reason}")]
     WriterUnreachable { broker: i32, reason: String },
-    #[error("other brokers have not uploaded their records in time")]
-    PartsMissing,
     #[error("the report of a broker is malformed")]
     MalformedPart,
 }

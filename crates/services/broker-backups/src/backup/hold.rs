@@ -70,11 +70,18 @@ impl Backup {
         if let Some(oldest) = begin.oldest {
             self.follow_cleanup(oldest.into());
         }
-        let mut state = self.inner.state.lock();
-        if let Some(upload) = state.upload.take() {
+        self.abort_upload();
+        self.inner
+            .state
+            .lock()
+            .participant
+            .begin_hold(begin.stored.map(Into::into));
+    }
+
+    pub(super) fn abort_upload(&self) {
+        if let Some(upload) = self.inner.state.lock().upload.take() {
             upload.abort();
         }
-        state.participant.begin_hold(begin.stored.map(Into::into));
     }
 
     /// Lets the high watermarks go on. Returns the partitions of this hold if they stood still until now.

@@ -62,7 +62,7 @@ impl Backup {
 
     /// The last stored restore point, as far as this broker needs it.
     async fn previous(&self, partitions: &Partitions, is_writer: bool) -> Result<PreviousPoint, BackupError> {
-        let id = {
+        let (id, last) = {
             let state = self.inner.state.lock();
             let Some(id) = state.participant.stored() else {
                 return Ok(PreviousPoint::Missing);
@@ -71,13 +71,21 @@ impl Backup {
             if !is_writer && !state.participant.needs_previous(logs) {
                 return Ok(PreviousPoint::Remembered);
             }
-            let last = state.last.clone().filter(|_| state.participant.is_confirmed());
-            if let Some(last) = last.filter(|last| last.id == id) {
-                return Ok(PreviousPoint::Read(last));
-            }
-            id
+            (id, state.last.clone().filter(|last| last.id == id))
         };
-        match self.store()?.reader().restore_point(id).await {
+        let store = self.store()?;
+        // An operator may have deleted the backup.
+        if let Some(last) = last
+            && store
+                .storage
+                .requests()
+                .size(&store.folder().name(id.into()))
+                .await
+                .is_ok()
+        {
+            return Ok(PreviousPoint::Read(last));
+        }
+        match store.reader().restore_point(id).await {
             Ok(point) => Ok(PreviousPoint::Read(Arc::new(point))),
             // Otherwise, there would never be a next one.
             Err(error) if error.is_damage() && !is_newer_format(&error) => {

@@ -20,8 +20,6 @@ use tokio::time::timeout;
 use super::Backup;
 use super::error::BackupError;
 
-/// The controllers give up a restore point after the same time.
-const PARTS_MAX: Duration = Duration::from_secs(600);
 const METADATA_MAX: Duration = Duration::from_secs(30);
 
 impl Backup {
@@ -45,8 +43,7 @@ impl Backup {
         previous: Option<Arc<RestorePoint>>,
     ) -> Result<(), BackupError> {
         let (store, id) = (self.store()?, RestorePointId::from(taken.id.unwrap_or_default()));
-        let parts = timeout(PARTS_MAX, self.wait_for_parts(id.index, &taken.broker_ids)).await;
-        let parts = parts.map_err(|_| BackupError::PartsMissing)?;
+        let parts = self.wait_for_parts(id.index, &taken.broker_ids).await;
         let increments = parts.values().flat_map(|part| &part.increments);
         let of_others = increments.filter(|object| object.broker != self.inner.broker.id());
         try_join_all(of_others.map(|object| self.check_exists(*object))).await?;
@@ -56,7 +53,13 @@ impl Backup {
             metadata: MetadataOffset(taken.metadata_index),
             interval: Duration::from_millis(u64::try_from(taken.interval_ms).unwrap_or(0)),
             retention: self.retention(),
-            oldest: self.inner.broker.context().backup_needs().read().oldest_index(),
+            first_needed: self
+                .inner
+                .broker
+                .context()
+                .backup_needs()
+                .read()
+                .first_increment(),
         };
         let existing = image
             .partitions()
@@ -84,6 +87,7 @@ impl Backup {
         Ok(())
     }
 
+    /// The controllers decide when to give up.
     async fn wait_for_parts(&self, index: MetadataOffset, brokers: &[i32]) -> BTreeMap<BrokerId, PartReport> {
         loop {
             let parts = self.inner.state.lock().parts.take(index, brokers);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use strom_log::RecordHold;
+use strom_metadata::RestorePointImage;
 use strom_remote_log::RemoteLog;
 use strom_remote_log::backup::{HeldLog, LogKind, TombstoneTimes};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
@@ -86,8 +87,16 @@ impl Partition {
     pub fn tombstone_retention(&self) -> Duration {
         let backup = self.config().backup;
         // Until a restore point without the topic is stored, a later one could still continue its log.
-        let last = self.context.last_restore_point();
-        let last = last.filter(|last| !backup.is_left_out || last.index.get() <= backup.left_out_index);
+        let is_left_out_of = |last: &RestorePointImage| {
+            backup.is_left_out
+                && last
+                    .stored
+                    .is_some_and(|stored| stored.index > backup.left_out_index)
+        };
+        let last = self
+            .context
+            .last_restore_point()
+            .filter(|last| !is_left_out_of(last));
         let limits = self.context.remote_storage().map(|storage| storage.limits);
         let times = TombstoneTimes::new(limits.unwrap_or_default().tombstone_retention);
         times.retention(

@@ -286,6 +286,7 @@ impl<'a> BackupParticipant<'a> {
         process.backup.begun.take_if(|(begun, _)| *begun == hold);
         let held = process.backup.held.take_if(|held| held.hold == hold);
         let held = held.filter(|_| process.lease.resume_high_watermarks(now));
+        process.backup.upload = None;
         let due = process.backup.participant.due_copies();
         process.backup.copies.extend(due.into_iter().map(LogCopy::new));
         for key in self.node.partitions() {

@@ -187,6 +187,19 @@ fn increments_go_once_segments_or_later_copies_have_their_records() {
 }
 
 #[test]
+fn a_partition_without_a_leader_does_not_keep_later_increments() {
+    let (oldest, mut newest) = (point(60, [20, 0], None), point(100, [20, 0], None));
+    newest.partitions.get_mut(&key(0)).unwrap().outdated_since = Some(WallMs(30));
+    newest.kept_increments = vec![KeptIncrements {
+        first: MetadataOffset(20),
+        last: MetadataOffset(30),
+        until: WallMs(0),
+    }];
+    let needed = expiry(listed(), TERMS).needed(Some(&oldest), &newest);
+    assert_eq!(needed_increments(&needed, false), [20, 30, 90, 100, 110]);
+}
+
+#[test]
 fn copies_go_once_no_restore_point_can_name_them() {
     let copy = |end, index| FullLogUploadId::new(end, MetadataOffset(index), Uuid::nil());
     let released = |end_offset| FullLogUploadId {

@@ -428,7 +428,7 @@ impl World {
             metadata,
             interval: INTERVAL,
             retention: RETENTION,
-            oldest: self.brokers[writer].needs.oldest_index(),
+            first_needed: self.brokers[writer].needs.first_increment(),
         };
         let existing = attempt.logs.iter().map(|(key, log)| (*key, log.is_some()));
         let previous_point = previous.as_ref().map(|previous| &*previous.point);

@@ -239,7 +239,7 @@ fn after_a_failure_the_last_restore_point_must_be_in_the_own_object_store() {
     let mut bench = Bench::new(LogKind::Segmented, &[50]);
     bench.take().unwrap();
     bench.hold();
-    assert!(bench.participant.is_confirmed());
+    assert!(!bench.participant.needs_previous(std::iter::empty()));
     let refused = bench.plan(PreviousPoint::Remembered).unwrap();
     assert_eq!(refused.report(Vec::new()).previous, Some(MetadataOffset(1)));
     assert_eq!(refused.objects(1), []);

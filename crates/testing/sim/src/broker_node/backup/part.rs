@@ -242,7 +242,7 @@ impl BackupParticipant<'_> {
             metadata,
             interval: Duration::from_secs(1),
             retention: RETENTION,
-            oldest: backup.needs.oldest_index(),
+            first_needed: backup.needs.first_increment(),
         };
         let existing = image
             .partitions()
