@@ -15,6 +15,8 @@ use strom_types::{TopicId, WallMs};
 #[derive(Clone, Default, Debug)]
 pub(super) struct NamedTopics {
     pub(super) live: Option<TopicId>,
+    /// The live topic is itself being restored, so it lacks records.
+    pub(super) is_restoring: bool,
     /// With the time of their deletion.
     pub(super) deleted: BTreeMap<TopicId, WallMs>,
 }
@@ -36,7 +38,7 @@ pub(super) struct TopicSearch {
     points: Vec<RestorePointId>,
     damaged: Vec<RestorePointId>,
     read: BTreeMap<RestorePointId, NamedTopics>,
-    /// `None` = the last topic that had the name.
+    /// `None` = the last topic that had the name, except those whose restore was not finished.
     wanted: Option<TopicId>,
 }
 
@@ -59,7 +61,8 @@ impl TopicSearch {
             return;
         };
         let is_wanted = |topic: &TopicId| self.wanted.is_none_or(|wanted| wanted == *topic);
-        topics.live = topics.live.filter(is_wanted);
+        let is_skipped = topics.is_restoring && self.wanted.is_none();
+        topics.live = topics.live.filter(|topic| is_wanted(topic) && !is_skipped);
         topics.deleted.retain(|topic, _| is_wanted(topic));
         self.read.insert(id, topics);
     }

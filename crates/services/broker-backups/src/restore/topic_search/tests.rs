@@ -13,6 +13,8 @@ const POINTS: u64 = 10_000;
 struct History {
     /// The restore points that have each of the topics with the name.
     topics: Vec<Range<u64>>,
+    /// Those in which the topic is being restored.
+    restoring: Range<u64>,
     damaged: Range<u64>,
     /// How wrong the clock was at the deletions.
     clock_error_ms: i64,
@@ -34,6 +36,7 @@ impl History {
     fn of(topics: &[(u64, u64)]) -> History {
         History {
             topics: topics.iter().map(|(first, end)| *first..*end).collect(),
+            restoring: 0..0,
             damaged: 0..0,
             clock_error_ms: 0,
         }
@@ -55,6 +58,7 @@ impl History {
                 .iter()
                 .position(|points| points.contains(&index))
                 .map(topic),
+            is_restoring: self.restoring.contains(&index),
             deleted: deleted.collect(),
         };
         (!self.damaged.contains(&index)).then_some(topics)
@@ -132,5 +136,17 @@ fn a_damaged_restore_point_matters_only_if_it_may_have_more_records() {
             damaged: doubt.map(point),
         };
         assert_eq!(history.search(None).0, Some(expected));
+    }
+}
+
+#[test]
+fn a_topic_whose_restore_was_not_finished_is_skipped() {
+    for (end, restoring, last) in [(900, 80..900, 69), (POINTS, 80..POINTS, 69), (900, 80..90, 899)] {
+        let history = History {
+            restoring,
+            ..History::of(&[(5, 70), (80, end)])
+        };
+        assert_eq!(history.last(None), Some(last));
+        assert_eq!(history.last(Some(topic(1))), Some(end - 1));
     }
 }
