@@ -138,12 +138,11 @@ impl BackupTopics {
         })
     }
 
-    /// The topic with this name that was deleted at exactly this time. Several topics may have had the name.
+    /// The topic with this name that was deleted at this time. Several topics may have had the name.
     fn topic_deleted_at(&self, name: &str, time: Option<WallMs>) -> Option<TopicId> {
         let image = self.broker.metadata().image();
-        let mut removed = image.removed_topics();
-        let found = removed.find(|topic| *topic.name == *name && Some(topic.removed_at) == time);
-        found.map(|topic| topic.id)
+        let named = image.removed_topics().filter(|topic| *topic.name == *name);
+        deleted_at(named.map(|topic| (topic.removed_at, topic.id)), time?)
     }
 
     /// The last restore point with a topic of this name, or with the `wanted` one of them.
@@ -252,6 +251,14 @@ impl BackupTopics {
     }
 }
 
+/// The deletion at exactly this time. A time in whole seconds also means the last deletion within that second.
+fn deleted_at<T>(deletions: impl Iterator<Item = (WallMs, T)>, time: WallMs) -> Option<T> {
+    let meant = deletions.filter(|(at, _)| *at == time || at.0 - at.0 % 1_000 == time.0);
+    meant
+        .max_by_key(|(at, _)| (*at == time, *at))
+        .map(|(_, topic)| topic)
+}
+
 /// The deleted topics, the latest first.
 fn latest_deletions(image: &Image) -> Vec<&RemovedTopicImage> {
     let mut deleted: Vec<&RemovedTopicImage> = image.removed_topics().collect();
@@ -358,5 +365,24 @@ fn description(timeline: &Timeline) -> v1::DescribeBackupReply {
         gaps,
         restore_points: i64::try_from(points.len()).unwrap_or(i64::MAX),
         ..Default::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_in_whole_seconds_means_a_deletion_within_that_second() {
+        for (time, found) in [
+            (4_000, None),
+            (5_000, Some(5_999)),
+            (5_200, Some(5_200)),
+            (5_300, None),
+            (6_000, Some(6_000)),
+        ] {
+            let deletions = [5_200, 5_999, 6_000, 6_500].map(|at| (WallMs(at), at));
+            assert_eq!(deleted_at(deletions.into_iter(), WallMs(time)), found, "{time}");
+        }
     }
 }
