@@ -145,7 +145,7 @@ pub(super) async fn of_store(backup: &Backup, output: &mut Output) -> Result<(),
     show(&described, output)
 }
 
-/// The deleted topics at the newest restore point, and those whose deletion was waiting for it.
+/// The deleted topics at the newest restore point.
 async fn deleted_topics(
     backup: &Backup,
     timeline: &Timeline,
@@ -160,12 +160,7 @@ async fn deleted_topics(
         partitions: topic.partitions,
         deleted_ms: topic.removed_at.0,
     });
-    let pending = image.pending_deletions().map(|topic| response::DeletedTopic {
-        name: topic.name.to_string().into(),
-        partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
-        deleted_ms: newest.time.0,
-    });
-    Ok(removed.chain(pending).collect())
+    Ok(removed.collect())
 }
 
 fn show(backup: &DescribeBackupResponse, output: &mut Output) -> Result<(), Error> {
