@@ -3,6 +3,7 @@
 //! Restoring brokers and `strom backup` use it. It never writes. `strom-remote-log` defines the objects.
 
 mod backup;
+mod completeness;
 mod error;
 mod footer;
 mod location;
@@ -17,11 +18,13 @@ mod tests;
 mod timeline;
 
 pub use backup::Backup;
+pub use completeness::{
+    BACKUP_DISABLE, is_backup_disabled, outdated_in_cluster, outdated_in_topic, unfinished_copies,
+};
 pub use error::BackupError;
 pub use footer::read_footer;
 pub use partition_log::PartitionLog;
 pub use partition_logs::PartitionLogs;
 pub use piece_reader::StoredRecords;
-pub use point_search::outdated_partitions;
 pub use record_reader::RecordReader;
 pub use timeline::{NoRestorePoint, Timeline};

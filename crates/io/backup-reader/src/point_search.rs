@@ -6,27 +6,13 @@ use strom_remote_log::backup::{BackupObjectId, RestorePoint, RestorePointId};
 use strom_types::{MetadataOffset, TopicId, TopicIdPartition, WallMs};
 
 use crate::backup::Backup;
+use crate::completeness::{outdated, outdated_in_cluster, outdated_in_topic};
 use crate::error::BackupError;
 
 /// A restore point in which all partitions had a leader is preferred if it is at most this much older.
 const COMPLETE_AGE_MS_MAX: i64 = 5 * 60_000;
 /// Restore points that are read at the same time.
 const REQUESTS_MAX: usize = 4;
-
-/// The partitions that had no leader at a restore point, so that their last records may be missing. With `topic`, only
-/// those of this topic.
-pub fn outdated_partitions(point: &RestorePoint, topic: Option<TopicId>) -> Vec<TopicIdPartition> {
-    let partitions = point.partitions.iter();
-    let outdated =
-        partitions.filter(|(key, end)| end.is_outdated && topic.is_none_or(|id| key.topic_id == id));
-    outdated.map(|(key, _)| *key).collect()
-}
-
-/// Whether the restore point has all records of the topic, or of the cluster.
-fn is_complete(point: &RestorePoint, topic: Option<TopicId>) -> bool {
-    let has_topic = topic.is_none_or(|id| point.partitions.contains_key(&TopicIdPartition::new(id, 0)));
-    has_topic && outdated_partitions(point, topic).is_empty()
-}
 
 impl Backup {
     /// The restore point with this index and time. `None` if it has been deleted.
@@ -45,14 +31,14 @@ impl Backup {
         Ok(None)
     }
 
-    /// The last restore point without [`outdated_partitions`] in the five minutes up to `newest`, or else `newest`. If
-    /// brokers fail one after the other, the last restore points have such partitions.
+    /// The last restore point with all records of the topic, or of the cluster, in the five minutes up to `newest`, or
+    /// else `newest`. If brokers fail one after the other, the last restore points have partitions without a leader.
     pub async fn prefer_complete(
         &self,
         newest: RestorePoint,
         topic: Option<TopicId>,
     ) -> Result<RestorePoint, BackupError> {
-        if outdated_partitions(&newest, topic).is_empty() {
+        if self.is_complete(&newest, topic).await? {
             return Ok(newest);
         }
         let since = WallMs(newest.id.time.0.saturating_sub(COMPLETE_AGE_MS_MAX));
@@ -66,14 +52,33 @@ impl Backup {
         for some in earlier.rchunks(REQUESTS_MAX) {
             let points = join_all(some.iter().rev().map(|id| self.restore_point(*id))).await;
             for point in points {
-                match point {
-                    Ok(point) if is_complete(&point, topic) => return Ok(point),
-                    Err(error) if !error.is_damage() => return Err(error),
-                    Ok(_) | Err(_) => {}
+                let point = match point {
+                    Ok(point) => point,
+                    Err(error) if error.is_damage() => continue,
+                    Err(error) => return Err(error),
+                };
+                if self.is_complete(&point, topic).await? {
+                    return Ok(point);
                 }
             }
         }
         Ok(newest)
+    }
+
+    /// Whether the restore point has all records of the topic, or of the cluster.
+    async fn is_complete(&self, point: &RestorePoint, topic: Option<TopicId>) -> Result<bool, BackupError> {
+        if let Some(topic) = topic {
+            let has_topic = point.partitions.contains_key(&TopicIdPartition::new(topic, 0));
+            return Ok(has_topic && outdated_in_topic(point, topic).is_none());
+        }
+        if outdated(point).next().is_none() {
+            return Ok(true);
+        }
+        match self.metadata(point.metadata).await {
+            Ok((_, metadata)) => Ok(outdated_in_cluster(point, &metadata).is_empty()),
+            Err(error) if error.is_damage() => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     fn list_points_from(&self, time: WallMs) -> Listing {

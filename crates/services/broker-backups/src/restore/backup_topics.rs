@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, Timeline, outdated_partitions};
+use strom_backup_reader::{
+    BACKUP_DISABLE, Backup, BackupError, PartitionLog, PartitionLogs, Timeline, is_backup_disabled,
+    outdated_in_topic,
+};
 use strom_broker_core::broker::Broker;
 use strom_metadata::{ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
 use strom_proto::convert::{service_error, topic_id_bytes};
@@ -36,8 +39,6 @@ const DELETED_TOPICS_MAX: usize = 1_000;
 const NAMED_MAX: usize = 10;
 /// A search for a topic gives up after this many damaged restore points.
 const DAMAGED_POINTS_MAX: usize = 100;
-/// Topic config: the topic is not in the backup.
-const BACKUP_DISABLE: &str = "strom.backup.disable";
 
 /// The backup of this cluster. Cheap to clone.
 #[derive(Clone)]
@@ -100,11 +101,7 @@ impl BackupTopics {
                 topic.name
             )));
         }
-        let configs = metadata.config_map(&ConfigResource::Topic(topic.id));
-        if configs
-            .get(BACKUP_DISABLE)
-            .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-        {
+        if is_backup_disabled(&metadata, topic.id) {
             return Err(refuse(format!(
                 "'{}' had {BACKUP_DISABLE}=true at {time}, so its records are not in the backup.",
                 topic.name
@@ -134,7 +131,7 @@ impl BackupTopics {
                 .values()
                 .map(|state| state.leader_epoch.get())
                 .collect(),
-            configs,
+            configs: metadata.config_map(&ConfigResource::Topic(topic.id)),
         })
     }
 
@@ -306,10 +303,7 @@ async fn named_topics(backup: &Backup, id: RestorePointId, name: &str) -> Result
 }
 
 fn check_leaders(point: &RestorePoint, topic: &TopicImage) -> Reply<()> {
-    let Some(partition) = outdated_partitions(point, Some(topic.id))
-        .first()
-        .map(|key| key.partition)
-    else {
+    let Some(partition) = outdated_in_topic(point, topic.id).map(|key| key.partition) else {
         return Ok(());
     };
     Err(refuse(format!(

@@ -1,17 +1,20 @@
 //! Creates the topics and settings of a restore point in a new cluster (`strom.restore.from`). One broker passes them to the
 //! controllers, part by part.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use prost::Message;
-use strom_backup_reader::{Backup, BackupError, outdated_partitions};
+use strom_backup_reader::{Backup, BackupError, outdated_in_cluster, unfinished_copies};
 use strom_broker_core::config::restore_time;
 use strom_grpc_client::RetrySafety;
-use strom_metadata::{Image, RestoreOrigin};
+use strom_metadata::{ConfigResource, Image, RestoreOrigin};
+use strom_proto::convert::topic_id;
 use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
 use strom_remote_log::backup::RestorePoint;
 use strom_types::datetime::rfc3339;
-use strom_types::{BrokerId, quantity};
+use strom_types::{BrokerId, TopicId, quantity};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -66,8 +69,10 @@ impl Restores {
         if image.restored_cluster().is_none() && !self.allows_missing() {
             check_leaders(&point, &metadata)?;
         }
+        let left_out: BTreeSet<TopicId> = unfinished_copies(&metadata).map(|topic| topic.id).collect();
         let replicas = metadata
             .partitions()
+            .filter(|(key, _)| !left_out.contains(&key.topic_id))
             .map(|(_, state)| state.target_replicas().count());
         let replicas = replicas.max().unwrap_or(0);
         if brokers.len() < replicas {
@@ -76,7 +81,11 @@ impl Restores {
                 brokers.len()
             )));
         }
-        self.create_all(backup, &point, copy.records).await
+        for topic in unfinished_copies(&metadata) {
+            warn!(topic = %topic.name, "a topic is left out, because it was still being restored at the restore point");
+        }
+        self.create_all(backup, &point, without_topics(copy.records, &left_out))
+            .await
     }
 
     /// An earlier restore may have used this cluster id. Its objects have the same topic ids and leader epochs, so they
@@ -156,7 +165,7 @@ impl Restores {
 
 /// Fails if partitions had no leader at the restore point.
 fn check_leaders(point: &RestorePoint, metadata: &Image) -> Result<(), RestoreError> {
-    let outdated = outdated_partitions(point, None);
+    let outdated = outdated_in_cluster(point, metadata);
     let Some(first) = outdated.first() else {
         return Ok(());
     };
@@ -165,6 +174,32 @@ fn check_leaders(point: &RestorePoint, metadata: &Image) -> Result<(), RestoreEr
         partitions: quantity(outdated.len(), "partition"),
         example: partition_name(metadata, *first),
     })
+}
+
+/// Removes the records from which the controllers would create these topics.
+fn without_topics(
+    mut records: Vec<v1::MetadataRecord>,
+    topics: &BTreeSet<TopicId>,
+) -> Vec<v1::MetadataRecord> {
+    records.retain(|record| topic_of(record).is_none_or(|id| !topics.contains(&id)));
+    records
+}
+
+fn topic_of(record: &v1::MetadataRecord) -> Option<TopicId> {
+    match record.record.as_ref()? {
+        Record::Topic(topic) => topic_id(&topic.topic_id).ok(),
+        Record::Partition(partition) => topic_id(&partition.topic_id).ok(),
+        // In a snapshot, each pack has the partitions of one topic.
+        Record::Partitions(pack) => topic_id(&pack.partitions.first()?.topic_id).ok(),
+        Record::TopicRestore(restore) => topic_id(&restore.topic_id).ok(),
+        Record::Config(config) => {
+            match ConfigResource::from_record(config.resource_type, &config.resource_name) {
+                Ok(ConfigResource::Topic(id)) => Some(id),
+                _ => None,
+            }
+        }
+        _ => None,
+    }
 }
 
 fn active_brokers(image: &Image) -> Vec<BrokerId> {
@@ -192,15 +227,69 @@ fn parts(records: Vec<v1::MetadataRecord>) -> Vec<Vec<v1::MetadataRecord>> {
 
 #[cfg(test)]
 mod tests {
-    use strom_proto::v1::metadata_record::Record;
+    use strom_proto::convert::topic_id_bytes;
     use strom_remote_log::backup::{PartitionEnd, RestorePointId};
-    use strom_types::{MetadataOffset, TopicId, TopicIdPartition, WallMs};
+    use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
+    use uuid::Uuid;
 
     use super::*;
 
+    const TOPIC: TopicId = TopicId(Uuid::from_u128(7));
+    const OTHER: TopicId = TopicId(Uuid::from_u128(8));
+
+    /// A topic with one partition that has no leader. With `source`, it is being restored from that topic.
+    fn metadata(source: Option<TopicId>, backup_disable: bool) -> Image {
+        let topic = Record::Topic(v1::TopicRecord {
+            topic_id: topic_id_bytes(TOPIC),
+            name: "orders".into(),
+            ..Default::default()
+        });
+        let mut partition = v1::PartitionRecord {
+            topic_id: topic_id_bytes(TOPIC),
+            replicas: vec![1],
+            leader: -1,
+            min_isr: 1,
+            ..Default::default()
+        };
+        match source {
+            Some(_) => partition.set_recovery_state(v1::RecoveryState::Restoring),
+            None => partition.isr = vec![1],
+        }
+        let resource = ConfigResource::Topic(TOPIC);
+        let config = Record::Config(v1::ConfigRecord {
+            resource_type: resource.resource_type().into(),
+            resource_name: resource.name(),
+            key: "strom.backup.disable".into(),
+            value: Some(backup_disable.to_string()),
+        });
+        let restore = source.map(|source| {
+            Record::TopicRestore(v1::TopicRestoreRecord {
+                topic_id: topic_id_bytes(TOPIC),
+                origin: Some(v1::RestoreOrigin {
+                    cluster_id: "c".into(),
+                    ..Default::default()
+                }),
+                source_topic_id: topic_id_bytes(source),
+                allow_missing: false,
+            })
+        });
+        let records = [topic, Record::Partition(partition), config]
+            .into_iter()
+            .chain(restore);
+        let records = records.map(|record| v1::MetadataRecord { record: Some(record) });
+        Image::from_records(MetadataOffset(5), records).unwrap()
+    }
+
     #[test]
-    fn partitions_without_a_leader_need_permission() {
-        for is_outdated in [false, true] {
+    fn partitions_without_a_leader_need_permission_if_their_records_are_restored() {
+        for (is_outdated, metadata, is_refused) in [
+            (false, metadata(None, false), false),
+            (true, metadata(None, false), true),
+            (true, metadata(None, true), false),
+            (true, metadata(Some(OTHER), false), false),
+            // The whole cluster was being restored.
+            (true, metadata(Some(TOPIC), false), true),
+        ] {
             let end = PartitionEnd {
                 is_outdated,
                 ..PartitionEnd::empty(9)
@@ -213,12 +302,22 @@ mod tests {
                 },
                 metadata: MetadataOffset(5),
                 interval: Duration::from_secs(10),
-                partitions: [(TopicIdPartition::new(TopicId::ZERO, 0), end)].into(),
+                partitions: [(TopicIdPartition::new(TOPIC, 0), end)].into(),
                 kept_increments: Vec::new(),
             };
-            let checked = check_leaders(&point, &Image::default());
-            assert_eq!(matches!(checked, Err(RestoreError::Outdated { .. })), is_outdated);
+            let checked = check_leaders(&point, &metadata);
+            assert_eq!(matches!(checked, Err(RestoreError::Outdated { .. })), is_refused);
         }
+    }
+
+    #[test]
+    fn nothing_is_left_of_an_unfinished_copy() {
+        let metadata = metadata(Some(OTHER), false);
+        let all: Vec<v1::MetadataRecord> = metadata.to_records().collect();
+        assert_eq!(without_topics(all.clone(), &BTreeSet::from([OTHER])), all);
+        let unfinished: BTreeSet<TopicId> = unfinished_copies(&metadata).map(|topic| topic.id).collect();
+        let empty: Vec<v1::MetadataRecord> = Image::empty().to_records().collect();
+        assert_eq!(without_topics(all, &unfinished), empty);
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! `strom backup verify`: checks that a restore point can be restored.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use clap::Args;
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use serde::Serialize;
-use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
+use strom_backup_reader::{
+    Backup, BackupError, PartitionLog, PartitionLogs, outdated_in_cluster, unfinished_copies,
+};
 use strom_types::{Offset, TopicIdPartition, WallMs};
 
 use crate::datetime::{Timestamp, rfc3339};
@@ -87,7 +89,7 @@ impl View for Verification {
 }
 
 impl Verification {
-    fn add(&mut self, checked: CheckedPartition, topic: Option<&str>) {
+    fn add(&mut self, checked: CheckedPartition, topic: Option<&str>, is_outdated: bool) {
         self.bytes += checked.bytes;
         let problem = |is_damage, problem| Problem {
             topic: topic.map(str::to_owned),
@@ -95,8 +97,8 @@ impl Verification {
             is_damage,
             problem,
         };
-        self.needs_allow_missing |= checked.is_outdated || !checked.problems.is_empty();
-        if checked.is_outdated {
+        self.needs_allow_missing |= is_outdated || !checked.problems.is_empty();
+        if is_outdated {
             let text = "it had no leader, so its last records may be missing";
             self.problems.push(problem(false, text.to_owned()));
         }
@@ -125,7 +127,6 @@ impl Verification {
 struct CheckedPartition {
     key: TopicIdPartition,
     bytes: u64,
-    is_outdated: bool,
     problems: Vec<String>,
     /// Why manifests cannot be read. An older one may list all records.
     unreadable: Vec<String>,
@@ -135,6 +136,16 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
     let point = backup.find(args.time.map(|time| WallMs(time.0))).await?;
     let (_, image) = backup.metadata(point.metadata).await?;
     let mut left: VecDeque<TopicIdPartition> = image.partitions().map(|(key, _)| key).collect();
+    let mut left_out = BTreeSet::new();
+    for topic in unfinished_copies(&image) {
+        output.note(&format!(
+            "a restored cluster does not get the topic {}: it was still being restored",
+            topic.name
+        ));
+        left_out.insert(topic.id);
+    }
+    left.retain(|key| !left_out.contains(&key.topic_id));
+    let outdated = outdated_in_cluster(&point, &image);
     left.make_contiguous().sort_unstable();
     let mut verification = Verification {
         cluster_id: backup.cluster_id().to_owned(),
@@ -142,7 +153,7 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
         intact: true,
         needs_allow_missing: false,
         full: args.full,
-        topics: image.topic_count(),
+        topics: image.topic_count() - left_out.len(),
         partitions: left.len(),
         bytes: 0,
         problems: Vec::new(),
@@ -164,7 +175,8 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
                 progress.add(1, if args.full { checked.bytes } else { 0 }, output);
                 let topic = image.topic(checked.key.topic_id);
                 let topic = topic.map(|topic| topic.name.to_string());
-                verification.add(checked, topic.as_deref());
+                let is_outdated = outdated.contains(&checked.key);
+                verification.add(checked, topic.as_deref(), is_outdated);
             }
         }
     }
@@ -208,7 +220,6 @@ async fn check(logs: &PartitionLogs, log: PartitionLog, full: bool) -> Result<Ch
     let mut checked = CheckedPartition {
         key: log.partition,
         bytes: log.bytes(),
-        is_outdated: log.end.is_outdated,
         problems: missing.collect(),
         unreadable: log.damaged.iter().map(BackupError::to_string).collect(),
     };

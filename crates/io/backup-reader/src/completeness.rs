@@ -1,0 +1,46 @@
+//! Decides which partitions and topics of a restore point lack records.
+
+use std::collections::BTreeSet;
+
+use strom_metadata::{ConfigResource, Image, TopicImage};
+use strom_remote_log::backup::RestorePoint;
+use strom_types::{TopicId, TopicIdPartition};
+
+/// Topic config: the records of the topic are not in the backup.
+pub const BACKUP_DISABLE: &str = "strom.backup.disable";
+
+/// Whether the topic has [`BACKUP_DISABLE`] set.
+pub fn is_backup_disabled(metadata: &Image, topic: TopicId) -> bool {
+    let configs = metadata.config_map(&ConfigResource::Topic(topic));
+    configs
+        .get(BACKUP_DISABLE)
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// The copies of single topics that were still being restored. A restored cluster does not get them, because they would
+/// look complete there. The topics of an unfinished restore of a whole cluster are not among them.
+pub fn unfinished_copies(metadata: &Image) -> impl Iterator<Item = &TopicImage> {
+    let copies = metadata
+        .topic_restores()
+        .filter(|(id, restore)| restore.topic != *id);
+    let copies = copies.filter_map(move |(id, _)| metadata.topic(id));
+    copies.filter(|topic| topic.partitions.values().any(|state| state.restoring))
+}
+
+/// The partitions that had no leader at a restore point, so that their last records may be missing.
+pub(crate) fn outdated(point: &RestorePoint) -> impl Iterator<Item = TopicIdPartition> {
+    let outdated = point.partitions.iter().filter(|(_, end)| end.is_outdated);
+    outdated.map(|(key, _)| *key)
+}
+
+/// The first partition of a topic that had no leader at a restore point.
+pub fn outdated_in_topic(point: &RestorePoint, topic: TopicId) -> Option<TopicIdPartition> {
+    outdated(point).find(|key| key.topic_id == topic)
+}
+
+/// The partitions that had no leader at a restore point, except those whose records a restored cluster does not get.
+pub fn outdated_in_cluster(point: &RestorePoint, metadata: &Image) -> BTreeSet<TopicIdPartition> {
+    let unfinished: BTreeSet<TopicId> = unfinished_copies(metadata).map(|topic| topic.id).collect();
+    let has_records = |topic: TopicId| !unfinished.contains(&topic) && !is_backup_disabled(metadata, topic);
+    outdated(point).filter(|key| has_records(key.topic_id)).collect()
+}
