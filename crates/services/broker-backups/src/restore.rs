@@ -7,6 +7,7 @@
 mod backup_topics;
 mod cluster;
 mod filling;
+mod gaps;
 mod job;
 mod older_copies;
 mod open_transactions;

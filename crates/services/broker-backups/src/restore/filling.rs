@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use strom_backup_reader::{PartitionLog, PartitionLogs, StoredRecords};
 use strom_broker_core::append_backpressure::AppendBackpressure;
 use strom_log::{AppendError, FollowerAppend, Log, LogError, Mutation, ProducerState};
-use strom_records::{ControlMarker, empty_batch, patch_in_place, with_copied_producers};
+use strom_records::{ControlMarker, MarkerKind, empty_batch, patch_in_place, with_copied_producers};
 use strom_remote_log::backup::PartitionEnd;
 use strom_runtime::{Clock, join};
 use strom_types::{LeaderEpoch, Offset, WallMs};
@@ -15,6 +15,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::warn;
 
+use super::gaps::{Gaps, batches_from};
+use super::open_transactions::open_transactions;
 use super::remote_segments::RemoteEnd;
 use super::sources::RestoreError;
 
@@ -38,6 +40,8 @@ pub(super) struct LogFilling {
     pub(super) is_other_topic: bool,
     /// The log start in the backup.
     pub(super) log_start: Offset,
+    /// The time of the restore point. Markers get it, because two brokers that fill the log must write the same bytes.
+    pub(super) time: WallMs,
 }
 
 /// If a partition had no leader at the restore point, its last records are missing, and consumers may have committed
@@ -74,48 +78,93 @@ impl LogFilling {
     ) -> Result<Offset, RestoreError> {
         let extent = self.log.extent();
         let from = match begin {
-            _ if extent.end > extent.start => extent.end,
+            _ if extent.end > extent.start => self.resume_at(extent.end).await?,
             Some(begin) => self.begin_at(begin).await?,
             None => 0,
         };
         let mut records = source.records(logs, from);
         let mut complete_from = source.missing.last().map_or(0, |offsets| offsets.end);
-        let (mut parts, mut bytes, mut is_at_end) = (Vec::new(), 0_usize, false);
-        while !is_at_end {
-            match records.next_records().await {
-                Ok(Some(read)) => {
-                    bytes += read.records.len();
-                    parts.push(read);
-                }
-                Ok(None) => is_at_end = true,
+        let mut gaps = Gaps::new(&source.missing);
+        let (mut parts, mut bytes) = (Vec::new(), 0_usize);
+        loop {
+            let read = match records.next_records().await {
+                Ok(Some(read)) => read,
+                Ok(None) => break,
                 Err(error) if error.is_damage() && self.skips_damage => {
                     warn!(partition = %self.log.id(), %error, "damaged records of the backup are left out");
-                    complete_from = complete_from.max(records.skip_piece());
+                    let end = records.skip_piece();
+                    gaps.skipped(end);
+                    complete_from = complete_from.max(end);
+                    continue;
                 }
                 Err(error) => return Err(error.into()),
+            };
+            if let Some(gap) = gaps.take_before(read.base_offset) {
+                self.append_parts(&mut parts).await?;
+                self.abort_transactions_before(gap).await?;
             }
-            if (is_at_end || bytes >= APPEND_BYTES_MIN)
-                && let Some(read) = joined(&parts)
-            {
-                parts.clear();
-                self.backpressure.wait().await;
-                self.append(read).await?;
+            bytes += read.records.len();
+            parts.push(read);
+            if bytes >= APPEND_BYTES_MIN {
+                self.append_parts(&mut parts).await?;
                 on_bytes(std::mem::take(&mut bytes) as u64);
             }
         }
+        self.append_parts(&mut parts).await?;
+        on_bytes(bytes as u64);
         self.extend_to(continues_at(&source.end)).await?;
         Ok(complete_from)
     }
 
-    /// Ends a producer's transaction. Two brokers may both fill the log, so they must write the same bytes: `time` is
-    /// that of the restore point.
+    /// Where to read on. The earlier attempt may have stopped between the markers for a gap. To find that gap again,
+    /// the records since the oldest open transaction are read again.
+    async fn resume_at(&self, log_end: Offset) -> Result<Offset, LogError> {
+        if !self.skips_damage {
+            return Ok(log_end);
+        }
+        let open = open_transactions(self.log.clone()).await?;
+        Ok(open
+            .iter()
+            .map(|producer| producer.txn_start_offset)
+            .fold(log_end, Offset::min))
+    }
+
+    /// Appends and removes the parts. With gaps, the log may have their first offsets already.
+    async fn append_parts(&self, parts: &mut Vec<StoredRecords>) -> Result<(), RestoreError> {
+        let mut new = joined(parts);
+        parts.clear();
+        if self.skips_damage {
+            new = new.and_then(|read| batches_from(&read, self.log.log_end_offset()));
+        }
+        let Some(read) = new else { return Ok(()) };
+        self.backpressure.wait().await;
+        self.append(read).await
+    }
+
+    async fn abort_transactions_before(&self, gap: Offset) -> Result<(), RestoreError> {
+        let mut open = open_transactions(self.log.clone()).await?;
+        open.retain(|producer| producer.txn_start_offset < gap);
+        for producer in open {
+            let marker = ControlMarker {
+                kind: MarkerKind::Abort,
+                coordinator_epoch: producer.coordinator_epoch.max(0),
+            };
+            self.append_marker(&producer, marker).await?;
+            warn!(
+                partition = %self.log.id(), producer = %producer.producer_id,
+                "aborted a transaction whose marker may be among the missing records"
+            );
+        }
+        Ok(())
+    }
+
+    /// Ends a producer's transaction.
     pub(super) async fn append_marker(
         &self,
         producer: &ProducerState,
         marker: ControlMarker,
-        time: WallMs,
     ) -> Result<(), RestoreError> {
-        let batch = marker.build(producer.producer_id, producer.producer_epoch, time.0);
+        let batch = marker.build(producer.producer_id, producer.producer_epoch, self.time.0);
         let batch = batch.map_err(|error| AppendError::Invalid(error.to_string()))?;
         let base_offset = self.log.log_end_offset();
         let records = patch_in_place(BytesMut::from(&batch[..]), base_offset, self.last_epoch());

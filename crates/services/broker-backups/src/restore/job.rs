@@ -217,6 +217,7 @@ impl RestoreJob {
             skips_damage: may_miss,
             is_other_topic,
             log_start: source.end.log_start,
+            time: pending.restore.origin.time,
         };
         let extent = restoring.log.extent();
         // The segments have the producers of the original topic, which a copy must not have.
@@ -257,7 +258,7 @@ impl RestoreJob {
         };
         for producer in open {
             if let Some(marker) = transactions.marker(log, &producer, complete_from)? {
-                filling.append_marker(&producer, marker, origin.time).await?;
+                filling.append_marker(&producer, marker).await?;
                 info!(
                     partition = %self.restores.name_of(pending.key), producer = %producer.producer_id, kind = ?marker.kind,
                     "ended a transaction that was open in the backup"
