@@ -1,5 +1,6 @@
 //! The object store of this cluster, and whether it works.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use strom_config::RemoteLimits;
 use strom_locks::Mutex;
 use strom_object_store::{Error, ErrorKind, ObjectStore};
 use strom_runtime::Clock;
-use strom_types::Mono;
+use strom_types::{LeaderEpoch, Mono, TopicIdPartition};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -23,6 +24,8 @@ pub struct RemoteStorage {
     pub cluster_id: Arc<str>,
     pub limits: RemoteLimits,
     failure: Mutex<Failure>,
+    /// Why uncleanly elected leaders do not serve yet.
+    waiting_leaders: Mutex<BTreeMap<(TopicIdPartition, LeaderEpoch), String>>,
     uploads: Throttle,
 }
 
@@ -40,6 +43,7 @@ impl RemoteStorage {
             cluster_id: cluster_id.into(),
             limits,
             failure: Mutex::default(),
+            waiting_leaders: Mutex::default(),
             uploads: Throttle::default(),
         }
     }
@@ -71,6 +75,19 @@ impl RemoteStorage {
     /// Why the store does not work, for operators.
     pub fn failure(&self) -> Option<String> {
         self.failure.lock().cause.clone()
+    }
+
+    /// Why an uncleanly elected leader does not serve yet, for operators.
+    pub fn waiting_leader(&self) -> Option<String> {
+        self.waiting_leaders.lock().values().next().cloned()
+    }
+
+    pub fn leader_waits(&self, key: TopicIdPartition, epoch: LeaderEpoch, reason: String) {
+        self.waiting_leaders.lock().insert((key, epoch), reason);
+    }
+
+    pub fn leader_stops_waiting(&self, key: TopicIdPartition, epoch: LeaderEpoch) {
+        self.waiting_leaders.lock().remove(&(key, epoch));
     }
 
     pub(crate) fn works(&self) -> bool {

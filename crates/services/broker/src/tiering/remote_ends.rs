@@ -53,7 +53,10 @@ impl RemoteLogs {
     async fn search(&self, search: RemoteEndSearch) {
         match search {
             RemoteEndSearch::EmptyFollower(key, epoch) => self.start_empty_follower(key, epoch).await,
-            RemoteEndSearch::UncleanLeader(key, epoch) => self.start_unclean_leader(key, epoch).await,
+            RemoteEndSearch::UncleanLeader(key, epoch) => {
+                self.start_unclean_leader(key, epoch).await;
+                self.inner.storage.leader_stops_waiting(key, epoch);
+            }
         }
     }
 
@@ -102,7 +105,7 @@ impl RemoteLogs {
 
     /// Tries until the object store answers, the leader epoch ends, or the topic is no longer tiered.
     async fn start_unclean_leader(&self, key: TopicIdPartition, epoch: LeaderEpoch) {
-        let mut pause = PAUSE_MIN;
+        let (mut pause, mut logged) = (PAUSE_MIN, None);
         loop {
             let partition = self.inner.broker.partitions().get(key);
             let Some(partition) = partition.filter(|partition| partition.leader().1 == epoch) else {
@@ -111,11 +114,19 @@ impl RemoteLogs {
             let Err(error) = self.try_start_unclean_leader(&partition, epoch).await else {
                 return;
             };
-            if let RequestError::Store(error) = &error {
-                self.inner.storage.failed(error, partition.clock().mono());
-            }
-            if pause == PAUSE_MIN {
-                warn!(topic = %partition.topic(), partition = key.partition, %error, "an uncleanly elected leader cannot serve until it has read the object store");
+            let is_outage = match &error {
+                RequestError::Store(error) => self.inner.storage.failed(error, partition.clock().mono()),
+                _ => false,
+            };
+            let (topic, number) = (partition.topic(), key.partition);
+            let reason =
+                format!("the uncleanly elected leader of {topic}-{number} does not serve yet: {error}");
+            self.inner.storage.leader_waits(key, epoch, reason);
+            // An outage is logged once, however its errors differ.
+            let cause = Some((!is_outage).then(|| error.to_string()));
+            if cause != logged {
+                logged = cause;
+                warn!(%topic, partition = number, %error, "an uncleanly elected leader cannot serve until it has read the object store");
             }
             sleep(pause).await;
             pause = PAUSE_MAX.min(pause * 2);

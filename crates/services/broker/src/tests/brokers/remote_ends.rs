@@ -2,13 +2,15 @@
 
 use bytes::Bytes;
 use strom_broker_core::partition::Partition;
+use strom_metadata::TIERED_STORAGE_LEVEL;
 use strom_object_store::ObjectStore;
 use strom_proto::v1::RecoveryState;
 use strom_records::{BatchBuilder, NewRecord};
-use strom_replication::Acks;
-use strom_types::{ErrorCode, Offset, ProducerEpoch, ProducerId};
+use strom_remote_log::{ManifestId, PartitionFolder};
+use strom_replication::{Acks, RoleKind};
+use strom_types::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-use super::cluster::eventually;
+use super::cluster::{CLUSTER, Cluster, Settings, eventually, key};
 use super::tiered_storage::{StoreOutage, elect, start, uploaded, write};
 use super::writing::Writer;
 
@@ -105,4 +107,58 @@ async fn an_empty_leader_continues_after_the_records_in_the_object_store() {
     assert_eq!(send(&mut writer, &new, 1).await, Ok(complete));
     // The other replicas have dropped their old records.
     cluster.converge().await;
+}
+
+fn elect_uncleanly(cluster: &Cluster, leader: i32) {
+    cluster.change(|record| {
+        (record.leader, record.isr) = (leader, vec![leader]);
+        record.leader_epoch += 1;
+        record.unclean_leader_epoch = Some(record.leader_epoch);
+        record.recovery_state = RecoveryState::Recovering.into();
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unclean_leader_without_an_object_store_serves_once_tiering_is_disabled() {
+    let cluster = Cluster::start(Settings {
+        topic_configs: vec![("remote.storage.enable", "true")],
+        ..Settings::with_stable_isr()
+    });
+    cluster.finalize_features(TIERED_STORAGE_LEVEL);
+    elect_uncleanly(&cluster, 3);
+    let new = cluster.partition(3, 0);
+    eventually(|| "it waits".into(), || new.role() == RoleKind::LeaderPreparing).await;
+    assert!(new.remote().is_tiered());
+
+    cluster.configure(Some(new.topic()), "remote.storage.enable", "false");
+    eventually(|| "it serves".into(), || new.led_epoch().is_some()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unclean_leader_names_a_damaged_manifest_and_serves_once_it_is_deleted() {
+    let store = ObjectStore::in_memory();
+    let cluster = start(&store, &[]);
+    let id = ManifestId {
+        leader_epoch: LeaderEpoch(1_000),
+        sequence: 0,
+    };
+    let name = PartitionFolder::new(CLUSTER, key(0)).name(id.into());
+    let mut manifest = store.upload(&name);
+    manifest.write(Bytes::from_static(b"damaged")).await.unwrap();
+    manifest.finish().await.unwrap();
+
+    elect_uncleanly(&cluster, 3);
+    let new = cluster.partition(3, 0);
+    let storage = cluster.node(3).context.remote_storage().unwrap().clone();
+    let is_named = || {
+        storage
+            .waiting_leader()
+            .is_some_and(|reason| reason.contains(&name))
+    };
+    eventually(|| "the manifest is named".into(), is_named).await;
+    assert_eq!(new.led_epoch(), None);
+
+    store.delete(vec![name]).await.unwrap();
+    let serves = || new.led_epoch().is_some() && storage.waiting_leader().is_none();
+    eventually(|| "it serves".into(), serves).await;
 }
