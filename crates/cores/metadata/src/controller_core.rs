@@ -176,6 +176,9 @@ impl ControllerCore {
 
     /// A broker reports how far it is with a restore point.
     pub fn restore_point_report(&mut self, id: BrokerId, report: v1::RestorePointReport, now: Mono) {
+        if let Some(latest) = self.deletions.report(&report, now) {
+            self.restore_points.take_by(latest);
+        }
         self.restore_points.report(id, report, now);
     }
 
@@ -199,6 +202,7 @@ impl ControllerCore {
             settings: &self.config.settings,
             now,
             wall,
+            is_awaited: self.deletions.awaits_point(),
         });
         next.commands = self.restore_points.take_commands();
         match restore_point {
@@ -318,6 +322,7 @@ impl ControllerCore {
             settings: &self.config.settings,
             now: work.now,
             wall: work.wall,
+            is_awaited: self.deletions.awaits_point(),
         };
         let topics = self.deletions.due(&at, &self.restore_points);
         if !topics.is_empty() {

@@ -92,6 +92,8 @@ pub(super) struct RestorePointContext<'a> {
     pub(super) settings: &'a ControllerSettings,
     pub(super) now: Mono,
     pub(super) wall: WallMs,
+    /// A deletion needs this restore point, even if nothing has changed.
+    pub(super) is_awaited: bool,
 }
 
 pub(super) struct RestorePoints {
@@ -312,7 +314,7 @@ impl RestorePoints {
                 ..
             }
         );
-        if !has_changes && self.is_stored_exact(at.wall) {
+        if !has_changes && !at.is_awaited && self.is_stored_exact(at.wall) {
             self.unchanged_until = at.wall;
             self.end_hold(None);
             self.succeed();

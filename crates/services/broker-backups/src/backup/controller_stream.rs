@@ -88,18 +88,7 @@ impl Backup {
             let command = next.ok_or("the controller ended it")?;
             match command.command {
                 Some(Command::Begin(begin)) => match self.hold(command.hold, begin).await {
-                    Ok(has_changes) => {
-                        let oldest = self
-                            .inner
-                            .broker
-                            .context()
-                            .backup_needs()
-                            .read()
-                            .oldest()
-                            .map(Into::into);
-                        let held = v1::HighWatermarksHeld { has_changes, oldest };
-                        reports.send(command.hold, Report::Held(held)).await;
-                    }
+                    Ok(held) => reports.send(command.hold, Report::Held(held)).await,
                     Err(error) => reports.failed(command.hold, &error).await,
                 },
                 Some(Command::End(end)) => self.end_hold(command.hold, end.taken, &reports).await,

@@ -1,12 +1,13 @@
 //! The moment of a restore point: high watermarks stand still, and the ends of all led partitions are noted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strom_metadata::restore_point_hold_max;
+use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_runtime::join;
-use strom_types::{MetadataOffset, Mono, TopicIdPartition};
+use strom_types::{MetadataOffset, Mono, TopicId, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -28,9 +29,30 @@ pub(super) struct HeldPartitions {
     pub(super) partitions: BTreeMap<TopicIdPartition, HeldPartition>,
 }
 
+/// The topics whose deletion waits for a transaction. Logs whose transactions are unknown are read for the next hold.
+fn delayed_deletions(partitions: &BTreeMap<TopicIdPartition, HeldPartition>) -> BTreeSet<TopicId> {
+    let delaying = partitions.iter().filter(|(_, held)| held.end.delays_deletion);
+    let (topics, logs): (BTreeSet<_>, Vec<_>) = delaying
+        .map(|(key, held)| (key.topic_id, held.partition.log()))
+        .unzip();
+    if !logs.is_empty() {
+        spawn_blocking(move || {
+            for log in logs {
+                // A log that cannot be read keeps delaying the deletion.
+                let _ = log.preload();
+            }
+        });
+    }
+    topics
+}
+
 impl Backup {
-    /// Stops the high watermarks. Returns whether a partition has changed since the last restore point.
-    pub(super) async fn hold(&self, hold: u64, begin: v1::BeginHold) -> Result<bool, BackupError> {
+    /// Stops the high watermarks. Returns the report for the controller.
+    pub(super) async fn hold(
+        &self,
+        hold: u64,
+        begin: v1::BeginHold,
+    ) -> Result<v1::HighWatermarksHeld, BackupError> {
         self.check_first_point(self.store()?)?;
         self.begin_hold(&begin);
         let index = MetadataOffset(begin.metadata_index);
@@ -53,6 +75,8 @@ impl Backup {
             held.collect()
         };
         let partitions = join(spawn_blocking(note_ends)).await;
+        let in_transaction = delayed_deletions(&partitions);
+        let oldest = context.backup_needs().read().oldest().map(Into::into);
         let mut state = self.inner.state.lock();
         let has_changes = partitions
             .iter()
@@ -62,7 +86,11 @@ impl Backup {
             since,
             partitions,
         });
-        Ok(has_changes)
+        Ok(v1::HighWatermarksHeld {
+            has_changes,
+            oldest,
+            open_transaction_topic_ids: in_transaction.into_iter().map(topic_id_bytes).collect(),
+        })
     }
 
     /// The last restore point is stored or given up.

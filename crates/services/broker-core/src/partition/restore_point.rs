@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_log::RecordHold;
+use strom_log::{Log, RecordHold};
 use strom_metadata::RestorePointImage;
 use strom_remote_log::RemoteLog;
 use strom_remote_log::backup::{HeldLog, LogKind, TombstoneTimes};
@@ -16,6 +16,8 @@ pub struct HeldEnd {
     pub log: HeldLog,
     /// The topic is tiered, and the leader has not read yet where the log begins. `log` has the start on this disk.
     pub lacks_log_start: bool,
+    /// The topic's deletion is pending, and a transaction may be open. It could still commit in other topics.
+    pub delays_deletion: bool,
     pub records: RecordHold,
     pub compaction: CompactionHold,
 }
@@ -28,6 +30,12 @@ impl Inner {
             false => Ok(()),
         }
     }
+}
+
+/// Also true if the log's files have not been read. It asks for offset 0, because the log would take the end of a
+/// restore point for the high watermark.
+fn may_have_open_transaction(log: &Log) -> bool {
+    log.known_last_stable_offset(0).is_none() || log.oldest_transaction().is_some()
 }
 
 impl Partition {
@@ -66,6 +74,7 @@ impl Partition {
         Some(HeldEnd {
             log,
             lacks_log_start: log_start.is_err() && kind != LogKind::LeftOut,
+            delays_deletion: inner.is_deletion_pending && may_have_open_transaction(&self.log.local()),
             records,
             compaction: self.compaction_holds.hold(end),
         })

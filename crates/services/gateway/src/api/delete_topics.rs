@@ -149,7 +149,11 @@ pub(super) fn pending_deletion(image: &Image, id: TopicId) -> Option<String> {
     let topic = image.topic(id).filter(|_| image.is_deletion_pending(id))?;
     let obstacle = match topic.offline_partitions().next() {
         Some(partition) => format!("That needs a leader for partition {partition}."),
-        None => "`strom cluster doctor` shows what prevents restore points.".to_owned(),
+        None => {
+            "An open transaction in the topic has to end first. `strom cluster doctor` shows what prevents \
+             restore points."
+                .to_owned()
+        }
     };
     Some(format!(
         "The topic accepts no more records, and is deleted once the backup has a restore point with all its records. \

@@ -274,7 +274,12 @@ impl<'a> BackupParticipant<'a> {
             .any(|(key, held)| backup.participant.has_changed(*key, &held.log));
         backup.held = Some(HeldPartitions { hold, partitions });
         let oldest = backup.needs.oldest().map(Into::into);
-        self.report(hold, Report::Held(v1::HighWatermarksHeld { has_changes, oldest }));
+        let held = v1::HighWatermarksHeld {
+            has_changes,
+            oldest,
+            ..Default::default()
+        };
+        self.report(hold, Report::Held(held));
     }
 
     /// Lets the high watermarks go on. If the restore point is taken, this broker stores its part.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_proto::v1::feature_update::UpgradeType;
 use strom_proto::v1::metadata_record::Record;
@@ -31,6 +32,9 @@ struct Cluster {
     uploads: Uploads,
     /// Restore points that were committed.
     points: usize,
+    has_changes: bool,
+    /// Whether `a` has an open transaction.
+    is_in_transaction: bool,
 }
 
 pub(super) fn leader(image: Image, ms: u64) -> Node {
@@ -67,6 +71,8 @@ impl Cluster {
             ms: 0,
             uploads,
             points: 0,
+            has_changes: true,
+            is_in_transaction: false,
         };
         cluster.run(1_500);
         cluster
@@ -94,10 +100,14 @@ impl Cluster {
     }
 
     fn obey(&mut self, BrokerCommand { broker, command }: &BrokerCommand) {
+        let open = self.node.image.topic_by_name("a");
+        let open = open.filter(|_| self.is_in_transaction && *broker == BrokerId(1));
+        let open = open.map(|topic| topic_id_bytes(topic.id));
         let report = match &command.command {
             Some(BrokerOrder::Begin(_)) => Report::Held(v1::HighWatermarksHeld {
-                has_changes: true,
+                has_changes: self.has_changes,
                 oldest: None,
+                open_transaction_topic_ids: open.into_iter().collect(),
             }),
             Some(BrokerOrder::End(v1::EndHold { taken: Some(taken) })) if taken.writer == broker.get() => {
                 self.points += 1;
@@ -254,6 +264,48 @@ fn a_restore_point_without_the_leader_of_a_partition_does_not_count() {
     cluster.set_fenced(2, false);
     cluster.run(100);
     assert_eq!((cluster.topics(), cluster.points), (vec!["b"], 3));
+}
+
+/// The deletion of `a` waits for a transaction in a cluster in which nothing else happens.
+fn with_open_transaction() -> Cluster {
+    let mut cluster = Cluster::start(PENDING_DELETIONS_LEVEL, Uploads::Succeed);
+    (cluster.is_in_transaction, cluster.has_changes) = (true, false);
+    cluster.delete("a");
+    cluster.run(5_000);
+    assert_eq!((cluster.pending(), cluster.points), (vec!["a"], 2));
+    cluster
+}
+
+#[test]
+fn a_restore_point_with_an_open_transaction_does_not_count() {
+    let mut cluster = with_open_transaction();
+    cluster.delete("b");
+    cluster.run(100);
+    assert_eq!(cluster.topics(), ["a", "c"]);
+    cluster.is_in_transaction = false;
+    cluster.run(1_100);
+    assert_eq!(cluster.topics(), ["c"]);
+}
+
+#[test]
+fn a_deletion_gets_its_restore_point_even_if_no_log_has_changed() {
+    let mut cluster = with_open_transaction();
+    cluster.is_in_transaction = false;
+    cluster.run(1_100);
+    assert_eq!((cluster.topics(), cluster.points), (vec!["b", "c"], 3));
+}
+
+#[test]
+fn leaving_the_backup_ends_the_wait_for_a_transaction() {
+    let mut cluster = with_open_transaction();
+    let topic = ConfigResource::Topic(cluster.node.image.topic_by_name("a").expect("exists").id);
+    cluster.commit(config_record(
+        &topic,
+        "strom.backup.disable",
+        Some("true".to_owned()),
+    ));
+    cluster.run(10);
+    assert_eq!(cluster.topics(), ["b", "c"]);
 }
 
 #[test]

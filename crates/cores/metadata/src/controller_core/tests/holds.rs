@@ -61,6 +61,7 @@ impl Bench {
         let held = v1::HighWatermarksHeld {
             has_changes: true,
             oldest,
+            ..Default::default()
         };
         self.report(hold, Report::Held(held));
         let (_, Command::End(v1::EndHold { taken: Some(taken) })) = self.command() else {

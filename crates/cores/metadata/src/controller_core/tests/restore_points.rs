@@ -208,7 +208,7 @@ impl World {
                 broker.held_until = self.now + HOLD_MS;
                 let held = Report::Held(v1::HighWatermarksHeld {
                     has_changes: true,
-                    oldest: None,
+                    ..Default::default()
                 });
                 self.report(id, command.hold, held);
             }
