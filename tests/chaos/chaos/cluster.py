@@ -9,6 +9,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import threading
 import time
 import urllib.request
 
@@ -41,6 +42,20 @@ def wait_for(what, condition, seconds, every=0.1):
             last = error
         time.sleep(every)
     raise ScenarioFailed(f"timeout after {seconds} s: {what}" + (f" (last error: {last})" if last else ""))
+
+
+_STOP_EVENTS = []
+
+
+def stop_event():
+    """Returns an event that stops the threads of a client. It is set at the latest when the scenario ends."""
+    _STOP_EVENTS.append(threading.Event())
+    return _STOP_EVENTS[-1]
+
+
+def stop_clients():
+    while _STOP_EVENTS:
+        _STOP_EVENTS.pop().set()
 
 
 class Cluster:

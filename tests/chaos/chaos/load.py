@@ -10,7 +10,7 @@ import time
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 from chaos import java_load
-from chaos.cluster import ScenarioFailed, client_logger
+from chaos.cluster import ScenarioFailed, client_logger, stop_event
 
 # Errors that librdkafka reports for a lost connection. They are not failures of an operation.
 NOTICES = {KafkaError._TRANSPORT, KafkaError._ALL_BROKERS_DOWN, KafkaError._RESOLVE, KafkaError._TIMED_OUT}
@@ -45,7 +45,7 @@ class Load:
         self.more, self.strategy = dict(more), strategy
         self.cluster, self.history, self.topic, self.run = cluster, history, topic, run
         self.partitions, self.rate, self.size = partitions, rate, size
-        self.stopping = threading.Event()
+        self.stopping = stop_event()
         self.errors = collections.Counter()
         self.fatal, self.delivery_errors = [], []
         self.notices = collections.Counter()

@@ -5,6 +5,8 @@ import time
 
 import wire
 
+from chaos.cluster import stop_event
+
 
 class OldVersions(threading.Thread):
     """Counts the responses, but does not check them. If the server cannot encode a response, its log contains an error."""
@@ -13,7 +15,7 @@ class OldVersions(threading.Thread):
         super().__init__(daemon=True)
         self.cluster, self.topic, self.partitions = cluster, topic, partitions
         self.responses = 0
-        self.stopping = threading.Event()
+        self.stopping = stop_event()
         self.start()
 
     def run(self):

@@ -8,7 +8,7 @@ import threading
 import time
 
 from chaos import checker
-from chaos.cluster import CLIENT_LOG, ROLES, Cluster, ScenarioFailed, client_logger, wait_for
+from chaos.cluster import CLIENT_LOG, ROLES, Cluster, ScenarioFailed, client_logger, stop_event, wait_for
 from chaos.history import History
 from chaos.load import EpochBumps, Load, read_all
 from chaos.old_versions import OldVersions
@@ -57,7 +57,7 @@ class MinIsr:
     def __init__(self, cluster, topic, minimum=2):
         self.cluster, self.topic, self.minimum = cluster, topic, minimum
         self.below, self.polls, self.leaderless = [], 0, 0
-        self._stop = threading.Event()
+        self._stop = stop_event()
         self._thread = threading.Thread(target=self._poll, daemon=True)
         self._thread.start()
 

@@ -8,7 +8,7 @@ import time
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
-from chaos.cluster import ScenarioFailed, client_logger, wait_for
+from chaos.cluster import ScenarioFailed, client_logger, stop_event, wait_for
 from chaos.load import PRODUCER
 from chaos.timing import percentiles
 
@@ -32,7 +32,7 @@ class Writer:
     def __init__(self, cluster, topic, rate, seed):
         self.topic, self.rate, self.last = topic, rate, {}
         self.phase, self.latencies, self.errors, self.acked = None, {}, [], 0
-        self._rng, self._stopping = random.Random(seed), threading.Event()
+        self._rng, self._stopping = random.Random(seed), stop_event()
         self._producer = Producer({**PRODUCER, "bootstrap.servers": cluster.bootstrap, "logger": client_logger()})
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._thread.start()

@@ -13,7 +13,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, TopicPartition
 
-from chaos.cluster import Cluster, ScenarioFailed, client_logger, wait_for
+from chaos.cluster import Cluster, ScenarioFailed, client_logger, stop_event, wait_for
 from chaos.history import History
 from chaos.txn_checker import COMMITTED, UNCOMMITTED
 
@@ -89,7 +89,7 @@ class Reader(threading.Thread):
     def __init__(self, cluster: Cluster, history: History, isolation: str, topic_partitions: list[TopicPartition]) -> None:
         super().__init__(daemon=True)
         self.history, self.isolation, self.read = history, isolation, 0
-        self.stopping = threading.Event()
+        self.stopping = stop_event()
         self.consumer = Consumer({
             "bootstrap.servers": cluster.bootstrap, "group.id": f"live-{isolation}", "enable.auto.commit": False,
             "isolation.level": isolation, "auto.offset.reset": "error", "logger": client_logger(), "reconnect.backoff.max.ms": 500,

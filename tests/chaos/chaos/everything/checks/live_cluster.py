@@ -1,0 +1,61 @@
+"""Safety and progress of the live cluster: its logs, transactions and committed offsets."""
+
+import time
+
+from chaos.cluster import wait_for
+from chaos.everything.backup import wait_until_stable
+from chaos.everything.ledger import NEVER
+from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs, check_offset
+from chaos.everything.nodes import DEADLINE_S
+from chaos.everything.run import Check
+
+
+class LiveCluster(Check):
+    name = "live-cluster"
+
+    def recovered(self) -> None:
+        """The producers catch up, so that the steady load has no backlog."""
+        now = time.time()
+        waiting = [
+            record for record in list(self.run.ledger.records.values())
+            if record.producer and not record.transaction and record.acked_at > now
+        ]
+
+        def is_acknowledged() -> bool:
+            return all(record.acked_at < NEVER for record in waiting)
+
+        wait_for("the idempotent producer gets its acknowledgements", is_acknowledged, DEADLINE_S, every=0.25)
+
+    def clients_stopped(self) -> None:
+        run = self.run
+        with run.reporting("progress.open-transaction"):
+            wait_until_stable(run.nodes, list(run.retry("metadata", run.client.placements)))
+        # Compaction can remove a tombstone after its key's old value was read. That does not happen twice.
+        if anomalies := self.log_anomalies():
+            anomalies = self.log_anomalies()
+        for kind, text in anomalies:
+            run.violation(f"safety.{kind}", text)
+
+    def log_anomalies(self) -> list[Anomaly]:
+        run = self.run
+        logs = [
+            PartitionLog(topic, partition, log) for topic in run.ledger.topics if time.time() in topic.exists
+            for partition, log in run.read(run.nodes, topic.name, topic.partitions).items()
+        ]
+        return list(check_logs(run.ledger, logs, time.time()))
+
+
+class CommittedOffsets(Check):
+    name = "committed-offsets"
+
+    def clients_stopped(self) -> None:
+        run = self.run
+        if run.ledger.commits:
+            wait_until_stable(run.nodes, [("__consumer_offsets", 0)])
+        for key, commits in list(run.ledger.commits.items()):
+            known = len(commits)
+            began, offset = time.time(), run.retry("read an offset", lambda: run.client.committed(*key))
+            # The groups still run.
+            if all(commit.offset != offset for commit in commits[known:]):
+                for kind, text in check_offset(commits[:known], offset, began):
+                    run.violation(f"safety.{kind}", f"{key}: {text}")

@@ -1,0 +1,147 @@
+"""Safety of the backup: the restore points that `strom backup list` offers are intact, and give the right clusters."""
+
+import shutil
+
+from chaos import txn_wire
+from chaos.cluster import wait_for
+from chaos.everything.backup import Backup, CommandFailed, RestorePoint, random_time, rfc3339, wait_until_stable
+from chaos.everything.log_checker import PartitionLog, check_logs, check_offset
+from chaos.everything.nodes import DEADLINE_S, Nodes
+from chaos.everything.run import BUCKET, Check, Run
+from chaos.s3_server import OBSERVER
+
+# How many restore points are verified for each one that is restored.
+VERIFIED_PER_RESTORED = 4
+FREEZE_INTERVAL_S = 8
+
+
+class Restores(Check):
+    """Restore points expire and objects are deleted all the time. So the checks use frozen copies of the bucket."""
+
+    name, needs = "restores", ("backups",)
+
+    def __init__(self, run: Run) -> None:
+        super().__init__(run)
+        self.frozen: list[Backup] = []
+        self.offered: dict[Backup, list[range]] = {}
+
+    def start(self) -> None:
+        self.run.spawn(self.name, self.freeze_repeatedly, self.run.stopping)
+
+    def freeze_repeatedly(self) -> None:
+        while not self.run.stopping.wait(FREEZE_INTERVAL_S):
+            self.freeze()
+
+    def freeze(self) -> Backup:
+        bucket = f"frozen-{len(self.frozen)}"
+        self.run.store.freeze(BUCKET, bucket)
+        self.frozen.append(Backup(self.run, bucket))
+        return self.frozen[-1]
+
+    def cluster_stopped(self) -> None:
+        last = self.freeze()
+        for backup in self.frozen:
+            try:
+                self.offered[backup] = backup.offered()
+            except CommandFailed as failure:
+                if backup is last:  # earlier, a new prefix may have had no restore point yet
+                    self.run.violation("restore.list", str(failure))
+        if last not in self.offered:
+            return
+        ends = [self.verify(last, self.offered[last][0].start), self.verify(last, None)]
+        others = [self.verify(*self.choose(n % 2 == 0)) for n in range(VERIFIED_PER_RESTORED * self.run.options.moments - 2)]
+        # Restore points with leaderless partitions are rare, so they come first.
+        others.sort(key=lambda point: not (point and point.leaderless))
+        points = {point.time: point for point in [*others[:1], *ends, *others[1:]] if point and not point.damage}
+        for number, point in enumerate(list(points.values())[: self.run.options.moments]):
+            self.restore(point, number)
+
+    def choose(self, is_during_fault: bool) -> tuple[Backup, int]:
+        """A random time that a frozen copy offers."""
+        for _ in range(100):
+            backup = self.rng.choice(list(self.offered))
+            time_ms = random_time(self.offered[backup], self.rng)
+            moment = self.run.ledger.true_time(time_ms / 1000)
+            if not is_during_fault or any(moment in period for period in self.run.fault_periods):
+                break
+        return backup, time_ms
+
+    def verify(self, backup: Backup, time_ms: int | None) -> RestorePoint | None:
+        self.run.figures["verified"] += 1
+        try:
+            point = backup.verify(time_ms, full=True)
+        except CommandFailed as failure:
+            self.run.violation("restore.verify", f"{rfc3339(time_ms) if time_ms else 'newest'} in {backup.url}: {failure}")
+            return None
+        if point.damage:
+            self.run.violation("restore.verify", f"{point}: {'; '.join(point.damage[:3])}")
+        return point
+
+    def restore(self, point: RestorePoint, number: int) -> None:
+        run, live = self.run, self.run.nodes
+        run.log(f"restoring a cluster from {point}" + (f" without leaders of {sorted(point.leaderless)}" if point.leaderless else ""))
+        # With other ports, so that no client of the live cluster can reach it.
+        nodes = Nodes(live.dir.with_name(f"restored-{number}"), live.binary, live.base_port + 100)
+        nodes.access_key = OBSERVER
+        nodes.settings = live.settings | {
+            "strom.backup.enable": "false", "strom.object.store.url": point.backup.url,
+            "strom.restore.from": point.backup.address, "strom.restore.time": point.time,
+            "strom.restore.allow.missing": str(bool(point.leaderless)).lower(),
+        }
+        violations = sum(map(len, run.violations.values()))
+        try:
+            with run.reporting("restore.stuck"):
+                nodes.start(*nodes.all)
+                self.compare(nodes, point)
+        finally:
+            nodes.destroy()
+        for line in nodes.panics():
+            run.violation("safety.panic", line)
+        run.figures["clusters_restored"] += 1
+        if violations == sum(map(len, run.violations.values())) and not run.context.keep:
+            shutil.rmtree(nodes.dir)
+
+    def compare(self, nodes: Nodes, point: RestorePoint) -> None:
+        run = self.run
+        topics = [topic for topic in run.ledger.topics if point.moment in topic.exists]
+        if not topics:
+            return
+        wanted = {(topic.name, partition) for topic in topics for partition in range(topic.partitions)}
+
+        def restored_partitions() -> list[tuple[str, int]]:
+            placements = nodes.client.placements()
+            if missing := wanted - placements.keys() or [key for key, each in placements.items() if each.leader < 0]:
+                raise RuntimeError(f"no leader for {sorted(missing)}")
+            return list(placements)
+
+        partitions = wait_for(f"all partitions are restored from {point}", restored_partitions, DEADLINE_S, every=0.25)
+        self.restart_producers(nodes)
+        with run.reporting("restore.open-transaction"):
+            wait_until_stable(nodes, partitions, DEADLINE_S / 2, f" in the cluster from {point}")
+            # Without the last state of a coordinator, the outcome of recent transactions is unknown.
+            outdated = {name for name, _ in point.leaderless if name.startswith("__")}
+            logs = [
+                PartitionLog(topic, n, log, (topic.name, n) in point.leaderless or "__transaction_state" in outdated)
+                for topic in topics for n, log in run.read(nodes, topic.name, topic.partitions).items()
+            ]
+            for kind, text in check_logs(run.ledger, logs, point.moment):
+                run.violation(f"restore.{kind}", f"cluster from {point}: {text}")
+            if not outdated:
+                self.compare_offsets(nodes, point)
+
+    def restart_producers(self, nodes: Nodes) -> None:
+        """Applications start again, which aborts their open transactions sooner than the timeout does."""
+
+        def initialize(name: str) -> bool:
+            producer = txn_wire.Producer(nodes.bootstrap, name)
+            with producer.connection:
+                return producer.init() == 0
+
+        for name in self.run.ledger.transactional_ids:
+            wait_for(f"the producer {name} starts", lambda: initialize(name), DEADLINE_S)
+
+    def compare_offsets(self, nodes: Nodes, point: RestorePoint) -> None:
+        for key, commits in self.run.ledger.commits.items():
+            offset = self.run.retry("read an offset", lambda: nodes.client.committed(*key))
+            for kind, text in check_offset(commits, offset, point.moment):
+                self.run.violation(f"restore.{kind}", f"cluster from {point}: {key}: {text}")

@@ -1,0 +1,1 @@
+"""What goes wrong. Each subclass of `Fault` in this folder is a feature."""

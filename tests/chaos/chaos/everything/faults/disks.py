@@ -1,0 +1,70 @@
+"""Lost and full disks, and partitions that move."""
+
+import pathlib
+import shutil
+import time
+
+from chaos.cluster import wait_for
+from chaos.everything.client import BROKER
+from chaos.everything.ledger import Period
+from chaos.everything.nodes import BROKERS, DEADLINE_S
+from chaos.everything.run import Fault, Run
+
+BROKER_IDS = [n for _, n in BROKERS]
+
+
+def move(run: Run, key: tuple[str, int], replicas: list[int]) -> None:
+    run.log(f"{key[0]}-{key[1]} moves to {replicas}")
+    run.retry(f"reassign {key}", lambda: run.client.reassign(*key, replicas))
+    wait_for(f"{key} is on {replicas}", lambda: run.client.placements()[key].replicas == replicas, DEADLINE_S, every=0.25)
+
+
+class Reassignments(Fault):
+    """A partition gets other brokers, another order of them, or another number of them."""
+
+    name = "reassignments"
+
+    def inject(self) -> None:
+        topics = self.run.ledger.shared_topics()
+        for topic in self.rng.sample(topics, min(len(topics), 2)):
+            count = 1 if topic.replicas == 1 else self.rng.choice([2, 3])
+            move(self.run, (topic.name, self.rng.randrange(topic.partitions)), self.rng.sample(BROKER_IDS, count))
+
+
+class LostDisks(Fault):
+    """A broker returns with an empty disk. All of its partitions have another replica in sync."""
+
+    name, probability = "lost-disks", 0.35
+
+    def inject(self) -> None:
+        run, node = self.run, self.rng.choice(BROKERS)
+        names = {topic.name for topic in run.ledger.shared_topics()}
+        for key, placement in run.retry("metadata", run.client.placements).items():
+            if key[0] in names and placement.replicas == [node[1]]:
+                move(run, key, [(node[1] + 1) % len(BROKERS)])
+        run.wait_in_sync()
+        run.log(f"broker-{node[1]} loses its disk")
+        run.upheavals.append(period := Period())
+        run.nodes.stop(node)
+        shutil.rmtree(run.nodes.data_dir(node))
+        pathlib.Path(f"{run.nodes.data_dir(node)}.synced").unlink(missing_ok=True)
+        run.nodes.start(node)
+        run.wait_in_sync()
+        period.end = time.time()
+
+
+class FullDisks(Fault):
+    """A broker gets a reserve that is larger than its disk."""
+
+    name, probability = "full-disks", 0.35
+
+    def inject(self) -> None:
+        broker = str(self.rng.choice(BROKER_IDS))
+        self.run.log(f"the disk of broker-{broker} is full")
+        self.set_reserve(broker, str(1 << 60))
+        self.run.calm.wait(self.rng.uniform(2.0, 4.0))
+        self.set_reserve(broker, None)
+
+    def set_reserve(self, broker: str, size: str | None) -> None:
+        config = {"strom.disk.reserve.bytes": size}
+        self.run.retry("set the reserve", lambda: self.run.client.configure(BROKER, broker, config))

@@ -1,0 +1,99 @@
+"""Kills, pauses, power failures, rolling restarts and wrong clocks."""
+
+import signal
+import time
+
+from chaos import power_cut
+from chaos.everything.ledger import Period
+from chaos.everything.nodes import BROKERS, GATEWAY
+from chaos.everything.run import BUCKET, Fault
+
+HOUR_S = 3600
+
+
+class Kills(Fault):
+    name, probability = "kills", 0.7
+
+    def inject(self) -> None:
+        nodes = self.run.nodes
+        node = self.rng.choice([*BROKERS, *BROKERS, self.rng.choice(nodes.controllers), GATEWAY])
+        self.run.log(f"kill -9 {node[0]}-{node[1]}")
+        nodes.stop(node)
+        time.sleep(self.rng.uniform(0.2, 3.0))
+        nodes.start(node)
+
+
+class Pauses(Fault):
+    """Some pauses are longer than a broker's session."""
+
+    name = "pauses"
+
+    def inject(self) -> None:
+        node = self.rng.choice([*BROKERS, self.rng.choice(self.run.nodes.controllers)])
+        seconds = self.rng.choice([0.5, 2.0, 4.5])
+        self.run.log(f"pause {node[0]}-{node[1]} for {seconds} s")
+        self.run.nodes.processes[node].send_signal(signal.SIGSTOP)
+        time.sleep(seconds)
+        self.run.nodes.processes[node].send_signal(signal.SIGCONT)
+
+
+class PowerFailures(Fault):
+    name, probability = "power", 0.3
+
+    def configure(self) -> None:
+        self.run.nodes.records_syncs = True
+
+    def inject(self) -> None:
+        nodes = self.run.nodes
+        nodes.stop(*nodes.all)
+        self.run.log(f"power failure: {power_cut.cut(nodes, self.rng)}")
+        nodes.start(*nodes.all)
+
+
+class RollingRestarts(Fault):
+    """Restarts the brokers and controllers one by one with a changed setting."""
+
+    name, probability = "rolling-restarts", 0.35
+
+    def inject(self) -> None:
+        run = self.run
+        # Tiered records stay under their prefix, so it must not change.
+        if "backups" in run.features and "tiering" not in run.features:
+            run.upheavals.append(period := Period())
+            run.prefixes.append(f"prefix-{len(run.prefixes)}")
+            self.restart({"strom.object.store.url": f"s3://{BUCKET}/{run.prefixes[-1]}"})
+            period.end = time.time()
+            return
+        key, values = self.rng.choice([
+            ("remote.log.manager.task.interval.ms", [200, 500]),
+            ("strom.log.wal.bytes", [0, 1 << 20, 8 << 20]),
+            ("log.segment.delete.delay.ms", [0, 3000]),
+        ])
+        self.restart({key: self.rng.choice(values)})
+
+    def restart(self, change: dict[str, object]) -> None:
+        nodes = self.run.nodes
+        self.run.log(f"rolling restart with {change}")
+        nodes.settings |= change
+        restarting = [*nodes.controllers, *BROKERS]
+        for node in self.rng.sample(restarting, len(restarting)):
+            nodes.restart(node)
+            self.run.wait_in_sync()
+
+
+class WrongClocks(Fault):
+    """A broker or a controller runs for some seconds with a clock that is hours or days wrong."""
+
+    name, probability = "clocks", 0.3
+
+    def inject(self) -> None:
+        nodes = self.run.nodes
+        node = self.rng.choice([*BROKERS, self.rng.choice(nodes.controllers)])
+        hours = self.rng.choice([-72, -3, 3, 72])
+        self.run.log(f"the clock of {node[0]}-{node[1]} is wrong by {hours} h")
+        self.run.ledger.clock_offsets.add(hours * HOUR_S)
+        nodes.clock_offsets[node] = hours * HOUR_S
+        nodes.restart(node)
+        self.run.calm.wait(self.rng.uniform(3.0, 6.0))
+        del nodes.clock_offsets[node]
+        nodes.restart(node)

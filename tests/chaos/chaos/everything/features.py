@@ -1,0 +1,37 @@
+"""Finds the workloads, faults and checks, and chooses the features of a seed."""
+
+import importlib
+import pkgutil
+import random
+from typing import TypeVar
+
+from chaos.everything import checks, faults, workloads
+from chaos.everything.run import Fault, Plugin, Workload
+
+P = TypeVar("P", bound=Plugin)
+
+
+def plugins(base: type[P]) -> list[type[P]]:
+    """The subclasses that have a name, in the order of their names."""
+    for package in (workloads, faults, checks):
+        for module in pkgutil.iter_modules(package.__path__):
+            importlib.import_module(f"{package.__name__}.{module.name}")
+    found = {plugin for child in base.__subclasses__() for plugin in [child, *plugins(child)] if plugin.name}
+    return sorted(found, key=lambda plugin: plugin.name)
+
+
+def known() -> dict[str, type[Plugin]]:
+    return {plugin.name: plugin for plugin in [*plugins(Workload), *plugins(Fault)]}
+
+
+def usable(features: set[str]) -> set[str]:
+    """Removes the features that need a missing one."""
+    needs = {name: set(plugin.needs) for name, plugin in known().items()}
+    while (kept := {name for name in features if needs[name] <= features}) != features:
+        features = kept
+    return features
+
+
+def choose(seed: int) -> set[str]:
+    """Each feature has its own random number, so that a new feature does not change the others of a seed."""
+    return usable({name for name, plugin in known().items() if random.Random(f"{seed}?{name}").random() < plugin.probability})

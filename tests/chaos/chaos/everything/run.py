@@ -1,0 +1,210 @@
+"""The state of one run, and the three kinds of parts that it consists of: workloads, faults and checks."""
+
+import dataclasses
+import random
+import threading
+import time
+import traceback
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, TypeVar
+
+from chaos.cluster import ScenarioFailed, client_logger, wait_for
+from chaos.everything.client import FAILURES, TOPIC_ALREADY_EXISTS, Log, Refused
+from chaos.everything.ledger import Ledger, Period, Topic
+from chaos.everything.nodes import DEADLINE_S, Nodes
+from chaos.s3_server import S3Server
+
+T = TypeVar("T")
+BUCKET = "live"
+
+
+@dataclasses.dataclass(frozen=True)
+class Options:
+    seconds: float
+    # The number of whole clusters that are restored.
+    moments: int
+    share_checks: bool
+
+
+class Run:
+    def __init__(self, context: Any, options: Options, features: set[str], nodes: Nodes, store: S3Server) -> None:
+        self.context, self.options, self.features = context, options, features
+        self.nodes, self.client, self.store = nodes, nodes.client, store
+        self.ledger = Ledger()
+        self.violations: defaultdict[str, list[str]] = defaultdict(list)
+        self.figures: Counter[str] = Counter()
+        # The last one is the prefix of strom.object.store.url.
+        self.prefixes = ["first"]
+        self.fault_periods: list[Period] = []
+        # When disks were lost or the prefix changed. Restores that run meanwhile may never end.
+        self.upheavals: list[Period] = []
+        # Set when faults and administrative changes end, and when the clients stop.
+        self.calm, self.stopping = threading.Event(), threading.Event()
+        self._threads: list[tuple[threading.Thread, threading.Event]] = []
+
+    def random(self, purpose: str) -> random.Random:
+        """Each purpose has its own numbers, so that it makes the same choices when other features are off."""
+        return random.Random(f"{self.context.seed}:{purpose}")
+
+    def log(self, text: str) -> None:
+        self.context.log(text)
+
+    def violation(self, kind: str, text: str) -> None:
+        if not self.violations[kind]:
+            self.log(f"VIOLATION {kind}: {text}")
+        self.violations[kind].append(text)
+
+    def seconds(self, setting: str) -> float:
+        """The value of a setting in milliseconds, as seconds."""
+        return int(str(self.nodes.settings[setting])) / 1000
+
+    def client_config(self) -> dict[str, Any]:
+        return {
+            "bootstrap.servers": self.nodes.bootstrap, "logger": client_logger(), "socket.timeout.ms": 15_000,
+            "reconnect.backoff.max.ms": 500, "retry.backoff.max.ms": 500, "topic.metadata.refresh.interval.ms": 5000,
+        }
+
+    @contextmanager
+    def reporting(self, kind: str) -> Iterator[None]:
+        """Turns a missed deadline into a violation, so that the other checks still run."""
+        try:
+            yield
+        except ScenarioFailed as failure:
+            self.violation(kind, str(failure))
+
+    def spawn(self, name: str, work: Callable[[], None], until: threading.Event) -> None:
+        """Starts a thread, which must end after `until` is set."""
+
+        def guarded() -> None:
+            try:
+                work()
+            except Exception as error:  # noqa: BLE001 the run continues
+                if self.nodes.is_destroyed:
+                    return
+                is_deadline = isinstance(error, ScenarioFailed)
+                self.violation(f"progress.{name}" if is_deadline else "test.error", f"{name}: {error!r}")
+                if not is_deadline:
+                    traceback.print_exc()
+
+        thread = threading.Thread(target=guarded, name=name, daemon=True)
+        self._threads.append((thread, until))
+        thread.start()
+
+    def end(self, event: threading.Event, seconds: float = 3 * DEADLINE_S) -> None:
+        """Sets the event, and waits for its threads."""
+        event.set()
+        deadline = time.monotonic() + seconds
+        for thread, until in self._threads:
+            if until is event:
+                thread.join(max(deadline - time.monotonic(), 0))
+                if thread.is_alive() and not self.nodes.is_destroyed:
+                    self.violation(f"progress.{thread.name}", f"{thread.name} did not end within {seconds} s")
+
+    def retry(self, what: str, request: Callable[[], T]) -> T:
+        """Repeats a request until it succeeds."""
+        deadline = time.monotonic() + DEADLINE_S
+        while True:
+            try:
+                return request()
+            except FAILURES as error:
+                if time.monotonic() > deadline or self.nodes.is_destroyed:
+                    raise ScenarioFailed(f"timeout after {DEADLINE_S} s: {what} (last error: {error!r})") from error
+            time.sleep(0.25)
+
+    def create(self, topic: Topic) -> Topic:
+        segment_ms = self.random(topic.name).choice([400, 800, 1500])
+        defaults = {"segment.ms": str(segment_ms), "retention.ms": "-1", "min.insync.replicas": str(min(topic.replicas, 2))}
+        topic.config = defaults | topic.config
+
+        def create() -> None:
+            try:
+                self.client.create_topic(topic.name, topic.partitions, topic.replicas, topic.config)
+            except Refused as refusal:
+                if refusal.code != TOPIC_ALREADY_EXISTS:
+                    raise
+
+        self.retry(f"create {topic.name}", create)
+        topic.exists = Period()
+        self.ledger.topics.append(topic)
+        return topic
+
+    def read(self, nodes: Nodes, name: str, partitions: int) -> dict[int, Log]:
+        return {n: self.retry(f"read {name}-{n}", lambda: nodes.client.read(name, n)) for n in range(partitions)}
+
+    def wait_in_sync(self) -> None:
+        """Waits until all replicas of the ledger's topics and of the internal topics are in sync."""
+
+        def is_in_sync() -> bool:
+            names = {topic.name for topic in self.ledger.topics if time.time() in topic.exists}
+            behind = {
+                key: placement for key, placement in self.client.placements().items()
+                if (key[0] in names or key[0].startswith("__"))
+                and (placement.leader < 0 or len(placement.in_sync) < len(placement.replicas))
+            }
+            if behind:
+                raise RuntimeError(behind)
+            return True
+
+        wait_for("all replicas are in sync", is_in_sync, DEADLINE_S, every=0.25)
+
+
+class Plugin:
+    """A workload, a fault or a check."""
+
+    # The name of the feature, or of the check.
+    name = ""
+    # The features that must be on, too.
+    needs: tuple[str, ...] = ()
+    # The share of the seeds that choose the feature.
+    probability = 0.6
+
+    def __init__(self, run: Run) -> None:
+        self.run, self.rng = run, run.random(self.name)
+
+    def configure(self) -> None:
+        """Changes `run.nodes` before the processes start."""
+
+
+class Workload(Plugin):
+    def prepare(self) -> None:
+        """Creates topics. All workloads do that before the first one starts."""
+
+    def start(self) -> None:
+        """Starts clients with `run.spawn`."""
+
+    def check(self) -> None:
+        """Checks what only this workload knows. The clients that end with `run.stopping` have ended."""
+
+
+class Fault(Plugin):
+    # Faults of one lane follow each other. Lanes run at the same time.
+    lane = "nodes"
+    probability = 0.45
+
+    def inject(self) -> None:
+        """Causes the fault, and repairs it after a while."""
+        raise NotImplementedError
+
+
+class Check(Plugin):
+    """Its methods are called in this order."""
+
+    def start(self) -> None:
+        """The workloads have started, and the faults follow."""
+
+    def recovered(self) -> None:
+        """The last fault is repaired."""
+
+    def steady_begins(self) -> None:
+        """The cluster has recovered, and the load is steady."""
+
+    def steady_ends(self) -> None:
+        """The load is still steady."""
+
+    def clients_stopped(self) -> None:
+        """The cluster is idle."""
+
+    def cluster_stopped(self) -> None:
+        """Only the object store is left."""

@@ -1,0 +1,136 @@
+"""The phases of a run: start, faults, recovery, steady load, and the checks of the live and of restored clusters."""
+
+import pathlib
+import resource
+import shutil
+import tempfile
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from chaos.cluster import CLIENT_LOG, ScenarioFailed
+from chaos.everything import features as feature_sets
+from chaos.everything.ledger import Period
+from chaos.everything.nodes import Nodes
+from chaos.everything.run import BUCKET, Check, Fault, Options, Run, Workload
+from chaos.s3_server import S3Server
+
+YEAR_MS = 365 * 86_400_000
+
+
+class Violations(ScenarioFailed):
+    """A run has broken promises. `facts` are added to its JSON line."""
+
+    def __init__(self, run: Run) -> None:
+        super().__init__(", ".join(sorted(run.violations)))
+        samples = {kind: {"count": len(texts), "first": texts[:3]} for kind, texts in sorted(run.violations.items())}
+        self.facts = {"features": sorted(run.features), "violations": samples, **run.figures}
+
+
+def settings(run: Run) -> dict[str, object]:
+    """What all runs have in common. Features add their own."""
+    return {
+        "strom.cpu.nice": 0, "strom.log.wal.bytes": 4 << 20, "strom.broker.session.timeout.ms": 3000,
+        "strom.shutdown.timeout.ms": 500, "replica.lag.time.max.ms": 4000, "leader.imbalance.check.interval.seconds": 3,
+        "default.replication.factor": 3, "min.insync.replicas": 2,
+        "offsets.topic.num.partitions": 1, "offsets.topic.replication.factor": 3,
+        "transaction.state.log.num.partitions": 2, "transaction.state.log.replication.factor": 3,
+        "transaction.state.log.min.isr": 2, "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
+        "log.retention.check.interval.ms": 400, "log.cleaner.backoff.ms": 400, "log.segment.delete.delay.ms": 1000,
+        "log.cleaner.min.cleanable.ratio": 0.01, "log.cleaner.delete.retention.ms": 500,
+        "auto.create.topics.enable": "false",
+        # With a wrong clock, brokers would reject records and forget producers, as in Kafka.
+        "log.message.timestamp.after.max.ms": YEAR_MS, "producer.id.expiration.ms": 20 * 86_400_000,
+        "strom.object.store.url": f"s3://{BUCKET}/{run.prefixes[-1]}",
+        "strom.object.store.options": f"aws_region=us-east-1,aws_endpoint={run.store.endpoint}",
+        "remote.log.manager.task.interval.ms": 300, "strom.internal.object.store.timeout.ms": 3000,
+        "strom.internal.remote.orphan.interval.ms": 10_000, "strom.internal.remote.late.write.ms": 8000,
+    }
+
+
+def everything(context: Any, options: Options, features: set[str]) -> dict[str, Any]:
+    context.log(f"seed {context.seed}, features: {','.join(sorted(features))}")
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="strom-chaos-"))
+    nodes = Nodes(directory / "live", context.binary, context.base_port, 3 if "quorum" in features else 1)
+    run = Run(context, options, features, nodes, S3Server().start())
+    run.store.latency_s = run.random("latency").choice([0, 0.005, 0.02])
+    nodes.settings = settings(run)
+    cpu_before = cpu_seconds()
+    try:
+        with run.reporting("progress.run"):
+            run_phases(run)
+    finally:
+        nodes.destroy()
+        run.end(run.calm, 2)
+        run.end(run.stopping, 5)
+        run.store.close()
+        for line in nodes.panics():
+            run.violation("safety.panic", line)
+        if run.violations or context.keep:
+            (directory / "clients.log").write_text("\n".join(CLIENT_LOG.lines))
+            context.log(f"kept {directory}")
+        else:
+            shutil.rmtree(directory, ignore_errors=True)
+    run.figures.update(records=len(run.ledger.records), cpu_s=round(cpu_seconds() - cpu_before))
+    if run.violations:
+        raise Violations(run)
+    return {"features": sorted(features), **run.figures}
+
+
+def cpu_seconds() -> float:
+    usages = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
+    return sum(usage.ru_utime + usage.ru_stime for usage in usages)
+
+
+def run_phases(run: Run) -> None:
+    workloads = [plugin(run) for plugin in feature_sets.plugins(Workload) if plugin.name in run.features]
+    faults = [plugin(run) for plugin in feature_sets.plugins(Fault) if plugin.name in run.features]
+    checks = [plugin(run) for plugin in feature_sets.plugins(Check) if set(plugin.needs) <= run.features]
+
+    def call(plugins: Sequence[Workload | Check], method: str) -> None:
+        for plugin in plugins:
+            with run.reporting(f"progress.{plugin.name}"):
+                getattr(plugin, method)()
+
+    for plugin in [*workloads, *faults, *checks]:
+        plugin.configure()
+    run.nodes.start(*run.nodes.all)
+    for workload in workloads:
+        workload.prepare()
+    call([*workloads, *checks], "start")
+    run.log("faults begin")
+    for lane in sorted({fault.lane for fault in faults}):
+        chosen = [fault for fault in faults if fault.lane == lane]
+        run.spawn(f"faults-of-{lane}", lambda chosen=chosen: inject(run, chosen), run.calm)
+    time.sleep(run.options.seconds)
+    run.end(run.calm)
+    run.log("faults have ended")
+    run.wait_in_sync()
+    call(checks, "recovered")
+    run.log("the load is steady")
+    call(checks, "steady_begins")
+    time.sleep(max(run.options.seconds / 4, 4))
+    call(checks, "steady_ends")
+    run.end(run.stopping)
+    run.log("the clients have stopped")
+    call(checks, "clients_stopped")
+    call(workloads, "check")
+    for node, process in run.nodes.processes.items():
+        if process.poll() is not None:
+            run.violation("safety.exit", f"{node[0]}-{node[1]} has exited with code {process.returncode}")
+    run.nodes.stop(*run.nodes.all)
+    run.log("the cluster has stopped")
+    call(checks, "cluster_stopped")
+
+
+def inject(run: Run, faults: list[Fault]) -> None:
+    """Injects each fault once in random order, and then again."""
+    rng = run.random(faults[0].lane)
+    while True:
+        for fault in rng.sample(faults, len(faults)):
+            if run.calm.wait(rng.uniform(1.0, 3.0)):
+                return
+            run.fault_periods.append(period := Period())
+            fault.inject()
+            period.end = time.time()
+            run.figures["faults"] += 1

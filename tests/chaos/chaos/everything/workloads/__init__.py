@@ -1,0 +1,1 @@
+"""What clients and administrators do. Each subclass of `Workload` in this folder is a feature."""

@@ -1,0 +1,70 @@
+"""Creates a topic, deletes it while a client writes, restores it, and creates it again under the same name."""
+
+import concurrent.futures
+import time
+
+from chaos.everything.backup import Backup, CommandFailed, RestorePoint, check_restored_topic, delete_topic, strom
+from chaos.everything.client import FAILURES
+from chaos.everything.ledger import Topic
+from chaos.everything.log_checker import PartitionLog, check_logs
+from chaos.everything.run import Workload
+from chaos.everything.workloads.backups import UNCHANGING
+from chaos.everything.workloads.topics import TIERED
+from chaos.restore import milliseconds
+
+NAME = "recreated"
+
+
+class Lifecycle(Workload):
+    name, probability = "lifecycle", 0.5
+
+    def start(self) -> None:
+        self.run.spawn(self.name, self.repeat, self.run.calm)
+
+    def repeat(self) -> None:
+        run = self.run
+        while not run.calm.wait(1.0):
+            began = time.time()
+            config = self.rng.choice([{}, TIERED if "tiering" in run.features else {}, {"cleanup.policy": "compact"}])
+            topic = run.create(Topic(NAME, 1, config, is_shared=False, may_be_compacted="cleanup.policy" in config))
+            for _ in range(self.rng.randint(3, 20)):
+                self.write(topic)
+            logs = [PartitionLog(topic, 0, run.read(run.nodes, NAME, 1)[0])]
+            for kind, text in check_logs(run.ledger, logs, time.time()):
+                run.violation(f"safety.{kind}", text)
+            topic.exists.end = time.time()
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                deletion = pool.submit(delete_topic, run, NAME)
+                while not deletion.done():
+                    self.write(topic)
+            deletion.result()
+            run.figures["topics_deleted"] += 1
+            if "backups" in run.features:
+                self.restore(topic, began)
+
+    def write(self, topic: Topic) -> None:
+        record = self.run.ledger.add(topic, 0, b"key-%d" % self.rng.randrange(10), 100)
+        try:
+            record.acknowledge(self.run.client.produce(NAME, 0, record.id, record.key, record.value))
+        except FAILURES:
+            time.sleep(0.1)
+        time.sleep(0.08)
+
+    def restore(self, topic: Topic, began: float) -> None:
+        """`strom topic restore NAME` brings back every acknowledged record. Faults may make the command fail."""
+        run, deleted_at = self.run, time.time()
+        configs = [f"--config={key}={value}" for key, value in UNCHANGING.items()]
+        try:
+            source = strom(run, "topic", "restore", NAME, "--no-wait", "-b", run.nodes.bootstrap, *configs)["source"]
+        except CommandFailed as failure:
+            has_expired = time.time() > topic.exists.end + run.seconds("strom.backup.retention.ms")
+            had_faults = any(period.end > topic.exists.end - 5 for period in run.fault_periods)
+            if not has_expired and not had_faults:
+                run.violation("restore.deleted-topic", str(failure))
+        else:
+            shown = source.partition("@")[2]
+            taken_at = run.ledger.true_time(milliseconds(shown) / 1000)
+            point = RestorePoint(Backup(run), shown, taken_at, set(), [])
+            for kind, text in check_restored_topic(run, topic, NAME, point, began, deleted_at):
+                run.violation("restore.deleted-topic", f"{point}: {kind}: {text}")
+        delete_topic(run, NAME)

@@ -1,0 +1,76 @@
+"""Producers with and without idempotence, which write to all shared topics."""
+
+import random
+import time
+from typing import Any
+
+from confluent_kafka import Producer
+
+from chaos.cluster import ScenarioFailed
+from chaos.everything.ledger import Record, Topic, Transaction
+from chaos.everything.nodes import DEADLINE_S
+from chaos.everything.run import Run, Workload
+
+BATCHES_PER_SECOND = 10
+
+
+def send(producer: Producer, record: Record) -> None:
+    def delivered(error: Any, message: Any) -> None:
+        if error is None:
+            record.acknowledge(message.offset())
+
+    producer.produce(
+        record.topic.name, record.value, record.key, record.partition, on_delivery=delivered,
+        headers={"id": str(record.id)},
+    )
+
+
+def random_record(
+    run: Run, rng: random.Random, place: tuple[Topic, int], producer: str | None, transaction: Transaction | None = None
+) -> Record:
+    """Each key is used for about three seconds, so that its last value or its tombstone remains."""
+    topic, partition = place
+    key = b"key-%d" % ((time.time() - rng.uniform(0, 2)) % 100_000)
+    size = None if topic.may_be_compacted and rng.random() < 0.4 else rng.choice([20, 100, 400])
+    return run.ledger.add(topic, partition, key, size, producer, transaction)
+
+
+def shared_partitions(run: Run) -> list[tuple[Topic, int]]:
+    return [(topic, partition) for topic in run.ledger.shared_topics() for partition in range(topic.partitions)]
+
+
+def flush(run: Run, producer: Producer) -> None:
+    deadline = time.monotonic() + DEADLINE_S
+    while (left := producer.flush(1)) and not run.nodes.is_destroyed:
+        if time.monotonic() > deadline:
+            raise ScenarioFailed(f"{left} records are not acknowledged after {DEADLINE_S} s")
+
+
+class Producers(Workload):
+    is_idempotent = False
+
+    def start(self) -> None:
+        if shared_partitions(self.run):
+            self.run.spawn(self.name, self.produce, self.run.stopping)
+
+    def produce(self) -> None:
+        run, places = self.run, shared_partitions(self.run)
+        producer = Producer(run.client_config() | {
+            "enable.idempotence": self.is_idempotent, "acks": "all", "linger.ms": 5, "message.timeout.ms": 0,
+        })
+        while not run.stopping.is_set():
+            place = self.rng.choice(places)
+            for _ in range(self.rng.randint(1, 4)):
+                send(producer, random_record(run, self.rng, place, self.name if self.is_idempotent else None))
+            due = time.monotonic() + 1 / BATCHES_PER_SECOND
+            while (left := due - time.monotonic()) > 0.001:
+                producer.poll(left)
+        flush(run, producer)
+
+
+class IdempotentProducer(Producers):
+    name, probability, is_idempotent = "idempotent-producer", 0.85, True
+
+
+class PlainProducer(Producers):
+    name = "plain-producer"
