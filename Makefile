@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 .PHONY: help setup run cluster image package check lint fmt doc bench bench-kafka compat chaos upgrade containers sim clean
-.PHONY: test test-rust test-clients test-object-store test-monitoring test-console
+.PHONY: test test-rust test-clients test-object-store test-monitoring test-console test-chaos
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'
@@ -32,7 +32,7 @@ package: setup ## Build a Debian package and a tar archive in target/package
 check: setup ## Format and lint the code, and run the tests that belong to your change
 	@scripts/check
 
-test: setup ## Run the Rust, client, object store, monitoring and console tests
+test: setup ## Run the Rust, client, object store, monitoring and console tests, and a short chaos test
 	@scripts/test
 
 test-rust: setup ## Run the unit and integration tests, and the examples in comments
@@ -49,6 +49,9 @@ test-monitoring: setup ## Test the alerts and dashboards with Prometheus
 
 test-console: setup ## Test the console's pages in Chromium
 	@scripts/test console
+
+test-chaos: setup ## Run many features at once under faults, for one short seed
+	@scripts/test chaos
 
 SEEDS ?= 500
 sim: setup ## Run the deterministic simulator with SEEDS seeds (default: 500)
@@ -81,6 +84,7 @@ compat: setup ## Test with Kafka clients and tools (Python, kcat, Java, Go, Node
 
 chaos: setup ## Inject faults into a cluster under load (30 minutes)
 	@cargo build --release --locked --bin strom
+	@scripts/setup-clients --chaos
 	@tests/chaos/run
 
 upgrade: setup ## Test a rolling upgrade from the last release, and the downgrade

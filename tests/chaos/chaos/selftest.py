@@ -2,6 +2,7 @@
 
 from chaos import restore_selftest, txn_selftest
 from chaos.checker import check
+from chaos.everything import selftest as everything_selftest
 
 
 def send(kind, value, offset=None, key="t-0", proc="p0"):
@@ -46,6 +47,8 @@ def run():
     """Raises AssertionError if a checker is wrong. Returns the number of cases."""
     both = [(check, case) for case in CASES] + [(txn_selftest.check, case) for case in txn_selftest.CASES]
     both += [(restore_selftest.check, case) for case in restore_selftest.CASES]
+    both += [(everything_selftest.check, case) for case in everything_selftest.CASES]
+    everything_selftest.check_shrinking()
     for run_checker, (anomaly, bad, good) in both:
         verdict = run_checker(bad)
         assert anomaly in verdict["counts"], f"{anomaly} was not detected: {verdict}"

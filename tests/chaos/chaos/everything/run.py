@@ -174,6 +174,12 @@ class Workload(Plugin):
     def start(self) -> None:
         """Starts clients with `run.spawn`."""
 
+    def recovered(self) -> None:
+        """Waits until the clients work again after the last fault."""
+
+    def steady_begins(self) -> None:
+        """Does work whose cost the checks measure."""
+
     def check(self) -> None:
         """Checks what only this workload knows. The clients that end with `run.stopping` have ended."""
 

@@ -2,29 +2,13 @@
 
 import time
 
-from chaos.cluster import wait_for
 from chaos.everything.backup import wait_until_stable
-from chaos.everything.ledger import NEVER
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs, check_offset
-from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Check
 
 
 class LiveCluster(Check):
     name = "live-cluster"
-
-    def recovered(self) -> None:
-        """The producers catch up, so that the steady load has no backlog."""
-        now = time.time()
-        waiting = [
-            record for record in list(self.run.ledger.records.values())
-            if record.producer and not record.transaction and record.acked_at > now
-        ]
-
-        def is_acknowledged() -> bool:
-            return all(record.acked_at < NEVER for record in waiting)
-
-        wait_for("the idempotent producer gets its acknowledgements", is_acknowledged, DEADLINE_S, every=0.25)
 
     def clients_stopped(self) -> None:
         run = self.run

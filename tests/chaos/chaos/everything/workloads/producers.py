@@ -6,8 +6,8 @@ from typing import Any
 
 from confluent_kafka import Producer
 
-from chaos.cluster import ScenarioFailed
-from chaos.everything.ledger import Record, Topic, Transaction
+from chaos.cluster import ScenarioFailed, wait_for
+from chaos.everything.ledger import NEVER, Record, Topic, Transaction
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Run, Workload
 
@@ -52,6 +52,11 @@ class Producers(Workload):
     def start(self) -> None:
         if shared_partitions(self.run):
             self.run.spawn(self.name, self.produce, self.run.stopping)
+
+    def recovered(self) -> None:
+        """The steady load begins without a backlog."""
+        waiting = [record for record in list(self.run.ledger.records.values()) if record.producer == self.name]
+        wait_for("all records are acknowledged", lambda: all(record.acked_at < NEVER for record in waiting), DEADLINE_S)
 
     def produce(self) -> None:
         run, places = self.run, shared_partitions(self.run)

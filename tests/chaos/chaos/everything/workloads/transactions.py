@@ -1,13 +1,15 @@
 """Transactions over several partitions, with committed offsets. Some are aborted, and some lose their producer."""
 
 import itertools
+import queue
 import random
+import threading
 import time
 from collections.abc import Callable
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from chaos.cluster import ScenarioFailed
+from chaos.cluster import wait_for
 from chaos.everything.ledger import Change, Transaction
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Run, Workload
@@ -16,6 +18,23 @@ from chaos.everything.workloads.producers import random_record, send, shared_par
 WRITERS = 2
 # A writer uses its transactional ids in turn. So an EndTxn request that comes late finds no newer transaction.
 IDS_PER_WRITER = 2
+# After this time without an answer, a new producer takes over.
+CALL_SECONDS = 6.0
+
+
+def call_or_abandon(call: Callable[[], None]) -> None:
+    """librdkafka can block forever and ignore its timeout (docs/using/transactions.md), so the call gets a thread."""
+    outcome: queue.SimpleQueue[Exception | None] = queue.SimpleQueue()
+
+    def work() -> None:
+        try:
+            outcome.put(call())
+        except KafkaException as error:
+            outcome.put(error)
+
+    threading.Thread(target=work, daemon=True).start()
+    if error := outcome.get(timeout=CALL_SECONDS):
+        raise error
 
 
 class Transactions(Workload):
@@ -26,6 +45,11 @@ class Transactions(Workload):
             rng = self.run.random(f"writer-{writer}")
             clients = [TransactionalClient(self.run, f"writer-{writer}-{n}", rng) for n in range(IDS_PER_WRITER)]
             self.run.spawn(self.name, lambda clients=clients: self.write(clients), self.run.stopping)
+
+    def recovered(self) -> None:
+        before = self.run.figures["commits"]
+        if self.run.ledger.transactional_ids:
+            wait_for("a transaction commits", lambda: self.run.figures["commits"] > before, DEADLINE_S)
 
     def write(self, clients: list["TransactionalClient"]) -> None:
         for client in itertools.cycle(clients):
@@ -46,32 +70,20 @@ class TransactionalClient:
         consumer.close()
         run.ledger.transactional_ids.append(name)
 
-    def call(self, request: Callable[[float], object]) -> None:
-        deadline = time.monotonic() + DEADLINE_S
-        while True:
-            try:
-                request(5.0)
-                return
-            except KafkaException as failure:
-                if not failure.args[0].retriable():
-                    raise
-                if time.monotonic() > deadline or self.run.nodes.is_destroyed:
-                    raise ScenarioFailed(f"{self.name}: no answer for {DEADLINE_S} s: {failure}") from failure
-
     def connect(self) -> Producer:
         """A new producer aborts the open transaction of its predecessor."""
         if self.producer is None:
             self.starts += 1
             config = {"transactional.id": self.name, "transaction.timeout.ms": 20_000, "linger.ms": 5}
             producer = Producer(self.run.client_config() | config)
-            self.call(producer.init_transactions)
+            producer.init_transactions(CALL_SECONDS)
             self.producer = producer
         return self.producer
 
     def transact(self) -> None:
         try:
             self.write(self.connect(), Transaction())
-        except (KafkaException, SystemError):  # confluent-kafka raises SystemError for some fatal errors
+        except (KafkaException, queue.Empty):
             self.run.figures["transactions_failed"] += 1
             self.producer = None
             time.sleep(0.2)
@@ -85,27 +97,27 @@ class TransactionalClient:
                 send(producer, random_record(run, rng, place, f"{self.name}/{self.starts}", transaction))
             time.sleep(rng.uniform(0.1, 0.5))
         # With a limit, because the leader of a partition may be down.
-        is_written = producer.flush(5.0) == 0
+        is_written = producer.flush(CALL_SECONDS) == 0
         first, ending = transaction.records[0], rng.random()
         if ending < 0.05 and not run.calm.is_set():
             self.producer = None
             return
         if first.offset is not None:
             offsets = [TopicPartition(first.topic.name, first.partition, first.offset + 1)]
-            self.call(lambda seconds: producer.send_offsets_to_transaction(offsets, self.group, seconds))
+            call_or_abandon(lambda: producer.send_offsets_to_transaction(offsets, self.group, CALL_SECONDS))
         if ending < 0.25 or not is_written:
-            self.call(producer.abort_transaction)
+            producer.abort_transaction(CALL_SECONDS)
             run.figures["aborts"] += 1
             return
         commit = Change(first.offset + 1 if first.offset is not None else -1)
         if first.offset is not None:
             run.ledger.commits[self.name, first.topic.name, first.partition].append(commit)
         transaction.commit_sent_at = commit.sent_at
-        self.call(producer.commit_transaction)
+        producer.commit_transaction(CALL_SECONDS)
         transaction.committed_at = commit.acked_at = time.time()
         run.figures["commits"] += 1
 
     def close(self) -> None:
         if self.starts and not self.run.nodes.is_destroyed:
-            self.connect()
+            wait_for(f"{self.name} starts", lambda: self.connect() is not None, DEADLINE_S)
         self.producer = None

@@ -1,0 +1,100 @@
+"""For each anomaly of `everything`, a case that must fail and a similar one that must pass."""
+
+import collections
+import dataclasses
+from collections.abc import Iterable
+from typing import Any
+
+from chaos.everything import campaign
+from chaos.everything.checks.cost import Usage, Work, check_usage
+from chaos.everything.client import Entry, Log
+from chaos.everything.ledger import NEVER, Change, Ledger, Period, Record, Topic, Transaction
+from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs, check_offset
+from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
+
+BEFORE, MOMENT, AFTER = 10.0, 20.0, 30.0
+COMMITTED = {"commit_sent_at": BEFORE, "committed_at": BEFORE}
+COMMITTING = {"commit_sent_at": BEFORE}
+COMMITTED_LATER = {"commit_sent_at": AFTER, "committed_at": AFTER}
+
+
+def logs(
+    read: list[int], second: dict[str, Any] | None = None, hidden: tuple[int, ...] = (), start: int = 0,
+    transaction: dict[str, float] | None = None, is_outdated: bool = False, **topic_fields: Any,
+) -> list[Anomaly]:
+    """Records 0 and 1 were acknowledged at these offsets before the moment, unless `second` changes record 1. The log has
+    the records `read` from `start` on, and read_committed skips those in `hidden`."""
+    ledger, topic = Ledger(), Topic("t", 1, **topic_fields)
+    shared = None if transaction is None else Transaction(**transaction)
+    first = Record(0, topic, 0, b"k", 10, "producer", shared, BEFORE, BEFORE, 0)
+    topic.records[0] = [first, dataclasses.replace(first, **{"id": 1, "offset": 1, **(second or {})})]
+    ledger.records = dict(enumerate(topic.records[0]))
+    entries = []
+    for offset, number in enumerate(read, start):
+        record = ledger.records.get(number, first)
+        entries += [Entry(offset, number, record.key, record.value, number not in hidden)] if number >= 0 else []
+    return list(check_logs(ledger, [PartitionLog(topic, 0, Log(start, start + len(read), entries), is_outdated)], MOMENT))
+
+
+def deleted(*changes: Change) -> dict[str, Any]:
+    return {"deletions": {0: list(changes)}}
+
+
+def offset(found: int, *later: Change) -> Iterable[Anomaly]:
+    return check_offset([Change(5, 1, 2), *later], found, MOMENT)
+
+
+def usage(**used: int) -> Iterable[Anomaly]:
+    return check_usage(Work(5, 100_000, 100_000, 10, 10, 2, 100_000, 2), dataclasses.replace(Usage(300_000, 0, 100, 0), **used))
+
+
+def polls(*offsets: int, answer: str = "accept", partition: int = 0) -> list[list[Delivery]]:
+    return [[Delivery(partition, offset, b"k", answer, True)] for offset in offsets]
+
+
+GAP = -1
+UNKNOWN = {"acked_at": NEVER, "offset": None}
+COMPACTED = {"may_be_compacted": True}
+TOMBSTONE = {"size": None}
+
+CASES = [
+    ("invented", logs([0, 1, 7]), logs([0, 1])),
+    ("inconsistent-offset", logs([1, 0], {"producer": None}), logs([0, 1, 1], {"producer": None})),
+    ("duplicate", logs([0, 1, 1]), logs([0, 1])),
+    ("out-of-order", logs([0, 1, 0], UNKNOWN), logs([0, 1], UNKNOWN)),
+    ("lost", logs([0]), logs([0], {"acked_at": AFTER})),
+    ("lost", logs([GAP, 1], is_outdated=True), logs([0], is_outdated=True)),
+    ("lost", logs([], start=2), logs([], start=2, left_out=[Period(BEFORE, AFTER)])),
+    ("lost", logs([1], start=1, **deleted(Change(1, AFTER))), logs([1], start=1, **deleted(Change(1, BEFORE)))),
+    ("lost", logs([1], start=1, config={"retention.ms": "15000"}), logs([1], start=1, config={"retention.ms": "5000"})),
+    ("lost", logs([0, 1], hidden=(0, 1), transaction=COMMITTED), logs([0, 1], hidden=(0, 1), transaction=COMMITTING)),
+    ("lost", logs([GAP, GAP], **COMPACTED), logs([GAP, GAP], TOMBSTONE, **COMPACTED)),
+    ("deleted-read", logs([0, 1], **deleted(Change(1, BEFORE, BEFORE))), logs([0, 1], **deleted(Change(1, BEFORE)))),
+    ("later", logs([0, 1], {"sent_at": AFTER, "acked_at": AFTER}), logs([0, 1], {"acked_at": AFTER})),
+    ("aborted-read", logs([0, 1], transaction={}), logs([0, 1], hidden=(0, 1), transaction={})),
+    ("aborted-read", logs([0, 1], transaction=COMMITTED_LATER), logs([0, 1], transaction=COMMITTING)),
+    ("torn", logs([0, 1], hidden=(1,), transaction=COMMITTING), logs([0, 1], transaction=COMMITTING)),
+    ("torn", logs([0], transaction=COMMITTING), logs([0], transaction=COMMITTING, is_outdated=True)),
+    ("stale-value", logs([0, GAP], **COMPACTED), logs([GAP, 1], **COMPACTED)),
+    ("deleted-key-returned", logs([0, GAP], TOMBSTONE, **COMPACTED), logs([0, 1], TOMBSTONE, **COMPACTED)),
+    ("committed-offset", offset(-1), check_offset([Change(5, BEFORE)], -1, MOMENT)),
+    ("committed-offset", offset(5, Change(6, 3, 4)), offset(5, Change(6, 3))),
+    ("committed-offset", offset(6, Change(6, AFTER, AFTER)), offset(6, Change(6, BEFORE, AFTER))),
+    ("uploaded", usage(uploaded_bytes=2_000_000), usage()),
+    ("downloaded", usage(downloaded_bytes=20_000_000), usage(downloaded_bytes=500_000)),
+    ("requests", usage(requests=5000), usage()),
+    ("read", usage(read_bytes=100_000_000), usage(read_bytes=2_000_000)),
+    ("delivered-again", check_deliveries(polls(0, 0), False), check_deliveries(polls(0, 0, answer="release"), False)),
+    ("key-order", check_deliveries(polls(1, 0), True), check_deliveries(polls(0, 1, 0, answer="release"), True)),
+    ("starved", check_fairness(polls(*range(99)) + polls(0, partition=1)), check_fairness(polls(0, partition=1) + polls(*range(99)))),
+]
+
+
+def check(anomalies: Iterable[Anomaly]) -> dict[str, Any]:
+    return {"counts": collections.Counter(kind for kind, _ in anomalies)}
+
+
+def check_shrinking() -> None:
+    cause = {"backups", "leave-out", "kills"}
+    found = campaign.smallest(cause | {"compaction", "expiry", "pauses", "tiering", "transactions"}, cause.issubset)
+    assert found == cause, f"shrinking has found {found}"
