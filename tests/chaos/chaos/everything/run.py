@@ -35,6 +35,8 @@ class Run:
         self.ledger = Ledger()
         self.violations: defaultdict[str, list[str]] = defaultdict(list)
         self.figures: Counter[str] = Counter()
+        # What the check of the live cluster has read after the clients stopped.
+        self.final_logs: dict[tuple[str, int], Log] = {}
         # The last one is the prefix of strom.object.store.url.
         self.prefixes = ["first"]
         self.fault_periods: list[Period] = []
@@ -198,7 +200,7 @@ class Check(Plugin):
     """Its methods are called in this order."""
 
     def start(self) -> None:
-        """The workloads have started, and the faults follow."""
+        """The topics exist. The workloads and the faults follow."""
 
     def recovered(self) -> None:
         """The last fault is repaired."""

@@ -109,7 +109,7 @@ class Cost(Check):
             return work
         work.restore_points = 1 + seconds / run.seconds("strom.backup.interval.ms")
         work.cleanups = 1 + seconds / run.seconds("strom.internal.backup.cleanup.interval.ms")
-        rounds = 2 + seconds / run.seconds("strom.internal.backup.copy.interval.ms")
+        rounds = 2 + seconds // run.seconds("strom.internal.backup.copy.interval.ms")
         compacted = [topic for topic in topics if topic.may_be_compacted]
         work.copies = rounds * (3 + sum(topic.partitions for topic in compacted))
         work.copied_bytes = rounds * self.compacted_bytes({topic.name for topic in compacted})

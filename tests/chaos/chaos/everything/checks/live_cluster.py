@@ -26,6 +26,7 @@ class LiveCluster(Check):
             PartitionLog(topic, partition, log) for topic in run.ledger.topics if time.time() in topic.exists
             for partition, log in run.read(run.nodes, topic.name, topic.partitions).items()
         ]
+        run.final_logs = {(each.topic.name, each.partition): each.log for each in logs}
         return list(check_logs(run.ledger, logs, time.time()))
 
 

@@ -115,7 +115,8 @@ class Restores(Check):
             return list(placements)
 
         partitions = wait_for(f"all partitions are restored from {point}", restored_partitions, DEADLINE_S, every=0.25)
-        self.restart_producers(nodes)
+        if ("__transaction_state", 0) in partitions:
+            self.restart_producers(nodes)
         with run.reporting("restore.open-transaction"):
             wait_until_stable(nodes, partitions, DEADLINE_S / 2, f" in the cluster from {point}")
             # Without the last state of a coordinator, the outcome of recent transactions is unknown.

@@ -18,7 +18,7 @@ class Backups(Workload):
     def configure(self) -> None:
         choice = self.rng.choice
         self.run.nodes.settings |= {
-            "strom.backup.enable": "true", "strom.backup.interval.ms": choice([200, 300, 500]),
+            "strom.backup.enable": "true", "strom.backup.interval.ms": choice([200, 300, 500, 1200]),
             "strom.internal.backup.cleanup.interval.ms": choice([1000, 2000]),
             "strom.internal.backup.expiry.delay.ms": 4000,
             "strom.internal.backup.increments.max.bytes": choice([64 << 10, 256 << 10, 8 << 30]),
@@ -48,7 +48,7 @@ class TopicRestores(Workload):
 
     def restore_repeatedly(self) -> None:
         for number in itertools.count():
-            if self.run.calm.wait(self.rng.uniform(1.0, 2.5)):
+            if self.run.calm.wait(self.rng.uniform(1.5, 3.0)):
                 return
             self.restore(f"restored-{number}")
 

@@ -19,7 +19,7 @@ class DeleteRecords(Workload):
     def write_and_delete(self) -> None:
         run, topic = self.run, self.topic
         lag = self.rng.choice([0, 1, 20])
-        while not run.stopping.wait(self.rng.uniform(0.02, 0.2)):
+        while not run.stopping.wait(self.rng.uniform(0.02, 0.35)):
             record = run.ledger.add(topic, 0, b"step", 50)
             try:
                 record.acknowledge(offset := run.client.produce(topic.name, 0, record.id, record.key, record.value))

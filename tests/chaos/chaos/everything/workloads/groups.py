@@ -3,14 +3,18 @@
 import threading
 import time
 from collections import defaultdict
+from collections.abc import Callable
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from chaos.cluster import wait_for
-from chaos.everything.ledger import NEVER, Change
+from chaos.everything.client import Entry, Log
+from chaos.everything.ledger import NEVER, Change, Topic
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Run, Workload
+
+RESTART_AFTER_S = 12
 
 
 class Group(Workload):
@@ -20,6 +24,7 @@ class Group(Workload):
     def __init__(self, run: Run) -> None:
         super().__init__(run)
         self.leaving = threading.Event()
+        self.restart_at = NEVER
         # The ids that were read at each offset, by topic and partition.
         self.received: defaultdict[tuple[str, int], dict[int, int]] = defaultdict(dict)
 
@@ -32,13 +37,21 @@ class Group(Workload):
 
     def start(self) -> None:
         for _ in range(2 if self.run.ledger.shared_topics() else 0):
-            self.run.spawn(self.name, self.consume, self.leaving)
+            self.run.spawn(self.name, self.be_member, self.leaving)
 
-    def consume(self) -> None:
+    def be_member(self) -> None:
+        """librdkafka sometimes stops fetching a partition that had no leader. So members that do not catch up are
+        replaced once, at their committed offsets."""
+        self.consume(lambda: time.time() > self.restart_at)
+        if not self.leaving.is_set() and not self.run.nodes.is_destroyed:
+            self.run.figures["consumers_restarted"] += 1
+            self.consume(lambda: False)
+
+    def consume(self, is_replaced: Callable[[], bool]) -> None:
         run, positions = self.run, {}
         consumer = Consumer(run.client_config() | self.config | {
             "group.id": self.name, "enable.auto.commit": False, "auto.offset.reset": "earliest",
-            "isolation.level": "read_committed", "fetch.min.bytes": 100_000, "fetch.wait.max.ms": 500,
+            "isolation.level": "read_committed", "fetch.min.bytes": 100_000, "fetch.wait.max.ms": 1000,
         })
 
         def forget(_: Consumer, partitions: list[TopicPartition]) -> None:
@@ -46,8 +59,8 @@ class Group(Workload):
                 positions.pop((each.topic, each.partition), None)
 
         consumer.subscribe([topic.name for topic in run.ledger.shared_topics()], on_revoke=forget, on_lost=forget)
-        while not self.leaving.is_set() and not run.nodes.is_destroyed:
-            for message in consumer.consume(1000, 0.7):
+        while not (self.leaving.is_set() or run.nodes.is_destroyed or is_replaced()):
+            for message in consumer.consume(1000, 1.0):
                 if not message.error():
                     self.receive(message)
                     positions[message.topic(), message.partition()] = message.offset() + 1
@@ -79,16 +92,22 @@ class Group(Workload):
 
     def check(self) -> None:
         """The group reads and commits everything that is in the logs."""
+        self.restart_at = time.time() + RESTART_AFTER_S
         try:
             for topic in self.run.ledger.shared_topics():
                 for partition in range(topic.partitions):
                     what = f"{self.name} catches up in {topic.name}-{partition}"
-                    wait_for(what, lambda: self.has_caught_up((topic.name, partition)), DEADLINE_S, every=0.5)
+                    wait_for(what, lambda: self.has_caught_up(topic, partition), DEADLINE_S, every=0.5)
         finally:
             self.run.end(self.leaving)
 
-    def has_caught_up(self, key: tuple[str, int]) -> bool:
-        entries = [entry for entry in self.run.client.read(*key).entries if entry.is_visible]
+    def has_caught_up(self, topic: Topic, partition: int) -> bool:
+        key = (topic.name, partition)
+        # Retention may have deleted records since the final read.
+        log = self.run.final_logs.get(key)
+        if not log or any(entry.offset not in self.received[key] for entry in required_entries(topic, log)):
+            log = self.run.client.read(*key)
+        entries = required_entries(topic, log)
         if entries and (committed := self.run.client.committed(self.name, *key)) <= entries[-1].offset:
             raise RuntimeError(f"it has committed {committed}, and the last record is at {entries[-1].offset}")
         for entry in entries:
@@ -96,6 +115,13 @@ class Group(Workload):
                 kind = "safety.skipped" if received is None else "safety.inconsistent-offset"
                 self.run.violation(kind, f"{self.name} did not get record {entry.id} at offset {entry.offset} of {key}")
         return True
+
+
+def required_entries(topic: Topic, log: Log) -> list[Entry]:
+    """Each replica compacts on its own. So an earlier leader may have removed all but the last value of a key."""
+    entries = [entry for entry in log.entries if entry.is_visible]
+    latest = {entry.key: entry for entry in entries}
+    return [entry for entry in entries if not topic.may_be_compacted or (latest[entry.key] is entry and entry.value)]
 
 
 class ClassicGroup(Group):

@@ -23,11 +23,11 @@ class Lifecycle(Workload):
 
     def repeat(self) -> None:
         run = self.run
-        while not run.calm.wait(1.0):
+        while not run.calm.wait(2.0):
             began = time.time()
             config = self.rng.choice([{}, TIERED if "tiering" in run.features else {}, {"cleanup.policy": "compact"}])
             topic = run.create(Topic(NAME, 1, config, is_shared=False, may_be_compacted="cleanup.policy" in config))
-            for _ in range(self.rng.randint(3, 20)):
+            for _ in range(self.rng.randint(3, 15)):
                 self.write(topic)
             logs = [PartitionLog(topic, 0, run.read(run.nodes, NAME, 1)[0])]
             for kind, text in check_logs(run.ledger, logs, time.time()):
@@ -48,7 +48,7 @@ class Lifecycle(Workload):
             record.acknowledge(self.run.client.produce(NAME, 0, record.id, record.key, record.value))
         except FAILURES:
             time.sleep(0.1)
-        time.sleep(0.08)
+        time.sleep(0.12)
 
     def restore(self, topic: Topic, began: float) -> None:
         """`strom topic restore NAME` brings back every acknowledged record. Faults may make the command fail."""

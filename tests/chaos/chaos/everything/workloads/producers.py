@@ -11,7 +11,7 @@ from chaos.everything.ledger import NEVER, Record, Topic, Transaction
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Run, Workload
 
-BATCHES_PER_SECOND = 10
+BATCHES_PER_SECOND = 6
 
 
 def send(producer: Producer, record: Record) -> None:

@@ -90,12 +90,12 @@ class TransactionalClient:
 
     def write(self, producer: Producer, transaction: Transaction) -> None:
         run, rng = self.run, self.rng
-        places = rng.choices(shared_partitions(run), k=rng.randint(1, 3))
+        places = rng.choices(shared_partitions(run), k=rng.choice([1, 2, 4, 6]))
         producer.begin_transaction()
-        for _ in range(rng.choice([1, 2, 2, 4])):
+        for _ in range(rng.choice([1, 2, 2])):
             for place in places:
                 send(producer, random_record(run, rng, place, f"{self.name}/{self.starts}", transaction))
-            time.sleep(rng.uniform(0.1, 0.5))
+            time.sleep(rng.uniform(0.2, 0.8))
         # With a limit, because the leader of a partition may be down.
         is_written = producer.flush(CALL_SECONDS) == 0
         first, ending = transaction.records[0], rng.random()
