@@ -45,7 +45,7 @@ def offset(found: int, *later: Change) -> Iterable[Anomaly]:
 
 
 def usage(**used: int) -> Iterable[Anomaly]:
-    return check_usage(Work(5, 100_000, 100_000, 10, 10, 2, 100_000, 2), dataclasses.replace(Usage(300_000, 0, 100, 0), **used))
+    return check_usage(Work(5, 100_000, 100_000, 10, 0, 10, 2, 100_000, 2), dataclasses.replace(Usage(300_000, 0, 100, 0), **used))
 
 
 def polls(*offsets: int, answer: str = "accept", partition: int = 0) -> list[list[Delivery]]:

@@ -27,11 +27,12 @@ class Work:
     produced_bytes: int
     delivered_bytes: int
     # The most that the periods allow.
-    restore_points: float
     segments: float
-    copies: float
-    copied_bytes: float
-    cleanups: float
+    compacted_bytes: float
+    restore_points: float = 0
+    copies: float = 0
+    copied_bytes: float = 0
+    cleanups: float = 0
 
 
 @dataclasses.dataclass
@@ -46,11 +47,13 @@ class Usage:
 def check_usage(work: Work, usage: Usage) -> Iterator[Anomaly]:
     objects = 8 * work.restore_points + 2 * work.segments + work.copies
     stored_bytes = 4 * work.produced_bytes + work.copied_bytes
+    # Each record is read for two followers and uploaded twice.
+    read_bytes = 6 * work.produced_bytes + 3 * work.delivered_bytes + 2 * work.copied_bytes + work.compacted_bytes
     limits = {
         "uploaded": (usage.uploaded_bytes, stored_bytes + 400 * objects + 64 * KIB),
         "downloaded": (usage.downloaded_bytes, 2 * (stored_bytes + work.delivered_bytes) + MIB * (1 + work.cleanups)),
         "requests": (usage.requests, 3 * objects + 50 * work.cleanups + 200),
-        "read": (usage.read_bytes, 10 * (stored_bytes + work.delivered_bytes) + 4 * MIB * work.seconds),
+        "read": (usage.read_bytes, read_bytes + MIB * (2 + work.seconds / 4)),
     }
     for kind, (used, limit) in limits.items():
         if used > limit:
@@ -104,15 +107,18 @@ class Cost(Check):
         produced += transactions * TRANSACTION_BYTES + commits * COMMIT_BYTES
         topics = [topic for topic in run.ledger.topics if time.time() in topic.exists]
         segments = sum(topic.partitions * (2 + seconds * 1000 / int(topic.config["segment.ms"])) for topic in topics)
-        work = Work(seconds, produced, run.ledger.delivered_bytes - self.delivered, 0, segments, 0, 0, 0)
+        compacted = [topic for topic in topics if topic.may_be_compacted]
+        size = self.compacted_bytes({topic.name for topic in compacted})
+        # Each of three replicas reads its log twice in each pass of log compaction.
+        passes = 2 + seconds / run.seconds("log.cleaner.backoff.ms") if compacted else 0
+        work = Work(seconds, produced, run.ledger.delivered_bytes - self.delivered, segments, 6 * passes * size)
         if "backups" not in run.features:
             return work
         work.restore_points = 1 + seconds / run.seconds("strom.backup.interval.ms")
         work.cleanups = 1 + seconds / run.seconds("strom.internal.backup.cleanup.interval.ms")
         rounds = 2 + seconds // run.seconds("strom.internal.backup.copy.interval.ms")
-        compacted = [topic for topic in topics if topic.may_be_compacted]
         work.copies = rounds * (3 + sum(topic.partitions for topic in compacted))
-        work.copied_bytes = rounds * self.compacted_bytes({topic.name for topic in compacted})
+        work.copied_bytes = rounds * size
         return work
 
     def compacted_bytes(self, names: set[str]) -> int:

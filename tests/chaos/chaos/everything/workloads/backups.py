@@ -5,6 +5,7 @@ import time
 
 from chaos.everything.backup import Backup, CommandFailed, check_restored_topic, delete_topic
 from chaos.everything.client import FAILURES
+from chaos.everything.ledger import Topic
 from chaos.everything.run import Workload
 
 DAY_MS = 86_400_000
@@ -38,7 +39,8 @@ class Expiry(Workload):
 
 
 class TopicRestores(Workload):
-    """Restores a topic beside the live one, and compares it with the ledger. Prefers topics that were just changed."""
+    """Restores a topic beside the live one, and compares it with the ledger. Prefers the first restore points after a
+    topic was changed."""
 
     name, needs, probability = "topic-restores", ("backups",), 0.7
 
@@ -47,17 +49,26 @@ class TopicRestores(Workload):
             self.run.spawn(self.name, self.restore_repeatedly, self.run.calm)
 
     def restore_repeatedly(self) -> None:
+        run, checked_changes = self.run, set()
         for number in itertools.count():
-            if self.run.calm.wait(self.rng.uniform(1.5, 3.0)):
+            if run.calm.wait(self.rng.uniform(0.5, 2.0)):
                 return
-            self.restore(f"restored-{number}")
+            topics = [topic for topic in run.ledger.shared_topics() if not any(time.time() in out for out in topic.left_out)]
+            changed = [topic for topic in topics if topic.reconfigured_at not in {0, *checked_changes}]
+            if changed:
+                # Compacted topics have the most ways to be backed up.
+                topic = self.rng.choices(changed, [5 if topic.may_be_compacted else 1 for topic in changed])[0]
+                checked_changes.add(topic.reconfigured_at)
+                moment = topic.reconfigured_at + self.rng.uniform(1.2, 3) * run.seconds("strom.backup.interval.ms")
+                run.calm.wait(moment + 0.3 - time.time())
+                self.restore(f"restored-{number}", topic, moment)
+            elif topics:
+                self.restore(f"restored-{number}", self.rng.choice(topics), time.time() - self.rng.uniform(0, 3))
 
-    def restore(self, name: str) -> None:
+    def restore(self, name: str, topic: Topic, moment: float) -> None:
         run, began = self.run, time.time()
-        topics = run.ledger.shared_topics()
-        topic = self.rng.choices(topics, [10 if began - topic.reconfigured_at < 4 else 1 for topic in topics])[0]
         try:
-            point = Backup(run).verify(self.rng.choice([None, int((began - self.rng.uniform(0, 3)) * 1000)]))
+            point = Backup(run).verify(int(moment * 1000))
         except CommandFailed:
             return  # the time is in a gap
         config = {"strom.restore.topic": f"{topic.name}@{point.time}", **UNCHANGING}

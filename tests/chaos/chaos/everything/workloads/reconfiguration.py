@@ -16,7 +16,7 @@ class Reconfiguration(Workload):
             self.run.spawn(self.name, self.change_repeatedly, self.run.calm)
 
     def change_repeatedly(self) -> None:
-        while not self.run.calm.wait(self.rng.uniform(2.0, 5.0)):
+        while not self.run.calm.wait(self.rng.uniform(1.0, 5.0)):
             self.change()
 
     def change(self) -> None:
@@ -39,7 +39,7 @@ class LeaveOut(Reconfiguration):
         for topic in topics:
             topic.left_out.append(Period())
             self.set(topic, {"strom.backup.disable": "true"})
-        self.run.calm.wait(self.rng.uniform(2.0, 9.0))
+        self.run.calm.wait(self.rng.uniform(3.0, 9.0))
         for topic in topics:
             self.set(topic, {"strom.backup.disable": "false"})
             topic.left_out[-1].end = time.time()

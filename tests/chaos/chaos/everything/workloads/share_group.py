@@ -54,9 +54,9 @@ class ShareGroup(Workload):
         self.run.spawn(self.name, self.produce, self.run.stopping)
         self.run.spawn(self.name, self.consume, self.leaving)
 
-    def add_job(self, partition: int) -> None:
+    def add_job(self, partition: int, size: int = 200) -> None:
         key = b"key-%d" % self.rng.randrange(200)
-        send(self.producer, self.run.ledger.add(self.topic, partition, key, 400, self.name))
+        send(self.producer, self.run.ledger.add(self.topic, partition, key, size, self.name))
 
     def produce(self) -> None:
         while not self.run.stopping.wait(0.25):
@@ -70,7 +70,7 @@ class ShareGroup(Workload):
             return
         with self.consuming:
             for number in range(BACKLOG_PER_PARTITION * self.topic.partitions):
-                self.add_job(number % self.topic.partitions)
+                self.add_job(number % self.topic.partitions, 2000)
             flush(self.run, self.producer)
             first, backlog = len(self.polls), self.jobs()
         self.wait_for_deliveries(backlog)
@@ -86,6 +86,7 @@ class ShareGroup(Workload):
         run, rng = self.run, self.run.random("share-consumer")
         consumer = ShareConsumer(run.client_config() | {
             "group.id": NAME, "share.acknowledgement.mode": "explicit", "max.poll.records": RECORDS_PER_POLL,
+            "fetch.wait.max.ms": 100 if run.options.share_checks else 500,
         })
         consumer.subscribe([NAME])
         while not self.leaving.is_set() and not run.nodes.is_destroyed:
