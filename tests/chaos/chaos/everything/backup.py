@@ -92,7 +92,7 @@ def random_time(offered: list[range], rng: random.Random) -> int:
     return rng.choice(rng.choices(periods, list(map(len, periods)))[0])
 
 
-def wait_until_stable(nodes: Nodes, partitions: list[tuple[str, int]], seconds: float = DEADLINE_S, where: str = "") -> None:
+def wait_until_stable(nodes: Nodes, partitions: list[tuple[str, int]], seconds: float = DEADLINE_S) -> None:
     """Waits until no transaction is open in these partitions."""
     left = set(partitions)
 
@@ -104,7 +104,7 @@ def wait_until_stable(nodes: Nodes, partitions: list[tuple[str, int]], seconds: 
             left.remove(key)
         return True
 
-    wait_for(f"no transaction is open{where}", is_stable, seconds, every=0.25)
+    wait_for("no transaction is open", is_stable, seconds, every=0.25)
 
 
 def delete_topic(run: Run, name: str) -> None:

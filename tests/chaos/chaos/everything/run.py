@@ -200,7 +200,7 @@ class Check(Plugin):
     """Its methods are called in this order."""
 
     def start(self) -> None:
-        """The topics exist. The workloads and the faults follow."""
+        """The workloads have started, and the faults follow."""
 
     def recovered(self) -> None:
         """The last fault is repaired."""

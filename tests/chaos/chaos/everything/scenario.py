@@ -97,7 +97,7 @@ def run_phases(run: Run) -> None:
     run.nodes.start(*run.nodes.all)
     for workload in workloads:
         workload.prepare()
-    call([*checks, *workloads], "start")
+    call([*workloads, *checks], "start")
     run.log("faults begin")
     for lane in sorted({fault.lane for fault in faults}):
         chosen = [fault for fault in faults if fault.lane == lane]

@@ -3,7 +3,7 @@
 import shutil
 
 from chaos import txn_wire
-from chaos.cluster import wait_for
+from chaos.cluster import ScenarioFailed, wait_for
 from chaos.everything.backup import Backup, CommandFailed, RestorePoint, random_time, rfc3339, wait_until_stable
 from chaos.everything.log_checker import PartitionLog, check_logs, check_offset
 from chaos.everything.nodes import DEADLINE_S, Nodes
@@ -49,22 +49,24 @@ class Restores(Check):
         if last not in self.offered:
             return
         ends = [self.verify(last, self.offered[last][0].start), self.verify(last, None)]
-        others = [self.verify(*self.choose(n % 2 == 0)) for n in range(VERIFIED_PER_RESTORED * self.run.options.moments - 2)]
+        others = [self.verify(*choice) for choice in self.choose(VERIFIED_PER_RESTORED * self.run.options.moments - 2)]
         # Restore points with leaderless partitions are rare, so they come first.
         others.sort(key=lambda point: not (point and point.leaderless))
         points = {point.time: point for point in [*others[:1], *ends, *others[1:]] if point and not point.damage}
         for number, point in enumerate(list(points.values())[: self.run.options.moments]):
             self.restore(point, number)
 
-    def choose(self, is_during_fault: bool) -> tuple[Backup, int]:
-        """A random time that a frozen copy offers."""
-        for _ in range(100):
-            backup = self.rng.choice(list(self.offered))
-            time_ms = random_time(self.offered[backup], self.rng)
-            moment = self.run.ledger.true_time(time_ms / 1000)
-            if not is_during_fault or any(moment in period for period in self.run.fault_periods):
-                break
-        return backup, time_ms
+    def choose(self, count: int) -> list[tuple[Backup, int]]:
+        """Times that the frozen copies offer: one near the end of each fault, and random ones."""
+        chosen = []
+        for period in self.rng.sample(self.run.fault_periods, len(self.run.fault_periods)):
+            time_ms = int(max(period.end - self.rng.uniform(0.5, 1.2), period.start) * 1000)
+            backups = [backup for backup, offered in self.offered.items() if any(time_ms in times for times in offered)]
+            chosen += [(self.rng.choice(backups), time_ms)] if backups else []
+        del chosen[max(count * 2 // 3, 0) :]
+        for backup in self.rng.choices(list(self.offered), k=max(count - len(chosen), 0)):
+            chosen.append((backup, random_time(self.offered[backup], self.rng)))
+        return chosen
 
     def verify(self, backup: Backup, time_ms: int | None) -> RestorePoint | None:
         self.run.figures["verified"] += 1
@@ -117,18 +119,21 @@ class Restores(Check):
         partitions = wait_for(f"all partitions are restored from {point}", restored_partitions, DEADLINE_S, every=0.25)
         if ("__transaction_state", 0) in partitions:
             self.restart_producers(nodes)
-        with run.reporting("restore.open-transaction"):
-            wait_until_stable(nodes, partitions, DEADLINE_S / 2, f" in the cluster from {point}")
-            # Without the last state of a coordinator, the outcome of recent transactions is unknown.
-            outdated = {name for name, _ in point.leaderless if name.startswith("__")}
-            logs = [
-                PartitionLog(topic, n, log, (topic.name, n) in point.leaderless or "__transaction_state" in outdated)
-                for topic in topics for n, log in run.read(nodes, topic.name, topic.partitions).items()
-            ]
-            for kind, text in check_logs(run.ledger, logs, point.moment):
-                run.violation(f"restore.{kind}", f"cluster from {point}: {text}")
-            if not outdated:
-                self.compare_offsets(nodes, point)
+        try:
+            wait_until_stable(nodes, partitions, DEADLINE_S / 2)
+        except ScenarioFailed as failure:
+            run.violation("restore.open-transaction", f"cluster from {point}: {failure}")
+            return
+        # Without the last state of a coordinator, the outcome of recent transactions is unknown.
+        outdated = {name for name, _ in point.leaderless if name.startswith("__")}
+        logs = [
+            PartitionLog(topic, n, log, (topic.name, n) in point.leaderless or "__transaction_state" in outdated)
+            for topic in topics for n, log in run.read(nodes, topic.name, topic.partitions).items()
+        ]
+        for kind, text in check_logs(run.ledger, logs, point.moment):
+            run.violation(f"restore.{kind}", f"cluster from {point}: {text}")
+        if not outdated:
+            self.compare_offsets(nodes, point, ("__consumer_offsets", 0) in partitions)
 
     def restart_producers(self, nodes: Nodes) -> None:
         """Applications start again, which aborts their open transactions sooner than the timeout does."""
@@ -141,8 +146,8 @@ class Restores(Check):
         for name in self.run.ledger.transactional_ids:
             wait_for(f"the producer {name} starts", lambda: initialize(name), DEADLINE_S)
 
-    def compare_offsets(self, nodes: Nodes, point: RestorePoint) -> None:
+    def compare_offsets(self, nodes: Nodes, point: RestorePoint, has_offsets: bool) -> None:
         for key, commits in self.run.ledger.commits.items():
-            offset = self.run.retry("read an offset", lambda: nodes.client.committed(*key))
+            offset = self.run.retry("read an offset", lambda: nodes.client.committed(*key)) if has_offsets else -1
             for kind, text in check_offset(commits, offset, point.moment):
                 self.run.violation(f"restore.{kind}", f"cluster from {point}: {key}: {text}")

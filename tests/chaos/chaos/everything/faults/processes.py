@@ -19,7 +19,7 @@ class Kills(Fault):
         node = self.rng.choice([*BROKERS, *BROKERS, self.rng.choice(nodes.controllers), GATEWAY])
         self.run.log(f"kill -9 {node[0]}-{node[1]}")
         nodes.stop(node)
-        time.sleep(self.rng.uniform(0.2, 3.0))
+        time.sleep(self.rng.choice([0.2, 2.0, 3.0, 3.0]))
         nodes.start(node)
 
 

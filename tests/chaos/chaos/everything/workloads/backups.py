@@ -3,7 +3,7 @@
 import itertools
 import time
 
-from chaos.everything.backup import Backup, CommandFailed, check_restored_topic, delete_topic
+from chaos.everything.backup import Backup, CommandFailed, RestorePoint, check_restored_topic, delete_topic
 from chaos.everything.client import FAILURES
 from chaos.everything.ledger import Topic
 from chaos.everything.run import Workload
@@ -51,7 +51,7 @@ class TopicRestores(Workload):
     def restore_repeatedly(self) -> None:
         run, checked_changes = self.run, set()
         for number in itertools.count():
-            if run.calm.wait(self.rng.uniform(0.5, 2.0)):
+            if run.calm.wait(self.rng.uniform(0.5, 1.5)):
                 return
             topics = [topic for topic in run.ledger.shared_topics() if not any(time.time() in out for out in topic.left_out)]
             changed = [topic for topic in topics if topic.reconfigured_at not in {0, *checked_changes}]
@@ -60,23 +60,34 @@ class TopicRestores(Workload):
                 topic = self.rng.choices(changed, [5 if topic.may_be_compacted else 1 for topic in changed])[0]
                 checked_changes.add(topic.reconfigured_at)
                 moment = topic.reconfigured_at + self.rng.uniform(1.2, 3) * run.seconds("strom.backup.interval.ms")
-                run.calm.wait(moment + 0.3 - time.time())
                 self.restore(f"restored-{number}", topic, moment)
             elif topics:
                 self.restore(f"restored-{number}", self.rng.choice(topics), time.time() - self.rng.uniform(0, 3))
 
+    def first_point(self, time_ms: int) -> RestorePoint | None:
+        """The restore point for this time, or the next one if the time is in a gap."""
+        for _ in range(8):
+            if later := [times for times in Backup(self.run).offered() if times.stop > time_ms]:
+                return Backup(self.run).verify(max(later[0].start, time_ms))
+            if self.run.calm.wait(0.7):
+                break
+        return None
+
     def restore(self, name: str, topic: Topic, moment: float) -> None:
         run, began = self.run, time.time()
         try:
-            point = Backup(run).verify(int(moment * 1000))
+            point = self.first_point(int(moment * 1000))
         except CommandFailed:
-            return  # the time is in a gap
+            return
+        if point is None:
+            return
         config = {"strom.restore.topic": f"{topic.name}@{point.time}", **UNCHANGING}
         if any(leaderless == topic.name for leaderless, _ in point.leaderless):
             config["strom.restore.allow.missing"] = "true"
         try:
             run.client.create_topic(name, -1, -1, config)
-        except FAILURES:
+        except FAILURES as failure:
+            run.log(f"cannot restore {topic.name} from {point}: {failure!r}")
             run.figures["topic_restores_refused"] += 1
         else:
             for kind, text in check_restored_topic(run, topic, name, point, began):

@@ -43,7 +43,7 @@ class Compaction(Workload):
     def prepare(self) -> None:
         table = self.run.create(Topic("table", 2, {"cleanup.policy": "compact"}, may_be_compacted=True))
         for number in range(12):
-            record = self.run.ledger.add(table, number % 2, b"constant-%d" % number, 20_000)
+            record = self.run.ledger.add(table, number % 2, b"constant-%d" % number, 40_000)
             request = (table.name, record.partition, record.id, record.key, record.value)
             record.acknowledge(self.run.retry("fill the table", lambda: self.run.client.produce(*request)))
 
