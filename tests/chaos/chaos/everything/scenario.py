@@ -37,7 +37,7 @@ def settings(run: Run) -> dict[str, object]:
         "transaction.state.log.num.partitions": 2, "transaction.state.log.replication.factor": 3,
         "transaction.state.log.min.isr": 2, "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
         "log.retention.check.interval.ms": 400, "log.cleaner.backoff.ms": 400, "log.segment.delete.delay.ms": 1000,
-        "log.cleaner.min.cleanable.ratio": 0.01, "log.cleaner.delete.retention.ms": 500,
+        "log.cleaner.min.cleanable.ratio": 0, "log.cleaner.delete.retention.ms": 300,
         "auto.create.topics.enable": "false",
         # With a wrong clock, brokers would reject records and forget producers, as in Kafka.
         "log.message.timestamp.after.max.ms": YEAR_MS, "producer.id.expiration.ms": 20 * 86_400_000,

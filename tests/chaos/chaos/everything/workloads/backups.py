@@ -59,7 +59,7 @@ class TopicRestores(Workload):
                 # Compacted topics have the most ways to be backed up.
                 topic = self.rng.choices(changed, [5 if topic.may_be_compacted else 1 for topic in changed])[0]
                 checked_changes.add(topic.reconfigured_at)
-                moment = topic.reconfigured_at + self.rng.uniform(1.2, 3) * run.seconds("strom.backup.interval.ms")
+                moment = topic.reconfigured_at + self.rng.uniform(1.1, 2.2) * run.seconds("strom.backup.interval.ms")
                 self.restore(f"restored-{number}", topic, moment)
             elif topics:
                 self.restore(f"restored-{number}", self.rng.choice(topics), time.time() - self.rng.uniform(0, 3))

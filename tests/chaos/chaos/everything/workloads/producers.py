@@ -28,11 +28,13 @@ def send(producer: Producer, record: Record) -> None:
 def random_record(
     run: Run, rng: random.Random, place: tuple[Topic, int], producer: str | None, transaction: Transaction | None = None
 ) -> Record:
-    """Each key is used for about three seconds, so that its last value or its tombstone remains."""
+    """Each key gets values for about two seconds, so that its last value remains. Tombstones delete older keys, too."""
     topic, partition = place
-    key = b"key-%d" % ((time.time() - rng.uniform(0, 2)) % 100_000)
-    size = None if topic.may_be_compacted and rng.random() < 0.4 else rng.choice([20, 100, 400])
-    return run.ledger.add(topic, partition, key, size, producer, transaction)
+    keys = [record.key for record in topic.records[partition][-100:] if record.key.startswith(b"key-")]
+    if topic.may_be_compacted and keys and rng.random() < 0.35:
+        return run.ledger.add(topic, partition, rng.choice(keys), None, producer, transaction)
+    key = b"key-%d" % ((time.time() - rng.uniform(0, 2)) * 3 % 100_000)
+    return run.ledger.add(topic, partition, key, rng.choice([20, 100, 400]), producer, transaction)
 
 
 def shared_partitions(run: Run) -> list[tuple[Topic, int]]:
