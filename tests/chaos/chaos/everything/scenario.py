@@ -30,7 +30,9 @@ class Violations(ScenarioFailed):
 def settings(run: Run) -> dict[str, object]:
     """What all runs have in common. Features add their own."""
     return {
-        "strom.cpu.nice": 0, "strom.log.wal.bytes": 4 << 20, "strom.broker.session.timeout.ms": 3000,
+        # Compaction skips the segments that the write-ahead log still covers.
+        "strom.log.wal.bytes": run.random("wal").choice([0, 0, 64 << 10, 4 << 20]),
+        "strom.cpu.nice": 0, "strom.broker.session.timeout.ms": 3000,
         "strom.shutdown.timeout.ms": 500, "replica.lag.time.max.ms": 4000, "leader.imbalance.check.interval.seconds": 3,
         "default.replication.factor": 3, "min.insync.replicas": 2,
         "offsets.topic.num.partitions": 1, "offsets.topic.replication.factor": 3,

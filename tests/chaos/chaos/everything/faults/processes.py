@@ -66,7 +66,7 @@ class RollingRestarts(Fault):
             return
         key, values = self.rng.choice([
             ("remote.log.manager.task.interval.ms", [200, 500]),
-            ("strom.log.wal.bytes", [0, 1 << 20, 8 << 20]),
+            ("strom.log.wal.bytes", [0, 64 << 10, 4 << 20]),
             ("log.segment.delete.delay.ms", [0, 3000]),
         ])
         self.restart({key: self.rng.choice(values)})
