@@ -146,7 +146,7 @@ class S3Server(http.server.ThreadingHTTPServer):
             return dict(self.buckets[bucket].objects)
 
     def counters(self) -> collections.Counter[str]:
-        """`requests`, `requests.METHOD`, `bytes_in`, `bytes_in.FOLDER` by the last folder in the name, and `bytes_out`."""
+        """`requests`, `requests.METHOD`, `bytes_in`, `bytes_in.FOLDER` by the innermost folder, and `bytes_out`."""
         with self.lock:
             return self.counts.copy()
 

@@ -1,7 +1,7 @@
 /* Shifts the wall clock of a process by CHAOS_CLOCK_OFFSET_S seconds. Other clocks stay as they are.
  *
- * This library is preloaded into a process. Strom calls the vDSO without libc, so replacing libc's function would have no
- * effect. Instead, the process's private copy of the vDSO's clock_gettime gets a jump to the function below (x86-64).
+ * This library is preloaded into a process. Strom calls the vDSO without libc, so replacing libc's function would have
+ * no effect. Instead, the process's own copy of the vDSO's clock_gettime gets a jump to the function below (x86-64).
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -123,8 +123,8 @@ def delete_topic(run: Run, name: str) -> None:
 def check_restored_topic(
     run: Run, topic: Topic, name: str, point: RestorePoint, began: float, moment: float | None = None
 ) -> list[Anomaly]:
-    """Waits for the restore of `topic` as `name` in the live cluster, and compares it with the ledger at `moment`, or at
-    the restore point. Gives up if the restore point expires, or if there was an upheaval since `began`."""
+    """Waits for the restore of `topic` as `name` in the live cluster, and compares it with the ledger at `moment`,
+    or at the restore point. Gives up if the restore point expires, or if there was an upheaval since `began`."""
     keys = [(name, partition) for partition in range(topic.partitions)]
 
     def is_disturbed() -> bool:

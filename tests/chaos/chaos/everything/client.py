@@ -1,5 +1,5 @@
-"""Administrative requests and reads of whole logs, on the wire. Unlike a library, it sends each request exactly once, and
-shows the offsets and the aborted transactions of a log."""
+"""Administrative requests and reads of whole logs, on the wire. Unlike a library, it sends each request exactly
+once, and shows the offsets and the aborted transactions of a log."""
 
 import dataclasses
 import struct

@@ -22,8 +22,8 @@ def logs(
     read: list[int], second: dict[str, Any] | None = None, hidden: tuple[int, ...] = (), start: int = 0,
     transaction: dict[str, float] | None = None, is_outdated: bool = False, **topic_fields: Any,
 ) -> list[Anomaly]:
-    """Records 0 and 1 were acknowledged at these offsets before the moment, unless `second` changes record 1. The log has
-    the records `read` from `start` on, and read_committed skips those in `hidden`."""
+    """Records 0 and 1 were acknowledged at these offsets before the moment, unless `second` changes record 1. The
+    log has the records `read` from `start` on, and read_committed skips those in `hidden`."""
     ledger, topic = Ledger(), Topic("t", 1, **topic_fields)
     shared = None if transaction is None else Transaction(**transaction)
     first = Record(0, topic, 0, b"k", 10, "producer", shared, BEFORE, BEFORE, 0)

@@ -17,7 +17,7 @@ from chaos.everything.workloads.producers import random_record, send, shared_par
 
 WRITERS = 2
 # A writer uses its transactional ids in turn. So an EndTxn request that comes late finds no newer transaction.
-IDS_PER_WRITER = 2
+IDS_PER_WRITER = 3
 # After this time without an answer, a new producer takes over.
 CALL_SECONDS = 6.0
 
@@ -90,7 +90,7 @@ class TransactionalClient:
 
     def write(self, producer: Producer, transaction: Transaction) -> None:
         run, rng = self.run, self.rng
-        places = rng.choices(shared_partitions(run), k=rng.choice([1, 2, 4, 6]))
+        places = rng.choices(shared_partitions(run), k=rng.choice([1, 3, 5, 8]))
         producer.begin_transaction()
         for _ in range(rng.choice([1, 2, 2])):
             for place in places:
