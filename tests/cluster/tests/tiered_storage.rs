@@ -131,6 +131,7 @@ async fn consumers_read_records_that_are_only_in_the_object_store() {
     let leader = wait_in_sync(&cluster, TOPIC, 3).await;
     // Its reads end with errors.
     cluster.allow_log("was cancelled");
+    cluster.allow_log("the process is stopping");
     cluster.kill(broker(leader)).await;
     assert_eq!(keys(&reader, rest.len()).await, rest);
     let late = consumer(&bootstrap, "late", "read_committed");

@@ -1,6 +1,7 @@
 //! The core of the active controller: it turns queued commands into batches, and commits into replies.
 
 mod deletions;
+mod failed_points;
 mod gateway_leases;
 mod heartbeat;
 mod in_flight;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::retired::NeededSegments;
+use strom_types::{MetadataOffset, Offset};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
@@ -22,6 +22,26 @@ pub struct Config {
     pub active_segment_interval: Duration,
     /// The leader lists its objects at this interval. Objects that are not needed are deleted at this age.
     pub orphan_interval: Duration,
+}
+
+/// Which segments of a partition the restore points may need.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NeededSegments {
+    /// All restore points below this index are deleted.
+    pub oldest: MetadataOffset,
+    /// Where the log begins in that restore point. `Offset::MAX` if it needs no segments there.
+    pub oldest_start: Offset,
+    /// No restore point has records from this offset on.
+    pub end: Offset,
+}
+
+impl NeededSegments {
+    /// For a cluster that never had backups.
+    pub const NONE: NeededSegments = NeededSegments {
+        oldest: MetadataOffset(0),
+        oldest_start: Offset::MAX,
+        end: 0,
+    };
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -34,7 +34,7 @@ mod model_tests;
 #[cfg(test)]
 mod rule_tests;
 
-pub use config::{Config, RemoteMode};
+pub use config::{Config, NeededSegments, RemoteMode};
 pub use effect::{Alarm, Effect, StoredRange};
 pub use event::{Event, LeaderTime, ListedObject, RequestKind};
 pub use footer::{AbortedTransaction, IndexEntry, SegmentFooter};
@@ -45,6 +45,5 @@ pub use manifest::{Manifest, SEGMENTS_MAX};
 pub use names::{ManifestId, ObjectId, PartitionFolder, SegmentId, topic_folder};
 pub use queries::Lag;
 pub use remote_log::{Leadership, RemoteLog};
-pub use retired::NeededSegments;
 pub use rules::Rules;
 pub use segment::{RemoteSegment, RetiredSegment, Upload, UploadedSegment};

@@ -105,7 +105,7 @@ impl RemotePart {
                 .partition_point(|segment| segment.end_offset <= log_start);
             let below: Vec<_> = manifest.segments.drain(..below).collect();
             retire(manifest, &below, now, false);
-            // The epoch before the first segment tells a restore which retired one it continues.
+            // The epoch before the first segment shows a restore which retired one it continues.
             let base = manifest.segments.first().map_or(0, |first| first.id.base_offset);
             let epochs = &mut manifest.leader_epochs;
             let next = epochs.partition_point(|(_, start)| *start < base);

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use strom_types::{MetadataOffset, Offset, WallMs};
+use strom_types::{Offset, WallMs};
 
-use crate::config::Config;
+use crate::config::{Config, NeededSegments};
 use crate::epochs::first_difference;
 use crate::event::LeaderTime;
 use crate::remote_log::RemoteLog;
@@ -14,25 +14,7 @@ use crate::segment::RetiredSegment;
 /// operator may want these records back.
 const DIVERGED_INTERVALS: u32 = 7;
 
-/// Which segments of a partition the restore points may need.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct NeededSegments {
-    /// All restore points below this index are deleted.
-    pub oldest: MetadataOffset,
-    /// Where the log begins in that restore point. `Offset::MAX` if it needs no segments there.
-    pub oldest_start: Offset,
-    /// No restore point has records from this offset on.
-    pub end: Offset,
-}
-
 impl NeededSegments {
-    /// For a cluster that never had backups.
-    pub const NONE: NeededSegments = NeededSegments {
-        oldest: MetadataOffset(0),
-        oldest_start: Offset::MAX,
-        end: 0,
-    };
-
     /// `live` are the offsets of the log's segments. A later restore point can begin before the manifest's log start, if a
     /// deletion was lost with a leader. Then so does the oldest one.
     fn include(self, retired: &RetiredSegment, live: &[Range<Offset>]) -> bool {

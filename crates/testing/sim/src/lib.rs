@@ -3,6 +3,7 @@
 
 mod broker_node;
 mod bucket;
+mod bucket_node;
 pub mod checker;
 mod clients;
 mod clock;

@@ -58,10 +58,9 @@ async fn write_everywhere(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_restart_with_another_address_gives_two_whole_backups() {
-    const REFUSED: &str = "it does not find the objects of broker";
     let (old, new) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let builder = backed_up(&old).setting("strom.backup.interval.ms", "200");
-    let mut cluster = builder.allow_log(REFUSED).start().await;
+    let mut cluster = builder.start().await;
     create_topic(
         &mut RawClient::connect(&cluster.bootstrap()).await,
         "orders",
@@ -78,13 +77,9 @@ async fn a_rolling_restart_with_another_address_gives_two_whole_backups() {
         cluster.wait_ready().await;
         write_everywhere(&cluster).await;
         if broker == 0 {
-            let is_refused = || async {
-                cluster
-                    .logs()
-                    .into_iter()
-                    .find(|line| line.text.contains(REFUSED))
-            };
-            until("a writer refuses a part", is_refused).await;
+            let has_tried = || async { (files(&new, "increments").len() >= 3).then_some(()) };
+            until("the broker has uploaded its part several times", has_tried).await;
+            assert!(files(&new, "points").is_empty());
         }
     }
     next_restore_point(&cluster, &new).await;

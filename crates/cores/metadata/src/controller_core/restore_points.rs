@@ -11,6 +11,7 @@ use strom_proto::v1::restore_point_command::Command;
 use strom_proto::v1::restore_point_report::Report;
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono, WallMs};
 
+use super::failed_points::FailedPoints;
 use super::model::{BrokerCommand, RestorePointStatus};
 use crate::commands::ControllerSettings;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
@@ -20,15 +21,9 @@ use crate::topic_settings::ClusterConfigs;
 /// Brokers that have not answered after this time do not get a restore point. Metadata changes wait meanwhile.
 const HOLD_MAX: Duration = Duration::from_millis(50);
 /// A broker notes the end of each partition that it leads.
-const HOLD_PER_PARTITION: Duration = Duration::from_micros(1);
-/// After this time, the next restore point is taken, which also has what this one lacks.
-const STORE_MAX: Duration = Duration::from_secs(600);
+const HOLD_PER_PARTITION: Duration = Duration::from_micros(2);
 /// Brokers have this time to connect to a new active controller.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(300);
-/// Fewer failures in a row are normal, for example after a restart.
-const FAILURES_MIN: u32 = 3;
 /// If nothing changes, restore points have this distance. They prove that backups work.
 const UNCHANGED_MAX_MS: i64 = 3_600_000;
 
@@ -108,8 +103,7 @@ pub(super) struct RestorePoints {
     writer: Option<BrokerId>,
     /// When to take the next one. `None` while backups are disabled.
     due: Option<Mono>,
-    failures: u32,
-    obstacle: Option<String>,
+    failed: FailedPoints,
     is_enabled: bool,
     interval: Duration,
     /// The last entry that changed anything but restore points.
@@ -134,8 +128,7 @@ impl RestorePoints {
             brokers: Vec::new(),
             writer: None,
             due: None,
-            failures: 0,
-            obstacle: None,
+            failed: FailedPoints::default(),
             is_enabled: false,
             interval: Duration::ZERO,
             changed_at: MetadataOffset(0),
@@ -160,14 +153,14 @@ impl RestorePoints {
         let stored = last.and_then(|last| last.stored);
         self.stored = stored.map(|id| StoredPoint { id, metadata: None });
         self.unchanged_until = WallMs(0);
-        (self.given_up, self.failures, self.obstacle) = (None, 0, None);
+        self.given_up = None;
     }
 
     /// The leadership has ended. The brokers end their holds by themselves.
     pub(super) fn reset(&mut self) {
         self.phase = Phase::Idle;
         self.commands.clear();
-        (self.failures, self.obstacle) = (0, None);
+        self.failed = FailedPoints::default();
     }
 
     pub(super) fn connected(&mut self, broker: BrokerId, epoch: BrokerEpoch, now: Mono) {
@@ -216,10 +209,7 @@ impl RestorePoints {
             .map(|until| wall.0.saturating_sub(until));
         RestorePointStatus {
             age: age.map(|age| Duration::from_millis(u64::try_from(age).unwrap_or(0))),
-            obstacle: self
-                .obstacle
-                .clone()
-                .filter(|_| self.is_enabled && self.failures >= FAILURES_MIN),
+            obstacle: self.failed.obstacle().filter(|_| self.is_enabled),
         }
     }
 
@@ -234,6 +224,7 @@ impl RestorePoints {
                 self.fail(at.now, format!("no answer in time from broker {silent}"));
             }
             Phase::Storing { until, .. } if *until <= at.now => {
+                self.failed.note_timeout();
                 self.fail(
                     at.now,
                     "the brokers have not stored the last restore point in time".to_owned(),
@@ -355,7 +346,7 @@ impl RestorePoints {
                 id: self.id_of(index, &record),
                 metadata: Some(MetadataOffset(record.metadata_index)),
             },
-            until: now + STORE_MAX,
+            until: now + self.failed.store_max(),
         };
         if self.rules.release_after_record {
             self.end_hold(Some((index, &record)));
@@ -422,25 +413,23 @@ impl RestorePoints {
 
     fn succeed(&mut self) {
         self.phase = Phase::Idle;
-        (self.failures, self.obstacle) = (0, None);
+        self.failed = FailedPoints::default();
     }
 
     fn fail(&mut self, now: Mono, obstacle: String) {
         match self.phase {
             Phase::Holding { .. } | Phase::Recording(_) => self.end_hold(None),
-            // It does no harm if it is stored after all.
-            Phase::Storing { point, .. } => self.given_up = Some((self.hold, point)),
+            Phase::Storing { point, .. } => {
+                // The other brokers stop their uploads. It does no harm if it is stored after all.
+                self.end_hold(None);
+                self.given_up = Some((self.hold, point));
+            }
             Phase::Idle => {}
         }
         self.phase = Phase::Idle;
         // Perhaps the writer cannot reach the object store.
         self.writer = self.next_writer();
-        let pause = RETRY_MIN
-            .saturating_mul(1 << self.failures.min(16))
-            .min(RETRY_MAX);
-        self.due = Some(now + pause.min(self.interval.max(RETRY_MIN)));
-        self.failures = self.failures.saturating_add(1);
-        self.obstacle = Some(obstacle);
+        self.due = Some(now + self.failed.add(obstacle, self.interval));
     }
 
     fn next_writer(&self) -> Option<BrokerId> {

@@ -6,7 +6,7 @@ use strom_types::{MetadataOffset, Offset, TopicId, TopicIdPartition};
 
 use super::names::RestorePointId;
 use super::restore_point::RestorePoint;
-use crate::retired::NeededSegments;
+use crate::config::NeededSegments;
 
 /// The backup of a cluster whose backups are disabled. It stays as it is, but needs nothing newer.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -51,7 +51,7 @@ impl Backup {
         });
     }
 
-    /// Reads the oldest restore point after another broker's cleanup. It tells which retired segments are still needed.
+    /// Reads the oldest restore point after another broker's cleanup. It shows which retired segments are still needed.
     pub(super) fn follow_cleanup(&self, oldest: RestorePointId) {
         let context = self.inner.broker.context().clone();
         let is_known = context.backup_needs().read().oldest() >= Some(oldest);

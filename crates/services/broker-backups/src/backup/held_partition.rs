@@ -54,8 +54,9 @@ impl LogDetails for HeldPartition {
     }
 
     fn last_stable_offset(&self) -> Offset {
-        let end = self.end.log.end;
-        self.partition.log().known_last_stable_offset(end).unwrap_or(end)
+        let high_watermark = led_high_watermark(&self.partition, self.end.log.leader_epoch).unwrap_or(0);
+        let stable = self.partition.log().known_last_stable_offset(high_watermark);
+        stable.unwrap_or(high_watermark)
     }
 
     fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset {

@@ -1,4 +1,4 @@
-//! Tests of what the controller tells the brokers when a hold begins.
+//! Tests of what the controller sends to the brokers when a hold begins.
 
 use strom_proto::v1;
 use strom_proto::v1::restore_point_command::Command;
@@ -68,6 +68,7 @@ impl Bench {
             panic!("no restore point is taken");
         };
         self.report(hold, Report::Obstacle("too slow".to_owned()));
+        assert_eq!(self.command(), (hold, Command::End(v1::EndHold { taken: None })));
         taken.id.unwrap()
     }
 }

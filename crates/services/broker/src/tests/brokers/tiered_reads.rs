@@ -316,7 +316,7 @@ async fn list(cluster: &Cluster, broker: i32, timestamp: i64) -> (Offset, i32) {
 async fn offsets_and_epochs_include_the_object_store() {
     let cluster = start(&ObjectStore::in_memory(), &[]);
     let leader = cluster.partition(1, 0);
-    let is_ready = || leader.unified_log().log_start_offset().is_ok();
+    let is_ready = || leader.remote().query(|_| ()).is_ok();
     eventually(|| "the manifests are listed".into(), is_ready).await;
     assert_eq!(
         list(&cluster, 1, EARLIEST_PENDING_UPLOAD).await.0,

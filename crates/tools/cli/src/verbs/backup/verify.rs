@@ -26,7 +26,7 @@ const NEEDS_ALLOW_MISSING: &str = "Partitions had no leader at this restore poin
 /// Check that everything exists that a restore needs; exit code 1 if not
 #[derive(Args, Clone, Debug)]
 pub(super) struct VerifyArgs {
-    /// Time to restore, such as 2026-12-22T14:02:00Z [default: the newest restore point]
+    /// Time to restore, such as 2026-12-22T14:02:00Z [default: the newest complete restore point]
     #[arg(long, value_name = "TIME")]
     time: Option<Timestamp>,
     /// Read all records and check their CRCs; without it, only names and sizes are checked
