@@ -4,6 +4,7 @@ mod deletions;
 mod failed_points;
 mod gateway_leases;
 mod heartbeat;
+mod hold_limit;
 mod in_flight;
 mod model;
 mod quota_shares;
@@ -28,9 +29,10 @@ use quota_shares::QuotaShares;
 use restore_points::{MetadataWork, RestorePointContext, RestorePoints};
 
 pub use heartbeat::unconfirmed_heartbeat;
+pub use hold_limit::restore_point_hold_max;
 pub use model::{Answer, BrokerCommand, CoreConfig, CoreEvent, NextBatch, RequestId, RestorePointStatus};
 pub use quota_shares::QUOTA_REPORT_INTERVAL;
-pub use restore_points::{Rules as RestorePointRules, restore_point_hold_max};
+pub use restore_points::Rules as RestorePointRules;
 
 struct QueuedCommand {
     command: Command,

@@ -12,16 +12,13 @@ use strom_proto::v1::restore_point_report::Report;
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono, WallMs};
 
 use super::failed_points::FailedPoints;
+use super::hold_limit::HoldLimit;
 use super::model::{BrokerCommand, RestorePointStatus};
 use crate::commands::ControllerSettings;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
 use crate::image::Image;
 use crate::topic_settings::ClusterConfigs;
 
-/// Brokers that have not answered after this time do not get a restore point. Metadata changes wait meanwhile.
-const HOLD_MAX: Duration = Duration::from_millis(50);
-/// A broker notes the end of each partition that it leads.
-const HOLD_PER_PARTITION: Duration = Duration::from_micros(2);
 /// Brokers have this time to connect to a new active controller.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 /// If nothing changes, restore points have this distance. They prove that backups work.
@@ -34,12 +31,6 @@ strom_types::switchable_rules! {
     freeze_metadata,
     /// The high watermarks go on only once the record is committed.
     release_after_record,
-}
-
-/// How long the active controller waits until all high watermarks stand still.
-pub fn restore_point_hold_max(image: &Image) -> Duration {
-    let partitions = u32::try_from(image.partition_count()).unwrap_or(u32::MAX);
-    HOLD_MAX.saturating_add(HOLD_PER_PARTITION.saturating_mul(partitions))
 }
 
 /// A restore point in the object store, or on its way there.
@@ -98,6 +89,7 @@ pub(super) struct RestorePoints {
     phase: Phase,
     /// Identifies the current attempt.
     hold: u64,
+    hold_limit: HoldLimit,
     /// The brokers that take part in it.
     brokers: Vec<BrokerId>,
     writer: Option<BrokerId>,
@@ -125,6 +117,7 @@ impl RestorePoints {
             connected: BTreeMap::new(),
             phase: Phase::Idle,
             hold: 0,
+            hold_limit: HoldLimit::default(),
             brokers: Vec::new(),
             writer: None,
             due: None,
@@ -260,15 +253,17 @@ impl RestorePoints {
         }
         self.hold += 1;
         self.due = Some(at.now + self.interval);
+        let hold_max = self.hold_limit.begin(at.image, at.now);
         self.phase = Phase::Holding {
             waiting: self.brokers.iter().copied().collect(),
             has_changes: false,
-            until: at.now + restore_point_hold_max(at.image),
+            until: at.now + hold_max,
         };
         self.send(&Command::Begin(v1::BeginHold {
             metadata_index: at.image.index.get(),
             stored: self.stored.map(|stored| stored.id),
             oldest: self.oldest,
+            hold_max_ms: u32::try_from(hold_max.as_millis()).unwrap_or(u32::MAX),
         }));
     }
 
@@ -307,6 +302,7 @@ impl RestorePoints {
         );
         if !has_changes && !at.is_awaited && self.is_stored_exact(at.wall) {
             self.unchanged_until = at.wall;
+            self.hold_limit.end(at.now);
             self.end_hold(None);
             self.succeed();
             return MetadataWork::Continue;
@@ -341,6 +337,7 @@ impl RestorePoints {
             self.due = self.due.or(Some(now));
             return;
         };
+        self.hold_limit.end(now);
         self.phase = Phase::Storing {
             point: StoredPoint {
                 id: self.id_of(index, &record),
@@ -417,6 +414,7 @@ impl RestorePoints {
     }
 
     fn fail(&mut self, now: Mono, obstacle: String) {
+        self.hold_limit.end(now);
         match self.phase {
             Phase::Holding { .. } | Phase::Recording(_) => self.end_hold(None),
             Phase::Storing { point, .. } => {

@@ -17,8 +17,6 @@ use super::held_partition::HeldPartition;
 
 /// High watermarks go on after this many times the wait of the controllers, whatever happens.
 const HOLD_FACTOR: u32 = 2;
-/// Less than the controllers wait.
-const METADATA_MAX: Duration = Duration::from_millis(40);
 /// Partitions whose high watermarks go on at a time.
 const TICKS_PER_TURN: usize = 1_024;
 
@@ -57,13 +55,16 @@ impl Backup {
         self.begin_hold(&begin);
         let index = MetadataOffset(begin.metadata_index);
         let mut applied = self.inner.broker.applied().subscribe();
-        let reached = timeout(METADATA_MAX, applied.wait_for(|applied| *applied >= index)).await;
+        let asked = Duration::from_millis(begin.hold_max_ms.into());
+        let hold_max = restore_point_hold_max(&(self.inner.images)(), asked);
+        // So that the controller learns the cause.
+        let reached = timeout(hold_max * 4 / 5, applied.wait_for(|applied| *applied >= index)).await;
         if !reached.is_ok_and(|reached| reached.is_ok()) {
             return Err(BackupError::MetadataBehind);
         }
         let (context, image) = (self.inner.broker.context(), (self.inner.images)());
         let since = self.inner.broker.clock().mono();
-        context.pause_high_watermarks(restore_point_hold_max(&image).saturating_mul(HOLD_FACTOR));
+        context.pause_high_watermarks(hold_max.saturating_mul(HOLD_FACTOR));
         let (id, partitions) = (self.inner.broker.id(), self.inner.broker.partitions().clone());
         let note_ends = move || -> BTreeMap<TopicIdPartition, HeldPartition> {
             let led = image.partitions().filter(|(_, state)| state.leader == Some(id));

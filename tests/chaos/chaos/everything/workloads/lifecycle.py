@@ -23,6 +23,8 @@ class Lifecycle(Workload):
 
     def repeat(self) -> None:
         run = self.run
+        if "backups" in run.features:
+            Backup(run).wait_for_point(0)
         while not run.calm.wait(2.0):
             began = time.time()
             config = self.rng.choice([{}, TIERED if "tiering" in run.features else {}, {"cleanup.policy": "compact"}])

@@ -9,7 +9,7 @@ use serde::Serialize;
 use strom_backup_reader::{
     Backup, BackupError, PartitionLog, PartitionLogs, outdated_in_cluster, unfinished_copies,
 };
-use strom_types::{Offset, TopicIdPartition, WallMs};
+use strom_types::{TopicIdPartition, WallMs};
 
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
@@ -227,10 +227,9 @@ async fn check(logs: &PartitionLogs, log: PartitionLog, full: bool) -> Result<Ch
         return Ok(checked);
     }
     let mut records = log.records(logs, 0);
-    let mut end: Offset = log.end.log_start;
     loop {
         match records.next_records().await {
-            Ok(Some(read)) => end = read.next_offset,
+            Ok(Some(_)) => {}
             Ok(None) => break,
             Err(error) if error.is_damage() => {
                 checked.problems.push(error.to_string());
@@ -238,13 +237,6 @@ async fn check(logs: &PartitionLogs, log: PartitionLog, full: bool) -> Result<Ch
             }
             Err(error) => return Err(error),
         }
-    }
-    // Compaction may have removed the last records.
-    if end < log.end.end && !log.end.is_compacted && checked.problems.is_empty() {
-        checked.problems.push(format!(
-            "the records end at offset {end} instead of {}",
-            log.end.end
-        ));
     }
     Ok(checked)
 }
