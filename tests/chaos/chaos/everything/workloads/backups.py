@@ -26,8 +26,8 @@ class Backups(Workload):
             "strom.internal.backup.copy.min.bytes": choice([4 << 10, 16 << 10, 128 << 10]),
             "strom.internal.backup.copy.interval.ms": choice([4000, 8000]),
             "strom.internal.remote.active.segment.interval.ms": choice([1000, 2000, 4000]),
-            # Clocks may differ by a 24th of this time.
-            "strom.internal.backup.tombstone.retention.ms": 100 * DAY_MS if "clocks" in self.run.features else 2000,
+            # Clocks may differ by a 24th of this time. Copies must stay usable for several attempts, which are a second apart.
+            "strom.internal.backup.tombstone.retention.ms": 100 * DAY_MS if "clocks" in self.run.features else 5000,
             "strom.backup.retention.ms": choice([6000, 10_000]) if "expiry" in self.run.features else 30 * DAY_MS,
         }
 
