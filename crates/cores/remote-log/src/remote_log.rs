@@ -14,7 +14,6 @@ use crate::names::ManifestId;
 use crate::remote_part::RemotePart;
 use crate::request::Request;
 use crate::retention::new_log_start;
-use crate::retired::diverged_until;
 use crate::rules::Rules;
 use crate::segment::Upload;
 use crate::written_manifests::WrittenManifests;
@@ -198,7 +197,7 @@ impl RemoteLog {
         let expiration = oldest.zip(retention_ms);
         let expiration = expiration.map(|(oldest, kept_ms)| oldest.newest_ms.saturating_add(kept_ms));
         let retired = self.part.manifest().retired.iter();
-        let diverged = retired.filter_map(|retired| diverged_until(retired, &self.config));
+        let diverged = retired.filter_map(|retired| retired.diverged_until(&self.config));
         let diverged = diverged.filter(|until| *until >= at.wall).map(|until| until.0);
         let expires_ms = expiration.into_iter().chain(diverged).min()?;
         let left = u64::try_from(expires_ms.saturating_sub(at.wall.0)).unwrap_or(0);

@@ -2,17 +2,13 @@
 
 use std::ops::Range;
 
-use strom_types::{Offset, WallMs};
+use strom_types::Offset;
 
-use crate::config::{Config, NeededSegments};
+use crate::config::NeededSegments;
 use crate::epochs::first_difference;
 use crate::event::LeaderTime;
 use crate::remote_log::RemoteLog;
 use crate::segment::RetiredSegment;
-
-/// What an unclean leader election has replaced stays for this many [`Config::orphan_interval`]s, which is a week. An
-/// operator may want these records back.
-const DIVERGED_INTERVALS: u32 = 7;
 
 impl NeededSegments {
     /// `live` are the offsets of the log's segments. A later restore point can begin before the manifest's log start, if a
@@ -24,15 +20,6 @@ impl NeededSegments {
         let is_only_source = !retired.is_diverged && from < end && !is_replaced;
         base < self.end && (retired.serves(self.oldest) || is_only_source)
     }
-}
-
-/// Until when a diverged segment stays even without restore points.
-pub(crate) fn diverged_until(retired: &RetiredSegment, config: &Config) -> Option<WallMs> {
-    let kept = config.orphan_interval.saturating_mul(DIVERGED_INTERVALS);
-    let kept_ms = i64::try_from(kept.as_millis()).unwrap_or(i64::MAX);
-    retired
-        .is_diverged
-        .then_some(WallMs(retired.removed_at.0.saturating_add(kept_ms)))
 }
 
 impl RemoteLog {
@@ -53,7 +40,7 @@ impl RemoteLog {
         self.part.mark_retired(at.metadata);
         self.part.forget_retired(|retired, live| {
             !config.needed.include(retired, live)
-                && diverged_until(retired, config).is_none_or(|until| until < at.wall)
+                && retired.diverged_until(config).is_none_or(|until| until < at.wall)
         });
     }
 }

@@ -6,9 +6,14 @@ use strom_proto::v1;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, WallMs};
 use uuid::Uuid;
 
+use crate::config::Config;
 use crate::epochs;
 use crate::frame::{FOOTER_BYTES_MAX, FormatError};
 use crate::names::SegmentId;
+
+/// What an unclean leader election has replaced stays for this many [`Config::orphan_interval`]s, which is a week. An
+/// operator may want these records back.
+const DIVERGED_INTERVALS: u32 = 7;
 
 /// A segment that a manifest names. Its object contains record batches as they are on the disks, and then the
 /// [`SegmentFooter`](crate::SegmentFooter).
@@ -88,6 +93,14 @@ pub struct RetiredSegment {
 }
 
 impl RetiredSegment {
+    /// Until when a diverged segment stays even without restore points.
+    pub(crate) fn diverged_until(&self, config: &Config) -> Option<WallMs> {
+        let kept = config.orphan_interval.saturating_mul(DIVERGED_INTERVALS);
+        let kept_ms = i64::try_from(kept.as_millis()).unwrap_or(i64::MAX);
+        self.is_diverged
+            .then_some(WallMs(self.removed_at.0.saturating_add(kept_ms)))
+    }
+
     /// Whether the segment may have been part of the log at this restore point, or at a later one. A restore point notes
     /// the log start just before its own record is committed, so the next index after the removal counts, too.
     pub(crate) fn serves(&self, restore_point: MetadataOffset) -> bool {

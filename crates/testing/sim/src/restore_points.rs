@@ -97,7 +97,12 @@ impl Moment {
     fn is_described_by(&self, copy: &Bytes) -> CheckResult {
         let copy = MetadataCopy::decode(copy).map_err(|error| error.to_string())?;
         let records = self.image.to_records();
-        let records = records.filter(|record| !matches!(record.record, Some(Record::RestorePoint(_))));
+        let records = records.filter(|record| {
+            !matches!(
+                record.record,
+                Some(Record::RestorePoint(_) | Record::PendingDeletion(_))
+            )
+        });
         match copy.records.into_iter().eq(records) {
             true => Ok(()),
             false => Err("has the metadata of another moment".to_owned()),

@@ -79,10 +79,5 @@ async fn the_writer_notices_that_objects_are_missing() {
         std::fs::remove_file(file).unwrap();
     }
     with_restore_points(&cluster, &store, "a check fails", || failures() >= 1.0).await;
-    assert!(
-        cluster
-            .logs()
-            .iter()
-            .any(|line| line.text.contains("changes-0 lacks the offsets 0 to"))
-    );
+    assert!(cluster.logs().iter().any(|line| line.text.contains(BROKEN)));
 }

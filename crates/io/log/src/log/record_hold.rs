@@ -19,15 +19,15 @@ pub struct RecordHold {
 
 /// Where the holds of a log begin.
 #[derive(Debug, Default)]
-pub(crate) struct RecordHolds(Vec<Weak<Offset>>);
+pub(crate) struct RecordHolds(Box<[Weak<Offset>]>);
 
 impl RecordHold {
     /// Does not read the log's files.
     pub fn new(log: Arc<Log>) -> Self {
         let mut state = log.state.lock();
         let start = Arc::new(state.offsets.start);
-        state.holds.0.retain(|hold| hold.strong_count() > 0);
-        state.holds.0.push(Arc::downgrade(&start));
+        let others = state.holds.0.iter().filter(|hold| hold.strong_count() > 0);
+        state.holds.0 = others.cloned().chain([Arc::downgrade(&start)]).collect();
         let leader_epochs = matches!(state.phase, Phase::Open).then(|| state.epochs.entries().to_vec());
         drop(state);
         RecordHold {
