@@ -210,10 +210,8 @@ impl NeededObjects<'_> {
                 index >= end.and_then(|end| end.first_increment).unwrap_or(oldest.id.index)
             }
             // Of feature level 8. After an unclean leader election, a later copy can be shorter.
-            None => named_by(oldest).is_none_or(|named| {
-                let is_last = named.index().is_some() || named_by(self.newest) == Some(named);
-                !is_last || copy.end_offset >= named.end_offset
-            }),
+            None => named_by(oldest)
+                .is_none_or(|named| named.index().is_none() || copy.end_offset >= named.end_offset),
         };
         is_named || may_be_named_later
     }

@@ -16,7 +16,8 @@ pub struct HeldEnd {
     pub log: HeldLog,
     /// The topic is tiered, and the leader has not read yet where the log begins. `log` has the start on this disk.
     pub lacks_log_start: bool,
-    /// The topic's deletion is pending, and a transaction may be open. It could still commit in other topics.
+    /// The topic's deletion is pending, and a transaction may be open. It could still commit in other topics. Those of
+    /// a mirror do not count, because only the source cluster can end them.
     pub delays_deletion: bool,
     pub records: RecordHold,
     pub compaction: CompactionHold,
@@ -74,7 +75,9 @@ impl Partition {
         Some(HeldEnd {
             log,
             lacks_log_start: log_start.is_err() && kind != LogKind::LeftOut,
-            delays_deletion: inner.is_deletion_pending && may_have_open_transaction(&self.log.local()),
+            delays_deletion: inner.is_deletion_pending
+                && !inner.mirror.is_mirroring()
+                && may_have_open_transaction(&self.log.local()),
             records,
             compaction: self.compaction_holds.hold(end),
         })
