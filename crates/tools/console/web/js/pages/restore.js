@@ -130,7 +130,7 @@ function deletedTopics(page, { deleted_topics: all }) {
   const columns = [
     { title: "Topic", cell: (topic) => name(topic.name) },
     { title: "Partitions", number: true, minor: true, cell: (topic) => count(topic.partitions) },
-    { title: "Deleted", cell: (topic) => time(topic.deleted_ms).slice(0, 19) },
+    { title: "Deleted", minor: true, cell: (topic) => time(topic.deleted_ms).slice(0, 19) },
     { title: "Action", cell: button },
   ];
   return h(
