@@ -24,6 +24,11 @@ pub struct HeldEnd {
 }
 
 impl Inner {
+    /// See [`HeldEnd::delays_deletion`].
+    fn delays_deletion(&self, log: &Log) -> bool {
+        self.is_deletion_pending && !self.mirror.is_mirroring() && may_have_open_transaction(log)
+    }
+
     /// Refuses records that the last restore point of the topic might lack. Transaction markers do not come here.
     pub(super) fn check_not_deleted(&self) -> Result<(), ErrorCode> {
         match self.is_deletion_pending {
@@ -75,9 +80,7 @@ impl Partition {
         Some(HeldEnd {
             log,
             lacks_log_start: log_start.is_err() && kind != LogKind::LeftOut,
-            delays_deletion: inner.is_deletion_pending
-                && !inner.mirror.is_mirroring()
-                && may_have_open_transaction(&self.log.local()),
+            delays_deletion: inner.delays_deletion(&self.log.local()),
             records,
             compaction: self.compaction_holds.hold(end),
         })
