@@ -29,6 +29,18 @@ async fn names(store: &ObjectStore, folder: &str) -> Vec<String> {
     names
 }
 
+/// An answer that is cut off does not prove that an object is missing, so the request is repeated.
+async fn assert_missing<T>(request: impl AsyncFn() -> Result<T, Error>) {
+    for _ in 0..20 {
+        match request().await.err() {
+            Some(Error::NotFound { .. }) => return,
+            Some(Error::Unexpected { .. } | Error::Unavailable { .. }) => {}
+            other => panic!("expected a missing object: {other:?}"),
+        }
+    }
+    panic!("no answer shows that the object is missing");
+}
+
 #[tokio::test]
 #[ignore = "tests/object-store/run starts the servers"]
 async fn objects_are_kept() {
@@ -40,10 +52,7 @@ async fn objects_are_kept() {
         store.get("a/small", 6).await,
         Err(Error::TooLarge { bytes: 7, .. })
     ));
-    assert!(matches!(
-        store.get("a/none", 6).await,
-        Err(Error::NotFound { .. })
-    ));
+    assert_missing(async || store.get("a/none", 6).await).await;
     assert!(matches!(
         store.get_range("a/small", 3..8).await,
         Err(Error::Damaged { .. })
