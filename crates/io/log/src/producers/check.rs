@@ -83,12 +83,13 @@ impl Producers {
         if let Some(meta) = producer.find_duplicate(header) {
             return Ok(Verdict::Duplicate(*meta));
         }
-        let last = producer.batches.last();
-        let last = last.filter(|_| header.producer_epoch == producer.epoch);
-        let (expected, found) = (
-            last.map_or(0, |meta| following(meta.last_sequence)),
-            header.base_sequence,
-        );
+        let found = header.base_sequence;
+        let expected = match producer.batches.last() {
+            _ if header.producer_epoch > producer.epoch => 0,
+            Some(last) => following(last.last_sequence),
+            // Only a marker is known. The log may begin between it and the batches of its transaction.
+            None => found,
+        };
         // Batches that a coordinator writes for a producer have no sequence.
         if found != expected && found != NO_SEQUENCE {
             return Err(ProducerError::OutOfOrderSequence { id, expected, found });

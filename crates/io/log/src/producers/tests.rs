@@ -184,6 +184,22 @@ fn transactions() {
 }
 
 #[test]
+fn a_marker_says_nothing_about_the_sequence_of_its_epoch() {
+    let mut control = header(7, 0, -1, 1, 30);
+    control.attributes = control.attributes.with_transactional(true).with_control(true);
+    let marker = ControlMarker {
+        kind: MarkerKind::Commit,
+        coordinator_epoch: 0,
+    };
+    let (mut producers, mut at) = (Producers::default(), 31);
+    producers.apply(&control, Some(&marker), 0);
+    let out_of_order = Err(ErrorCode::OutOfOrderSequenceNumber);
+    assert_eq!(append(&mut producers, &mut at, (1, 5, 1)), out_of_order);
+    assert_eq!(append(&mut producers, &mut at, (0, 5, 1)), Ok((31, false)));
+    assert_eq!(append(&mut producers, &mut at, (0, 7, 1)), out_of_order);
+}
+
+#[test]
 fn damaged_snapshots_are_refused() {
     let mut producers = Producers::default();
     producers.apply(&header(7, 0, 0, 1, 0), None, 1_000);
