@@ -8,13 +8,19 @@ use rdkafka::producer::{FutureRecord, Producer};
 use strom_cluster::codes::*;
 use strom_cluster::librdkafka;
 use strom_cluster::raw::RawClient;
-use strom_cluster::replicas::{broker, wait_in_sync};
+use strom_cluster::replicas::{broker, elect_leaders, leader_and_isr, reassign, wait_in_sync};
 use strom_cluster::requests::*;
 use strom_cluster::{PATIENCE, until};
 use strom_testkit::{Cluster, Wiring};
 use tempfile::TempDir;
 
 const TOPIC: &str = "events";
+const TIERED: [(&str, &str); 4] = [
+    ("remote.storage.enable", "true"),
+    ("segment.bytes", "1048576"),
+    ("local.retention.bytes", "1"),
+    ("file.delete.delay.ms", "0"),
+];
 const TRANSACTIONS: usize = 24;
 const RECORDS_IN_TRANSACTION: usize = 3;
 /// The first version with all special timestamps.
@@ -106,13 +112,7 @@ async fn consumers_read_records_that_are_only_in_the_object_store() {
     let mut cluster = started(&store).await;
     let bootstrap = cluster.bootstrap();
     let mut raw = RawClient::connect(&bootstrap).await;
-    let configs = [
-        ("remote.storage.enable", "true"),
-        ("segment.bytes", "1048576"),
-        ("local.retention.bytes", "1"),
-        ("file.delete.delay.ms", "0"),
-    ];
-    create_topic(&mut raw, TOPIC, 1, &configs).await;
+    create_topic(&mut raw, TOPIC, 1, &TIERED).await;
     let (all, committed) = write(&bootstrap).await;
     let half = i64::try_from(all.len() / 2).unwrap();
     until("local retention deletes most segments", || async {
@@ -172,4 +172,50 @@ async fn consumers_read_records_that_are_only_in_the_object_store() {
         (count_files(store.path()) == 0).then_some(())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_fell_behind_the_leaders_disk_recognizes_duplicates() {
+    let store = TempDir::new().unwrap();
+    let mut cluster = started(&store).await;
+    cluster.allow_log("was cancelled");
+    cluster.allow_log("the process is stopping");
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, TOPIC, 1, &TIERED).await;
+    let leader = wait_in_sync(&cluster, TOPIC, 3).await;
+    let replicas = describe_topic(&mut raw, TOPIC, false)
+        .await
+        .partitions
+        .remove(0)
+        .replica_nodes;
+    let follower = *replicas.iter().find(|id| **id != leader).unwrap();
+    produce_values(&mut raw, TOPIC, 0, &["first"]).await;
+    cluster.kill(broker(follower)).await;
+    wait_in_sync(&cluster, TOPIC, 2).await;
+
+    let (id, epoch) = init_producer_id(&mut raw).await;
+    let once = sequenced(id, epoch, 0, &["once"]);
+    assert_eq!(produce(&mut raw, TOPIC, 0, once.clone()).await.base_offset, 1);
+    for _ in 0..2 {
+        produce_values(&mut raw, TOPIC, 0, &[&"v".repeat(600_000)]).await;
+    }
+    until("the batch leaves the leader's disk", || async {
+        (offset_at(&cluster, EARLIEST_LOCAL).await.0 > 1).then_some(())
+    })
+    .await;
+
+    cluster.restart(broker(follower)).await;
+    wait_in_sync(&cluster, TOPIC, 3).await;
+    assert_eq!(
+        reassign(&cluster, TOPIC, 0, Some(&[follower, leader])).await,
+        NONE
+    );
+    until("the follower leads", || async {
+        elect_leaders(&cluster, 0).await;
+        (leader_and_isr(&cluster, TOPIC).await.0 == follower).then_some(())
+    })
+    .await;
+    wait_served(&mut raw, TOPIC, 0).await;
+    let repeated = produce(&mut raw, TOPIC, 0, once).await;
+    assert_eq!((repeated.error_code, repeated.base_offset), (NONE, 1));
 }

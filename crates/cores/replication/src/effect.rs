@@ -111,6 +111,9 @@ pub enum Effect {
     /// Uncleanly elected leader of a tiered topic: find out whether the log must restart at the end of the remote
     /// records, and report the same event. Nothing is served before that, however long the store is away.
     FindRemoteEnd { epoch: LeaderEpoch },
+    /// Follower of a tiered topic that has fallen behind the leader's log: look for the producers at `start` in the object
+    /// store, then report [`crate::Event::RemoteEndFound`]. The log then restarts there, and must take them over.
+    FindProducers { epoch: LeaderEpoch, start: Offset },
     /// Follower: append the records of the current reply, then report [`crate::Event::LogMutated`], also if the append
     /// failed, for example because the disk is full. The core then looks at the log, and the caller fetches again
     /// later.

@@ -114,7 +114,7 @@ pub enum Event {
     AlterPartitionResult(AlterPartitionResult),
     /// Follower: the leader answered or pushed records.
     FetchReply(FetchReply),
-    /// [`crate::Effect::FindRemoteEnd`] is done. `None` = the log stays as it is.
+    /// [`crate::Effect::FindRemoteEnd`] or [`crate::Effect::FindProducers`] is done. `None` = nothing was found.
     RemoteEndFound { epoch: LeaderEpoch, end: Option<Offset> },
 
     /// Time has passed. Due at [`crate::Replica::next_tick`]. Also due when the lease becomes valid again and high

@@ -17,8 +17,16 @@ pub(crate) struct Follower {
     damaged_replies: u32,
     /// The position that was last sent to the leader.
     last_sent: Option<FetchPosition>,
-    /// The caller looks for the end of the log in the object store, where this empty log can begin.
-    seeks_start: bool,
+    search: Option<Search>,
+}
+
+/// What the caller looks for in the object store. Nothing is fetched meanwhile.
+#[derive(Clone, Copy)]
+enum Search {
+    /// The end of the log there, where this empty log can begin.
+    End,
+    /// The producers at the leader's log start, where this log must restart.
+    Producers { start: Offset },
 }
 
 impl Follower {
@@ -31,14 +39,15 @@ impl Follower {
     ) -> Self {
         // Other replicas are empty because their partition is, and producers may be waiting for them.
         let is_new = core.partition.started_empty.contains(&core.config.broker);
+        let seeks_end = is_new && core.log.is_empty() && cx.log.remote_end() != RemoteEnd::NotTiered;
         let mut follower = Follower {
             leader,
             epoch: core.partition.leader_epoch,
             damaged_replies: 0,
             last_sent: None,
-            seeks_start: is_new && core.log.is_empty() && cx.log.remote_end() != RemoteEnd::NotTiered,
+            search: seeks_end.then_some(Search::End),
         };
-        if follower.seeks_start {
+        if seeks_end {
             effects.push(Effect::FindRemoteEnd {
                 epoch: follower.epoch,
             });
@@ -61,7 +70,7 @@ impl Follower {
     }
 
     pub(crate) fn seeks_start(&self) -> bool {
-        self.seeks_start
+        self.search.is_some()
     }
 
     pub(crate) fn position(&self, core: &ReplicaCore) -> FetchPosition {
@@ -87,19 +96,23 @@ impl Follower {
         });
     }
 
-    /// The empty log begins at `start`, since older records are in the object store. Without it, the log begins where the
-    /// leader's log does.
+    /// The search is over. An empty log begins at `end`, since older records are in the object store. Any other log
+    /// begins where the leader's log does.
     pub(crate) fn on_remote_end(
         &mut self,
         core: &mut ReplicaCore,
         epoch: LeaderEpoch,
-        start: Option<Offset>,
+        end: Option<Offset>,
         effects: &mut Vec<Effect>,
     ) {
-        if epoch != self.epoch || !std::mem::take(&mut self.seeks_start) {
+        let Some(search) = self.search.take_if(|_| epoch == self.epoch) else {
             return;
-        }
-        match start.filter(|start| *start > core.log.end) {
+        };
+        let start = match search {
+            Search::End => end.filter(|end| *end > core.log.end),
+            Search::Producers { start } => Some(start),
+        };
+        match start {
             Some(start) => core.restart_log(start, effects),
             None => self.send_position(core, true, effects),
         }
@@ -107,7 +120,7 @@ impl Follower {
 
     /// Records became durable.
     pub(crate) fn on_log_advanced(&mut self, core: &ReplicaCore, effects: &mut Vec<Effect>) {
-        if core.mutation.is_none() && !self.seeks_start {
+        if core.mutation.is_none() && !self.seeks_start() {
             self.send_position(core, false, effects);
         }
     }
@@ -121,7 +134,8 @@ impl Follower {
         effects: &mut Vec<Effect>,
     ) -> Option<Alarm> {
         // Rule F1: while the log is being changed, no reply can match its state.
-        if core.mutation.is_some() || (core.rules.match_replies && !self.matches(core, reply)) {
+        let is_changing = core.mutation.is_some() || self.seeks_start();
+        if is_changing || (core.rules.match_replies && !self.matches(core, reply)) {
             return None;
         }
         match reply.body {
@@ -150,7 +164,9 @@ impl Follower {
                     Err(LogUnreadable) => Some(Alarm::LogFailed),
                 }
             }
-            ReplyBody::Error(ErrorCode::OffsetOutOfRange) => on_out_of_range(core, reply.log_start, effects),
+            ReplyBody::Error(ErrorCode::OffsetOutOfRange) => {
+                self.on_out_of_range(core, cx, reply.log_start, effects)
+            }
             // Rule F7. The records of an ISR member may be needed for an election.
             ReplyBody::Error(ErrorCode::OffsetMovedToTieredStorage) if !core.may_lead() => {
                 core.restart_log(reply.log_start, effects);
@@ -216,6 +232,42 @@ impl Follower {
             base_offset: records.base_offset,
         });
         advance_log_start(core, reply.log_start, effects);
+    }
+
+    /// Rule F5: an empty log, or one that ends at or before the leader's log start, restarts there. A longer log that the
+    /// leader cannot find in its history is kept for analysis, and the replica stops. Kafka would continue with it.
+    fn on_out_of_range(
+        &mut self,
+        core: &mut ReplicaCore,
+        cx: &StepContext<'_>,
+        leader_log_start: Offset,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Alarm> {
+        if !core.rules.restart_at_log_start {
+            effects.push(Effect::RetryFetch {
+                error: ErrorCode::OffsetOutOfRange,
+            });
+            return None;
+        }
+        let empty = core.log.latest_epoch == LeaderEpoch::NONE;
+        if leader_log_start < core.log.end && !empty {
+            return Some(Alarm::LogUnknownToLeader {
+                log_end: core.log.end,
+                leader_log_start,
+            });
+        }
+        if let Some(alarm) = cuts_committed(core, leader_log_start) {
+            return Some(alarm);
+        }
+        let (epoch, start) = (self.epoch, leader_log_start);
+        // Producers may be waiting for a replica that may lead, so it does not wait for the object store.
+        if cx.log.remote_end() == RemoteEnd::NotTiered || core.may_lead() {
+            core.restart_log(start, effects);
+        } else {
+            self.search = Some(Search::Producers { start });
+            effects.push(Effect::FindProducers { epoch, start });
+        }
+        None
     }
 
     fn on_damage(&mut self, effects: &mut Vec<Effect>) {
@@ -293,33 +345,6 @@ fn cuts_committed(core: &ReplicaCore, to: Offset) -> Option<Alarm> {
             high_watermark: core.high_watermark,
         },
     )
-}
-
-/// Rule F5: an empty log, or one that ends at or before the leader's log start, restarts there. A longer log that the
-/// leader cannot find in its history is kept for analysis, and the replica stops. Kafka would continue with it.
-fn on_out_of_range(
-    core: &mut ReplicaCore,
-    leader_log_start: Offset,
-    effects: &mut Vec<Effect>,
-) -> Option<Alarm> {
-    if !core.rules.restart_at_log_start {
-        effects.push(Effect::RetryFetch {
-            error: ErrorCode::OffsetOutOfRange,
-        });
-        return None;
-    }
-    let empty = core.log.latest_epoch == LeaderEpoch::NONE;
-    if leader_log_start < core.log.end && !empty {
-        return Some(Alarm::LogUnknownToLeader {
-            log_end: core.log.end,
-            leader_log_start,
-        });
-    }
-    if let Some(alarm) = cuts_committed(core, leader_log_start) {
-        return Some(alarm);
-    }
-    core.restart_log(leader_log_start, effects);
-    None
 }
 
 /// Applies the leader's retention and DeleteRecords, at most up to this replica's high watermark.

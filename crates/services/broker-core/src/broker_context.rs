@@ -44,10 +44,11 @@ pub enum PartitionEvent {
         topic: Arc<str>,
     },
     AlterPartition(IsrChange),
-    /// An empty follower can begin where the log in the object store ends.
-    EmptyFollower {
+    /// A follower needs the producers at `start`. Without it, its log can begin where the log in the object store ends.
+    FollowerRestarts {
         key: TopicIdPartition,
         epoch: LeaderEpoch,
+        start: Option<Offset>,
     },
     /// An uncleanly elected leader waits until its log is compared with the records in the object store.
     UncleanLeader {

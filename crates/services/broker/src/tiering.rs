@@ -92,8 +92,8 @@ impl RemoteLogs {
     /// Call this for every event, in order.
     pub(crate) fn on_partition_event(&self, event: &PartitionEvent) {
         let (key, event) = match event {
-            PartitionEvent::EmptyFollower { key, epoch } => {
-                let search = RemoteEndSearch::EmptyFollower(*key, *epoch);
+            PartitionEvent::FollowerRestarts { key, epoch, start } => {
+                let search = RemoteEndSearch::Follower(*key, *epoch, *start);
                 return self.inner.searches.lock().push(search);
             }
             PartitionEvent::UncleanLeader { key, epoch } => {

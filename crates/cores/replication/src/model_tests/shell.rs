@@ -182,7 +182,8 @@ impl World {
             Effect::HighWatermarkAdvanced { .. }
             | Effect::RetryFetch { .. }
             | Effect::StopFetching
-            | Effect::FindRemoteEnd { .. } => {}
+            | Effect::FindRemoteEnd { .. }
+            | Effect::FindProducers { .. } => {}
         }
         Ok(())
     }

@@ -112,6 +112,38 @@ fn an_empty_follower_begins_at_the_end_of_the_log_in_the_object_store() {
     }
 }
 
+#[test]
+fn a_follower_that_fell_behind_looks_for_the_producers_unless_it_may_lead() {
+    let (epoch, start) = (LeaderEpoch(5), 9);
+    let behind = Event::FetchReply(FetchReply {
+        leader_epoch: epoch,
+        fetch_offset: 4,
+        high_watermark: 12,
+        log_start: start,
+        body: ReplyBody::Error(ErrorCode::OffsetOutOfRange),
+    });
+    let following = |isr| {
+        let mut log = ToyLog::of(&[(1, 4)]);
+        log.remote_end = Some(RemoteEnd::Unknown);
+        let mut bench = Bench::new(log);
+        bench.follow(B2, 5);
+        bench.apply(|p| p.isr = isr);
+        bench
+    };
+    let restart = [Effect::RestartAt { start }];
+    assert_eq!(following(vec![ME, B2]).step(behind.clone()), restart);
+    for end in [None, Some(start)] {
+        let mut bench = following(vec![B2]);
+        assert_eq!(
+            bench.step(behind.clone()),
+            [Effect::FindProducers { epoch, start }]
+        );
+        assert_eq!(bench.step(behind.clone()), []);
+        assert_eq!(bench.replica.fetch_position(), None);
+        assert_eq!(bench.step(Event::RemoteEndFound { epoch, end }), restart);
+    }
+}
+
 /// A replica of a tiered partition that is elected uncleanly in epoch 5.
 fn elected_uncleanly(mut log: ToyLog) -> Bench {
     log.remote_end = Some(RemoteEnd::Unknown);

@@ -93,12 +93,20 @@ impl Partition {
                 info!(topic = %self.topic, partition = key.partition, "an uncleanly elected leader waits for the object store");
                 self.context.emit(PartitionEvent::UncleanLeader { key, epoch });
             }
-            Effect::FindRemoteEnd { epoch } if self.context.remote_storage().is_none() => {
+            Effect::FindRemoteEnd { epoch } | Effect::FindProducers { epoch, .. }
+                if self.context.remote_storage().is_none() =>
+            {
                 return Some(Event::RemoteEndFound { epoch, end: None });
             }
             Effect::FindRemoteEnd { epoch } => {
-                let key = self.key;
-                self.context.emit(PartitionEvent::EmptyFollower { key, epoch });
+                let (key, start) = (self.key, None);
+                self.context
+                    .emit(PartitionEvent::FollowerRestarts { key, epoch, start });
+            }
+            Effect::FindProducers { epoch, start } => {
+                let (key, start) = (self.key, Some(start));
+                self.context
+                    .emit(PartitionEvent::FollowerRestarts { key, epoch, start });
             }
             Effect::RetryFetch { error } => self.context.fetch_outbox().retry(self.key, error),
             Effect::StopFetching => self.context.fetch_outbox().stop(self.key),

@@ -32,7 +32,7 @@ pub(crate) async fn sort_partition_events(
             event @ (PartitionEvent::LeaderReady { .. }
             | PartitionEvent::LeadershipEnded { .. }
             | PartitionEvent::TieringChanged { .. }
-            | PartitionEvent::EmptyFollower { .. }
+            | PartitionEvent::FollowerRestarts { .. }
             | PartitionEvent::UncleanLeader { .. }
             | PartitionEvent::UploadRequested { .. }
             | PartitionEvent::RecordsDeleted { .. }

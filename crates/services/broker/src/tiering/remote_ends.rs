@@ -10,7 +10,7 @@ use strom_backup_reader::{BackupError, read_footer};
 use strom_broker_core::partition::Partition;
 use strom_metadata::PartitionState;
 use strom_object_store::{ErrorKind, ObjectStore};
-use strom_remote_log::{Manifest, PartitionFolder};
+use strom_remote_log::{PartitionFolder, RemoteSegment};
 use strom_runtime::join;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tokio::task::spawn_blocking;
@@ -20,7 +20,7 @@ use tracing::{debug, info, warn};
 use super::requests::{RequestError, newest_manifest};
 use super::{RemoteLogs, local_log};
 
-/// Without an answer in this time, a new replica copies the leader's whole log.
+/// Without an answer in this time, a follower begins at the leader's log start, and knows no earlier producers.
 const SEARCH_MAX: Duration = Duration::from_secs(20);
 /// The same if the partition has too few in-sync replicas, so that producers wait for this one.
 const URGENT_SEARCH_MAX: Duration = Duration::from_secs(1);
@@ -33,7 +33,8 @@ const SEGMENTS_MAX: usize = 50;
 /// A replica that waits for the end of its log in the object store.
 #[derive(Clone, Copy)]
 pub(super) enum RemoteEndSearch {
-    EmptyFollower(TopicIdPartition, LeaderEpoch),
+    /// With the offset at which its log must restart, if that is given.
+    Follower(TopicIdPartition, LeaderEpoch, Option<Offset>),
     UncleanLeader(TopicIdPartition, LeaderEpoch),
 }
 
@@ -52,7 +53,7 @@ impl RemoteLogs {
 
     async fn search(&self, search: RemoteEndSearch) {
         match search {
-            RemoteEndSearch::EmptyFollower(key, epoch) => self.start_empty_follower(key, epoch).await,
+            RemoteEndSearch::Follower(key, epoch, start) => self.start_follower(key, epoch, start).await,
             RemoteEndSearch::UncleanLeader(key, epoch) => {
                 self.start_unclean_leader(key, epoch).await;
                 self.inner.storage.leader_stops_waiting(key, epoch);
@@ -60,9 +61,9 @@ impl RemoteLogs {
         }
     }
 
-    async fn start_empty_follower(&self, key: TopicIdPartition, epoch: LeaderEpoch) {
+    async fn start_follower(&self, key: TopicIdPartition, epoch: LeaderEpoch, start: Option<Offset>) {
         let searched = tokio::select! {
-            searched = timeout(SEARCH_MAX, self.follower_start(key)) => searched,
+            searched = timeout(SEARCH_MAX, self.follower_start(key, start)) => searched,
             () = self.until_under_min_isr(key) => Ok(Ok(None)),
         };
         let found = match searched {
@@ -77,7 +78,7 @@ impl RemoteLogs {
             return;
         };
         if let Some((start, _)) = &found {
-            info!(topic = %partition.topic(), partition = key.partition, start, "a new replica begins after the records in the object store");
+            info!(topic = %partition.topic(), partition = key.partition, start, "a replica begins after records that are in the object store");
         }
         let (start, producers) = found.unzip();
         partition.begin_at_remote_end(epoch, start, producers);
@@ -93,12 +94,21 @@ impl RemoteLogs {
         }
     }
 
-    async fn follower_start(&self, key: TopicIdPartition) -> Result<Option<(Offset, Bytes)>, RequestError> {
+    async fn follower_start(
+        &self,
+        key: TopicIdPartition,
+        start: Option<Offset>,
+    ) -> Result<Option<(Offset, Bytes)>, RequestError> {
         let _permit = self.inner.requests.acquire().await;
         let store = self.inner.storage.store.with_deadline(SEARCH_MAX);
         let folder = PartitionFolder::new(&self.inner.storage.cluster_id, key);
         match newest_manifest(&store, &folder).await? {
-            Some(manifest) if !manifest.is_backup_only => last_producers(&store, &folder, &manifest).await,
+            Some(manifest) if !manifest.is_backup_only => {
+                let segments = manifest.segments.iter().rev();
+                let segments =
+                    segments.filter(|segment| start.is_none_or(|start| segment.end_offset == start));
+                first_producers(&store, &folder, key, segments).await
+            }
             _ => Ok(None),
         }
     }
@@ -153,7 +163,7 @@ impl RemoteLogs {
             start = manifest.restart_offset(epoch, &local);
             if let Some(start) = start {
                 // Producers from before the last segments are better than none.
-                producers = last_producers(&store, &folder, &manifest).await?;
+                producers = first_producers(&store, &folder, key, manifest.segments.iter().rev()).await?;
                 warn!(topic = %partition.topic(), partition = key.partition, start, log_end = local.end, "an uncleanly elected leader continues after the records in the object store");
             }
         }
@@ -166,13 +176,14 @@ fn is_under_min_isr(state: &PartitionState) -> bool {
     usize::try_from(state.min_isr_in_force()).is_ok_and(|min_isr| state.isr.len() < min_isr)
 }
 
-/// The end of the last segment with a readable producer snapshot, and that snapshot.
-async fn last_producers(
+/// The end of the first of `segments` with a readable producer snapshot, and that snapshot.
+async fn first_producers(
     store: &ObjectStore,
     folder: &PartitionFolder,
-    manifest: &Manifest,
+    key: TopicIdPartition,
+    segments: impl Iterator<Item = &RemoteSegment>,
 ) -> Result<Option<(Offset, Bytes)>, RequestError> {
-    for segment in manifest.segments.iter().rev().take(SEGMENTS_MAX) {
+    for segment in segments.take(SEGMENTS_MAX) {
         let producers = match read_footer(store, &folder.name(segment.id.into()), segment).await {
             Ok(footer) => footer.producers_at(segment.end_offset),
             Err(BackupError::Store(error))
@@ -181,7 +192,7 @@ async fn last_producers(
                 return Err(error.into());
             }
             Err(error) => {
-                warn!(partition = %manifest.partition, %error, "cannot read the producers of a segment in the object store");
+                warn!(partition = %key, %error, "cannot read the producers of a segment in the object store");
                 None
             }
         };
