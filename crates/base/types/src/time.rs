@@ -29,3 +29,10 @@ impl Add<Duration> for Mono {
 /// Wall-clock milliseconds since the Unix epoch. Used only for record timestamps and expiration.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct WallMs(pub i64);
+
+impl WallMs {
+    /// Time from `earlier` to `self`, or zero if `earlier` is later.
+    pub fn since(self, earlier: WallMs) -> Duration {
+        Duration::from_millis(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
+    }
+}

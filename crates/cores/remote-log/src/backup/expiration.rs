@@ -75,7 +75,7 @@ impl Expiry {
             let is_continued = may_be_continued && id.previous_until < Some(id.time);
             ListedPoint {
                 id,
-                age: age(modified, store_time),
+                age: store_time.since(modified),
                 is_dead_end: !is_continued,
                 is_bypassed,
             }
@@ -88,7 +88,7 @@ impl Expiry {
     /// The number of restore points that are older than `limit`, by the broker's clock and by that of the object store.
     /// A restore point is at least as old as later ones, whatever its own times are.
     fn count_older(&self, limit: Duration) -> usize {
-        let is_older = |point: &ListedPoint| point.age.min(age(point.id.time, self.terms.now)) > limit;
+        let is_older = |point: &ListedPoint| point.age.min(self.terms.now.since(point.id.time)) > limit;
         self.points.iter().rposition(is_older).map_or(0, |last| last + 1)
     }
 
@@ -138,10 +138,6 @@ impl Expiry {
             dead_ends: dead_ends.map(|point| point.id.index).collect(),
         }
     }
-}
-
-fn age(time: WallMs, now: WallMs) -> Duration {
-    Duration::from_millis(u64::try_from(now.0.saturating_sub(time.0)).unwrap_or(0))
 }
 
 /// The objects that the remaining restore points need.

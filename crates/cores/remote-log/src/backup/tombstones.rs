@@ -24,23 +24,19 @@ impl TombstoneTimes {
 
     /// Whether a restore point at `time` may continue an earlier one, or a copy of a compacted log.
     pub fn is_continued(&self, earlier: WallMs, time: WallMs) -> bool {
-        age(earlier, time).max(age(time, earlier)) < self.continued_for
+        time.since(earlier).max(earlier.since(time)) < self.continued_for
     }
 
     /// How long a tombstone stays at least after a compaction pass has found it. `last` is the last restore point, even
     /// one that has failed: a copy may end there. It counts even if backups are disabled, because they may be enabled again.
     pub fn retention(&self, is_backed_up: bool, last: Option<WallMs>, now: WallMs) -> Duration {
         let min = self.continued_for + self.clock_difference_max;
-        let may_be_continued = last.is_some_and(|last| age(last, now) < min);
+        let may_be_continued = last.is_some_and(|last| now.since(last) < min);
         match is_backed_up || may_be_continued {
             true => min,
             false => Duration::ZERO,
         }
     }
-}
-
-fn age(time: WallMs, now: WallMs) -> Duration {
-    Duration::from_millis(u64::try_from(now.0.saturating_sub(time.0)).unwrap_or(0))
 }
 
 #[cfg(test)]
