@@ -24,7 +24,7 @@ pub fn unfinished_copies(metadata: &Image) -> impl Iterator<Item = &TopicImage> 
         .topic_restores()
         .filter(|(id, restore)| restore.topic != *id);
     let copies = copies.filter_map(move |(id, _)| metadata.topic(id));
-    copies.filter(|topic| topic.partitions.values().any(|state| state.restoring))
+    copies.filter(|topic| topic.is_restoring())
 }
 
 /// The partitions that had no leader at a restore point, so that their last records may be missing.

@@ -43,7 +43,7 @@ pub(super) fn complete_restore(
     }
     for id in topics {
         let topic = builder.image.topic(id);
-        let is_complete = topic.is_some_and(|topic| !topic.partitions.values().any(|state| state.restoring));
+        let is_complete = topic.is_some_and(|topic| !topic.is_restoring());
         // Older brokers fill a copy without ending its open transactions. Its leaders need the origin to end them.
         let is_other_topic = builder
             .image

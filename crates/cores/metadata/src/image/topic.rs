@@ -21,6 +21,11 @@ pub struct TopicImage {
 }
 
 impl TopicImage {
+    /// Whether any partition is still being restored from a backup.
+    pub fn is_restoring(&self) -> bool {
+        self.partitions.values().any(|state| state.restoring)
+    }
+
     /// The partitions without a leader. Those that are being restored do not count, since clients have never written to
     /// them.
     pub fn offline_partitions(&self) -> impl Iterator<Item = i32> + '_ {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use strom_metadata::Image;
+use strom_metadata::{Image, TopicImage};
 use strom_remote_log::PartitionFolder;
 use strom_remote_log::backup::{Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
 use strom_runtime::random_id;
@@ -133,11 +133,7 @@ impl Backup {
 
 /// The oldest restore point of this cluster from which a topic is being restored.
 fn pinned_point(image: &Image, cluster_id: &str) -> Option<MetadataOffset> {
-    let is_restoring = |id| {
-        image
-            .topic(id)
-            .is_some_and(|topic| topic.partitions.values().any(|state| state.restoring))
-    };
+    let is_restoring = |id| image.topic(id).is_some_and(TopicImage::is_restoring);
     let restores = image.topic_restores();
     let running =
         restores.filter(|(id, restore)| *restore.origin.cluster_id == *cluster_id && is_restoring(*id));

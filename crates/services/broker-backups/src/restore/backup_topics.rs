@@ -297,7 +297,7 @@ async fn named_topics(backup: &Backup, id: RestorePointId, name: &str) -> Result
     let deleted = deleted.map(|topic| (topic.id, topic.removed_at)).collect();
     Ok(NamedTopics {
         live: live.map(|topic| topic.id),
-        is_restoring: live.is_some_and(|topic| topic.partitions.values().any(|state| state.restoring)),
+        is_restoring: live.is_some_and(TopicImage::is_restoring),
         deleted,
     })
 }
