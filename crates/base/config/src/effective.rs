@@ -1,5 +1,7 @@
 //! Effective values. Resolves layers, synonyms and units as Kafka does.
 
+use std::time::Duration;
+
 use crate::key::{Key, SynonymOf};
 use crate::layers::{BrokerLayers, ConfigMap, Source};
 use crate::registry::registry;
@@ -165,6 +167,16 @@ impl<'a> Effective<'a> {
     /// An INT, SHORT or LONG; -1 when null.
     pub fn int(&self, name: &'a str) -> i64 {
         self.opt_int(name).unwrap_or(-1)
+    }
+
+    /// An integer for which the registry only allows positive values.
+    pub(crate) fn positive(&self, name: &'a str) -> u64 {
+        u64::try_from(self.int(name)).unwrap_or(1)
+    }
+
+    /// A positive number of milliseconds.
+    pub(crate) fn millis(&self, name: &'a str) -> Duration {
+        Duration::from_millis(self.positive(name))
     }
 
     /// A DOUBLE; 0 when null.

@@ -23,20 +23,17 @@ pub struct RemoteLimits {
 impl RemoteLimits {
     pub fn resolve(layers: BrokerLayers<'_>) -> Self {
         let from = Effective::broker(layers);
-        // The registry only allows positive values.
-        let number = |name| u64::try_from(from.int(name)).unwrap_or(1);
-        let millis = |name| Duration::from_millis(number(name));
         RemoteLimits {
-            cleanup_interval: millis("strom.internal.backup.cleanup.interval.ms"),
-            expiry_delay: millis("strom.internal.backup.expiry.delay.ms"),
-            increments_bytes_max: number("strom.internal.backup.increments.max.bytes"),
-            copy_bytes_min: number("strom.internal.backup.copy.min.bytes"),
-            copy_interval: millis("strom.internal.backup.copy.interval.ms"),
-            tombstone_retention: millis("strom.internal.backup.tombstone.retention.ms"),
-            active_segment_interval: millis("strom.internal.remote.active.segment.interval.ms"),
-            orphan_interval: millis("strom.internal.remote.orphan.interval.ms"),
-            late_write_max: millis("strom.internal.remote.late.write.ms"),
-            request_timeout: millis("strom.internal.object.store.timeout.ms"),
+            cleanup_interval: from.millis("strom.internal.backup.cleanup.interval.ms"),
+            expiry_delay: from.millis("strom.internal.backup.expiry.delay.ms"),
+            increments_bytes_max: from.positive("strom.internal.backup.increments.max.bytes"),
+            copy_bytes_min: from.positive("strom.internal.backup.copy.min.bytes"),
+            copy_interval: from.millis("strom.internal.backup.copy.interval.ms"),
+            tombstone_retention: from.millis("strom.internal.backup.tombstone.retention.ms"),
+            active_segment_interval: from.millis("strom.internal.remote.active.segment.interval.ms"),
+            orphan_interval: from.millis("strom.internal.remote.orphan.interval.ms"),
+            late_write_max: from.millis("strom.internal.remote.late.write.ms"),
+            request_timeout: from.millis("strom.internal.object.store.timeout.ms"),
         }
     }
 }

@@ -66,19 +66,16 @@ pub struct TieredStorageConfig {
 impl TieredStorageConfig {
     pub fn resolve(layers: BrokerLayers<'_>) -> Self {
         let from = Effective::broker(layers);
-        // The registry only allows positive values.
-        let number = |name| u64::try_from(from.int(name)).unwrap_or(1);
-        let millis = |name| Duration::from_millis(number(name));
-        let count = |name| usize::try_from(number(name)).unwrap_or(usize::MAX);
+        let count = |name| usize::try_from(from.positive(name)).unwrap_or(usize::MAX);
         TieredStorageConfig {
             enabled: from.bool("remote.log.storage.system.enable"),
-            fetch_wait_max: millis("remote.fetch.max.wait.ms"),
-            list_offsets_timeout: millis("remote.list.offsets.request.timeout.ms"),
+            fetch_wait_max: from.millis("remote.fetch.max.wait.ms"),
+            list_offsets_timeout: from.millis("remote.list.offsets.request.timeout.ms"),
             uploads_max: count("remote.log.manager.copier.thread.pool.size"),
-            upload_bytes_per_second: number("remote.log.manager.copy.max.bytes.per.second"),
+            upload_bytes_per_second: from.positive("remote.log.manager.copy.max.bytes.per.second"),
             reads_max: count("remote.log.reader.threads"),
-            read_bytes_per_second: number("remote.log.manager.fetch.max.bytes.per.second"),
-            task_interval: millis("remote.log.manager.task.interval.ms"),
+            read_bytes_per_second: from.positive("remote.log.manager.fetch.max.bytes.per.second"),
+            task_interval: from.millis("remote.log.manager.task.interval.ms"),
         }
     }
 }
