@@ -83,10 +83,21 @@ impl Participant {
         self.copies.begin_hold();
     }
 
-    /// Whether a new restore point would differ from the last one in this partition.
-    pub fn has_changed(&self, partition: TopicIdPartition, log: &HeldLog) -> bool {
+    /// Whether this partition needs a new restore point. It does if that would differ from the last one.
+    ///
+    /// A log that is left out also needs one while it keeps tombstones for backups. It keeps them until the metadata
+    /// names a stored restore point without the log, and only the record of the next one does that.
+    pub fn has_changed(
+        &self,
+        partition: TopicIdPartition,
+        log: &HeldLog,
+        tombstone_retention: impl FnOnce() -> Duration,
+    ) -> bool {
         self.progress.get(&partition).is_none_or(|known| match log.kind {
-            LogKind::LeftOut => (known.held.leader_epoch, known.held.kind) != (log.leader_epoch, log.kind),
+            LogKind::LeftOut => {
+                (known.held.leader_epoch, known.held.kind) != (log.leader_epoch, log.kind)
+                    || !tombstone_retention().is_zero()
+            }
             LogKind::Segmented | LogKind::Compacted => known.held != *log,
         })
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use strom_broker_core::partition::{HeldEnd, Partition};
 use strom_log::{LogError, LogSegments};
-use strom_remote_log::backup::{HeldLog, LogDetails, LogKind};
+use strom_remote_log::backup::{HeldLog, LogDetails};
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use super::error::BackupError;
@@ -16,11 +16,6 @@ pub(super) struct HeldPartition {
 }
 
 impl HeldPartition {
-    /// A log that is left out keeps its tombstones until the record of a restore point names one without it as stored.
-    pub(super) fn awaits_record(&self) -> bool {
-        self.end.log.kind == LogKind::LeftOut && !self.partition.tombstone_retention().is_zero()
-    }
-
     /// The log at the restore point. A new leader of a tiered partition may have learned its start only afterwards.
     pub(super) fn log(&self) -> Result<HeldLog, BackupError> {
         let mut log = self.end.log;

@@ -78,12 +78,11 @@ impl Backup {
         let partitions = join(spawn_blocking(note_ends)).await;
         let in_transaction = delayed_deletions(&partitions);
         let oldest = context.backup_needs().read().oldest().map(Into::into);
-        let awaits_record = partitions.values().any(HeldPartition::awaits_record);
         let mut state = self.inner.state.lock();
-        let has_changes = awaits_record
-            || partitions
-                .iter()
-                .any(|(key, held)| state.participant.has_changed(*key, &held.end.log));
+        let has_changes = partitions.iter().any(|(key, held)| {
+            let retention = || held.partition.tombstone_retention();
+            state.participant.has_changed(*key, &held.end.log, retention)
+        });
         state.held = Some(HeldPartitions {
             hold,
             since,

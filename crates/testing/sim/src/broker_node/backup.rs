@@ -271,7 +271,7 @@ impl<'a> BackupParticipant<'a> {
         let partitions: BTreeMap<_, _> = partitions.collect();
         let has_changes = partitions
             .iter()
-            .any(|(key, held)| backup.participant.has_changed(*key, &held.log));
+            .any(|(key, held)| backup.participant.has_changed(*key, &held.log, || Duration::ZERO));
         backup.held = Some(HeldPartitions { hold, partitions });
         let oldest = backup.needs.oldest().map(Into::into);
         let held = v1::HighWatermarksHeld {

@@ -198,8 +198,11 @@ impl World {
             .filter(|partition| partition.removed_at.is_none());
         let logs: BTreeMap<_, _> = existing.map(|one| (one.key, one.hold().map(Rc::new))).collect();
         let has_changes = logs.iter().any(|(key, log)| {
-            log.as_ref()
-                .is_some_and(|log| self.brokers[log.leader].participant.has_changed(*key, &log.held))
+            log.as_ref().is_some_and(|log| {
+                self.brokers[log.leader]
+                    .participant
+                    .has_changed(*key, &log.held, || Duration::ZERO)
+            })
         });
         if self.happens("DeleteRecords in a hold", 80) {
             let number = self.choose_partition();
