@@ -196,6 +196,22 @@ fn a_copy_from_before_a_pause_of_backups_is_not_used() {
 }
 
 #[test]
+fn a_log_that_is_left_out_needs_restore_points_only_while_it_keeps_tombstones() {
+    let mut bench = Bench::new(LogKind::LeftOut, &[10]);
+    bench.take().unwrap();
+    bench.hold();
+    let log = HeldLog {
+        leader_epoch: LeaderEpoch(1),
+        kind: LogKind::LeftOut,
+        log_start: 0,
+        end: 20,
+    };
+    let has_changed = |retention: Duration| bench.participant.has_changed(key(0), &log, || retention);
+    assert!(has_changed(Duration::from_secs(1)));
+    assert!(!has_changed(Duration::ZERO));
+}
+
+#[test]
 fn a_copy_that_retention_has_passed_does_not_prevent_the_next_one() {
     let mut bench = Bench::new(LogKind::Compacted, &[150]);
     bench.take().unwrap();
