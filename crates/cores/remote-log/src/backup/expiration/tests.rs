@@ -223,3 +223,23 @@ fn copies_go_once_no_restore_point_can_name_them() {
     assert_eq!(needed.with_unneeded_copies(Some(&oldest), 7), []);
     assert_eq!(needed.with_unneeded_copies(None, 25), [key(1)], "a sample");
 }
+
+#[test]
+fn copies_of_feature_level_8_stay_until_the_oldest_restore_point_names_a_newer_kind() {
+    let released = |end_offset| FullLogUploadId {
+        end_offset,
+        uuid: Uuid::from_u128(7),
+    };
+    let keeps_shorter_copy = |named: Option<FullLogUploadId>| {
+        let (oldest, newest) = (point(60, [0, 41], named), point(100, [0, 41], named));
+        let needed = expiry(listed(), TERMS).needed(Some(&oldest), &newest);
+        needed.contain_copy(key(1), released(499))
+    };
+    assert!(keeps_shorter_copy(None));
+    assert!(
+        keeps_shorter_copy(Some(released(500))),
+        "an older broker may still name it after an unclean election"
+    );
+    let newer_kind = FullLogUploadId::new(500, MetadataOffset(40), Uuid::nil());
+    assert!(!keeps_shorter_copy(Some(newer_kind)));
+}
