@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use strom_config::TopicBackup;
 use strom_log::{Log, RecordHold};
 use strom_metadata::RestorePointImage;
 use strom_remote_log::RemoteLog;
 use strom_remote_log::backup::{HeldLog, LogKind, TombstoneTimes};
-use strom_types::{ErrorCode, LeaderEpoch, Offset};
+use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs};
 
 use super::compaction_holds::CompactionHold;
 use super::{Inner, Partition};
@@ -42,6 +43,17 @@ impl Inner {
 /// restore point for the high watermark.
 fn may_have_open_transaction(log: &Log) -> bool {
     log.known_last_stable_offset(0).is_none() || log.oldest_transaction().is_some()
+}
+
+/// The time of the `last` restore point, stored or not, if a later one could still continue the topic's log. That is
+/// possible until a restore point without the topic is stored.
+fn continuable_time(backup: TopicBackup, last: Option<RestorePointImage>) -> Option<WallMs> {
+    let last = last?;
+    let is_stored_later = last
+        .stored
+        .is_some_and(|stored| stored.index > backup.left_out_index);
+    let is_stored_without_topic = backup.is_left_out && is_stored_later;
+    (!is_stored_without_topic).then_some(last.time)
 }
 
 impl Partition {
@@ -101,23 +113,61 @@ impl Partition {
     /// How long backups need tombstones and transaction markers.
     pub fn tombstone_retention(&self) -> Duration {
         let backup = self.config().backup;
-        // Until a restore point without the topic is stored, a later one could still continue its log.
-        let is_left_out_of = |last: &RestorePointImage| {
-            backup.is_left_out
-                && last
-                    .stored
-                    .is_some_and(|stored| stored.index > backup.left_out_index)
-        };
-        let last = self
-            .context
-            .last_restore_point()
-            .filter(|last| !is_left_out_of(last));
+        let last = continuable_time(backup, self.context.last_restore_point());
         let limits = self.context.remote_storage().map(|storage| storage.limits);
         let times = TombstoneTimes::new(limits.unwrap_or_default().tombstone_retention);
-        times.retention(
-            backup.is_enabled(),
-            last.map(|last| last.time),
-            self.expiry_time(),
-        )
+        times.retention(backup.is_enabled(), last, self.expiry_time())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_proto::v1;
+    use strom_types::MetadataOffset;
+
+    use super::*;
+
+    /// Whether tombstones stay shortly after a restore point whose record names this one as stored.
+    fn keeps_tombstones(backup: TopicBackup, stored: Option<u64>) -> bool {
+        let last = RestorePointImage {
+            index: MetadataOffset(30),
+            time: WallMs(1_000),
+            metadata: MetadataOffset(29),
+            stored: stored.map(|index| v1::StoredRestorePoint {
+                index,
+                ..Default::default()
+            }),
+        };
+        let (times, last) = (
+            TombstoneTimes::new(Duration::from_secs(60)),
+            continuable_time(backup, Some(last)),
+        );
+        !times
+            .retention(backup.is_enabled(), last, WallMs(2_000))
+            .is_zero()
+    }
+
+    #[test]
+    fn tombstones_stay_during_a_pause_before_the_first_stored_restore_point() {
+        let paused = TopicBackup {
+            has_backups: false,
+            is_left_out: false,
+            left_out_index: 0,
+        };
+        assert!(
+            keeps_tombstones(paused, None),
+            "a copy may end at the failed restore point"
+        );
+    }
+
+    #[test]
+    fn tombstones_stay_until_a_restore_point_without_the_topic_is_stored() {
+        let left_out = TopicBackup {
+            has_backups: true,
+            is_left_out: true,
+            left_out_index: 20,
+        };
+        let kept = [None, Some(20), Some(21)].map(|stored| keeps_tombstones(left_out, stored));
+        assert_eq!(kept, [true, true, false]);
     }
 }
