@@ -79,5 +79,11 @@ async fn the_writer_notices_that_objects_are_missing() {
         std::fs::remove_file(file).unwrap();
     }
     with_restore_points(&cluster, &store, "a check fails", || failures() >= 1.0).await;
-    assert!(cluster.logs().iter().any(|line| line.text.contains(BROKEN)));
+    // The first failed check may have seen only some of the deletions, and then names other offsets.
+    with_restore_points(&cluster, &store, "a check names the first offset", || {
+        let logs = cluster.logs();
+        logs.iter()
+            .any(|line| line.text.contains("changes-0 lacks the offsets 0 to"))
+    })
+    .await;
 }
