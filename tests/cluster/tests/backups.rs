@@ -16,6 +16,7 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::requests::{now_ms, produce_values, try_create_topic, wait_served};
 use strom_cluster::until;
 use strom_testkit::{Cluster, ClusterBuilder, Wiring};
+use strom_types::TopicIdPartition;
 use strom_types::datetime::rfc3339;
 use tempfile::TempDir;
 
@@ -27,6 +28,7 @@ fn url(store: &TempDir) -> String {
 }
 
 const DAMAGED: &str = "the last restore point is missing or damaged";
+const BROKEN: &str = "a restore point cannot be restored completely";
 
 /// Allows the warnings of the test that damages restore points. They come
 /// from threads that name no cluster, so they count for all tests here.
@@ -100,4 +102,16 @@ async fn next_restore_point(cluster: &Cluster, store: &TempDir) -> String {
         (newest.0 > now).then_some(newest)
     });
     rfc3339(time.await.0)
+}
+
+/// Waits for a restore point at which the topic's first partition has reached `end`, and returns its time.
+async fn restore_point_with(store: &TempDir, topic: &str, end: i64) -> String {
+    until("a restore point has the records", || async {
+        let backup = Backup::open(&url(store), &[], None).await.ok()?;
+        let point = backup.find(None).await.ok()?;
+        let (_, metadata) = backup.metadata(point.metadata).await.ok()?;
+        let key = TopicIdPartition::new(metadata.topic_by_name(topic)?.id, 0);
+        (point.partitions.get(&key)?.end >= end).then(|| rfc3339(point.id.time.0))
+    })
+    .await
 }

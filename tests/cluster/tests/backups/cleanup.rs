@@ -7,9 +7,7 @@ use strom_cluster::until;
 use strom_testkit::{Cluster, ClusterBuilder, Member};
 use tempfile::TempDir;
 
-use super::{files, next_restore_point, single};
-
-const BROKEN: &str = "a restore point cannot be restored completely";
+use super::{BROKEN, files, next_restore_point, single};
 
 fn node(store: &TempDir) -> ClusterBuilder {
     single(store)

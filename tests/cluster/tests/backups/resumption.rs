@@ -1,4 +1,4 @@
-//! Restore points resume after a backlog, and in another object store.
+//! Restore points resume after a backlog, after their deletion, and in another object store.
 
 use strom_backup_reader::{Backup, PartitionLogs};
 use strom_cluster::codes::NONE;
@@ -8,7 +8,7 @@ use strom_cluster::until;
 use strom_testkit::Cluster;
 use tempfile::TempDir;
 
-use super::{backed_up, files, next_restore_point, single, url};
+use super::{BROKEN, DAMAGED, backed_up, files, logged, next_restore_point, restore_point_with, single, url};
 
 /// Checks that all restore points in the store have all their records.
 async fn assert_whole(store: &TempDir) {
@@ -31,6 +31,7 @@ async fn a_broker_that_is_behind_does_not_wait_for_complete_segments() {
         .setting("strom.backup.enable", "false")
         .setting("strom.internal.backup.increments.max.bytes", "1048576")
         .allow_log("are still to be uploaded")
+        .allow_log(BROKEN)
         .start()
         .await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
@@ -46,6 +47,21 @@ async fn a_broker_that_is_behind_does_not_wait_for_complete_segments() {
     next_restore_point(&cluster, &store).await;
     assert!(files(&store, "segments").len() >= 40);
     assert_whole(&store).await;
+    a_deleted_backup_begins_again(&cluster, &store).await;
+}
+
+/// The writer still has the last restore point in memory, and must not continue it.
+async fn a_deleted_backup_begins_again(cluster: &Cluster, store: &TempDir) {
+    // After this one, no restore point is on its way.
+    restore_point_with(store, "changes", 1).await;
+    for folder in ["points", "metadata", "increments"] {
+        for file in files(store, folder) {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+    next_restore_point(cluster, store).await;
+    logged(cluster, DAMAGED).await;
+    assert_whole(store).await;
 }
 
 async fn write_everywhere(cluster: &Cluster) {
