@@ -11,10 +11,11 @@ mod tiered;
 
 use std::path::PathBuf;
 
+use rdkafka::producer::{FutureRecord, Producer};
 use strom_backup_reader::Backup;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::{now_ms, produce_values, try_create_topic, wait_served};
-use strom_cluster::until;
+use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_testkit::{Cluster, ClusterBuilder, Wiring};
 use strom_types::TopicIdPartition;
 use strom_types::datetime::rfc3339;
@@ -114,4 +115,18 @@ async fn restore_point_with(store: &TempDir, topic: &str, end: i64) -> String {
         (point.partitions.get(&key)?.end >= end).then(|| rfc3339(point.id.time.0))
     })
     .await
+}
+
+/// A producer that is ready for transactions.
+fn transactional_producer(bootstrap: &str) -> librdkafka::Producer {
+    let producer = librdkafka::producer_with(bootstrap, &[("transactional.id", "payer")]);
+    producer.init_transactions(PATIENCE).unwrap();
+    producer
+}
+
+/// Opens a transaction with one record in the topic's first partition.
+async fn open_transaction(producer: &librdkafka::Producer, topic: &str, value: &str) {
+    producer.begin_transaction().unwrap();
+    let record = FutureRecord::to(topic).partition(0).key("k").payload(value);
+    producer.send(record, PATIENCE).await.unwrap();
 }

@@ -2,18 +2,22 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use rdkafka::producer::Producer;
+use strom_cluster::codes::{NONE, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_OR_PARTITION};
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{PRODUCE, batch, create_topic, delete_topic, produce_request, wait_served};
-use strom_cluster::until;
+use strom_cluster::requests::{
+    PRODUCE, batch, create_topic, delete_topic, describe_topic, produce, produce_request, wait_served,
+};
+use strom_cluster::{PATIENCE, until};
 use strom_kafka_codec::messages::DescribeBackupRequest;
+use strom_testkit::Cluster;
 use strom_types::datetime::rfc3339;
 use tempfile::TempDir;
 
-use super::history::log;
-use super::{backed_up, next_restore_point};
+use super::history::{first_committed_value, log};
+use super::{backed_up, next_restore_point, open_transaction, transactional_producer};
 
 const TOPIC: &str = "orders";
-const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 
 /// Produces until the topic is gone. Returns the offsets and values that were acknowledged.
 async fn produce_until_deleted(bootstrap: &str, acks: i16, count: &AtomicUsize) -> Vec<(i64, String)> {
@@ -83,4 +87,39 @@ async fn a_deleted_topic_is_restored_with_all_acknowledged_records() {
             assert_eq!(found, Some(value), "{copy} at {offset}");
         }
     }
+    a_deletion_waits_for_an_open_transaction(&cluster, &store).await;
+}
+
+async fn a_deletion_waits_for_an_open_transaction(cluster: &Cluster, store: &TempDir) {
+    let (bootstrap, topic) = (cluster.bootstrap(), "payments");
+    let mut raw = RawClient::connect(&bootstrap).await;
+    create_topic(&mut raw, topic, 1, &[]).await;
+    let producer = transactional_producer(&bootstrap);
+    open_transaction(&producer, topic, "paid").await;
+    let exists = || async {
+        let mut raw = RawClient::connect(&bootstrap).await;
+        describe_topic(&mut raw, topic, false).await.error_code != UNKNOWN_TOPIC_OR_PARTITION
+    };
+    let commit_late = async {
+        until("the topic accepts no more records", || async {
+            let mut raw = RawClient::connect(&bootstrap).await;
+            let reply = produce(&mut raw, topic, 0, batch(&["later"])).await;
+            (reply.error_code == UNKNOWN_TOPIC_OR_PARTITION).then_some(())
+        })
+        .await;
+        // The first one would complete the deletion, and the second one leaves time for that.
+        for _ in 0..2 {
+            next_restore_point(cluster, store).await;
+        }
+        assert!(exists().await, "the transaction is still open");
+        producer.commit_transaction(PATIENCE).unwrap();
+    };
+    let (code, ()) = tokio::join!(delete_topic(&mut raw, topic), commit_late);
+    assert!([NONE, REQUEST_TIMED_OUT].contains(&code), "{code}");
+    until("the topic is deleted", || async {
+        (!exists().await).then_some(())
+    })
+    .await;
+    create_topic(&mut raw, "payments-copy", 1, &[("strom.restore.topic", topic)]).await;
+    assert_eq!(first_committed_value(&bootstrap, "payments-copy").await, "paid");
 }

@@ -62,3 +62,12 @@ pub(crate) fn committed(bootstrap: &str, group: &str, topic: &str, partitions: i
         });
     offsets.collect()
 }
+
+/// The first value that a consumer of committed records gets from the topic's first partition.
+pub(crate) async fn first_committed_value(bootstrap: &str, topic: &str) -> String {
+    let consumer = librdkafka::consumer_with(bootstrap, "first", &[("isolation.level", "read_committed")]);
+    let mut list = TopicPartitionList::new();
+    list.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
+    consumer.assign(&list).unwrap();
+    librdkafka::take(&consumer, 1).await.remove(0).value
+}
