@@ -1,5 +1,7 @@
 //! Restores that are not possible.
 
+use rdkafka::producer::Producer;
+use strom_cluster::PATIENCE;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::{CREATE_TOPICS, create_topic, now_ms, produce_values, try_create_topic};
 use strom_kafka_codec::messages::CreateTopicsRequest;
@@ -8,7 +10,11 @@ use strom_testkit::Member;
 use strom_types::datetime::rfc3339;
 use tempfile::TempDir;
 
-use super::{DAMAGED, builder, files, logged, next_restore_point, single, url};
+use super::history::first_committed_value;
+use super::{
+    DAMAGED, builder, files, logged, next_restore_point, open_transaction, restore_point_with, single,
+    transactional_producer, url,
+};
 
 const POLICY_VIOLATION: i16 = 44;
 const INVALID_CONFIG: i16 = 40;
@@ -40,7 +46,10 @@ async fn refusal(raw: &mut RawClient, name: &str, source: &str) -> (i16, String)
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_topics_times_and_lost_objects_are_explained() {
     let store = TempDir::new().unwrap();
-    let cluster = single(&store).start().await;
+    let cluster = single(&store)
+        .allow_log("aborted a transaction whose marker")
+        .start()
+        .await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     create_topic(&mut raw, "orders", 1, &[]).await;
     produce_values(&mut raw, "orders", 0, &["a", "b"]).await;
@@ -84,6 +93,33 @@ async fn wrong_topics_times_and_lost_objects_are_explained() {
     create_topic(&mut raw, "partial", 1, &missing).await;
     let offset = produce_values(&mut raw, "partial", 0, &["c"]).await;
     assert_eq!(offset, 2, "offsets are not used twice");
+    a_missing_abort_marker_commits_nothing(&cluster.bootstrap(), &store).await;
+}
+
+/// The backup lacks the marker of an aborted transaction, and the same producer commits its next one.
+async fn a_missing_abort_marker_commits_nothing(bootstrap: &str, store: &TempDir) {
+    let (mut raw, topic) = (RawClient::connect(bootstrap).await, "payments");
+    create_topic(&mut raw, topic, 1, &[]).await;
+    let producer = transactional_producer(bootstrap);
+    open_transaction(&producer, topic, "aborted").await;
+    restore_point_with(store, topic, 1).await;
+    let before_marker = files(store, "increments");
+    producer.abort_transaction(PATIENCE).unwrap();
+    restore_point_with(store, topic, 2).await;
+    for file in files(store, "increments") {
+        if !before_marker.contains(&file) {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+    open_transaction(&producer, topic, "committed").await;
+    producer.commit_transaction(PATIENCE).unwrap();
+    let source = format!("{topic}@{}", restore_point_with(store, topic, 4).await);
+    let configs = [
+        ("strom.restore.topic", &*source),
+        ("strom.restore.allow.missing", "true"),
+    ];
+    create_topic(&mut raw, "with-gap", 1, &configs).await;
+    assert_eq!(first_committed_value(bootstrap, "with-gap").await, "committed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
