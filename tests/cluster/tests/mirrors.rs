@@ -3,12 +3,14 @@
 use std::fs;
 
 use bytes::Bytes;
+use rdkafka::producer::{FutureRecord, Producer};
+use strom_backup_reader::Backup;
 use strom_cluster::codes::*;
 use strom_cluster::group::{Member, wait_coordinator};
 use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::{broker, wait_in_sync};
 use strom_cluster::requests::*;
-use strom_cluster::until;
+use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_kafka_codec::messages::describe_mirrors_response::MirrorPartition;
 use strom_kafka_codec::messages::{
     AlterMirrorRequest, DescribeMirrorsRequest, OffsetFetchRequest, offset_fetch_request,
@@ -37,6 +39,11 @@ async fn source() -> Cluster {
     cluster
 }
 
+/// The folder with the mirror's file is also the object store.
+fn store_url(folder: &TempDir) -> String {
+    format!("file://{}", folder.path().display())
+}
+
 /// A cluster that can connect to the source.
 async fn target(source: &Cluster, folder: &TempDir) -> Cluster {
     let file = folder.path().join(format!("{MIRROR}.properties"));
@@ -46,6 +53,8 @@ async fn target(source: &Cluster, folder: &TempDir) -> Cluster {
         .brokers(3)
         .setting("default.replication.factor", "3")
         .setting("min.insync.replicas", "2")
+        .setting("strom.object.store.url", &store_url(folder))
+        .setting("strom.backup.interval.ms", "1000")
         .setting("strom.mirror.config.dir", &folder.path().display().to_string())
         .start()
         .await
@@ -330,4 +339,29 @@ async fn offsets_that_are_committed_here_reach_the_source() {
         })
         .await;
     }
+    a_copied_transaction_does_not_delay_a_deletion(&source, &target, &folder).await;
+}
+
+/// Only the source can end the transaction.
+async fn a_copied_transaction_does_not_delay_a_deletion(
+    source: &Cluster,
+    target: &Cluster,
+    folder: &TempDir,
+) {
+    let mut new = RawClient::connect(&target.bootstrap()).await;
+    let enabled = alter_config(&mut new, (BROKER_RESOURCE, ""), "strom.backup.enable", "true").await;
+    assert_eq!(enabled, NONE);
+    let producer = librdkafka::producer_with(&source.bootstrap(), &[("transactional.id", "open")]);
+    producer.init_transactions(PATIENCE).unwrap();
+    producer.begin_transaction().unwrap();
+    let record = FutureRecord::to(TOPIC).partition(0).key("k").payload("open");
+    producer.send(record, PATIENCE).await.unwrap();
+    wait_copied(source, target).await;
+    // A backup that has never worked delays no deletion anyway.
+    until("there is a restore point", || async {
+        let backup = Backup::open(&store_url(folder), &[], None).await.ok()?;
+        backup.find(None).await.ok()
+    })
+    .await;
+    assert_eq!(delete_topic(&mut new, TOPIC).await, NONE);
 }
