@@ -39,6 +39,8 @@ pub(crate) struct PieceReader {
     position: u64,
     /// The last ones of these bytes, which are the beginning of a batch.
     incomplete: Bytes,
+    /// The offset after the last whole batch among these bytes.
+    piece_offset: Offset,
     /// Earlier records are not wanted, or were returned. Two segments have the same batch if one begins inside it.
     next_offset: Offset,
     ahead: ReadAhead,
@@ -59,6 +61,8 @@ struct Selection {
     records: Option<StoredRecords>,
     /// The bytes after the last whole batch.
     incomplete: Bytes,
+    /// The offset after that batch.
+    piece_offset: Offset,
     /// All further batches are beyond the end of the piece.
     is_last: bool,
 }
@@ -71,6 +75,7 @@ impl PieceReader {
             pieces: pieces.filter(|stored| stored.piece.end > from).collect(),
             position: 0,
             incomplete: Bytes::new(),
+            piece_offset: 0,
             next_offset: from,
             ahead: ReadAhead::default(),
         }
@@ -116,7 +121,7 @@ impl PieceReader {
     }
 
     fn end_piece(&mut self) -> Offset {
-        (self.position, self.incomplete) = (0, Bytes::new());
+        (self.position, self.incomplete, self.piece_offset) = (0, Bytes::new(), 0);
         self.ahead.piece = self.ahead.piece.saturating_sub(1);
         self.pieces
             .pop_front()
@@ -176,7 +181,7 @@ impl PieceReader {
             self.skip_piece();
         } else {
             self.position += received;
-            self.incomplete = selection.incomplete;
+            (self.incomplete, self.piece_offset) = (selection.incomplete, selection.piece_offset);
         }
         Ok(selection.records)
     }
@@ -191,16 +196,23 @@ impl PieceReader {
         };
         let mut batches = BatchIter::new(bytes.clone());
         let (mut selected, mut offsets, mut is_last) = (0..0, None, false);
+        let mut piece_offset = self.piece_offset;
         loop {
             let begins = batches.position();
             let Some(batch) = batches.next() else { break };
             let batch = batch.map_err(|error| damaged(begins, error.to_string()))?;
             let header = &batch.header;
-            is_last = header.base_offset >= stored.piece.end;
+            // The CRC does not cover the base offset, so only the next batch confirms that a batch is beyond the end.
+            if header.base_offset < piece_offset {
+                let cause = format!("the offsets fall from {piece_offset} to {}", header.base_offset);
+                return Err(damaged(begins, cause));
+            }
+            is_last = piece_offset >= stored.piece.end;
             if is_last {
                 break;
             }
-            if header.next_offset() <= self.next_offset() {
+            piece_offset = header.next_offset();
+            if header.base_offset >= stored.piece.end || header.next_offset() <= self.next_offset() {
                 continue;
             }
             batch
@@ -226,6 +238,7 @@ impl PieceReader {
                 next_offset,
             }),
             incomplete,
+            piece_offset,
             is_last,
         })
     }
@@ -306,6 +319,18 @@ mod tests {
         let read = read_all(store, pieces).await.unwrap();
         let records: Vec<Bytes> = read.into_iter().map(|found| found.records).collect();
         assert!(records.concat() == batches(0..60, 100_000));
+    }
+
+    #[tokio::test]
+    async fn a_batch_with_a_wrong_base_offset_is_damage() {
+        let second = batches(0..2, 10).len();
+        for wrong in [0_i64, 3, 1 << 40] {
+            let mut records = batches(0..6, 10).to_vec();
+            records[second..second + 8].copy_from_slice(&wrong.to_be_bytes());
+            let store = ObjectStore::in_memory();
+            let pieces = vec![put(&store, "changed", records.into(), 0, 6).await];
+            assert!(read_all(store, pieces).await.unwrap_err().is_damage(), "{wrong}");
+        }
     }
 
     #[tokio::test]
