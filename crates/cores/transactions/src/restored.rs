@@ -3,7 +3,8 @@
 //! A restore point has all logs at the same moment. So the transaction that is open in a partition is the one that its
 //! coordinator has for this producer and partition. That does not hold if one of the two logs lacks records: without
 //! KIP-890, consecutive transactions have the same epoch, and the coordinator's state may be about another one. Such a
-//! transaction is never committed, because consumers must not see aborted records.
+//! transaction is never committed, because consumers must not see aborted records. Nor is an undecided one left to its
+//! producer, which may have written more of it after the restore point, or may be in its next transaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +29,6 @@ pub struct RestoredTransaction {
 pub enum RestoredOutcome {
     Commit,
     Abort,
-    /// Its coordinator has it open, and its producer may still commit it there.
-    Ongoing,
     /// Its coordinator's log lacks records. Other partitions may have a commit marker.
     Unknown,
 }
@@ -80,7 +79,6 @@ impl RestoredCoordinators {
             // This state lists no partitions. The marker is among the records that the log lacks.
             TransactionState::CompleteCommit if is_same && !open.is_log_complete => RestoredOutcome::Commit,
             _ if !state.is_log_complete => RestoredOutcome::Unknown,
-            TransactionState::Ongoing if is_same && has_partition => RestoredOutcome::Ongoing,
             _ => RestoredOutcome::Abort,
         }
     }
@@ -103,7 +101,7 @@ fn writer(metadata: &TransactionMetadata) -> Producer {
 mod tests {
     use strom_types::{ProducerEpoch, WallMs};
 
-    use super::RestoredOutcome::{Abort, Commit, Ongoing, Unknown};
+    use super::RestoredOutcome::{Abort, Commit, Unknown};
     use super::*;
     use crate::partitions::Partitions;
     use crate::producer::TransactionVersion::{V0, V2};
@@ -158,8 +156,8 @@ mod tests {
     fn a_log_that_lacks_records_is_committed_only_by_its_epoch() {
         // Both logs are complete, the partition's log is not, and the coordinator's log is not.
         for (state, version, expected) in [
-            (TransactionState::Ongoing, V0, [Ongoing, Abort, Unknown]),
-            (TransactionState::Ongoing, V2, [Ongoing, Ongoing, Unknown]),
+            (TransactionState::Ongoing, V0, [Abort, Abort, Unknown]),
+            (TransactionState::Ongoing, V2, [Abort, Abort, Unknown]),
             (TransactionState::PrepareCommit, V0, [Commit, Abort, Unknown]),
             (TransactionState::PrepareCommit, V2, [Commit, Commit, Commit]),
             (TransactionState::CompleteCommit, V0, [Abort, Abort, Unknown]),

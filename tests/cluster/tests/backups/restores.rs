@@ -12,6 +12,7 @@ use strom_cluster::requests::{
     produce_values, sequenced,
 };
 use strom_cluster::{PATIENCE, until};
+use strom_kafka_codec::messages::DescribeTransactionsRequest;
 use strom_testkit::Cluster;
 use tempfile::TempDir;
 
@@ -31,8 +32,7 @@ const ALL: [(&str, i32); 5] = [
 const TRANSACTIONS: usize = 9;
 /// Each transaction has a record in each partition.
 const COMMITTED: usize = TRANSACTIONS / 3 * 2 * PARTITIONS as usize;
-/// Longer than the test needs until the restore point.
-const OPEN_TIMEOUT_MS: &str = "20000";
+const TRANSACTIONAL_ID_NOT_FOUND: i16 = 105;
 
 /// Writes a record to each partition in a transaction.
 async fn write(producer: &librdkafka::Producer, key: &str) {
@@ -110,11 +110,7 @@ async fn a_cluster_and_its_topics_are_restored_to_a_moment() {
     assert_eq!(seen.len(), 4);
     reader.commit_consumer_state(CommitMode::Sync).unwrap();
     drop(reader);
-    let open = [
-        ("transactional.id", "open"),
-        ("transaction.timeout.ms", OPEN_TIMEOUT_MS),
-    ];
-    let open = librdkafka::producer_with(&bootstrap, &open);
+    let open = librdkafka::producer_with(&bootstrap, &[("transactional.id", "open")]);
     open.init_transactions(PATIENCE).unwrap();
     open.begin_transaction().unwrap();
     write(&open, "open").await;
@@ -225,7 +221,15 @@ async fn check_restored_cluster(new: &Cluster, records: &Logs, offsets: &[i64], 
     producer.begin_transaction().unwrap();
     write(&producer, "new").await;
     producer.commit_transaction(PATIENCE).unwrap();
-    // Also behind the transaction that was open, which times out.
+    until("a surviving producer has no transaction to commit", || async {
+        let request = DescribeTransactionsRequest {
+            transactional_ids: vec!["open".to_owned().into()],
+        };
+        let reply = RawClient::connect(&bootstrap).await.call(0, &request).await;
+        (reply.transaction_states[0].error_code == TRANSACTIONAL_ID_NOT_FOUND).then_some(())
+    })
+    .await;
+    // Also behind the transaction that was open.
     let read = read_committed(&bootstrap, ORDERS, COMMITTED + 3).await;
     assert_eq!(
         read.iter()

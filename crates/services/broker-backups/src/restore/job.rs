@@ -16,7 +16,7 @@ use strom_metadata::TopicRestore;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_runtime::join;
-use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition};
+use strom_types::{LeaderEpoch, MetadataOffset, Offset, TRANSACTION_STATE_TOPIC, TopicIdPartition};
 use tokio::sync::OnceCell;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::spawn_blocking;
@@ -196,11 +196,15 @@ impl RestoreJob {
         let epoch = image
             .partition(key)
             .map_or(LeaderEpoch(0), |state| state.leader_epoch);
+        // The restore ends all transactions itself, and their producers must not continue them.
+        let stays_empty = image
+            .topic(key.topic_id)
+            .is_some_and(|topic| *topic.name == *TRANSACTION_STATE_TOPIC);
         let open = move || partitions.restoring_log(&image, key);
         let Some(restoring) = join(spawn_blocking(open)).await? else {
             return Ok(None);
         };
-        if restoring.is_complete {
+        if restoring.is_complete || stays_empty {
             return Ok(Some(restoring.log));
         }
         let source = source.as_ref().map_err(BackupError::clone)?;
@@ -257,13 +261,12 @@ impl RestoreJob {
             may_miss: filling.skips_damage,
         };
         for producer in open {
-            if let Some(marker) = transactions.marker(log, &producer, complete_from)? {
-                filling.append_marker(&producer, marker).await?;
-                info!(
-                    partition = %self.restores.name_of(pending.key), producer = %producer.producer_id, kind = ?marker.kind,
-                    "ended a transaction that was open in the backup"
-                );
-            }
+            let marker = transactions.marker(log, &producer, complete_from)?;
+            filling.append_marker(&producer, marker).await?;
+            info!(
+                partition = %self.restores.name_of(pending.key), producer = %producer.producer_id, kind = ?marker.kind,
+                "ended a transaction that was open in the backup"
+            );
         }
         Ok(())
     }

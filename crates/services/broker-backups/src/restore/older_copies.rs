@@ -125,9 +125,8 @@ impl Restores {
             may_miss: self.may_miss(restore),
         };
         for producer in open {
-            if let Some(marker) = decisions.marker(log, &producer, 0)? {
-                self.write_marker(partition, epoch, &producer, marker).await?;
-            }
+            let marker = decisions.marker(log, &producer, 0)?;
+            self.write_marker(partition, epoch, &producer, marker).await?;
         }
         Ok(())
     }

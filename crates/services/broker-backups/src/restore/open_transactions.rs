@@ -1,9 +1,8 @@
 //! Decides on markers for the transactions that are open at the end of a restored log.
 //!
-//! The coordinators of a restored cluster load the state of the restore point. A transaction that is ongoing there gets
-//! no marker: its producer may still commit it, and otherwise its coordinator aborts it in all partitions. All others
-//! get one. If a coordinator writes the same outcome again, that does no harm. No coordinator knows a copy of a topic,
-//! so all its transactions get a marker.
+//! Each one gets a marker, by the state of its coordinator at the restore point. No running coordinator knows these
+//! transactions, because a restored cluster begins with an empty `__transaction_state`. So a producer that has outlived
+//! the original cluster cannot commit a transaction of which the backup has only a part.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -113,14 +112,14 @@ impl BackupTransactions {
         Ok(())
     }
 
-    /// The marker for a producer's open transaction, to be written with the producer's epoch. `None` if its coordinator
-    /// will end it. The log lacks no records from `complete_from` on, except those that the restore point lacks.
+    /// The marker for a producer's open transaction, to be written with the producer's epoch. The log lacks no
+    /// records from `complete_from` on, except those that the restore point lacks.
     pub(super) fn marker(
         &self,
         log: RestoredLog,
         producer: &ProducerState,
         complete_from: Offset,
-    ) -> Result<Option<ControlMarker>, RestoreError> {
+    ) -> Result<ControlMarker, RestoreError> {
         let original = original_producer_id(producer.producer_id).filter(|_| log.is_copy);
         let topic = self.metadata.topic(log.source.topic_id);
         let is_outdated = self
@@ -141,17 +140,16 @@ impl BackupTransactions {
         };
         let kind = match self.coordinators.outcome(&open) {
             RestoredOutcome::Commit => MarkerKind::Commit,
-            RestoredOutcome::Ongoing if !log.is_copy => return Ok(None),
-            RestoredOutcome::Ongoing | RestoredOutcome::Abort => MarkerKind::Abort,
+            RestoredOutcome::Abort => MarkerKind::Abort,
             RestoredOutcome::Unknown => {
                 self.check_may_abort(log)?;
                 MarkerKind::Abort
             }
         };
-        Ok(Some(ControlMarker {
+        Ok(ControlMarker {
             kind,
             coordinator_epoch: producer.coordinator_epoch.max(0),
-        }))
+        })
     }
 
     /// To abort a transaction with an unknown outcome may lose committed records. The restore of a cluster has accepted

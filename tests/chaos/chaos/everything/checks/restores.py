@@ -2,7 +2,6 @@
 
 import shutil
 
-from chaos import txn_wire
 from chaos.cluster import ScenarioFailed, wait_for
 from chaos.everything.backup import Backup, CommandFailed, RestorePoint, random_time, rfc3339, wait_until_stable
 from chaos.everything.log_checker import PartitionLog, check_logs, check_offset
@@ -117,8 +116,6 @@ class Restores(Check):
             return list(placements)
 
         partitions = wait_for(f"all partitions are restored from {point}", restored_partitions, DEADLINE_S, every=0.25)
-        if ("__transaction_state", 0) in partitions:
-            self.restart_producers(nodes)
         try:
             wait_until_stable(nodes, partitions, DEADLINE_S / 2)
         except ScenarioFailed as failure:
@@ -134,17 +131,6 @@ class Restores(Check):
             run.violation(f"restore.{kind}", f"cluster from {point}: {text}")
         if not outdated:
             self.compare_offsets(nodes, point, ("__consumer_offsets", 0) in partitions)
-
-    def restart_producers(self, nodes: Nodes) -> None:
-        """Applications start again, which aborts their open transactions sooner than the timeout does."""
-
-        def initialize(name: str) -> bool:
-            producer = txn_wire.Producer(nodes.bootstrap, name)
-            with producer.connection:
-                return producer.init() == 0
-
-        for name in self.run.ledger.transactional_ids:
-            wait_for(f"the producer {name} starts", lambda: initialize(name), DEADLINE_S)
 
     def compare_offsets(self, nodes: Nodes, point: RestorePoint, has_offsets: bool) -> None:
         for key, commits in self.run.ledger.commits.items():
