@@ -105,7 +105,7 @@ impl PendingDeletions {
         }
         let stored = restore_points.stored_index();
         // Nobody relies on a backup that has never worked, and its first restore point may be hours away.
-        let has_never_worked = stored.is_none() && restore_points.status(at.wall).obstacle.is_some();
+        let has_never_worked = restore_points.has_never_worked();
         let is_enabled = ClusterConfigs::of(at.image, &at.settings.static_configs).broker_bool(BACKUP_ENABLE);
         let is_due = |topic: &&TopicImage| {
             let is_stored = self

@@ -101,6 +101,8 @@ pub(super) struct RestorePoints {
     /// The last entry that changed anything but restore points.
     changed_at: MetadataOffset,
     stored: Option<StoredPoint>,
+    /// Whether an earlier active controller has taken a restore point. Only the next record says if it was stored.
+    has_inherited: bool,
     /// A restore point that may still be stored, and its hold.
     given_up: Option<(u64, StoredPoint)>,
     /// Until this time, nothing had changed since `stored`.
@@ -126,6 +128,7 @@ impl RestorePoints {
             interval: Duration::ZERO,
             changed_at: MetadataOffset(0),
             stored: None,
+            has_inherited: false,
             given_up: None,
             unchanged_until: WallMs(0),
             oldest: None,
@@ -145,6 +148,7 @@ impl RestorePoints {
         };
         let stored = last.and_then(|last| last.stored);
         self.stored = stored.map(|id| StoredPoint { id, metadata: None });
+        self.has_inherited = last.is_some();
         self.unchanged_until = WallMs(0);
         self.given_up = None;
     }
@@ -184,6 +188,11 @@ impl RestorePoints {
     /// The last restore point that is known to be in the object store.
     pub(super) fn stored_index(&self) -> Option<MetadataOffset> {
         self.stored.map(|stored| MetadataOffset(stored.id.index))
+    }
+
+    /// Whether restore points keep failing, and none can have been stored.
+    pub(super) fn has_never_worked(&self) -> bool {
+        self.stored.is_none() && !self.has_inherited && self.failed.obstacle().is_some()
     }
 
     /// When [`advance`](Self::advance) has something to do.

@@ -319,6 +319,17 @@ fn a_backup_that_has_never_worked_does_not_prevent_deletions() {
 }
 
 #[test]
+fn a_new_controller_assumes_that_the_first_restore_point_was_stored() {
+    let mut cluster = Cluster::start(PENDING_DELETIONS_LEVEL, Uploads::Succeed);
+    assert_eq!(cluster.points, 1);
+    cluster.node = leader(cluster.node.image.clone(), cluster.ms);
+    cluster.uploads = Uploads::Fail;
+    cluster.delete("a");
+    cluster.run(20_000);
+    assert_eq!(cluster.pending(), ["a"]);
+}
+
+#[test]
 fn the_level_can_be_lowered_once_no_deletion_is_pending() {
     let mut cluster = Cluster::with_pending_deletion();
     let lower = |cluster: &mut Cluster| {
