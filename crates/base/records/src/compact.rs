@@ -39,7 +39,7 @@ pub struct FilteredBatch {
 }
 
 /// Keeps the records of a batch for which `keep` returns true. Offsets, sequences, producer, leader epoch and codec
-/// stay. A batch with tombstones and no delete horizon yet gets `delete_horizon_ms`.
+/// stay. A batch with tombstones gets `delete_horizon_ms`, unless it has that or a later one.
 pub fn retain_records(
     batch: &Batch,
     delete_horizon_ms: i64,
@@ -63,7 +63,9 @@ pub fn retain_records(
             delete_horizon_ms: None,
         });
     }
-    let known_horizon = header.delete_horizon_ms();
+    let known_horizon = header
+        .delete_horizon_ms()
+        .filter(|known| *known >= delete_horizon_ms);
     let gets_horizon = has_tombstones && known_horizon.is_none();
     let horizon = has_tombstones.then(|| known_horizon.unwrap_or(delete_horizon_ms));
     if !gets_horizon && !kept.contains(&false) {

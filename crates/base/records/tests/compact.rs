@@ -111,11 +111,16 @@ proptest! {
         let newest = want.iter().map(|record| record.timestamp).max();
         prop_assert_eq!(left.header.max_timestamp, newest.unwrap_or(batch.header.max_timestamp));
 
-        // Filtering again without removing records changes nothing, and the first delete horizon stays.
+        // Filtering again without removing records changes nothing, except that the delete horizon can be postponed.
         if !want.is_empty() {
-            let again = retain_records(&left, HORIZON + 1, CAP, |_| true).unwrap();
+            let again = retain_records(&left, HORIZON - 1, CAP, |_| true).unwrap();
             prop_assert_eq!(again.retained, RetainedRecords::Whole);
             prop_assert_eq!(again.delete_horizon_ms, tombstones.then_some(HORIZON));
+            let postponed = retain_records(&left, HORIZON + 1, CAP, |_| true).unwrap();
+            prop_assert_eq!(postponed.delete_horizon_ms, tombstones.then_some(HORIZON + 1));
+            if let RetainedRecords::Part(bytes) = postponed.retained {
+                prop_assert_eq!(&records(&parse(&bytes)), &want);
+            }
         }
     }
 }

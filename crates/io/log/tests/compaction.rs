@@ -9,9 +9,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use bytes::Bytes;
 use strom_log::*;
 use strom_records::{
-    BatchBuilder, BatchHeader, BatchIter, Codec, Compression, MAX_DECOMPRESSED_BYTES, NewRecord,
+    BatchBuilder, BatchHeader, BatchIter, Codec, Compression, ControlMarker, MAX_DECOMPRESSED_BYTES,
+    MarkerKind, NewRecord, patch_in_place, with_delete_horizon,
 };
-use strom_types::{BrokerEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
+use strom_types::{BrokerEpoch, LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
 
 use crate::support::*;
 
@@ -227,6 +228,43 @@ fn a_tombstone_expires_but_never_before_the_records_it_deletes() {
     log.compact(&at(NOW + RETENTION, true), MEMORY, &Go).unwrap();
     assert_eq!(offsets(&log), [1, 3, 4]);
     assert!(!is_due(at(i64::MAX, true)), "there are no more tombstones");
+}
+
+#[test]
+fn a_delete_horizon_that_comes_with_a_batch_is_set_again() {
+    let marker = ControlMarker {
+        kind: MarkerKind::Abort,
+        coordinator_epoch: 0,
+    };
+    let marker = marker.build(ProducerId(1), ProducerEpoch(0), 1_000).unwrap();
+    let later = BatchBuilder::new().producer(ProducerId(1), ProducerEpoch(0), 0);
+    let batches = [
+        keyed(BatchBuilder::new(), &[(2, Some("b"))]),
+        keyed(BatchBuilder::new(), &[(1, None)]),
+        marker,
+        keyed(later, &[(3, Some(&long('x')))]),
+        keyed(BatchBuilder::new(), &[(4, Some(&long('x')))]),
+    ];
+    let (dir, log) = opened(&FaultStorage::default());
+    for (offset, bytes) in (0..).zip(batches) {
+        let batch = BatchIter::new(bytes).next().unwrap().unwrap();
+        let expired = with_delete_horizon(&batch, NOW - 1, MAX_DECOMPRESSED_BYTES).unwrap();
+        let placed = patch_in_place(expired.into(), offset, LeaderEpoch(0)).unwrap();
+        log.append_as_follower(&placed, follow(0)).unwrap();
+    }
+    move_to_segments(&dir);
+    let batches_after = |ms| {
+        let terms = CompactionTerms {
+            now: WallMs(NOW + ms),
+            ..terms(&log)
+        };
+        log.compact(&terms, MEMORY, &Go).unwrap();
+        let all = read_all(&log, log.log_end_offset(), 3_000);
+        all.iter().map(|(base, ..)| *base).collect::<Vec<_>>()
+    };
+    assert_eq!(batches_after(0), [0, 1, 2, 3, 4]);
+    assert_eq!(batches_after(RETENTION - 1), [0, 1, 2, 3, 4]);
+    assert_eq!(batches_after(RETENTION), [0, 3, 4]);
 }
 
 /// Batches with their number of records after two passes. The second pass may drop the tombstones of the first.

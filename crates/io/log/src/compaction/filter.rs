@@ -33,6 +33,8 @@ pub(super) struct Filter {
     pub(super) lacks_markers: bool,
     pub(super) now: WallMs,
     pub(super) delete_retention_ms: i64,
+    /// No earlier pass has covered the batches from this offset on.
+    pub(super) first_dirty: Offset,
     /// Whether to drop expired tombstones.
     pub(super) drops_tombstones: bool,
     pub(super) has_dropped_tombstones: bool,
@@ -81,10 +83,11 @@ impl Filter {
             .known_by_markers
             .contains(&(header.producer_id, header.producer_epoch));
         let is_needed = must_stay || tells_epoch || transaction.has_batches;
-        let retention = if header.base_offset >= self.keys.end || is_needed {
+        let is_renewed = header.delete_horizon_ms().is_some() && self.own_horizon(header).is_none();
+        let retention = if header.base_offset >= self.keys.end || (is_needed && !is_renewed) {
             BatchRetention::Keep
         } else {
-            self.decide_lone_marker(batch)
+            self.expire_marker(batch)
         };
         if matches!(retention, BatchRetention::Delete) {
             self.lacks_markers = true;
@@ -94,8 +97,16 @@ impl Filter {
         retention
     }
 
-    fn decide_lone_marker(&mut self, marker: &Batch) -> BatchRetention {
-        let known = marker.header.delete_horizon_ms();
+    /// The delete horizon that an earlier pass over this log has set. One that came with the batch, from a leader or the
+    /// source of a mirror, may be too early for this cluster's consumers and backups.
+    fn own_horizon(&self, header: &BatchHeader) -> Option<i64> {
+        header
+            .delete_horizon_ms()
+            .filter(|_| header.base_offset < self.first_dirty)
+    }
+
+    fn expire_marker(&mut self, marker: &Batch) -> BatchRetention {
+        let known = self.own_horizon(&marker.header);
         let horizon = known.unwrap_or(self.now.0.saturating_add(self.delete_retention_ms));
         if known.is_some() && horizon <= self.now.0 && self.drops_tombstones {
             self.has_dropped_tombstones = true;
@@ -111,12 +122,11 @@ impl Filter {
 
     fn decide_records(&mut self, batch: &Batch, must_stay: bool) -> BatchRetention {
         let header = &batch.header;
+        let known = self.own_horizon(header);
         let expired = self.drops_tombstones
             && !self.has_unreadable_batch
-            && header
-                .delete_horizon_ms()
-                .is_some_and(|horizon| horizon <= self.now.0);
-        let horizon = self.now.0.saturating_add(self.delete_retention_ms);
+            && known.is_some_and(|horizon| horizon <= self.now.0);
+        let horizon = known.unwrap_or(self.now.0.saturating_add(self.delete_retention_ms));
         let (keys, mut dropped) = (&self.keys, false);
         let stays = |record: &Record| {
             if record.offset >= keys.end {

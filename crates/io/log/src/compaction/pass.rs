@@ -114,6 +114,7 @@ impl Pass<'_> {
             lacks_markers: false,
             now: terms.now,
             delete_retention_ms: terms.config.delete_retention_ms,
+            first_dirty: cleanable.first_dirty,
             drops_tombstones: terms.may_drop_tombstones,
             has_dropped_tombstones: false,
             has_unreadable_batch: false,
