@@ -38,10 +38,11 @@ pub struct RestorePointHead {
 
 impl RestorePoint {
     /// `existing` are the partitions in the metadata, and whether they have a leader. `previous` is the last restore
-    /// point, if the writer has found it in its object store.
+    /// point, if the writer has found it in its object store. `is_left_out` is `strom.backup.disable`.
     pub fn compose(
         head: &RestorePointHead,
         existing: impl Iterator<Item = (TopicIdPartition, bool)>,
+        is_left_out: impl Fn(TopicIdPartition) -> bool,
         parts: BTreeMap<BrokerId, PartReport>,
         previous: Option<&RestorePoint>,
     ) -> Result<RestorePoint, CompositionError> {
@@ -65,9 +66,11 @@ impl RestorePoint {
                 None => {
                     // Until it has a leader again, it needs these increments and no later ones.
                     lost.extend(known(&key).filter(|known| !known.is_outdated));
+                    // Replicas of a topic that is left out drop their tombstones now, so its log cannot be continued.
+                    let continued = known(&key).filter(|known| !(known.is_compacted && is_left_out(key)));
                     PartitionEnd {
                         is_outdated: true,
-                        outdated_since: previous.and_then(|previous| known(&key)?.led_at(previous.id)),
+                        outdated_since: previous.and_then(|previous| continued?.led_at(previous.id)),
                         ..known(&key).cloned().unwrap_or(PartitionEnd::empty(0))
                     }
                 }
@@ -188,7 +191,7 @@ mod tests {
         topics: &[(u8, u64, bool)],
     ) -> RestorePoint {
         let existing = topics.iter().map(|(topic, ..)| (key(*topic), true));
-        RestorePoint::compose(&head, existing, parts(previous, topics), previous).unwrap()
+        RestorePoint::compose(&head, existing, |_| false, parts(previous, topics), previous).unwrap()
     }
 
     fn kept(point: &RestorePoint) -> Vec<(u64, u64)> {
@@ -201,7 +204,13 @@ mod tests {
         let first = compose(head(10), None, &[(1, 10, false), (2, 7, false)]);
         let next = |leads: bool, previous| {
             let existing = [(key(1), true), (key(2), leads)].into_iter();
-            RestorePoint::compose(&head(20), existing, parts(previous, &[(1, 10, false)]), previous)
+            RestorePoint::compose(
+                &head(20),
+                existing,
+                |_| false,
+                parts(previous, &[(1, 10, false)]),
+                previous,
+            )
         };
         assert_eq!(
             next(true, Some(&first)),
@@ -218,10 +227,28 @@ mod tests {
     }
 
     #[test]
+    fn a_compacted_log_that_is_left_out_without_a_leader_cannot_be_continued() {
+        let mut first = compose(head(10), None, &[(1, 10, false)]);
+        first.partitions.get_mut(&key(1)).unwrap().is_compacted = true;
+        let led_at = |is_left_out: bool| {
+            let (existing, previous) = ([(key(1), false)].into_iter(), Some(&first));
+            let next = RestorePoint::compose(
+                &head(20),
+                existing,
+                |_| is_left_out,
+                parts(previous, &[]),
+                previous,
+            );
+            next.unwrap().partitions[&key(1)].led_at(head(20).id)
+        };
+        assert_eq!([false, true].map(led_at), [Some(first.id.time), None]);
+    }
+
+    #[test]
     fn a_part_cannot_continue_a_restore_point_that_the_writer_does_not_find() {
         let first = compose(head(10), None, &[(1, 10, false)]);
         let parts = parts(Some(&first), &[(1, 10, false)]);
-        let composed = RestorePoint::compose(&head(20), [(key(1), true)].into_iter(), parts, None);
+        let composed = RestorePoint::compose(&head(20), [(key(1), true)].into_iter(), |_| false, parts, None);
         assert_eq!(composed, Err(CompositionError::OtherStore(BrokerId(1))));
     }
 

@@ -435,7 +435,12 @@ impl World {
         };
         let existing = attempt.logs.iter().map(|(key, log)| (*key, log.is_some()));
         let previous_point = previous.as_ref().map(|previous| &*previous.point);
-        let point = Arc::new(RestorePoint::compose(&head, existing, parts, previous_point).ok()?);
+        let is_left_out = |key| {
+            let partition = self.partitions.iter().find(|partition| partition.key == key);
+            partition.is_some_and(|partition| partition.left_out_at.is_some_and(|at| at < id.index))
+        };
+        let point =
+            Arc::new(RestorePoint::compose(&head, existing, is_left_out, parts, previous_point).ok()?);
         if previous_point.is_none_or(|previous| previous.metadata != metadata) {
             self.request(move |world| _ = world.metadata.insert(metadata))
                 .then_some(())?;

@@ -248,7 +248,7 @@ impl BackupParticipant<'_> {
             .partitions()
             .map(|(key, state)| (key, state.leader.is_some()));
         let previous = upload.previous.clone().point();
-        let point = RestorePoint::compose(&head, existing, parts, previous.as_deref());
+        let point = RestorePoint::compose(&head, existing, |_| false, parts, previous.as_deref());
         let point = point.map_err(|_| "the parts do not make a restore point")?;
         if previous.is_none_or(|previous| previous.metadata != metadata) {
             let copy = MetadataCopy::new(metadata, image.to_records()).encode();
