@@ -25,6 +25,9 @@ use tracing::{debug, error, info, warn};
 
 /// Time until compaction of a failed log is retried.
 const UNCLEANABLE_FOR: Duration = Duration::from_secs(600);
+/// A topic that has just been left out of the backup still keeps tombstones for it. A pass would set their delete horizons
+/// a day ahead, so it waits this long for the restore point that ends that.
+const LEFT_OUT_WAIT_MAX: Duration = Duration::from_secs(60);
 /// Maximum sleep of a throttled pass before it checks for a shutdown and a new rate.
 const SLEEP_MAX: Duration = Duration::from_millis(50);
 /// Maximum number of logs to open in one scan, of those that have not been read since the start.
@@ -170,6 +173,8 @@ struct CleanerLogs {
     under_way: HashSet<TopicIdPartition>,
     /// Logs whose compaction failed, with the time of the next try.
     uncleanable: HashMap<TopicIdPartition, Mono>,
+    /// Since when logs that are left out of the backup keep tombstones for it.
+    left_out: HashMap<TopicIdPartition, Mono>,
 }
 
 impl CleanerLogs {
@@ -182,7 +187,7 @@ impl CleanerLogs {
         let now = cleaner.context.clock().mono();
         self.uncleanable.retain(|_, until| *until > now);
         let (mut due, mut dirtiest) = (Vec::new(), 0.0f64);
-        let mut opened = 0;
+        let (mut opened, left_out) = (0, std::mem::take(&mut self.left_out));
         cleaner.partitions.for_each(|partition| {
             let key = partition.key();
             let config = partition.config();
@@ -191,6 +196,13 @@ impl CleanerLogs {
                 || self.uncleanable.contains_key(&key)
             {
                 return;
+            }
+            if config.backup.is_left_out && !partition.tombstone_retention().is_zero() {
+                let since = left_out.get(&key).copied().unwrap_or(now);
+                self.left_out.insert(key, since);
+                if now.since(since) < LEFT_OUT_WAIT_MAX {
+                    return;
+                }
             }
             if opened < OPENED_PER_SCAN && partition.log().awaits_cleaner(partition.expiry_time()) {
                 opened += 1;
