@@ -35,7 +35,8 @@ impl Store {
 
     /// `None` before the first object.
     fn cluster_id(&self) -> Option<String> {
-        let folder = std::fs::read_dir(self.path()).ok()?.next()?.ok()?;
+        let mut entries = std::fs::read_dir(self.path()).ok()?.flatten();
+        let folder = entries.find(|entry| entry.path().is_dir())?;
         folder.file_name().into_string().ok()
     }
 

@@ -101,6 +101,7 @@ fn count_files(folder: &Path) -> usize {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries.map(|entry| match entry.path() {
         path if path.is_dir() => count_files(&path),
+        path if path.to_string_lossy().contains(".strom-folder#") => 0,
         _ => 1,
     });
     files.sum()

@@ -1,6 +1,5 @@
 //! The clients of the `object_store` crate, one for each kind of address.
 
-use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +9,13 @@ use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::azure::{MicrosoftAzure, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 use object_store::list::PaginatedListStore;
-use object_store::local::LocalFileSystem;
 use object_store::multipart::MultipartStore;
 use object_store::{ClientOptions, RetryConfig};
 use strom_config::ObjectStoreService;
 
 use crate::answers::CheckedConnector;
-use crate::error::Error;
 use crate::failure::Failure;
+use crate::folder::Folder;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -42,7 +40,7 @@ services!(AmazonS3, GoogleCloudStorage, MicrosoftAzure);
 
 pub(crate) enum Backend {
     Service(Arc<dyn Service>),
-    Folder(PathBuf),
+    Folder(Folder),
     #[cfg(feature = "fault-store")]
     Memory(Arc<object_store::memory::InMemory>),
 }
@@ -104,20 +102,17 @@ impl Backend {
                 let service: Arc<dyn Service> = Arc::clone(service);
                 Ok(service)
             }
-            Backend::Folder(path) => {
-                let path = path.clone();
-                let open = move || match path.try_exists() {
-                    Ok(false) => Err(Failure::Known(Error::NoFolder {
-                        path: path.display().to_string(),
-                    })),
-                    _ => Ok(LocalFileSystem::new_with_prefix(&path)?),
-                };
-                let folder = tokio::task::spawn_blocking(open).await;
-                let folder = folder.map_err(object_store::Error::from)??;
-                Ok(Arc::new(folder.with_fsync(true).with_automatic_cleanup(true)))
-            }
+            Backend::Folder(folder) => Ok(Arc::new(folder.open().await?)),
             #[cfg(feature = "fault-store")]
             Backend::Memory(store) => Ok(Arc::<object_store::memory::InMemory>::clone(store)),
+        }
+    }
+
+    /// Call this after a request. Its answer means nothing if the folder was replaced meanwhile.
+    pub(crate) async fn check_answer(&self) -> Result<(), Failure> {
+        match self {
+            Backend::Folder(folder) => folder.check_marker().await,
+            _ => Ok(()),
         }
     }
 }

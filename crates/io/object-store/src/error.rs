@@ -16,6 +16,12 @@ pub enum Error {
     /// The folder of a `file://` address. It is never created, because it may be on a volume that is not mounted.
     #[error("the folder {path} does not exist. Create it, or mount its volume")]
     NoFolder { path: String },
+    /// The folder is not the one that this process has used so far. This says nothing about any object.
+    #[error(
+        "the folder {path} was replaced, or its volume is not mounted: the file {marker} is missing. Mount the volume. \
+         If this is the right folder, restart the broker"
+    )]
+    FolderReplaced { path: String, marker: String },
     #[error("the object store is full or over its quota: {cause}")]
     Full { cause: String },
     /// No connection, no answer in time, throttling, or an error inside the service.
@@ -80,7 +86,9 @@ impl Error {
         match self {
             Error::NotFound { .. } => ErrorKind::NotFound,
             Error::Denied { .. } => ErrorKind::Denied,
-            Error::NoBucket { .. } | Error::NoFolder { .. } => ErrorKind::NoBucket,
+            Error::NoBucket { .. } | Error::NoFolder { .. } | Error::FolderReplaced { .. } => {
+                ErrorKind::NoBucket
+            }
             Error::Full { .. } => ErrorKind::Full,
             Error::Unavailable { .. } => ErrorKind::Unavailable,
             Error::Unexpected { .. } => ErrorKind::Unexpected,

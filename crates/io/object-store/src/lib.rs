@@ -8,6 +8,7 @@ mod error;
 mod failure;
 #[cfg(feature = "fault-store")]
 mod faults;
+mod folder;
 #[cfg(test)]
 mod http_tests;
 mod listing;

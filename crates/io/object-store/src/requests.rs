@@ -88,8 +88,9 @@ impl Requests {
         sent: impl Future<Output = object_store::Result<T>> + Send,
     ) -> Result<T, Error> {
         self.metrics.count_request(request.kind);
-        let answer = sent.await;
-        answer.map_err(|error| self.count_failure(request, error.into()))
+        let answer = sent.await.map_err(Failure::Store);
+        let answer = self.backend.check_answer().await.and(answer);
+        answer.map_err(|failure| self.count_failure(request, failure))
     }
 
     async fn attempt<T, F>(
@@ -105,10 +106,13 @@ impl Requests {
         let answer = async {
             let store = self.backend.connect().await?;
             #[cfg(feature = "fault-store")]
-            if let Some(faults) = &self.faults {
-                return faults.send(request, || send(Arc::clone(&store))).await;
-            }
-            send(store).await
+            let answer = match &self.faults {
+                Some(faults) => faults.send(request, || send(Arc::clone(&store))).await,
+                None => send(store).await,
+            };
+            #[cfg(not(feature = "fault-store"))]
+            let answer = send(store).await;
+            self.backend.check_answer().await.and(answer)
         };
         // `object_store` panics on some invalid answers.
         let limit = self.deadline / ATTEMPTS_IN_DEADLINE;

@@ -14,6 +14,7 @@ use strom_config::ObjectStoreUrl;
 use crate::answers::CheckedConnector;
 use crate::backend::Backend;
 use crate::error::Error;
+use crate::folder::Folder;
 use crate::listing::Listing;
 use crate::metrics::StoreMetrics;
 use crate::request::{Request, RequestKind};
@@ -67,7 +68,7 @@ impl ObjectStore {
         let options = url.parse_options(options)?;
         let (service, bucket, prefix) = match &url {
             ObjectStoreUrl::Folder(path) => {
-                let backend = Backend::Folder(path.clone());
+                let backend = Backend::Folder(Folder::new(path.clone()));
                 return Ok(Self::new(backend, &url.to_string(), &path.to_string_lossy(), ""));
             }
             ObjectStoreUrl::Bucket {
@@ -116,6 +117,17 @@ impl ObjectStore {
         let mut store = self.clone();
         store.requests.deadline = deadline;
         store
+    }
+
+    /// For a process that writes and deletes. If the store is a folder, the first request finds or creates a marker
+    /// file in it. Later requests fail while that file is missing, because an empty mount point looks like a store
+    /// whose objects were deleted.
+    pub fn with_folder_marker(mut self) -> ObjectStore {
+        if let Backend::Folder(folder) = &*self.requests.backend {
+            let marked = Backend::Folder(folder.with_marker());
+            self.requests.backend = Arc::new(marked);
+        }
+        self
     }
 
     pub fn metrics(&self) -> &Arc<StoreMetrics> {

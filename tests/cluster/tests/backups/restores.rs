@@ -161,9 +161,9 @@ async fn produce_first(raw: &mut RawClient, topic: &str, (id, epoch): (i64, i16)
 
 /// The only cluster in the backup so far.
 fn cluster_id(store: &TempDir) -> String {
-    let mut folders = std::fs::read_dir(store.path()).unwrap();
-    let folder = folders.next().unwrap().unwrap().file_name();
-    folder.into_string().unwrap()
+    let mut entries = std::fs::read_dir(store.path()).unwrap().flatten();
+    let folder = entries.find(|entry| entry.path().is_dir()).unwrap();
+    folder.file_name().into_string().unwrap()
 }
 
 async fn restore_topics(bootstrap: &str, records: &Logs, time: &str) {

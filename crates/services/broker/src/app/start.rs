@@ -217,7 +217,7 @@ fn open_object_store(config: &BrokerConfig) -> Result<Option<ObjectStore>, Broke
         return Ok(None);
     }
     let options = settings.list("strom.object.store.options");
-    Ok(Some(ObjectStore::open(&url, &options)?))
+    Ok(Some(ObjectStore::open(&url, &options)?.with_folder_marker()))
 }
 
 /// `None` without an object store.

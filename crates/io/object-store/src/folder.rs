@@ -1,0 +1,195 @@
+//! The folder of a `file://` address, and the marker file that shows whether it is still the same folder.
+
+use std::fs::{self, File};
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use object_store::local::LocalFileSystem;
+use tokio::sync::OnceCell;
+
+use crate::error::Error;
+use crate::failure::Failure;
+
+/// A random number follows. `object_store` takes such a name for an unfinished upload, so no listing shows it.
+const MARKER_PREFIX: &str = ".strom-folder#";
+
+pub(crate) struct Folder {
+    path: PathBuf,
+    /// The marker that was there at the first request. `None` if the folder needs no marker.
+    marker: Option<OnceCell<PathBuf>>,
+}
+
+impl Folder {
+    pub(crate) fn new(path: PathBuf) -> Self {
+        Folder { path, marker: None }
+    }
+
+    pub(crate) fn with_marker(&self) -> Self {
+        Folder {
+            path: self.path.clone(),
+            marker: Some(OnceCell::new()),
+        }
+    }
+
+    /// A client for one request.
+    pub(crate) async fn open(&self) -> Result<LocalFileSystem, Failure> {
+        let path = self.path.clone();
+        let open = move || match path.try_exists() {
+            Ok(false) => Err(Failure::Known(Error::NoFolder {
+                path: path.display().to_string(),
+            })),
+            _ => Ok(LocalFileSystem::new_with_prefix(&path)?),
+        };
+        let client = tokio::task::spawn_blocking(open).await;
+        let client = client.map_err(object_store::Error::from)??;
+        self.check_marker().await?;
+        Ok(client.with_fsync(true).with_automatic_cleanup(true))
+    }
+
+    /// Fails if this is not the folder of the first request.
+    pub(crate) async fn check_marker(&self) -> Result<(), Failure> {
+        let Some(marker) = &self.marker else {
+            return Ok(());
+        };
+        let find = || {
+            let folder = self.path.clone();
+            run_blocking(move || find_or_create_marker(&folder))
+        };
+        let marker = marker.get_or_try_init(find).await?;
+        let file = marker.clone();
+        if run_blocking(move || file.try_exists()).await? {
+            return Ok(());
+        }
+        Err(Failure::Known(Error::FolderReplaced {
+            path: self.path.display().to_string(),
+            marker: marker.display().to_string(),
+        }))
+    }
+}
+
+/// The id is in the name, and the file is empty. So brokers that start together need no lock or hard link: each may
+/// create a marker, and all of them stay valid.
+fn find_or_create_marker(folder: &Path) -> io::Result<PathBuf> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(MARKER_PREFIX) {
+            return Ok(entry.path());
+        }
+    }
+    let id = RandomState::new().hash_one(folder);
+    let marker = folder.join(format!("{MARKER_PREFIX}{id}"));
+    File::create(&marker)?.sync_all()?;
+    File::open(folder)?.sync_all()?;
+    Ok(marker)
+}
+
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> object_store::Result<T> {
+    let outcome = tokio::task::spawn_blocking(work).await?;
+    outcome.map_err(|error| {
+        let cause = format!("cannot read or create the marker file in the store's folder: {error}");
+        object_store::Error::Generic {
+            store: "folder",
+            source: Box::new(io::Error::new(error.kind(), cause)),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::{ErrorKind, Fault, ObjectStore};
+
+    fn reader(folder: &Path) -> ObjectStore {
+        ObjectStore::open(&format!("file://{}", folder.display()), &[]).unwrap()
+    }
+
+    fn entries(folder: &Path) -> usize {
+        fs::read_dir(folder).unwrap().count()
+    }
+
+    /// A folder for the store, and a path where its content can wait while it is not mounted.
+    fn mount_point(home: &TempDir) -> (PathBuf, PathBuf) {
+        let folder = home.path().join("store");
+        fs::create_dir(&folder).unwrap();
+        (folder, home.path().join("volume"))
+    }
+
+    fn unmount(folder: &Path, volume: &Path) {
+        fs::rename(folder, volume).unwrap();
+        fs::create_dir(folder).unwrap();
+    }
+
+    async fn assert_refuses_everything(store: &ObjectStore) {
+        let errors = [
+            store.put("a/2", "x".into()).await.unwrap_err(),
+            store.get("a/1", 1).await.unwrap_err(),
+            store.size("a/1").await.unwrap_err(),
+            store.list_all("a").await.unwrap_err(),
+            store.folders("").await.unwrap_err(),
+            store.delete(vec!["a/1".to_owned()]).await.unwrap_err(),
+        ];
+        for error in errors {
+            assert!(matches!(error, Error::FolderReplaced { .. }), "{error}");
+            assert_eq!(error.kind(), ErrorKind::NoBucket);
+        }
+    }
+
+    #[tokio::test]
+    async fn requests_fail_while_the_volume_is_not_mounted() {
+        let home = TempDir::new().unwrap();
+        let (folder, volume) = mount_point(&home);
+        let store = reader(&folder).with_folder_marker();
+        store.put("a/1", "x".into()).await.unwrap();
+        unmount(&folder, &volume);
+        assert_refuses_everything(&store).await;
+        assert_eq!(entries(&folder), 0);
+        fs::remove_dir(&folder).unwrap();
+        fs::rename(&volume, &folder).unwrap();
+        assert_eq!(store.get("a/1", 1).await.unwrap(), "x");
+    }
+
+    #[tokio::test]
+    async fn a_volume_that_is_mounted_after_the_first_request_needs_a_restart() {
+        let home = TempDir::new().unwrap();
+        let (folder, hidden) = mount_point(&home);
+        let store = reader(&folder).with_folder_marker();
+        assert!(store.list_all("a").await.unwrap().is_empty());
+        unmount(&folder, &hidden);
+        let restarted = reader(&folder).with_folder_marker();
+        restarted.put("a/1", "x".into()).await.unwrap();
+        assert_refuses_everything(&store).await;
+        assert_eq!(restarted.list_all("a").await.unwrap().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn an_answer_from_a_folder_that_was_replaced_during_the_request_is_refused() {
+        let home = TempDir::new().unwrap();
+        let (folder, volume) = mount_point(&home);
+        let store = reader(&folder).with_folder_marker().with_faults(move |_| {
+            unmount(&folder, &volume);
+            Fault::None
+        });
+        let error = store.get("a/1", 1).await.unwrap_err();
+        assert!(matches!(error, Error::FolderReplaced { .. }), "{error}");
+    }
+
+    #[tokio::test]
+    async fn brokers_share_a_marker_that_readers_neither_create_nor_see() {
+        let home = TempDir::new().unwrap();
+        let folder = home.path();
+        assert!(reader(folder).list_all("").await.unwrap().is_empty());
+        assert_eq!(entries(folder), 0);
+        for _ in 0..2 {
+            let store = reader(folder).with_folder_marker();
+            assert!(store.list_all("").await.unwrap().is_empty());
+            assert_eq!(entries(folder), 1);
+        }
+        assert!(reader(folder).list_all("").await.unwrap().is_empty());
+        assert!(reader(folder).folders("").await.unwrap().is_empty());
+    }
+}
