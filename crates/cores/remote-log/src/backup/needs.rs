@@ -13,6 +13,7 @@ use crate::config::NeededSegments;
 pub struct FrozenBackup {
     /// The last restore point in the metadata when the backup was read.
     last_attempt: MetadataOffset,
+    has_restore_points: bool,
     ends: BTreeMap<TopicIdPartition, Offset>,
     topics: BTreeSet<TopicId>,
 }
@@ -28,6 +29,7 @@ impl FrozenBackup {
         let ends: BTreeMap<_, _> = partitions.map(|(key, end)| (*key, end.end)).collect();
         FrozenBackup {
             last_attempt,
+            has_restore_points: newest.is_some(),
             topics: ends.keys().map(|key| key.topic_id).chain(removed).collect(),
             ends,
         }
@@ -43,6 +45,14 @@ pub struct BackupUse {
     pub last_attempt: Option<MetadataOffset>,
 }
 
+impl BackupUse {
+    /// The last attempt, if backups are disabled and nothing has changed since `earlier`, one cleanup interval ago. By
+    /// then, that restore point is stored or will never be.
+    pub fn frozen_attempt(self, earlier: BackupUse) -> Option<MetadataOffset> {
+        self.last_attempt.filter(|_| !self.is_enabled && self == earlier)
+    }
+}
+
 /// What a broker knows about the needs of restore points. Without evidence, everything is needed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BackupNeeds {
@@ -52,6 +62,8 @@ pub struct BackupNeeds {
     first_increment: Option<MetadataOffset>,
     expired_topics: BTreeSet<TopicId>,
     frozen: Option<FrozenBackup>,
+    /// The last attempt of the disabled backup, if the previous listing showed no restore points.
+    seen_empty: Option<MetadataOffset>,
 }
 
 impl BackupNeeds {
@@ -84,8 +96,14 @@ impl BackupNeeds {
         self.expired_topics = topics;
     }
 
+    /// Call this at most once per cleanup interval. The backup counts as deleted only after two listings in a row
+    /// without restore points, because the store may look empty for a moment.
     pub fn freeze(&mut self, backup: FrozenBackup) {
-        self.frozen = Some(backup);
+        let was_empty = self.seen_empty == Some(backup.last_attempt);
+        self.seen_empty = (!backup.has_restore_points).then_some(backup.last_attempt);
+        if backup.has_restore_points || was_empty {
+            self.frozen = Some(backup);
+        }
     }
 
     fn frozen(&self, usage: BackupUse) -> Option<&FrozenBackup> {
@@ -160,9 +178,8 @@ mod tests {
         assert_eq!(needed(&needs, true, Some(9)), (Offset::MAX, [true, false, true]));
     }
 
-    #[test]
-    fn a_disabled_backup_keeps_its_own_records_only() {
-        let newest = RestorePoint {
+    fn newest() -> RestorePoint {
+        RestorePoint {
             id: RestorePointId {
                 index: MetadataOffset(8),
                 time: WallMs(1),
@@ -172,17 +189,50 @@ mod tests {
             interval: Duration::ZERO,
             partitions: [(TopicIdPartition::new(TOPICS[0], 0), PartitionEnd::empty(50))].into(),
             kept_increments: Vec::new(),
-        };
+        }
+    }
+
+    #[test]
+    fn a_disabled_backup_keeps_its_own_records_only() {
         let mut needs = BackupNeeds::default();
         needs.freeze(FrozenBackup::new(
             MetadataOffset(9),
-            Some(&newest),
+            Some(&newest()),
             [TOPICS[1]].into(),
         ));
         assert_eq!(needed(&needs, false, Some(9)), (50, [true, true, false]));
         assert_eq!(needed(&needs, true, Some(9)), (Offset::MAX, [true; 3]));
         assert_eq!(needed(&needs, false, Some(12)), (Offset::MAX, [true; 3]));
-        needs.freeze(FrozenBackup::new(MetadataOffset(9), None, BTreeSet::new()));
-        assert_eq!(needed(&needs, false, Some(9)), (0, [false; 3]));
+    }
+
+    #[test]
+    fn a_backup_counts_as_deleted_after_two_empty_listings_in_a_row() {
+        let mut needs = BackupNeeds::default();
+        let mut list = |last_attempt: u64, newest: Option<RestorePoint>| {
+            let backup = FrozenBackup::new(MetadataOffset(last_attempt), newest.as_ref(), BTreeSet::new());
+            needs.freeze(backup);
+            needed(&needs, false, Some(last_attempt))
+        };
+        let (everything, own) = ((Offset::MAX, [true; 3]), (50, [true, false, false]));
+        assert_eq!(list(9, None), everything);
+        assert_eq!(list(9, Some(newest())), own);
+        assert_eq!(list(9, None), own);
+        assert_eq!(list(9, None), (0, [false; 3]));
+        assert_eq!(list(12, None), everything, "backups were enabled in between");
+    }
+
+    #[test]
+    fn a_backup_is_frozen_once_it_was_disabled_and_unchanged_for_an_interval() {
+        let usage = |is_enabled, last_attempt: Option<u64>| BackupUse {
+            is_enabled,
+            last_attempt: last_attempt.map(MetadataOffset),
+        };
+        let (disabled, enabled) = (usage(false, Some(9)), usage(true, Some(9)));
+        assert_eq!(disabled.frozen_attempt(disabled), Some(MetadataOffset(9)));
+        assert_eq!(disabled.frozen_attempt(enabled), None);
+        assert_eq!(disabled.frozen_attempt(usage(false, Some(8))), None);
+        assert_eq!(enabled.frozen_attempt(disabled), None);
+        assert_eq!(enabled.frozen_attempt(enabled), None);
+        assert_eq!(usage(false, None).frozen_attempt(usage(false, None)), None);
     }
 }

@@ -19,17 +19,17 @@ impl Backup {
             return pending().await;
         };
         loop {
-            let usage = self.usage();
-            // By then, the last restore point is stored or will never be.
+            let earlier = self.usage();
             sleep(store.storage.limits.cleanup_interval).await;
-            let is_frozen = !usage.is_enabled && self.usage() == usage;
-            if let Some(last_attempt) = usage.last_attempt.filter(|_| is_frozen) {
+            if let Some(last_attempt) = self.usage().frozen_attempt(earlier) {
                 let this = self.clone();
-                store.runtime.spawn(async move {
+                let listing = store.runtime.spawn(async move {
                     if let Err(error) = this.freeze(last_attempt).await {
                         warn!(%error, "cannot read which objects the disabled backup needs");
                     }
                 });
+                // The next listing begins a whole interval after this one has ended.
+                let _ = listing.await;
             }
         }
     }
