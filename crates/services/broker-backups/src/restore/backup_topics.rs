@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::sources::ranges;
-use super::topic_search::{LastPoint, NamedTopics, TopicSearch, UnreadPoint};
+use super::topic_search::{LastPoint, NamedTopics, TopicSearch, UnreadPoint, has_grown};
 
 /// How long the description of the backup is kept. A large backup has many objects to list.
 const DESCRIBED_FOR: Duration = Duration::from_secs(30);
@@ -153,7 +153,21 @@ impl BackupTopics {
         let found = search(backup, name, wanted)
             .await
             .map_err(|error| unreadable(&error))?;
-        let LastPoint { id, topic, damaged } = found.ok_or_else(|| self.no_such_topic(name, None))?;
+        let LastPoint {
+            id,
+            topic,
+            damaged,
+            unfinished_copy,
+        } = found.ok_or_else(|| self.no_such_topic(name, None))?;
+        if let Some(copy) = unfinished_copy {
+            return Err(refuse(format!(
+                "Cannot choose between two topics with the name '{name}'. The restore of the newer one was not finished, \
+                 but its finished partitions may have new records. Restore the newer one with --time {} --allow-missing, \
+                 and the older one with --time {}. Use --to to keep both.",
+                rfc3339(copy.time.0),
+                rfc3339(id.time.0)
+            )));
+        }
         if let Some(damaged) = damaged.filter(|_| !allows_missing) {
             return Err(refuse(format!(
                 "Cannot restore the topic: the restore point of {} is damaged, and earlier ones may lack the last \
@@ -295,11 +309,39 @@ async fn named_topics(backup: &Backup, id: RestorePointId, name: &str) -> Result
     let live = metadata.topic_by_name(name);
     let deleted = metadata.removed_topics().filter(|topic| *topic.name == *name);
     let deleted = deleted.map(|topic| (topic.id, topic.removed_at)).collect();
+    let copy = live.filter(|topic| topic.is_restoring()).map(|topic| topic.id);
+    let has_grown = match copy {
+        Some(copy) => copy_has_grown(backup, &point, &metadata, copy).await?,
+        None => false,
+    };
     Ok(NamedTopics {
         live: live.map(|topic| topic.id),
-        is_restoring: live.is_some_and(TopicImage::is_restoring),
+        is_restoring: copy.is_some(),
+        has_grown,
         deleted,
     })
+}
+
+/// Compares an unfinished copy with the restore point that it comes from, if this backup still has it.
+async fn copy_has_grown(
+    backup: &Backup,
+    point: &RestorePoint,
+    metadata: &Image,
+    copy: TopicId,
+) -> Result<bool, BackupError> {
+    let restore = metadata.topic_restore(copy);
+    let Some(restore) = restore.filter(|restore| *restore.origin.cluster_id == *backup.cluster_id()) else {
+        return Ok(has_grown(point, copy, None));
+    };
+    let origin = match backup
+        .known_point(restore.origin.index, restore.origin.time)
+        .await
+    {
+        Err(error) if error.is_damage() => None,
+        origin => origin?,
+    };
+    let source = origin.as_ref().map(|origin| (origin, restore.topic));
+    Ok(has_grown(point, copy, source))
 }
 
 fn check_leaders(point: &RestorePoint, topic: &TopicImage) -> Reply<()> {

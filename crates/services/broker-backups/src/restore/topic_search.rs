@@ -8,8 +8,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use strom_remote_log::backup::RestorePointId;
-use strom_types::{TopicId, WallMs};
+use strom_remote_log::backup::{RestorePoint, RestorePointId};
+use strom_types::{TopicId, TopicIdPartition, WallMs};
 
 /// The topics with the wanted name at one restore point.
 #[derive(Clone, Default, Debug)]
@@ -17,6 +17,8 @@ pub(super) struct NamedTopics {
     pub(super) live: Option<TopicId>,
     /// The live topic is itself being restored, so it lacks records.
     pub(super) is_restoring: bool,
+    /// The partitions that it has finished may have got new records. See [`has_grown`].
+    pub(super) has_grown: bool,
     /// With the time of their deletion.
     pub(super) deleted: BTreeMap<TopicId, WallMs>,
 }
@@ -31,6 +33,25 @@ pub(super) struct LastPoint {
     pub(super) topic: TopicId,
     /// A later restore point that cannot be read, and may have more records of the topic.
     pub(super) damaged: Option<RestorePointId>,
+    /// The last restore point of a later topic with the name, whose restore was not finished. Each of the two topics
+    /// may have records that the other one lacks.
+    pub(super) unfinished_copy: Option<RestorePointId>,
+}
+
+/// Whether a partition of `copy` ends later than in the restore point and the topic that it is restored from. If that
+/// `source` is unknown, all records count as new.
+pub(super) fn has_grown(
+    point: &RestorePoint,
+    copy: TopicId,
+    source: Option<(&RestorePoint, TopicId)>,
+) -> bool {
+    let restored_end = |partition: i32| {
+        let (origin, topic) = source?;
+        let restored = origin.partitions.get(&TopicIdPartition::new(topic, partition))?;
+        Some(restored.end)
+    };
+    let mut partitions = point.partitions.iter();
+    partitions.any(|(key, log)| key.topic_id == copy && log.end > restored_end(key.partition).unwrap_or(0))
 }
 
 pub(super) struct TopicSearch {
@@ -61,8 +82,7 @@ impl TopicSearch {
             return;
         };
         let is_wanted = |topic: &TopicId| self.wanted.is_none_or(|wanted| wanted == *topic);
-        let is_skipped = topics.is_restoring && self.wanted.is_none();
-        topics.live = topics.live.filter(|topic| is_wanted(topic) && !is_skipped);
+        topics.live = topics.live.filter(is_wanted);
         topics.deleted.retain(|topic, _| is_wanted(topic));
         self.read.insert(id, topics);
     }
@@ -70,24 +90,33 @@ impl TopicSearch {
     /// `None` if no restore point has the topic.
     pub(super) fn outcome(&self) -> Result<Option<LastPoint>, UnreadPoint> {
         let mut points = self.points.as_slice();
+        // The last unfinished copy that may have records of its own. It is the outcome if no older topic had the name.
+        let mut copy: Option<LastPoint> = None;
         // A topic may have been created and deleted between two restore points. Then an older one had the name.
         while let Some((last, earlier)) = points.split_last() {
             let topics = self.topics_at(*last)?;
             if let Some(topic) = topics.live {
                 let next = self.points.get(points.len());
                 let is_between = |id: &&RestorePointId| *id > last && next.is_none_or(|next| *id < next);
-                return Ok(Some(LastPoint {
+                let found = LastPoint {
                     id: *last,
                     topic,
                     damaged: self.damaged.iter().filter(is_between).max().copied(),
-                }));
+                    unfinished_copy: copy.as_ref().map(|copy| copy.id),
+                };
+                if !topics.is_restoring || self.wanted.is_some() {
+                    return Ok(Some(found));
+                }
+                if topics.has_grown || found.damaged.is_some() {
+                    copy = copy.or(Some(found));
+                }
             }
             if topics.deleted.is_empty() {
                 break;
             }
             points = self.before_last_deletion(earlier, &topics.deleted)?;
         }
-        Ok(None)
+        Ok(copy)
     }
 
     fn topics_at(&self, id: RestorePointId) -> Result<&NamedTopics, UnreadPoint> {

@@ -1,7 +1,9 @@
 //! Tests of the search for the last restore point with a topic.
 
 use std::ops::Range;
+use std::time::Duration;
 
+use strom_remote_log::backup::PartitionEnd;
 use strom_types::MetadataOffset;
 use uuid::Uuid;
 
@@ -15,6 +17,8 @@ struct History {
     topics: Vec<Range<u64>>,
     /// Those in which the topic is being restored.
     restoring: Range<u64>,
+    /// Those in which its finished partitions have new records.
+    grown: Range<u64>,
     damaged: Range<u64>,
     /// How wrong the clock was at the deletions.
     clock_error_ms: i64,
@@ -37,6 +41,7 @@ impl History {
         History {
             topics: topics.iter().map(|(first, end)| *first..*end).collect(),
             restoring: 0..0,
+            grown: 0..0,
             damaged: 0..0,
             clock_error_ms: 0,
         }
@@ -59,6 +64,7 @@ impl History {
                 .position(|points| points.contains(&index))
                 .map(topic),
             is_restoring: self.restoring.contains(&index),
+            has_grown: self.grown.contains(&index),
             deleted: deleted.collect(),
         };
         (!self.damaged.contains(&index)).then_some(topics)
@@ -134,6 +140,7 @@ fn a_damaged_restore_point_matters_only_if_it_may_have_more_records() {
             id: point(last),
             topic: topic(0),
             damaged: doubt.map(point),
+            unfinished_copy: None,
         };
         assert_eq!(history.search(None).0, Some(expected));
     }
@@ -149,4 +156,61 @@ fn a_topic_whose_restore_was_not_finished_is_skipped() {
         assert_eq!(history.last(None), Some(last));
         assert_eq!(history.last(Some(topic(1))), Some(end - 1));
     }
+}
+
+#[test]
+fn an_unfinished_copy_with_new_records_is_not_skipped_silently() {
+    for (topics, grown, damaged, last, copy) in [
+        (&[(5, 70), (80, 900)][..], 0..0, 0..0, 69, None),
+        (&[(5, 70), (80, 900)], 85..900, 0..0, 69, Some(899)),
+        (&[(5, 70), (80, 900)], 0..0, 899..900, 69, Some(898)),
+        (&[(5, 70), (80, POINTS)], 85..POINTS, 0..0, 69, Some(POINTS - 1)),
+        // Nobody has written to the second copy.
+        (&[(5, 70), (80, 900), (910, 950)], 85..900, 0..0, 69, Some(899)),
+        (&[(80, 900)], 85..900, 0..0, 899, None),
+    ] {
+        let history = History {
+            restoring: 80..POINTS,
+            grown,
+            damaged,
+            ..History::of(topics)
+        };
+        let found = history.search(None).0.unwrap();
+        assert_eq!(
+            (found.id, found.unfinished_copy),
+            (point(last), copy.map(point)),
+            "{topics:?}"
+        );
+    }
+}
+
+#[test]
+fn a_copy_has_grown_if_a_partition_ends_later_than_its_source() {
+    let with_ends = |id: TopicId, ends: &[i64]| RestorePoint {
+        id: point(1),
+        metadata: MetadataOffset(1),
+        interval: Duration::from_secs(10),
+        partitions: (0..)
+            .zip(ends)
+            .map(|(number, end)| (TopicIdPartition::new(id, number), PartitionEnd::empty(*end)))
+            .collect(),
+        kept_increments: Vec::new(),
+    };
+    let origin = with_ends(topic(0), &[5, 9]);
+    for (ends, is_source_known, expected) in [
+        (&[0, 0][..], true, false),
+        (&[5, 0], true, false),
+        (&[6, 0], true, true),
+        (&[5, 0, 1], true, true),
+        (&[0, 0], false, false),
+        (&[5, 0], false, true),
+    ] {
+        let source = is_source_known.then_some((&origin, topic(0)));
+        assert_eq!(
+            has_grown(&with_ends(topic(1), ends), topic(1), source),
+            expected,
+            "{ends:?}"
+        );
+    }
+    assert!(!has_grown(&origin, topic(1), None), "other topics do not count");
 }

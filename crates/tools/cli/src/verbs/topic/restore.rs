@@ -23,7 +23,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const NAMESAKES_MAX: usize = 5;
 const RESTORE_TOPIC: &str = "strom.restore.topic";
 const STALLED: &str = "the brokers keep trying, and `strom cluster doctor --admin HOST:PORT,…` with their admin ports names the \
-                       cause; if records are damaged, delete the new topic, and restore another time or with --allow-missing";
+                       cause; if records are damaged, delete the new topic, and restore another time or with --allow-missing; \
+                       finished partitions already accept writes, so they may have new records that the original topic lacks";
 
 /// Restore a topic from the cluster's backup, beside the live topic or after its deletion
 #[derive(Args, Clone, Debug)]
