@@ -106,6 +106,7 @@ async fn a_recent_restore_point_with_all_leaders_is_preferred() {
         let expected = if minutes <= 5 { &complete } else { &outdated };
         assert_eq!(&backup.find(None).await.unwrap(), expected, "{minutes}");
         assert_eq!(backup.find(Some(outdated.id.time)).await.unwrap(), outdated);
+        assert_eq!(backup.last_until(None).await.unwrap(), outdated);
         let other_topic = Some(TopicId(Uuid::from_u128(8)));
         assert_eq!(
             backup

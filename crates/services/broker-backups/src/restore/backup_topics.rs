@@ -1,5 +1,7 @@
 //! Looks up topics and times in the cluster's own backup, for gateways and their clients.
 
+mod leaders;
+
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +10,6 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use strom_backup_reader::{
     BACKUP_DISABLE, Backup, BackupError, PartitionLog, PartitionLogs, Timeline, is_backup_disabled,
-    outdated_in_topic,
 };
 use strom_broker_core::broker::Broker;
 use strom_metadata::{ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
@@ -20,6 +21,7 @@ use strom_types::{ErrorCode, TopicId, TopicIdPartition, WallMs};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use self::leaders::{check_leaders, default_point};
 use super::sources::ranges;
 use super::topic_search::{LastPoint, NamedTopics, TopicSearch, UnreadPoint, has_grown};
 
@@ -108,7 +110,7 @@ impl BackupTopics {
             )));
         }
         if !allows_missing {
-            check_leaders(&point, topic)?;
+            check_leaders(backup, &point, topic.id, name).await?;
             let checked = timeout(CHECK_MAX, check_records(backup, point.clone(), topic)).await;
             checked.unwrap_or(Ok(()))?;
         }
@@ -180,8 +182,9 @@ impl BackupTopics {
             .restore_point(id)
             .await
             .map_err(|error| unreadable(&error))?;
-        let complete = backup.prefer_complete(last, Some(topic)).await;
-        complete.map_err(|error| unreadable(&error))
+        let image = self.broker.metadata().image();
+        let point = default_point(backup, last, topic, &image, allows_missing).await;
+        point.map_err(|error| unreadable(&error))
     }
 
     /// Names what can be restored instead. Without a time, no restore point has the topic.
@@ -342,18 +345,6 @@ async fn copy_has_grown(
     };
     let source = origin.as_ref().map(|origin| (origin, restore.topic));
     Ok(has_grown(point, copy, source))
-}
-
-fn check_leaders(point: &RestorePoint, topic: &TopicImage) -> Reply<()> {
-    let Some(partition) = outdated_in_topic(point, topic.id).map(|key| key.partition) else {
-        return Ok(());
-    };
-    Err(refuse(format!(
-        "Cannot restore the topic: {}-{partition} had no leader at {}, so the backup may lack its last records. Try an \
-         earlier time, or restore the other records with --allow-missing (strom.restore.allow.missing=true).",
-        topic.name,
-        rfc3339(point.id.time.0)
-    )))
 }
 
 /// Fails if objects with records of the topic are missing. It reads no records, so it does not find all damage.

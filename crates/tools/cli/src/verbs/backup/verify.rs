@@ -133,7 +133,14 @@ struct CheckedPartition {
 }
 
 pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output) -> Result<(), Error> {
-    let point = backup.find(args.time.map(|time| WallMs(time.0))).await?;
+    let mut point = backup.last_until(args.time.map(|time| WallMs(time.0))).await?;
+    if args.time.is_none() {
+        let newest = point.id;
+        point = backup.prefer_complete(point, None).await?;
+        if point.id != newest {
+            output.note(&went_back(newest.time));
+        }
+    }
     let (_, image) = backup.metadata(point.metadata).await?;
     let mut left: VecDeque<TopicIdPartition> = image.partitions().map(|(key, _)| key).collect();
     let mut left_out = BTreeSet::new();
@@ -193,6 +200,13 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
             "a restore without them needs --allow-missing or strom.restore.allow.missing=true; another time may be intact",
         )),
     }
+}
+
+fn went_back(newest: WallMs) -> String {
+    format!(
+        "checking an earlier restore point, because partitions had no leader at the newest one, of {}",
+        rfc3339(newest.0)
+    )
 }
 
 /// Takes the next partitions from `keys`, and finds their logs. Reads no records without `full`.
