@@ -23,6 +23,7 @@ mod streams_groups;
 mod support_bundle;
 mod terminal;
 mod top;
+mod topic_restore;
 mod transactions;
 
 use std::io::{self, Write};

@@ -25,6 +25,8 @@ const RESTORE_TOPIC: &str = "strom.restore.topic";
 const STALLED: &str = "the brokers keep trying, and `strom cluster doctor --admin HOST:PORT,…` with their admin ports names the \
                        cause; if records are damaged, delete the new topic, and restore another time or with --allow-missing; \
                        finished partitions already accept writes, so they may have new records that the original topic lacks";
+const NOT_REPLICATED: &str = "all partitions have their records, but consumers can read them only once min.insync.replicas \
+                              replicas have them; `strom topic describe` shows the replicas that are not in sync";
 
 /// Restore a topic from the cluster's backup, beside the live topic or after its deletion
 #[derive(Args, Clone, Debug)]
@@ -165,7 +167,8 @@ fn explain(error: KafkaError, args: &RestoreArgs) -> Error {
     }
 }
 
-/// Waits until all partitions have a leader, which they get together with their records.
+/// Waits until consumers can read all records. A partition gets its leader together with its records. The leader
+/// returns an end offset only once the high watermark has reached them, which needs `min.insync.replicas`.
 async fn wait(
     name: &str,
     partitions: i32,
@@ -178,17 +181,14 @@ async fn wait(
     let (mut restored, mut bytes, mut advanced_at) = (0, 0, Instant::now());
     loop {
         let topic = client.topic(name).await?;
-        let led = topic
-            .partitions
-            .values()
-            .filter(|partition| partition.leader >= 0);
-        let led = u64::try_from(led.count()).unwrap_or(0);
-        if led >= total {
+        let ends = client.available_end_offsets(std::slice::from_ref(&topic)).await;
+        let readable = u64::try_from(ends.len()).unwrap_or(0);
+        if readable >= total {
             progress.finish();
             return Ok(());
         }
         let more = (
-            led.saturating_sub(restored),
+            readable.saturating_sub(restored),
             size(&topic, client).await.saturating_sub(bytes),
         );
         progress.add(more.0, more.1, output);
@@ -197,11 +197,13 @@ async fn wait(
             advanced_at = Instant::now();
         } else if advanced_at.elapsed() >= stall {
             progress.finish();
+            let is_led = topic.partitions.values().all(|partition| partition.leader >= 0);
+            let hint = if is_led { NOT_REPLICATED } else { STALLED };
             return Err(Error::Stalled {
                 message: format!(
-                    "the restore of {name} has made no progress for {stall:?}: {restored} of {total} partitions have their records"
+                    "the restore of {name} has made no progress for {stall:?}: {restored} of {total} partitions can be read"
                 ),
-                hint: STALLED.to_owned(),
+                hint: hint.to_owned(),
             });
         }
         sleep(CHECK_INTERVAL).await;
