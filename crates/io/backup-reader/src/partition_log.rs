@@ -39,6 +39,8 @@ pub struct PartitionLog {
 pub(crate) struct StoredPiece {
     pub(crate) name: String,
     pub(crate) piece: LogPiece,
+    /// The last offset of each batch in its bytes is among these.
+    pub(crate) written: Range<Offset>,
     /// All its bytes, if they were read together with those of other partitions.
     pub(crate) content: Option<Bytes>,
 }
@@ -95,8 +97,23 @@ impl PartitionLogs {
         };
         let existing = objects.without_missing_copy(&end);
         let log = assemble_existing(self.index(), &existing, manifest.as_ref(), sections);
+        let section_offsets = sections.iter().map(|StoredSection { object, section }| {
+            let place = (*object, section.position, section.length);
+            (place, section.base_offset..section.end_offset)
+        });
+        let section_offsets: BTreeMap<_, _> = section_offsets.collect();
+        let written = |piece: &LogPiece| match piece.object {
+            // An unclean leader election may have lowered its end offset since.
+            PieceObject::Segment(segment) => segment.id.base_offset..Offset::MAX,
+            PieceObject::Copy(id) => 0..id.end_offset,
+            PieceObject::Increments(id) => {
+                let offsets = section_offsets.get(&(id, piece.position, piece.length));
+                offsets.cloned().unwrap_or(0..Offset::MAX)
+            }
+        };
         let named = |piece: LogPiece| StoredPiece {
             name: piece.object.name(&folder, &self.backup.folder),
+            written: written(&piece),
             piece,
             content: None,
         };

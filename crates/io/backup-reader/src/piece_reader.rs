@@ -139,7 +139,9 @@ impl PieceReader {
         let ahead = &mut self.ahead;
         while ahead.bytes < AHEAD_BYTES_MAX
             && ahead.requests.len() < AHEAD_REQUESTS_MAX
-            && let Some(StoredPiece { name, piece, content }) = self.pieces.get(ahead.piece)
+            && let Some(StoredPiece {
+                name, piece, content, ..
+            }) = self.pieces.get(ahead.piece)
         {
             let (request, end) = match content {
                 Some(content) => (ready(Ok(content.clone())).boxed(), piece.length),
@@ -211,6 +213,11 @@ impl PieceReader {
             if is_last {
                 break;
             }
+            // No neighbour confirms the first and the last batch of an object.
+            if !stored.written.contains(&header.last_offset()) {
+                let cause = format!("a batch cannot have the offset {} here", header.base_offset);
+                return Err(damaged(begins, cause));
+            }
             piece_offset = header.next_offset();
             if header.base_offset >= stored.piece.end || header.next_offset() <= self.next_offset() {
                 continue;
@@ -278,6 +285,7 @@ mod tests {
         StoredPiece {
             name: name.to_owned(),
             piece,
+            written: 0..Offset::MAX,
             content: None,
         }
     }

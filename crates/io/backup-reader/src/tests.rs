@@ -290,6 +290,51 @@ async fn damaged_records_are_reported_with_their_position() {
 }
 
 #[tokio::test]
+async fn a_wrong_base_offset_in_the_first_or_last_batch_is_damage() {
+    let batch_bytes = batches(0..2, 10).len();
+    for (is_segment, batch, wrong) in [
+        (true, 0, 2_i64),
+        (false, 0, 4),
+        (false, 4, 29),
+        (false, 4, 1 << 40),
+    ] {
+        let test = TestBackup::write(10).await;
+        let name = if is_segment {
+            &test.segments[1]
+        } else {
+            &test.increments
+        };
+        let store = &test.backup.store;
+        let mut content = store.get(name, u64::MAX).await.unwrap().to_vec();
+        content[batch * batch_bytes..][..8].copy_from_slice(&wrong.to_be_bytes());
+        store.put(name, content.into()).await.unwrap();
+        let mut point = test.backup.find(None).await.unwrap();
+        point.partitions.get_mut(&key()).unwrap().end = 30;
+        let name = test.backup.folder.name(point.id.into());
+        store.put(&name, point.encode().into()).await.unwrap();
+        let error = test.read().await.unwrap_err();
+        assert!(
+            error.to_string().contains("cannot have the offset"),
+            "{wrong}: {error}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_segment_may_have_batches_beyond_its_end() {
+    let mut test = TestBackup::write(10).await;
+    test.manifest.segments[1].end_offset = 15;
+    let name = test.backup.partition_folder(key()).name(test.manifest.id.into());
+    test.backup
+        .store
+        .put(&name, test.manifest.encode().into())
+        .await
+        .unwrap();
+    let (read, _) = test.read().await.unwrap();
+    assert_eq!(read, [(2, 10), (10, 16), (20, 26)]);
+}
+
+#[tokio::test]
 async fn partitions_that_do_not_fit_into_memory_are_left_out() {
     let test = TestBackup::write(10).await;
     let point = test.backup.find(None).await.unwrap();
