@@ -190,6 +190,14 @@ def damaged_and_deleted_objects_are_reported(site: Site) -> None:
     with site.node(FIRST) as node:
         restore = ["topic", "restore", TOPIC, "--time", node.back_up("precious")]
         objects = site.objects("increments") + site.objects("segments")
+        # An object that is denied for a moment is not missing.
+        site.proxy.range_refusal = (400, "KMS.DisabledException")
+        node.strom(*restore, "--to", "whole", "--allow-missing", "--no-wait")
+        node.wait_for_status("no access to the object store")
+        # This saves the pause before the next attempt.
+        node.server.stop()
+        node.server.start()
+        assert node.read("whole") == ["precious"]
         for name in objects:
             content = site.bucket.get_object(Bucket=s3.BUCKET, Key=name)["Body"].read()
             site.bucket.put_object(Bucket=s3.BUCKET, Key=name, Body=content.replace(b"precious", b"damaged!"))

@@ -27,6 +27,8 @@ class Proxy:
         self.port = 0
         # The status and the error code with which all requests are answered, if any.
         self.refusal: tuple[int, str] | None = None
+        # The same for the next request that reads a range of an object.
+        self.range_refusal: tuple[int, str] | None = None
         # By HTTP method.
         self.requests: collections.Counter[str] = collections.Counter()
         self.disturbed: set[str] = set()
@@ -62,7 +64,10 @@ class Proxy:
             await reader.readexactly(length // 2)
             return
         body = await reader.readexactly(length)
-        if refusal := BUSY if fault is Fault.BUSY else self.refusal:
+        refusal = BUSY if fault is Fault.BUSY else self.refusal
+        if not refusal and any(header.lower().startswith("range:") for header in headers):
+            refusal, self.range_refusal = self.range_refusal, None
+        if refusal:
             status, code = refusal
             error = f"<Error><Code>{code}</Code><Message>The proxy refuses this request.</Message></Error>"
             writer.write(f"HTTP/1.1 {status} Error\r\ncontent-length: {len(error)}\r\nconnection: close\r\n\r\n{error}".encode())

@@ -8,9 +8,10 @@ use bytes::Bytes;
 use serde_json::Value;
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_remote_log::backup::{
-    BackupFolder, BackupObjectId, MetadataCopy, PartitionEnd, RestorePoint, RestorePointId,
+    BackupFolder, BackupObjectId, IncrementsId, MetadataCopy, PartitionEnd, RestorePoint, RestorePointId,
 };
-use strom_types::{LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, WallMs};
+use strom_remote_log::{ManifestId, PartitionFolder};
+use strom_types::{BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, WallMs};
 use tempfile::TempDir;
 use uuid::Uuid;
 
@@ -67,7 +68,7 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
             log_start: 0,
             end,
             last_epoch: LeaderEpoch::NONE,
-            first_increment: None,
+            first_increment: (end > 0).then_some(MetadataOffset(index)),
             ..PartitionEnd::empty(0)
         };
         let key = TopicIdPartition::new(TOPIC, 0);
@@ -139,6 +140,34 @@ async fn verification_finds_missing_records() {
         ran.out
     );
     assert!(ran.err.contains("--allow-missing"), "{}", ran.err);
+}
+
+#[tokio::test]
+async fn verification_names_objects_that_cannot_be_read() {
+    let root = backup(&[(100, 0)], 5);
+    let increments = IncrementsId {
+        index: MetadataOffset(2),
+        broker: BrokerId(1),
+        uuid: Uuid::from_u128(1),
+        compacted: false,
+    };
+    let manifest = ManifestId {
+        leader_epoch: LeaderEpoch(0),
+        sequence: 1,
+    };
+    let names = [
+        BackupFolder::new(CLUSTER).name(increments.into()),
+        PartitionFolder::new(CLUSTER, TopicIdPartition::new(TOPIC, 0)).name(manifest.into()),
+    ];
+    for name in &names {
+        write(root.path(), name, b"damaged");
+    }
+    let ran = strom(&format!("backup verify --from file://{}", root.path().display())).await;
+    assert_eq!(ran.code, ExitCode::Failed);
+    for name in names {
+        let problem = format!("the object {name} cannot be read");
+        assert_eq!(ran.out.matches(&problem).count(), 1, "{}", ran.out);
+    }
 }
 
 #[tokio::test]
