@@ -14,7 +14,7 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_remote_log::backup::RestorePoint;
 use strom_types::datetime::rfc3339;
-use strom_types::{BrokerId, TopicId, quantity};
+use strom_types::{BrokerId, TopicId, WallMs, quantity};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -62,7 +62,7 @@ impl Restores {
             Some(restored) => self.sources.find(&restored.origin).await?.1,
             None => {
                 self.check_own_folder(backup, &image).await?;
-                backup.find(restore_time(settings)?).await?
+                self.choose_point(backup, restore_time(settings)?).await?
             }
         };
         let (copy, metadata) = backup.metadata(point.metadata).await?;
@@ -86,6 +86,23 @@ impl Restores {
         }
         self.create_all(backup, &point, without_topics(copy.records, &left_out))
             .await
+    }
+
+    async fn choose_point(&self, backup: &Backup, time: Option<WallMs>) -> Result<RestorePoint, BackupError> {
+        let last = backup.last_until(time).await?;
+        if time.is_some() || self.allows_missing() {
+            return Ok(last);
+        }
+        let newest = last.id;
+        let point = backup.prefer_complete(last, None).await?;
+        if point.id != newest {
+            warn!(
+                time = rfc3339(point.id.time.0),
+                newest = rfc3339(newest.time.0),
+                "using an earlier restore point, because partitions had no leader at the newest one"
+            );
+        }
+        Ok(point)
     }
 
     /// An earlier restore may have used this cluster id. Its objects have the same topic ids and leader epochs, so they
