@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strom_locks::MutexGuard;
 use strom_log::{CompletedMutation, LogError, Mutation};
-use strom_replication::{Alarm, Effect, Event, RoleKind, step_and_carry_out};
+use strom_replication::{Alarm, Effect, Event, step_and_carry_out};
 use strom_types::{ErrorCode, Offset};
 use tracing::{error, info, warn};
 
@@ -88,25 +88,9 @@ impl Partition {
                     .fetch_outbox()
                     .position(self.key, leader, position, restart, flush_follows);
             }
-            Effect::FindRemoteEnd { epoch } if inner.replica.role() == RoleKind::LeaderPreparing => {
-                let key = self.key;
-                info!(topic = %self.topic, partition = key.partition, "an uncleanly elected leader waits for the object store");
-                self.context.emit(PartitionEvent::UncleanLeader { key, epoch });
-            }
-            Effect::FindRemoteEnd { epoch } | Effect::FindProducers { epoch, .. }
-                if self.context.remote_storage().is_none() =>
-            {
-                return Some(Event::RemoteEndFound { epoch, end: None });
-            }
-            Effect::FindRemoteEnd { epoch } => {
-                let (key, start) = (self.key, None);
-                self.context
-                    .emit(PartitionEvent::FollowerRestarts { key, epoch, start });
-            }
+            Effect::FindRemoteEnd { epoch } => return self.begin_search(inner.replica.role(), epoch, None),
             Effect::FindProducers { epoch, start } => {
-                let (key, start) = (self.key, Some(start));
-                self.context
-                    .emit(PartitionEvent::FollowerRestarts { key, epoch, start });
+                return self.begin_search(inner.replica.role(), epoch, Some(start));
             }
             Effect::RetryFetch { error } => self.context.fetch_outbox().retry(self.key, error),
             Effect::StopFetching => self.context.fetch_outbox().stop(self.key),

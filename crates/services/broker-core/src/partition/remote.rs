@@ -5,9 +5,10 @@ use strom_log::{ReadError, RecordHold};
 use strom_remote_log::{IndexError, SegmentIndexer};
 use strom_replication::{Event, RoleKind};
 use strom_types::{LeaderEpoch, Offset};
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::Partition;
+use crate::broker_context::PartitionEvent;
 use crate::remote_log::{LedRemoteLog, RemotePartition};
 
 /// Size of a read for an upload.
@@ -35,8 +36,27 @@ impl Partition {
         leads
     }
 
-    /// The answer to [`Effect::FindRemoteEnd`](strom_replication::Effect::FindRemoteEnd): where the log restarts, and
-    /// the producers there.
+    /// Lets the broker look in the object store for where the log restarts, or for the producers at `start`.
+    pub(super) fn begin_search(
+        &self,
+        role: RoleKind,
+        epoch: LeaderEpoch,
+        start: Option<Offset>,
+    ) -> Option<Event> {
+        let key = self.key;
+        if role == RoleKind::LeaderPreparing {
+            info!(topic = %self.topic, partition = key.partition, "an uncleanly elected leader waits for the object store");
+            self.context.emit(PartitionEvent::UncleanLeader { key, epoch });
+        } else if self.context.remote_storage().is_some() {
+            self.context
+                .emit(PartitionEvent::FollowerRestarts { key, epoch, start });
+        } else {
+            return Some(Event::RemoteEndFound { epoch, end: None });
+        }
+        None
+    }
+
+    /// The result of that search: where the log restarts, and the producers there.
     pub fn begin_at_remote_end(&self, epoch: LeaderEpoch, end: Option<Offset>, producers: Option<Bytes>) {
         let mut inner = self.inner.lock();
         if inner.replica.leader().1 == epoch {
