@@ -83,7 +83,13 @@ class TransactionalClient:
     def transact(self) -> None:
         try:
             self.write(self.connect(), Transaction())
-        except (KafkaException, queue.Empty):
+        except (KafkaException, queue.Empty, SystemError) as error:
+            # confluent-kafka wraps a fatal error that arrives during a flush.
+            cause = error.__cause__ if isinstance(error, SystemError) else error
+            if not isinstance(cause, KafkaException | queue.Empty):
+                raise
+            if "OUT_OF_ORDER_SEQUENCE_NUMBER" in str(cause):
+                self.run.violation("safety.sequence", f"{self.name}: {cause}")
             self.run.figures["transactions_failed"] += 1
             self.producer = None
             time.sleep(0.2)
