@@ -1,5 +1,7 @@
 //! Restores that are not possible.
 
+use std::os::unix::fs::FileExt;
+
 use rdkafka::producer::Producer;
 use strom_cluster::PATIENCE;
 use strom_cluster::raw::RawClient;
@@ -12,8 +14,8 @@ use tempfile::TempDir;
 
 use super::history::first_committed_value;
 use super::{
-    DAMAGED, builder, files, logged, next_restore_point, open_transaction, restore_point_with, single,
-    transactional_producer, url,
+    BROKEN, DAMAGED, builder, files, logged, next_restore_point, open_transaction, restore_point_with,
+    single, transactional_producer, url,
 };
 
 const POLICY_VIOLATION: i16 = 44;
@@ -48,6 +50,7 @@ async fn wrong_topics_times_and_lost_objects_are_explained() {
     let store = TempDir::new().unwrap();
     let cluster = single(&store)
         .allow_log("aborted a transaction whose marker")
+        .allow_log(BROKEN)
         .start()
         .await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
@@ -134,10 +137,11 @@ async fn a_topic_with_damaged_records_gets_no_leader() {
     produce_values(&mut raw, "orders", 0, &["precious"]).await;
     let source = format!("orders@{}", next_restore_point(&cluster, &store).await);
     for file in [files(&store, "increments"), files(&store, "segments")].concat() {
-        let mut content = std::fs::read(&file).unwrap();
+        let content = std::fs::read(&file).unwrap();
         if let Some(at) = content.windows(8).position(|bytes| bytes == b"precious") {
-            content[at] ^= 1;
-            std::fs::write(file, content).unwrap();
+            // In place, because the writer's check of the backup must not find the file empty.
+            let file = std::fs::File::options().write(true).open(file).unwrap();
+            file.write_all_at(b"x", u64::try_from(at).unwrap()).unwrap();
         }
     }
     let id = try_create_topic(&mut raw, "copy", -1, &[("strom.restore.topic", &source)]).await;
