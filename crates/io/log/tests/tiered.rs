@@ -153,7 +153,7 @@ fn a_log_without_records_remembers_where_it_has_restarted() {
 }
 
 #[test]
-fn transactions_of_uploaded_segments_do_not_stay_open() {
+fn producers_of_uploaded_segments_outlive_a_crash_but_their_transactions_are_over() {
     let disk = FaultStorage::default();
     let (dir, _) = on(&disk, manual());
     let log = dir.log(id(0), "t", small()).unwrap();
@@ -172,6 +172,17 @@ fn transactions_of_uploaded_segments_do_not_stay_open() {
     assert!(new.tiered().adopt_uploaded_producers(&snapshot).unwrap());
     new.append_as_leader(batch(1, 10, 1_000, 1), lead(1)).unwrap();
     assert_eq!(new.last_stable_offset(2).unwrap(), 2);
+
+    write_and_flush(&dir);
+    for disk in [disk.after_kill(), disk.after_power_loss(1)] {
+        let (dir, _) = on(&disk, manual());
+        let producers = dir.log(id(1), "t", small()).unwrap().producer_states().unwrap();
+        let known: Vec<_> = producers
+            .iter()
+            .map(|state| (state.producer_id, state.txn_start_offset))
+            .collect();
+        assert_eq!(known, [(ProducerId(7), -1)]);
+    }
 }
 
 #[test]

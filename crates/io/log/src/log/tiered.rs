@@ -2,14 +2,13 @@
 
 use strom_types::{LeaderEpoch, Offset, WallMs};
 
-use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use super::replay::SNAPSHOT_BYTES_MAX;
 use super::{Log, LogState, Phase};
 use crate::error::LogError;
-use crate::producers::{Producers, decode_snapshot};
+use crate::producers::{Producers, decode_snapshot, encode_snapshot};
 use crate::retention::{Retention, new_log_start};
 use crate::segment::snapshot_path;
-use crate::storage::read_file;
+use crate::storage::{read_file, replace_file};
 
 /// The log as tiered storage sees it at one moment.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -110,8 +109,8 @@ impl TieredLog<'_> {
     }
 
     /// Takes over the state of all producers from a file that [`producer_snapshot`](Self::producer_snapshot) has returned
-    /// for this offset. The log must be empty. Returns `false` if it is not, or if the file is damaged. The next checkpoint
-    /// stores the state.
+    /// for this offset. The log must be empty. Returns `false` if it is not, or if the file is damaged. Writes and syncs
+    /// a file.
     pub fn adopt_producers(&self, snapshot: &[u8]) -> Result<bool, LogError> {
         self.adopt(decode_snapshot(snapshot).map(|(producers, _)| producers))
     }
@@ -126,13 +125,28 @@ impl TieredLog<'_> {
         let Some(producers) = producers else {
             return Ok(false);
         };
-        let mut state = self.log.opened()?;
-        if state.offsets.start != state.offsets.end {
-            return Ok(false);
-        }
-        state.producers = producers;
-        state.snapshots.bytes_since = SNAPSHOT_EVERY_BYTES;
-        self.log.files.update_stability(&state);
+        let (files, encoded) = (&self.log.files, encode_snapshot(&producers, 0));
+        drop(self.log.opened()?);
+        // No truncation can interfere.
+        let _io = self.log.io.lock();
+        let start = {
+            let mut state = self.log.state.lock();
+            files.check_open(&state)?;
+            if state.offsets.start != state.offsets.end {
+                return Ok(false);
+            }
+            state.producers = producers;
+            files.update_stability(&state);
+            files.ensure_dir(&mut state)?;
+            state.offsets.start
+        };
+        // After a crash, no batch of this log would bring these producers back.
+        let path = snapshot_path(&files.path, start);
+        replace_file(&*files.dir.storage, &path, &encoded, true)
+            .map_err(|error| LogError::io("write", &path, error))?;
+        let mut state = self.log.state.lock();
+        state.snapshots.offsets.retain(|offset| *offset != start);
+        state.snapshots.offsets.push(start);
         Ok(true)
     }
 
