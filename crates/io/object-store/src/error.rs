@@ -19,9 +19,13 @@ pub enum Error {
     /// The folder is not the one that this process has used so far. This says nothing about any object.
     #[error(
         "the folder {path} was replaced, or its volume is not mounted: the file {marker} is missing. Mount the volume. \
-         If this is the right folder, restart the broker"
+         If this is the right folder, {remedy}"
     )]
-    FolderReplaced { path: String, marker: String },
+    FolderReplaced {
+        path: String,
+        marker: String,
+        remedy: String,
+    },
     #[error("the object store is full or over its quota: {cause}")]
     Full { cause: String },
     /// No connection, no answer in time, throttling, or an error inside the service.

@@ -16,19 +16,25 @@ const MARKER_PREFIX: &str = ".strom-folder#";
 
 pub(crate) struct Folder {
     path: PathBuf,
-    /// The marker that was there at the first request. `None` if the folder needs no marker.
-    marker: Option<OnceCell<PathBuf>>,
+    /// The marker that was found first.
+    marker: OnceCell<PathBuf>,
+    /// The file in which a writer keeps the marker's path for its next start. Readers have none, and create no marker.
+    memo: Option<PathBuf>,
 }
 
 impl Folder {
     pub(crate) fn new(path: PathBuf) -> Self {
-        Folder { path, marker: None }
+        Folder {
+            path,
+            marker: OnceCell::new(),
+            memo: None,
+        }
     }
 
-    pub(crate) fn with_marker(&self) -> Self {
+    pub(crate) fn for_writer(&self, memo: PathBuf) -> Self {
         Folder {
-            path: self.path.clone(),
-            marker: Some(OnceCell::new()),
+            memo: Some(memo),
+            ..Folder::new(self.path.clone())
         }
     }
 
@@ -47,41 +53,77 @@ impl Folder {
         Ok(client.with_fsync(true).with_automatic_cleanup(true))
     }
 
-    /// Fails if this is not the folder of the first request.
+    /// Fails if this is not the folder in which the marker was found.
     pub(crate) async fn check_marker(&self) -> Result<(), Failure> {
-        let Some(marker) = &self.marker else {
-            return Ok(());
+        let find = || async {
+            let (folder, memo) = (self.path.clone(), self.memo.clone());
+            let found = run_blocking(move || match memo {
+                Some(memo) => writers_marker(&folder, &memo).map(Some),
+                None => find_marker(&folder),
+            });
+            // Without a marker, the next request looks again.
+            found.await.map_err(Some).and_then(|marker| marker.ok_or(None))
         };
-        let find = || {
-            let folder = self.path.clone();
-            run_blocking(move || find_or_create_marker(&folder))
+        let marker = match self.marker.get_or_try_init(find).await {
+            Ok(marker) => marker,
+            Err(None) => return Ok(()),
+            Err(Some(error)) => return Err(error.into()),
         };
-        let marker = marker.get_or_try_init(find).await?;
         let file = marker.clone();
         if run_blocking(move || file.try_exists()).await? {
             return Ok(());
         }
+        let remedy = match &self.memo {
+            Some(memo) => format!("delete {} and restart the broker", memo.display()),
+            None => "restart this process".to_owned(),
+        };
         Err(Failure::Known(Error::FolderReplaced {
             path: self.path.display().to_string(),
             marker: marker.display().to_string(),
+            remedy,
         }))
     }
 }
 
-/// The id is in the name, and the file is empty. So brokers that start together need no lock or hard link: each may
-/// create a marker, and all of them stay valid.
-fn find_or_create_marker(folder: &Path) -> io::Result<PathBuf> {
+fn find_marker(folder: &Path) -> io::Result<Option<PathBuf>> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if entry.file_name().to_string_lossy().starts_with(MARKER_PREFIX) {
-            return Ok(entry.path());
+            return Ok(Some(entry.path()));
         }
     }
+    Ok(None)
+}
+
+/// The id is in the name, and the file is empty. So brokers that start together need no lock or hard link: each may
+/// create a marker, and all of them stay valid.
+fn create_marker(folder: &Path) -> io::Result<PathBuf> {
     let id = RandomState::new().hash_one(folder);
     let marker = folder.join(format!("{MARKER_PREFIX}{id}"));
     File::create(&marker)?.sync_all()?;
     File::open(folder)?.sync_all()?;
     Ok(marker)
+}
+
+/// The marker that `memo` names for this folder, even if it is missing now. Otherwise, one that the folder has or gets.
+fn writers_marker(folder: &Path, memo: &Path) -> io::Result<PathBuf> {
+    let known = fs::read_to_string(memo).map(PathBuf::from);
+    if let Some(known) = known.ok().filter(|known| known.parent() == Some(folder)) {
+        return Ok(known);
+    }
+    let marker = find_marker(folder)?.map_or_else(|| create_marker(folder), Ok)?;
+    // A full or failed disk must not stop the uploads.
+    if let Err(error) = write_memo(memo, &marker) {
+        tracing::warn!(file = %memo.display(), %error, "cannot note the marker of the object store's folder");
+    }
+    Ok(marker)
+}
+
+fn write_memo(memo: &Path, marker: &Path) -> io::Result<()> {
+    let temporary = memo.with_extension("tmp");
+    fs::write(&temporary, marker.as_os_str().as_encoded_bytes())?;
+    File::open(&temporary)?.sync_all()?;
+    fs::rename(&temporary, memo)
 }
 
 async fn run_blocking<T: Send + 'static>(
@@ -106,6 +148,11 @@ mod tests {
 
     fn reader(folder: &Path) -> ObjectStore {
         ObjectStore::open(&format!("file://{}", folder.display()), &[]).unwrap()
+    }
+
+    /// A broker with this name. Its memo is beside the folder.
+    fn writer(folder: &Path, name: &str) -> ObjectStore {
+        reader(folder).with_folder_marker(folder.with_file_name(name))
     }
 
     fn entries(folder: &Path) -> usize {
@@ -143,10 +190,15 @@ mod tests {
     async fn requests_fail_while_the_volume_is_not_mounted() {
         let home = TempDir::new().unwrap();
         let (folder, volume) = mount_point(&home);
-        let store = reader(&folder).with_folder_marker();
+        let store = writer(&folder, "one");
         store.put("a/1", "x".into()).await.unwrap();
+        let restoring = reader(&folder);
+        assert_eq!(restoring.size("a/1").await.unwrap(), 1);
         unmount(&folder, &volume);
-        assert_refuses_everything(&store).await;
+        let restarted = writer(&folder, "one");
+        for store in [&store, &restarted, &restoring] {
+            assert_refuses_everything(store).await;
+        }
         assert_eq!(entries(&folder), 0);
         fs::remove_dir(&folder).unwrap();
         fs::rename(&volume, &folder).unwrap();
@@ -154,13 +206,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_volume_that_is_mounted_after_the_first_request_needs_a_restart() {
+    async fn a_volume_that_is_mounted_after_the_first_request_is_refused() {
         let home = TempDir::new().unwrap();
         let (folder, hidden) = mount_point(&home);
-        let store = reader(&folder).with_folder_marker();
+        let store = writer(&folder, "one");
         assert!(store.list_all("a").await.unwrap().is_empty());
         unmount(&folder, &hidden);
-        let restarted = reader(&folder).with_folder_marker();
+        let restarted = writer(&folder, "without-memo");
         restarted.put("a/1", "x".into()).await.unwrap();
         assert_refuses_everything(&store).await;
         assert_eq!(restarted.list_all("a").await.unwrap().len(), 1);
@@ -170,7 +222,7 @@ mod tests {
     async fn an_answer_from_a_folder_that_was_replaced_during_the_request_is_refused() {
         let home = TempDir::new().unwrap();
         let (folder, volume) = mount_point(&home);
-        let store = reader(&folder).with_folder_marker().with_faults(move |_| {
+        let store = writer(&folder, "one").with_faults(move |_| {
             unmount(&folder, &volume);
             Fault::None
         });
@@ -181,11 +233,11 @@ mod tests {
     #[tokio::test]
     async fn brokers_share_a_marker_that_readers_neither_create_nor_see() {
         let home = TempDir::new().unwrap();
-        let folder = home.path();
+        let folder = &mount_point(&home).0;
         assert!(reader(folder).list_all("").await.unwrap().is_empty());
         assert_eq!(entries(folder), 0);
-        for _ in 0..2 {
-            let store = reader(folder).with_folder_marker();
+        for name in ["one", "two"] {
+            let store = writer(folder, name);
             assert!(store.list_all("").await.unwrap().is_empty());
             assert_eq!(entries(folder), 1);
         }

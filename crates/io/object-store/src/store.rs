@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -121,10 +122,10 @@ impl ObjectStore {
 
     /// For a process that writes and deletes. If the store is a folder, the first request finds or creates a marker
     /// file in it. Later requests fail while that file is missing, because an empty mount point looks like a store
-    /// whose objects were deleted.
-    pub fn with_folder_marker(mut self) -> ObjectStore {
+    /// whose objects were deleted. The file `memo` keeps the marker's path for the next start.
+    pub fn with_folder_marker(mut self, memo: PathBuf) -> ObjectStore {
         if let Backend::Folder(folder) = &*self.requests.backend {
-            let marked = Backend::Folder(folder.with_marker());
+            let marked = Backend::Folder(folder.for_writer(memo));
             self.requests.backend = Arc::new(marked);
         }
         self
