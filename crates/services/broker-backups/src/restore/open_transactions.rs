@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
+use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, is_backup_disabled};
 use strom_broker_core::transactions::LastTransactionStates;
 use strom_log::{Log, LogError, ProducerState};
 use strom_metadata::{Image, RestoreOrigin};
@@ -41,7 +41,7 @@ pub(super) struct BackupTransactions {
     coordinators: RestoredCoordinators,
     /// A partition of `__transaction_state` that had no leader.
     outdated: Option<TopicIdPartition>,
-    /// One whose records are missing or damaged.
+    /// One whose records are missing, damaged or left out.
     damaged: Option<TopicIdPartition>,
 }
 
@@ -92,7 +92,9 @@ impl BackupTransactions {
     }
 
     async fn replay(&mut self, log: &PartitionLog, logs: &PartitionLogs) -> Result<(), BackupError> {
-        let (mut states, mut is_damaged) = (LastTransactionStates::default(), !log.missing.is_empty());
+        let mut states = LastTransactionStates::default();
+        let mut is_damaged =
+            !log.missing.is_empty() || is_backup_disabled(&self.metadata, log.partition.topic_id);
         let mut records = log.records(logs, 0);
         loop {
             match records.next_records().await {
