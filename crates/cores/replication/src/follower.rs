@@ -109,7 +109,8 @@ impl Follower {
             return;
         };
         let start = match search {
-            Search::End => end.filter(|end| *end > core.log.end),
+            // A log that already begins there may have crashed before it had stored the producers.
+            Search::End => end.filter(|end| *end > 0 && *end >= core.log.end),
             Search::Producers { start } => Some(start),
         };
         match start {

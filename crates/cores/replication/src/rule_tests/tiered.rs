@@ -113,6 +113,23 @@ fn an_empty_follower_begins_at_the_end_of_the_log_in_the_object_store() {
 }
 
 #[test]
+fn an_empty_follower_that_already_begins_at_the_remote_end_takes_the_producers_again() {
+    let mut log = ToyLog {
+        remote_end: Some(RemoteEnd::Unknown),
+        ..ToyLog::default()
+    };
+    log.restart(7);
+    let mut bench = Bench::new(log);
+    (bench.partition.isr, bench.partition.started_empty) = (vec![B2], vec![ME]);
+    bench.follow(B2, 5);
+    let (epoch, end) = (LeaderEpoch(5), Some(7));
+    assert_eq!(
+        bench.step(Event::RemoteEndFound { epoch, end }),
+        [Effect::RestartAt { start: 7 }]
+    );
+}
+
+#[test]
 fn a_follower_that_fell_behind_looks_for_the_producers_unless_it_may_lead() {
     let (epoch, start) = (LeaderEpoch(5), 9);
     let behind = Event::FetchReply(FetchReply {

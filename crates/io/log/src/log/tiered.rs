@@ -2,6 +2,7 @@
 
 use strom_types::{LeaderEpoch, Offset, WallMs};
 
+use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use super::replay::SNAPSHOT_BYTES_MAX;
 use super::{Log, LogState, Phase};
 use crate::error::LogError;
@@ -136,6 +137,8 @@ impl TieredLog<'_> {
                 return Ok(false);
             }
             state.producers = producers;
+            // If the file cannot be written now, the next checkpoint stores them.
+            state.snapshots.bytes_since = SNAPSHOT_EVERY_BYTES;
             files.update_stability(&state);
             files.ensure_dir(&mut state)?;
             state.offsets.start
