@@ -18,8 +18,8 @@ pub(crate) struct Folder {
     path: PathBuf,
     /// The marker that was found first.
     marker: OnceCell<PathBuf>,
-    /// The file in which a writer keeps the marker's path for its next start. Readers have none, and create no marker.
-    memo: Option<PathBuf>,
+    /// The files in which a writer keeps the marker's path for its next start. Readers have none, and create no marker.
+    memos: Vec<PathBuf>,
 }
 
 impl Folder {
@@ -27,13 +27,13 @@ impl Folder {
         Folder {
             path,
             marker: OnceCell::new(),
-            memo: None,
+            memos: Vec::new(),
         }
     }
 
-    pub(crate) fn for_writer(&self, memo: PathBuf) -> Self {
+    pub(crate) fn for_writer(&self, memos: Vec<PathBuf>) -> Self {
         Folder {
-            memo: Some(memo),
+            memos,
             ..Folder::new(self.path.clone())
         }
     }
@@ -56,10 +56,10 @@ impl Folder {
     /// Fails if this is not the folder in which the marker was found.
     pub(crate) async fn check_marker(&self) -> Result<(), Failure> {
         let find = || async {
-            let (folder, memo) = (self.path.clone(), self.memo.clone());
-            let found = run_blocking(move || match memo {
-                Some(memo) => writers_marker(&folder, &memo).map(Some),
-                None => find_marker(&folder),
+            let (folder, memos) = (self.path.clone(), self.memos.clone());
+            let found = run_blocking(move || match memos.is_empty() {
+                true => find_marker(&folder),
+                false => writers_marker(&folder, &memos).map(Some),
             });
             // Without a marker, the next request looks again.
             found.await.map_err(Some).and_then(|marker| marker.ok_or(None))
@@ -73,9 +73,10 @@ impl Folder {
         if run_blocking(move || file.try_exists()).await? {
             return Ok(());
         }
-        let remedy = match &self.memo {
-            Some(memo) => format!("delete {} and restart the broker", memo.display()),
-            None => "restart this process".to_owned(),
+        let memos: Vec<_> = self.memos.iter().map(|memo| memo.to_string_lossy()).collect();
+        let remedy = match memos.is_empty() {
+            true => "restart this process".to_owned(),
+            false => format!("delete {} and restart the broker", memos.join(", ")),
         };
         Err(Failure::Known(Error::FolderReplaced {
             path: self.path.display().to_string(),
@@ -105,16 +106,22 @@ fn create_marker(folder: &Path) -> io::Result<PathBuf> {
     Ok(marker)
 }
 
-/// The marker that `memo` names for this folder, even if it is missing now. Otherwise, one that the folder has or gets.
-fn writers_marker(folder: &Path, memo: &Path) -> io::Result<PathBuf> {
-    let known = fs::read_to_string(memo).map(PathBuf::from);
-    if let Some(known) = known.ok().filter(|known| known.parent() == Some(folder)) {
-        return Ok(known);
-    }
-    let marker = find_marker(folder)?.map_or_else(|| create_marker(folder), Ok)?;
-    // A full or failed disk must not stop the uploads.
-    if let Err(error) = write_memo(memo, &marker) {
-        tracing::warn!(file = %memo.display(), %error, "cannot note the marker of the object store's folder");
+/// The marker that a memo names for this folder, even if it is missing now. Otherwise, one that the folder has or gets.
+fn writers_marker(folder: &Path, memos: &[PathBuf]) -> io::Result<PathBuf> {
+    let read = |memo: &PathBuf| fs::read_to_string(memo).ok().map(PathBuf::from);
+    let marker = match memos
+        .iter()
+        .filter_map(read)
+        .find(|known| known.parent() == Some(folder))
+    {
+        Some(known) => known,
+        None => find_marker(folder)?.map_or_else(|| create_marker(folder), Ok)?,
+    };
+    for memo in memos.iter().filter(|memo| read(memo).as_ref() != Some(&marker)) {
+        // A full or failed disk must not stop the uploads.
+        if let Err(error) = write_memo(memo, &marker) {
+            tracing::warn!(file = %memo.display(), %error, "cannot note the marker of the object store's folder");
+        }
     }
     Ok(marker)
 }
@@ -150,9 +157,10 @@ mod tests {
         ObjectStore::open(&format!("file://{}", folder.display()), &[]).unwrap()
     }
 
-    /// A broker with this name. Its memo is beside the folder.
-    fn writer(folder: &Path, name: &str) -> ObjectStore {
-        reader(folder).with_folder_marker(folder.with_file_name(name))
+    /// A broker whose memos have these names, and are beside the folder.
+    fn writer(folder: &Path, memos: &[&str]) -> ObjectStore {
+        let memos = memos.iter().map(|name| folder.with_file_name(name));
+        reader(folder).with_folder_marker(memos.collect())
     }
 
     fn entries(folder: &Path) -> usize {
@@ -190,12 +198,12 @@ mod tests {
     async fn requests_fail_while_the_volume_is_not_mounted() {
         let home = TempDir::new().unwrap();
         let (folder, volume) = mount_point(&home);
-        let store = writer(&folder, "one");
+        let store = writer(&folder, &["one"]);
         store.put("a/1", "x".into()).await.unwrap();
         let restoring = reader(&folder);
         assert_eq!(restoring.size("a/1").await.unwrap(), 1);
         unmount(&folder, &volume);
-        let restarted = writer(&folder, "one");
+        let restarted = writer(&folder, &["new-disk", "one"]);
         for store in [&store, &restarted, &restoring] {
             assert_refuses_everything(store).await;
         }
@@ -209,10 +217,10 @@ mod tests {
     async fn a_volume_that_is_mounted_after_the_first_request_is_refused() {
         let home = TempDir::new().unwrap();
         let (folder, hidden) = mount_point(&home);
-        let store = writer(&folder, "one");
+        let store = writer(&folder, &["one"]);
         assert!(store.list_all("a").await.unwrap().is_empty());
         unmount(&folder, &hidden);
-        let restarted = writer(&folder, "without-memo");
+        let restarted = writer(&folder, &["without-memo"]);
         restarted.put("a/1", "x".into()).await.unwrap();
         assert_refuses_everything(&store).await;
         assert_eq!(restarted.list_all("a").await.unwrap().len(), 1);
@@ -222,7 +230,7 @@ mod tests {
     async fn an_answer_from_a_folder_that_was_replaced_during_the_request_is_refused() {
         let home = TempDir::new().unwrap();
         let (folder, volume) = mount_point(&home);
-        let store = writer(&folder, "one").with_faults(move |_| {
+        let store = writer(&folder, &["one"]).with_faults(move |_| {
             unmount(&folder, &volume);
             Fault::None
         });
@@ -237,7 +245,7 @@ mod tests {
         assert!(reader(folder).list_all("").await.unwrap().is_empty());
         assert_eq!(entries(folder), 0);
         for name in ["one", "two"] {
-            let store = writer(folder, name);
+            let store = writer(folder, &[name]);
             assert!(store.list_all("").await.unwrap().is_empty());
             assert_eq!(entries(folder), 1);
         }

@@ -37,7 +37,7 @@ use crate::tiering::RemoteLogs;
 
 /// The folder in a log directory for records from the object store.
 const REMOTE_CACHE_FOLDER: &str = "remote-cache";
-/// The file in the first log directory that names the marker of a `file://` object store.
+/// The file in each log directory that names the marker of a `file://` object store.
 const FOLDER_MARKER_MEMO: &str = "object-store-marker";
 
 /// A broker that has opened its directories and is registered.
@@ -219,9 +219,9 @@ fn open_object_store(config: &BrokerConfig) -> Result<Option<ObjectStore>, Broke
         return Ok(None);
     }
     let options = settings.list("strom.object.store.options");
-    let dir = config.data_dirs.first().cloned().unwrap_or_default();
+    let memos = config.data_dirs.iter().map(|dir| dir.join(FOLDER_MARKER_MEMO));
     let store = ObjectStore::open(&url, &options)?;
-    Ok(Some(store.with_folder_marker(dir.join(FOLDER_MARKER_MEMO))))
+    Ok(Some(store.with_folder_marker(memos.collect())))
 }
 
 /// `None` without an object store.
