@@ -1,5 +1,6 @@
 """A consumer group for each protocol. Its two members read all shared topics with read_committed, and commit."""
 
+import contextlib
 import threading
 import time
 from collections import defaultdict
@@ -9,12 +10,15 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from chaos.cluster import wait_for
+from chaos.everything.blocking_calls import call_or_abandon
 from chaos.everything.client import Entry, Log
 from chaos.everything.ledger import NEVER, Change, Topic
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Run, Workload
 
 RESTART_AFTER_S = 12
+# A member that takes longer for a commit, or to leave, loses its partitions and is replaced.
+CALL_SECONDS = 40
 
 
 class Group(Workload):
@@ -41,17 +45,22 @@ class Group(Workload):
 
     def be_member(self) -> None:
         """librdkafka sometimes stops fetching a partition that had no leader. So members that do not catch up are
-        replaced once, at their committed offsets."""
-        self.consume(lambda: time.time() > self.restart_at)
-        if not self.leaving.is_set() and not self.run.nodes.is_destroyed:
+        replaced once, at their committed offsets. Members that hang in a call are replaced, too."""
+        started_at = time.time()
+        while True:
+            with contextlib.suppress(TimeoutError):
+                self.consume(lambda: started_at < self.restart_at < time.time())
+            if self.leaving.is_set() or self.run.nodes.is_destroyed:
+                return
             self.run.figures["consumers_restarted"] += 1
-            self.consume(lambda: False)
+            started_at = time.time()
 
     def consume(self, is_replaced: Callable[[], bool]) -> None:
         run, positions = self.run, {}
         consumer = Consumer(run.client_config() | self.config | {
             "group.id": self.name, "enable.auto.commit": False, "auto.offset.reset": "earliest",
             "isolation.level": "read_committed", "fetch.min.bytes": 100_000, "fetch.wait.max.ms": 1000,
+            "max.poll.interval.ms": CALL_SECONDS * 1000,
         })
 
         def forget(_: Consumer, partitions: list[TopicPartition]) -> None:
@@ -66,7 +75,7 @@ class Group(Workload):
                     positions[message.topic(), message.partition()] = message.offset() + 1
             if positions and self.commit(consumer, dict(positions)):
                 positions.clear()
-        consumer.close()
+        call_or_abandon(consumer.close, CALL_SECONDS)
 
     def receive(self, message: Any) -> None:
         record_id, key = int(dict(message.headers())["id"]), (message.topic(), message.partition())
@@ -81,8 +90,9 @@ class Group(Workload):
         changes = {key: Change(offset) for key, offset in positions.items()}
         for key, change in changes.items():
             self.run.ledger.commits[self.name, *key].append(change)
+        offsets = [TopicPartition(*key, at) for key, at in positions.items()]
         try:
-            answers = consumer.commit(offsets=[TopicPartition(*key, at) for key, at in positions.items()], asynchronous=False)
+            answers = call_or_abandon(lambda: consumer.commit(offsets=offsets, asynchronous=False), CALL_SECONDS)
         except KafkaException:
             return False
         for answer in answers:

@@ -1,15 +1,13 @@
 """Transactions over several partitions, with committed offsets. Some are aborted, and some lose their producer."""
 
 import itertools
-import queue
 import random
-import threading
 import time
-from collections.abc import Callable
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from chaos.cluster import wait_for
+from chaos.everything.blocking_calls import call_or_abandon
 from chaos.everything.ledger import Change, Transaction
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Run, Workload
@@ -20,21 +18,6 @@ WRITERS = 2
 IDS_PER_WRITER = 3
 # After this time without an answer, a new producer takes over.
 CALL_SECONDS = 6.0
-
-
-def call_or_abandon(call: Callable[[], None]) -> None:
-    """librdkafka can block forever and ignore its timeout (docs/using/transactions.md), so the call gets a thread."""
-    outcome: queue.SimpleQueue[Exception | None] = queue.SimpleQueue()
-
-    def work() -> None:
-        try:
-            outcome.put(call())
-        except KafkaException as error:
-            outcome.put(error)
-
-    threading.Thread(target=work, daemon=True).start()
-    if error := outcome.get(timeout=CALL_SECONDS):
-        raise error
 
 
 class Transactions(Workload):
@@ -83,10 +66,10 @@ class TransactionalClient:
     def transact(self) -> None:
         try:
             self.write(self.connect(), Transaction())
-        except (KafkaException, queue.Empty, SystemError) as error:
+        except (KafkaException, TimeoutError, SystemError) as error:
             # confluent-kafka wraps a fatal error that arrives during a flush.
             cause = error.__cause__ if isinstance(error, SystemError) else error
-            if not isinstance(cause, KafkaException | queue.Empty):
+            if not isinstance(cause, KafkaException | TimeoutError):
                 raise
             if "OUT_OF_ORDER_SEQUENCE_NUMBER" in str(cause):
                 self.run.violation("safety.sequence", f"{self.name}: {cause}")
@@ -110,7 +93,7 @@ class TransactionalClient:
             return
         if first.offset is not None:
             offsets = [TopicPartition(first.topic.name, first.partition, first.offset + 1)]
-            call_or_abandon(lambda: producer.send_offsets_to_transaction(offsets, self.group, CALL_SECONDS))
+            call_or_abandon(lambda: producer.send_offsets_to_transaction(offsets, self.group, CALL_SECONDS), CALL_SECONDS)
         if ending < 0.25 or not is_written:
             producer.abort_transaction(CALL_SECONDS)
             run.figures["aborts"] += 1
