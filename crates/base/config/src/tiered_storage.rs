@@ -19,6 +19,9 @@ pub enum RemoteLogMode {
     /// The topic is tiered, but this broker has no `remote.log.storage.system.enable`. Kafka's brokers do not start then.
     /// Clients must not conclude that records are gone that are only in the object store.
     Unavailable,
+    /// The topic is compacted although it has `remote.storage.enable`, which earlier versions accepted. It is not tiered.
+    /// Nothing is deleted in the object store, because other brokers may have other defaults and tier it.
+    Ignored,
 }
 
 impl RemoteLogMode {
@@ -28,8 +31,7 @@ impl RemoteLogMode {
         match from.bool("remote.storage.enable") {
             false if is_available && from.bool("remote.log.delete.on.disable") => RemoteLogMode::Deleting,
             false => RemoteLogMode::Disabled,
-            // Earlier versions accepted such topics.
-            true if is_compacted => RemoteLogMode::Disabled,
+            true if is_compacted => RemoteLogMode::Ignored,
             true if !is_available => RemoteLogMode::Unavailable,
             true if from.bool("remote.log.copy.disable") => RemoteLogMode::ReadOnly,
             true => RemoteLogMode::Enabled,

@@ -107,7 +107,11 @@ impl TopicConfig {
         let from = Effective::topic(own, layers);
         let retention_ms = limit(from.int("retention.ms"));
         let retention_bytes = limit(from.int("retention.bytes"));
-        let cleanup_policy = cleanup_policy(&from);
+        let mut cleanup_policy = cleanup_policy(&from);
+        // No validation sees the defaults of every broker. A compacted log would hide the records in the object store.
+        if cleanup_policy.compact && !own.contains_key("cleanup.policy") {
+            cleanup_policy.compact = !RemoteLogMode::resolve(&from, layers, false).is_readable();
+        }
         TopicConfig {
             cleanup_policy,
             retention_ms,

@@ -148,7 +148,6 @@ fn the_mode_follows_the_settings_of_topic_and_broker() {
             "remote.storage.enable=true remote.log.copy.disable=true",
             ReadOnly,
         ),
-        ("remote.storage.enable=true cleanup.policy=compact", Disabled),
         ("remote.log.copy.disable=true", Disabled),
         ("remote.log.delete.on.disable=true", Deleting),
         (
@@ -164,6 +163,31 @@ fn the_mode_follows_the_settings_of_topic_and_broker() {
             false => Disabled,
         };
         assert_eq!(resolve(""), elsewhere, "{own} without an object store");
+    }
+}
+
+#[test]
+fn a_brokers_default_does_not_compact_a_tiered_topic() {
+    use RemoteLogMode::*;
+    let (tiered, compact) = ("remote.storage.enable=true", "log.cleanup.policy=compact");
+    for (own, broker, mode, is_compacted) in [
+        (tiered.to_owned(), format!("{ENABLED} {compact}"), Enabled, false),
+        (tiered.to_owned(), compact.to_owned(), Ignored, true),
+        (
+            format!("{tiered} cleanup.policy=compact"),
+            ENABLED.to_owned(),
+            Ignored,
+            true,
+        ),
+        (String::new(), format!("{ENABLED} {compact}"), Disabled, true),
+    ] {
+        let config = TopicConfig::resolve(&map(&own), BrokerLayers::of_static(&map(&broker)));
+        assert_eq!(
+            (config.remote_log, config.cleanup_policy.compact),
+            (mode, is_compacted),
+            "{own}, {broker}"
+        );
+        assert!(!config.cleanup_policy.delete);
     }
 }
 
