@@ -137,17 +137,19 @@ impl TieredLog<'_> {
                 return Ok(false);
             }
             state.producers = producers;
-            // If the file cannot be written now, the next checkpoint stores them.
-            state.snapshots.bytes_since = SNAPSHOT_EVERY_BYTES;
             files.update_stability(&state);
             files.ensure_dir(&mut state)?;
             state.offsets.start
         };
         // After a crash, no batch of this log would bring these producers back.
         let path = snapshot_path(&files.path, start);
-        replace_file(&*files.dir.storage, &path, &encoded, true)
-            .map_err(|error| LogError::io("write", &path, error))?;
+        let written = replace_file(&*files.dir.storage, &path, &encoded, true);
         let mut state = self.log.state.lock();
+        if let Err(error) = written {
+            // The next checkpoint stores them instead.
+            state.snapshots.bytes_since = SNAPSHOT_EVERY_BYTES;
+            return Err(LogError::io("write", &path, error));
+        }
         state.snapshots.offsets.retain(|offset| *offset != start);
         state.snapshots.offsets.push(start);
         Ok(true)
