@@ -19,6 +19,8 @@ use crate::topic_settings::RESTORE_TOPIC;
 
 /// The copy keeps all records, unless the request says otherwise. Those of last month would expire at once.
 const KEEP_ALL: [(&str, &str); 2] = [("retention.ms", "-1"), ("retention.bytes", "-1")];
+/// Without copies to the object store, local retention must be the same as retention.
+const LOCAL_RETENTION: [&str; 2] = ["local.retention.ms", "local.retention.bytes"];
 
 pub(super) fn restore_topic(
     builder: &mut MetadataBatchBuilder,
@@ -93,6 +95,10 @@ fn combined(topic: &v1::NewTopic, source: &v1::BackupTopic) -> Result<v1::NewTop
     let keep_all = KEEP_ALL.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let mut configs: BTreeMap<String, String> = source.configs.clone();
     configs.extend(keep_all);
+    let copy_disable = configs.get("remote.log.copy.disable");
+    if copy_disable.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+        configs.extend(LOCAL_RETENTION.map(|key| (key.to_owned(), "-2".to_owned())));
+    }
     configs.extend(topic.configs.clone());
     configs.remove(RESTORE_TOPIC);
     let (partitions, replication_factor) = match (is_assigned, topic.replication_factor) {
@@ -130,5 +136,29 @@ fn mark_restoring(
             Some(named.clone()),
         )),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_that_is_not_copied_keeps_all_records_on_the_disks() {
+        let local_retention = |copy_disable: &str| {
+            let configs = [
+                ("remote.log.copy.disable", copy_disable),
+                ("local.retention.ms", "1000"),
+            ];
+            let source = v1::BackupTopic {
+                configs: configs
+                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                    .into(),
+                ..Default::default()
+            };
+            let topic = combined(&v1::NewTopic::default(), &source).unwrap();
+            topic.configs["local.retention.ms"].clone()
+        };
+        assert_eq!(["true", "false"].map(local_retention), ["-2", "1000"]);
     }
 }
