@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
-use std::io;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use object_store::local::LocalFileSystem;
@@ -13,13 +13,15 @@ use crate::failure::Failure;
 
 /// A random number follows. `object_store` takes such a name for an unfinished upload, so no listing shows it.
 const MARKER_PREFIX: &str = ".strom-folder#";
+/// A note has one path, which Linux limits to this length.
+const NOTE_BYTES_MAX: u64 = 4096;
 
 pub(crate) struct Folder {
     path: PathBuf,
     /// The marker that was found first.
     marker: OnceCell<PathBuf>,
     /// The files in which a writer keeps the marker's path for its next start. Readers have none, and create no marker.
-    memos: Vec<PathBuf>,
+    notes: Vec<PathBuf>,
 }
 
 impl Folder {
@@ -27,13 +29,13 @@ impl Folder {
         Folder {
             path,
             marker: OnceCell::new(),
-            memos: Vec::new(),
+            notes: Vec::new(),
         }
     }
 
-    pub(crate) fn for_writer(&self, memos: Vec<PathBuf>) -> Self {
+    pub(crate) fn for_writer(&self, notes: Vec<PathBuf>) -> Self {
         Folder {
-            memos,
+            notes,
             ..Folder::new(self.path.clone())
         }
     }
@@ -56,10 +58,10 @@ impl Folder {
     /// Fails if this is not the folder in which the marker was found.
     pub(crate) async fn check_marker(&self) -> Result<(), Failure> {
         let find = || async {
-            let (folder, memos) = (self.path.clone(), self.memos.clone());
-            let found = run_blocking(move || match memos.is_empty() {
+            let (folder, notes) = (self.path.clone(), self.notes.clone());
+            let found = run_blocking(move || match notes.is_empty() {
                 true => find_marker(&folder),
-                false => writers_marker(&folder, &memos).map(Some),
+                false => writers_marker(&folder, &notes).map(Some),
             });
             // Without a marker, the next request looks again.
             found.await.map_err(Some).and_then(|marker| marker.ok_or(None))
@@ -73,10 +75,10 @@ impl Folder {
         if run_blocking(move || file.try_exists()).await? {
             return Ok(());
         }
-        let memos: Vec<_> = self.memos.iter().map(|memo| memo.to_string_lossy()).collect();
-        let remedy = match memos.is_empty() {
+        let notes: Vec<_> = self.notes.iter().map(|note| note.to_string_lossy()).collect();
+        let remedy = match notes.is_empty() {
             true => "restart this process".to_owned(),
-            false => format!("delete {} and restart the broker", memos.join(", ")),
+            false => format!("delete {} and restart the broker", notes.join(", ")),
         };
         Err(Failure::Known(Error::FolderReplaced {
             path: self.path.display().to_string(),
@@ -106,10 +108,10 @@ fn create_marker(folder: &Path) -> io::Result<PathBuf> {
     Ok(marker)
 }
 
-/// The marker that a memo names for this folder, even if it is missing now. Otherwise, one that the folder has or gets.
-fn writers_marker(folder: &Path, memos: &[PathBuf]) -> io::Result<PathBuf> {
-    let read = |memo: &PathBuf| fs::read_to_string(memo).ok().map(PathBuf::from);
-    let marker = match memos
+/// The marker that a note names for this folder, even if it is missing now. Otherwise, one that the folder has or gets.
+fn writers_marker(folder: &Path, notes: &[PathBuf]) -> io::Result<PathBuf> {
+    let read = |note: &PathBuf| read_note(note).ok();
+    let marker = match notes
         .iter()
         .filter_map(read)
         .find(|known| known.parent() == Some(folder))
@@ -117,20 +119,24 @@ fn writers_marker(folder: &Path, memos: &[PathBuf]) -> io::Result<PathBuf> {
         Some(known) => known,
         None => find_marker(folder)?.map_or_else(|| create_marker(folder), Ok)?,
     };
-    for memo in memos.iter().filter(|memo| read(memo).as_ref() != Some(&marker)) {
+    for note in notes.iter().filter(|note| read(note).as_ref() != Some(&marker)) {
         // A full or failed disk must not stop the uploads.
-        if let Err(error) = write_memo(memo, &marker) {
-            tracing::warn!(file = %memo.display(), %error, "cannot note the marker of the object store's folder");
+        if let Err(error) = write_note(note, &marker) {
+            tracing::warn!(file = %note.display(), %error, "cannot note the marker of the object store's folder");
         }
     }
     Ok(marker)
 }
 
-fn write_memo(memo: &Path, marker: &Path) -> io::Result<()> {
-    let temporary = memo.with_extension("tmp");
+fn read_note(note: &Path) -> io::Result<PathBuf> {
+    io::read_to_string(File::open(note)?.take(NOTE_BYTES_MAX)).map(PathBuf::from)
+}
+
+fn write_note(note: &Path, marker: &Path) -> io::Result<()> {
+    let temporary = note.with_extension("tmp");
     fs::write(&temporary, marker.as_os_str().as_encoded_bytes())?;
     File::open(&temporary)?.sync_all()?;
-    fs::rename(&temporary, memo)
+    fs::rename(&temporary, note)
 }
 
 async fn run_blocking<T: Send + 'static>(
@@ -157,10 +163,10 @@ mod tests {
         ObjectStore::open(&format!("file://{}", folder.display()), &[]).unwrap()
     }
 
-    /// A broker whose memos have these names, and are beside the folder.
-    fn writer(folder: &Path, memos: &[&str]) -> ObjectStore {
-        let memos = memos.iter().map(|name| folder.with_file_name(name));
-        reader(folder).with_folder_marker(memos.collect())
+    /// A broker whose notes have these names, and are beside the folder.
+    fn writer(folder: &Path, notes: &[&str]) -> ObjectStore {
+        let notes = notes.iter().map(|name| folder.with_file_name(name));
+        reader(folder).with_folder_marker(notes.collect())
     }
 
     fn entries(folder: &Path) -> usize {
@@ -220,7 +226,7 @@ mod tests {
         let store = writer(&folder, &["one"]);
         assert!(store.list_all("a").await.unwrap().is_empty());
         unmount(&folder, &hidden);
-        let restarted = writer(&folder, &["without-memo"]);
+        let restarted = writer(&folder, &["without-note"]);
         restarted.put("a/1", "x".into()).await.unwrap();
         assert_refuses_everything(&store).await;
         assert_eq!(restarted.list_all("a").await.unwrap().len(), 1);

@@ -122,10 +122,10 @@ impl ObjectStore {
 
     /// For a process that writes and deletes. If the store is a folder, the first request finds or creates a marker
     /// file in it. Later requests fail while that file is missing, because an empty mount point looks like a store
-    /// whose objects were deleted. The files `memos` keep the marker's path for the next start.
-    pub fn with_folder_marker(mut self, memos: Vec<PathBuf>) -> ObjectStore {
+    /// whose objects were deleted. The files `notes` keep the marker's path for the next start.
+    pub fn with_folder_marker(mut self, notes: Vec<PathBuf>) -> ObjectStore {
         if let Backend::Folder(folder) = &*self.requests.backend {
-            let marked = Backend::Folder(folder.for_writer(memos));
+            let marked = Backend::Folder(folder.for_writer(notes));
             self.requests.backend = Arc::new(marked);
         }
         self

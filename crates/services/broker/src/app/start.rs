@@ -38,7 +38,7 @@ use crate::tiering::RemoteLogs;
 /// The folder in a log directory for records from the object store.
 const REMOTE_CACHE_FOLDER: &str = "remote-cache";
 /// The file in each log directory that names the marker of a `file://` object store.
-const FOLDER_MARKER_MEMO: &str = "object-store-marker";
+const FOLDER_MARKER_NOTE: &str = "object-store-marker";
 
 /// A broker that has opened its directories and is registered.
 struct OpenedBroker {
@@ -219,9 +219,9 @@ fn open_object_store(config: &BrokerConfig) -> Result<Option<ObjectStore>, Broke
         return Ok(None);
     }
     let options = settings.list("strom.object.store.options");
-    let memos = config.data_dirs.iter().map(|dir| dir.join(FOLDER_MARKER_MEMO));
+    let notes = config.data_dirs.iter().map(|dir| dir.join(FOLDER_MARKER_NOTE));
     let store = ObjectStore::open(&url, &options)?;
-    Ok(Some(store.with_folder_marker(memos.collect())))
+    Ok(Some(store.with_folder_marker(notes.collect())))
 }
 
 /// `None` without an object store.
