@@ -109,7 +109,7 @@ async fn next_restore_point(cluster: &Cluster, store: &TempDir) -> String {
 async fn restore_point_with(store: &TempDir, topic: &str, end: i64) -> String {
     until("a restore point has the records", || async {
         let backup = Backup::open(&url(store), &[], None).await.ok()?;
-        let point = backup.find(None).await.ok()?;
+        let point = backup.last_until(None).await.ok()?;
         let (_, metadata) = backup.metadata(point.metadata).await.ok()?;
         let key = TopicIdPartition::new(metadata.topic_by_name(topic)?.id, 0);
         (point.partitions.get(&key)?.end >= end).then(|| rfc3339(point.id.time.0))

@@ -360,7 +360,7 @@ async fn a_copied_transaction_does_not_delay_a_deletion(
     // A backup that has never worked delays no deletion anyway.
     until("there is a restore point", || async {
         let backup = Backup::open(&store_url(folder), &[], None).await.ok()?;
-        backup.find(None).await.ok()
+        backup.last_until(None).await.ok()
     })
     .await;
     assert_eq!(delete_topic(&mut new, TOPIC).await, NONE);

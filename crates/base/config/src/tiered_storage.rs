@@ -19,9 +19,6 @@ pub enum RemoteLogMode {
     /// The topic is tiered, but this broker has no `remote.log.storage.system.enable`. Kafka's brokers do not start then.
     /// Clients must not conclude that records are gone that are only in the object store.
     Unavailable,
-    /// The topic is compacted although it has `remote.storage.enable`, which earlier versions accepted. It is not tiered.
-    /// Nothing is deleted in the object store, because other brokers may have other defaults and tier it.
-    Ignored,
 }
 
 impl RemoteLogMode {
@@ -31,7 +28,8 @@ impl RemoteLogMode {
         match from.bool("remote.storage.enable") {
             false if is_available && from.bool("remote.log.delete.on.disable") => RemoteLogMode::Deleting,
             false => RemoteLogMode::Disabled,
-            true if is_compacted => RemoteLogMode::Ignored,
+            // Releases without tiered storage accepted such topics. Only a topic's own policy can compact it here.
+            true if is_compacted => RemoteLogMode::Disabled,
             true if !is_available => RemoteLogMode::Unavailable,
             true if from.bool("remote.log.copy.disable") => RemoteLogMode::ReadOnly,
             true => RemoteLogMode::Enabled,

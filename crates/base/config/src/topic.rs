@@ -109,8 +109,8 @@ impl TopicConfig {
         let retention_bytes = limit(from.int("retention.bytes"));
         let mut cleanup_policy = cleanup_policy(&from);
         // No validation sees the defaults of every broker. A compacted log would hide the records in the object store.
-        if cleanup_policy.compact && !own.contains_key("cleanup.policy") {
-            cleanup_policy.compact = !RemoteLogMode::resolve(&from, layers, false).is_readable();
+        if from.bool("remote.storage.enable") && !own.contains_key("cleanup.policy") {
+            cleanup_policy.compact = false;
         }
         TopicConfig {
             cleanup_policy,

@@ -38,8 +38,7 @@ pub fn validate_topic(
             "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
         )));
     }
-    let was_tiered = Effective::topic(before, layers).bool("remote.storage.enable");
-    tiered_storage::validate_topic(was_tiered, &from, layers)?;
+    tiered_storage::validate_topic(&Effective::topic(before, layers), &from, layers)?;
     Ok(ineffective)
 }
 

@@ -99,6 +99,19 @@ fn the_defaults_of_the_brokers_count() {
 }
 
 #[test]
+fn a_tiered_topic_can_be_changed_after_the_default_became_compact() {
+    let broker = format!("{ENABLED} log.cleanup.policy=compact");
+    let is_refused = |before: &str, own: &str| {
+        let tiered = |more| format!("remote.storage.enable=true {more}");
+        !refusal(&tiered(before), &tiered(own), &broker).is_empty()
+    };
+    assert!(!is_refused("", "retention.ms=10"));
+    assert!(!is_refused("", "cleanup.policy=delete"));
+    assert!(is_refused("", "cleanup.policy=compact"));
+    assert!(is_refused("cleanup.policy=delete", ""));
+}
+
+#[test]
 fn disabling_must_delete_the_remote_data() {
     let refused = |before: &str, own: &str| refusal(before, own, ENABLED);
     for own in ["", "remote.storage.enable=false"] {
@@ -172,11 +185,11 @@ fn a_brokers_default_does_not_compact_a_tiered_topic() {
     let (tiered, compact) = ("remote.storage.enable=true", "log.cleanup.policy=compact");
     for (own, broker, mode, is_compacted) in [
         (tiered.to_owned(), format!("{ENABLED} {compact}"), Enabled, false),
-        (tiered.to_owned(), compact.to_owned(), Ignored, true),
+        (tiered.to_owned(), compact.to_owned(), Unavailable, false),
         (
             format!("{tiered} cleanup.policy=compact"),
             ENABLED.to_owned(),
-            Ignored,
+            Disabled,
             true,
         ),
         (String::new(), format!("{ENABLED} {compact}"), Disabled, true),

@@ -44,6 +44,7 @@ pub use topic::TopicImage;
 use crate::features::{FIRST_LEVEL, STROM_VERSION};
 use security::SecurityImage;
 
+pub(crate) use config::is_true;
 pub(crate) use delta::ChangedKeys;
 pub(crate) use partition::uuid_bytes;
 pub(crate) use pending_deletions::pending_deletion_record;

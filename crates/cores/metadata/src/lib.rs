@@ -46,3 +46,4 @@ pub use placement::{Placement, PlacementError};
 pub use reassignment::Assignment;
 pub use sessions::BrokerSessions;
 pub use strom_proto::v1;
+pub use topic_settings::BACKUP_DISABLE;

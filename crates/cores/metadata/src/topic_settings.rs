@@ -3,20 +3,24 @@
 use strom_config::{BrokerLayers, ConfigMap, Effective};
 use strom_types::TopicId;
 
-use crate::image::{ConfigResource, DynamicConfigs, Image};
+use crate::image::{ConfigResource, DynamicConfigs, Image, is_true};
 
 /// Topic config that cannot change after the creation of the topic.
 pub(crate) const DURABILITY: &str = "strom.durability";
 /// Value of [`DURABILITY`] with Kafka's guarantees.
 pub(crate) const PAGE_CACHE: &str = "page_cache";
+pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
+pub(crate) const REMOTE_STORAGE: &str = "remote.storage.enable";
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// Topic config that only a new topic can have: the topic in a backup that it is a copy of.
 pub(crate) const RESTORE_TOPIC: &str = "strom.restore.topic";
 /// Topic config: the topic is not in the backup.
-pub(crate) const BACKUP_DISABLE: &str = "strom.backup.disable";
+pub const BACKUP_DISABLE: &str = "strom.backup.disable";
 /// Broker config.
 pub(crate) const BACKUP_ENABLE: &str = "strom.backup.enable";
+/// Broker config.
+pub(crate) const DEFAULT_CLEANUP_POLICY: &str = "log.cleanup.policy";
 /// Broker config.
 pub(crate) const CORDONED: &str = "cordoned.log.dirs";
 
@@ -100,6 +104,13 @@ impl<'a> ClusterConfigs<'a> {
         Effective::topic(own, self.layers()).text(DURABILITY)
     }
 
+    /// The `cleanup.policy` that a tiered topic inherits. It ignores `compact`.
+    pub(crate) fn tiered_cleanup_policy(&self) -> String {
+        let mut policies = Effective::broker(self.layers()).list(DEFAULT_CLEANUP_POLICY);
+        policies.retain(|policy| policy != "compact");
+        policies.join(",")
+    }
+
     /// The settings of topics without own configs.
     pub(crate) fn topic_defaults(&self) -> TopicSettings {
         self.of_plain_topic
@@ -109,6 +120,12 @@ impl<'a> ClusterConfigs<'a> {
         self.of_plain_topic
             .with_own(image.config(&ConfigResource::Topic(id)))
     }
+}
+
+/// Whether these broker configs make `compact` the default of topics.
+pub(crate) fn compacts(layers: BrokerLayers<'_>) -> bool {
+    let policies = Effective::broker(layers).list(DEFAULT_CLEANUP_POLICY);
+    policies.iter().any(|policy| policy == "compact")
 }
 
 /// Whether these topic configs select the page-cache mode.
@@ -122,6 +139,12 @@ impl Image {
     /// Later changes of the defaults must not affect it, because the eligibility of replicas depends on it.
     pub fn is_page_cache_topic(&self, id: TopicId) -> bool {
         is_page_cache(self.config(&ConfigResource::Topic(id)))
+    }
+
+    /// Whether the topic has [`BACKUP_DISABLE`] set.
+    pub fn is_backup_disabled(&self, id: TopicId) -> bool {
+        let own = self.config(&ConfigResource::Topic(id));
+        is_true(own.and_then(|own| own.get(BACKUP_DISABLE)))
     }
 
     /// The dynamic configs of a resource, in the form that `strom-config` uses.

@@ -79,15 +79,6 @@ impl Backup {
         Ok(())
     }
 
-    /// The restore point that holds at this time. Without a time, see [`prefer_complete`](Self::prefer_complete).
-    pub async fn find(&self, time: Option<WallMs>) -> Result<RestorePoint, BackupError> {
-        let point = self.last_until(time).await?;
-        match time {
-            Some(_) => Ok(point),
-            None => self.prefer_complete(point, None).await,
-        }
-    }
-
     /// The restore point that holds at this time, or the newest one, even if partitions had no leader.
     pub async fn last_until(&self, time: Option<WallMs>) -> Result<RestorePoint, BackupError> {
         let id = self.timeline().await?.find(time)?;

@@ -2,20 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use strom_metadata::{ConfigResource, Image, TopicImage};
+use strom_metadata::{Image, TopicImage};
 use strom_remote_log::backup::RestorePoint;
 use strom_types::{TopicId, TopicIdPartition};
-
-/// Topic config: the records of the topic are not in the backup.
-pub const BACKUP_DISABLE: &str = "strom.backup.disable";
-
-/// Whether the topic has [`BACKUP_DISABLE`] set.
-pub fn is_backup_disabled(metadata: &Image, topic: TopicId) -> bool {
-    let configs = metadata.config_map(&ConfigResource::Topic(topic));
-    configs
-        .get(BACKUP_DISABLE)
-        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-}
 
 /// The copies of single topics that were still being restored. A restored cluster does not get them, because they would
 /// look complete there. The topics of an unfinished restore of a whole cluster are not among them.
@@ -41,6 +30,6 @@ pub fn outdated_in_topic(point: &RestorePoint, topic: TopicId) -> Option<TopicId
 /// The partitions that had no leader at a restore point, except those whose records a restored cluster does not get.
 pub fn outdated_in_cluster(point: &RestorePoint, metadata: &Image) -> BTreeSet<TopicIdPartition> {
     let unfinished: BTreeSet<TopicId> = unfinished_copies(metadata).map(|topic| topic.id).collect();
-    let has_records = |topic: TopicId| !unfinished.contains(&topic) && !is_backup_disabled(metadata, topic);
+    let has_records = |topic: TopicId| !unfinished.contains(&topic) && !metadata.is_backup_disabled(topic);
     outdated(point).filter(|key| has_records(key.topic_id)).collect()
 }

@@ -206,7 +206,7 @@ impl TestBackup {
     }
 
     async fn logs(&self) -> PartitionLogs {
-        let point = self.backup.find(None).await.unwrap();
+        let point = self.backup.last_until(None).await.unwrap();
         PartitionLogs::open(self.backup.clone(), point, BTreeSet::from([key()]))
             .await
             .unwrap()
@@ -231,7 +231,7 @@ async fn a_log_ends_at_the_restore_point() {
     // The batch with the log start has an earlier record.
     let expected = vec![(2, 10), (10, 20), (20, 26)];
     assert_eq!(test.read().await.unwrap(), (expected, vec![]));
-    let point = test.backup.find(None).await.unwrap();
+    let point = test.backup.last_until(None).await.unwrap();
     let (copy, image) = test.backup.metadata(point.metadata).await.unwrap();
     assert_eq!(copy.records.len(), 1);
     assert_eq!(&*image.topic(key().topic_id).unwrap().name, "orders");
@@ -308,7 +308,7 @@ async fn a_wrong_base_offset_in_the_first_or_last_batch_is_damage() {
         let mut content = store.get(name, u64::MAX).await.unwrap().to_vec();
         content[batch * batch_bytes..][..8].copy_from_slice(&wrong.to_be_bytes());
         store.put(name, content.into()).await.unwrap();
-        let mut point = test.backup.find(None).await.unwrap();
+        let mut point = test.backup.last_until(None).await.unwrap();
         point.partitions.get_mut(&key()).unwrap().end = 30;
         let name = test.backup.folder.name(point.id.into());
         store.put(&name, point.encode().into()).await.unwrap();
@@ -337,7 +337,7 @@ async fn a_segment_may_have_batches_beyond_its_end() {
 #[tokio::test]
 async fn partitions_that_do_not_fit_into_memory_are_left_out() {
     let test = TestBackup::write(10).await;
-    let point = test.backup.find(None).await.unwrap();
+    let point = test.backup.last_until(None).await.unwrap();
     let later = TopicIdPartition::new(key().topic_id, 1);
     let wanted = BTreeSet::from([key(), later]);
     let mut logs = PartitionLogs::open(test.backup.clone(), point, wanted)
@@ -380,7 +380,7 @@ async fn a_backup_is_found_with_and_without_the_id_of_its_cluster() {
 #[tokio::test]
 async fn a_damaged_restore_point_does_not_hide_the_others() {
     let TestBackup { backup, .. } = TestBackup::write(10).await;
-    let intact = backup.find(None).await.unwrap();
+    let intact = backup.last_until(None).await.unwrap();
     let damaged = RestorePointId {
         index: MetadataOffset(POINT.get() + 1),
         time: WallMs(intact.id.time.0 + 1_000),
@@ -388,7 +388,7 @@ async fn a_damaged_restore_point_does_not_hide_the_others() {
     };
     let name = backup.folder.name(damaged.into());
     backup.store.put(&name, Bytes::from_static(b"x")).await.unwrap();
-    assert_eq!(backup.find(Some(intact.id.time)).await.unwrap(), intact);
-    let error = backup.find(None).await.unwrap_err();
+    assert_eq!(backup.last_until(Some(intact.id.time)).await.unwrap(), intact);
+    let error = backup.last_until(None).await.unwrap_err();
     assert!(error.to_string().contains(&name), "{error}");
 }

@@ -49,10 +49,7 @@ pub struct LocalLogPosition {
 impl State {
     /// Whether readers, retention and DeleteRecords depend on the object store.
     fn is_tiered(&self) -> bool {
-        !matches!(
-            self.mode,
-            RemoteLogMode::Disabled | RemoteLogMode::Deleting | RemoteLogMode::Ignored
-        )
+        !matches!(self.mode, RemoteLogMode::Disabled | RemoteLogMode::Deleting)
     }
 
     /// The remote log of the leadership, once it knows that the topic is tiered. Before that, it may still have records
@@ -193,7 +190,7 @@ impl RemotePartition {
 pub fn remote_mode(topic: &TopicConfig) -> Option<RemoteMode> {
     let backup = topic.backup;
     match topic.remote_log {
-        RemoteLogMode::Unavailable | RemoteLogMode::Ignored => None,
+        RemoteLogMode::Unavailable => None,
         RemoteLogMode::Enabled => Some(RemoteMode::Enabled),
         // Restore points need the newer records, too.
         RemoteLogMode::ReadOnly if backup.is_enabled() => Some(RemoteMode::Enabled),

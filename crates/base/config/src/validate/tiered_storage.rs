@@ -12,13 +12,14 @@ const RETENTION: [[&str; 2]; 2] = [
 /// The same as the retention of the whole log.
 const UNSET: i64 = -2;
 
-/// `from` has the topic's new configuration.
+/// `before` has the topic's old configuration, and `from` the new one.
 pub(super) fn validate_topic(
-    was_tiered: bool,
+    before: &Effective<'_>,
     from: &Effective<'_>,
     layers: BrokerLayers<'_>,
 ) -> Result<(), ConfigError> {
     let refused = |problem: &str| Err(ConfigError::Conflict(problem.to_owned()));
+    let was_tiered = before.bool("remote.storage.enable");
     if !from.bool("remote.storage.enable") {
         return match was_tiered && !from.bool("remote.log.delete.on.disable") {
             true => refused(
@@ -36,11 +37,10 @@ pub(super) fn validate_topic(
              storage.",
         );
     }
-    if from
-        .list("cleanup.policy")
-        .iter()
-        .any(|policy| policy != "delete")
-    {
+    // The default may have become `compact` after tiering was enabled. The topic ignores that.
+    let policies = from.list("cleanup.policy");
+    let is_kept = was_tiered && policies == before.list("cleanup.policy");
+    if !is_kept && policies.iter().any(|policy| policy != "delete") {
         return refused(
             "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty \
              list.",

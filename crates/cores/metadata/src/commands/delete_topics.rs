@@ -10,10 +10,8 @@ use strom_types::{ErrorCode, TopicId};
 use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{BACKUP_LEVEL, PENDING_DELETIONS_LEVEL};
-use crate::image::{
-    ConfigResource, Image, ImageError, RemovedTopicImage, TopicImage, pending_deletion_record,
-};
-use crate::topic_settings::{BACKUP_DISABLE, BACKUP_ENABLE};
+use crate::image::{Image, ImageError, RemovedTopicImage, TopicImage, pending_deletion_record};
+use crate::topic_settings::BACKUP_ENABLE;
 
 pub(super) fn delete_topics(
     builder: &mut MetadataBatchBuilder,
@@ -79,13 +77,9 @@ pub(super) fn complete_deletions(
 /// Whether the deletion of this topic waits for a restore point. `has_backups` is `strom.backup.enable`. Internal
 /// topics cannot be restored alone. A topic has no records of its own while all its partitions are being restored.
 pub(crate) fn needs_restore_point(image: &Image, has_backups: bool, topic: &TopicImage) -> bool {
-    let is_left_out = image
-        .config(&ConfigResource::Topic(topic.id))
-        .and_then(|own| own.get(BACKUP_DISABLE))
-        .is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
     has_backups
         && image.feature_level() >= PENDING_DELETIONS_LEVEL
-        && !is_left_out
+        && !image.is_backup_disabled(topic.id)
         && !topic.internal
         && topic.partitions.values().any(|state| !state.restoring)
 }

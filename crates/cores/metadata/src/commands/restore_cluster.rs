@@ -13,10 +13,11 @@ use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
 use crate::image::{
-    ConfigResource, Image, ImageError, PartitionState, RestoreOrigin, TopicRestore, scram_mechanism,
-    topic_restore_record,
+    ConfigResource, Image, ImageError, PartitionState, RestoreOrigin, TopicRestore, config_record, is_true,
+    scram_mechanism, topic_restore_record,
 };
 use crate::placement::Placement;
+use crate::topic_settings::{CLEANUP_POLICY, REMOTE_STORAGE};
 
 /// Broker config: the backup that a new cluster is created from.
 const RESTORE_FROM: &str = "strom.restore.from";
@@ -214,7 +215,7 @@ fn restore_record(
             };
             builder.push(topic_restore_record(id, Some(&restore)))
         }
-        Record::Config(config) if is_restored(builder, context, config)? => builder.push(record.clone()),
+        Record::Config(config) => restore_config(builder, context, config),
         Record::ProducerIds(ids) => {
             let next_producer_id = ids.next_producer_id.saturating_add(PRODUCER_IDS_SKIPPED);
             if next_producer_id <= builder.image.next_producer_id() {
@@ -238,19 +239,25 @@ fn restore_record(
     }
 }
 
-/// Whether the new cluster gets this config. Those of single brokers belong to machines that no longer exist.
-fn is_restored(
-    builder: &MetadataBatchBuilder,
+fn restore_config(
+    builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,
     config: &v1::ConfigRecord,
-) -> Result<bool, ImageError> {
+) -> Result<(), ImageError> {
     let resource = ConfigResource::from_record(config.resource_type, &config.resource_name)?;
-    Ok(match resource {
-        ConfigResource::Broker(_) => false,
-        // Without an object store, all records stay on the disks.
-        ConfigResource::Topic(_) if config.key == "remote.storage.enable" => {
-            context.configs(&builder.image).broker_bool(TIERED_STORAGE)
+    let has_tiered_storage = || context.configs(&builder.image).broker_bool(TIERED_STORAGE);
+    match resource {
+        // These belong to machines that no longer exist.
+        ConfigResource::Broker(_) => Ok(()),
+        // Without an object store, all records stay on the disks. No broker's default must begin to compact them.
+        ConfigResource::Topic(_) if config.key == REMOTE_STORAGE && !has_tiered_storage() => {
+            let own = builder.image.config_map(&resource);
+            if own.contains_key(CLEANUP_POLICY) || !is_true(config.value.as_ref()) {
+                return Ok(());
+            }
+            let policy = context.configs(&builder.image).tiered_cleanup_policy();
+            builder.push(config_record(&resource, CLEANUP_POLICY, Some(policy)))
         }
-        _ => true,
-    })
+        _ => builder.push(Record::Config(config.clone())),
+    }
 }

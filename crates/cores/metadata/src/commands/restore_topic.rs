@@ -12,10 +12,10 @@ use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
 use crate::image::{
-    ConfigResource, ImageError, PartitionState, RestoreOrigin, TopicRestore, config_record,
+    ConfigResource, ImageError, PartitionState, RestoreOrigin, TopicRestore, config_record, is_true,
     topic_restore_record,
 };
-use crate::topic_settings::RESTORE_TOPIC;
+use crate::topic_settings::{CLEANUP_POLICY, REMOTE_STORAGE, RESTORE_TOPIC, compacts};
 
 /// The copy keeps all records, unless the request says otherwise. Those of last month would expire at once.
 const KEEP_ALL: [(&str, &str); 2] = [("retention.ms", "-1"), ("retention.bytes", "-1")];
@@ -59,8 +59,14 @@ pub(super) fn restore_topic(
     };
     let base = builder.image.clone();
     let id = TopicId::from_slice(&topic.topic_id).unwrap_or(TopicId::ZERO);
+    let (mut new_topic, defaults) = (combined(topic, source)?, context.configs(&base));
+    // The tiered topic was not compacted, so the default must neither compact its copy nor make that invalid.
+    if is_true(source.configs.get(REMOTE_STORAGE)) && compacts(defaults.layers()) {
+        let policy = new_topic.configs.entry(CLEANUP_POLICY.to_owned());
+        policy.or_insert(defaults.tiered_cleanup_policy());
+    }
     let create = v1::CreateTopicsRequest {
-        topics: vec![combined(topic, source)?],
+        topics: vec![new_topic],
         validate_only: false,
     };
     let reply = create_topics(builder, context, &create)?;
@@ -95,8 +101,7 @@ fn combined(topic: &v1::NewTopic, source: &v1::BackupTopic) -> Result<v1::NewTop
     let keep_all = KEEP_ALL.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let mut configs: BTreeMap<String, String> = source.configs.clone();
     configs.extend(keep_all);
-    let copy_disable = configs.get("remote.log.copy.disable");
-    if copy_disable.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+    if is_true(configs.get("remote.log.copy.disable")) {
         configs.extend(LOCAL_RETENTION.map(|key| (key.to_owned(), "-2".to_owned())));
     }
     configs.extend(topic.configs.clone());

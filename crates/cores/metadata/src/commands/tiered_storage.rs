@@ -4,8 +4,7 @@ use strom_config::{BrokerLayers, ConfigError, ConfigMap, Effective, validate_top
 
 use crate::features::{STROM_VERSION, TIERED_STORAGE_LEVEL};
 use crate::image::{ConfigResource, Image, is_tiered};
-
-const POLICY: &str = "log.cleanup.policy";
+use crate::topic_settings::{CLEANUP_POLICY, DEFAULT_CLEANUP_POLICY, REMOTE_STORAGE, compacts};
 
 /// Checks a change of a resource's own configs. `layers` has the configs of the brokers before the change.
 pub(super) fn check(
@@ -35,8 +34,7 @@ pub(super) fn check(
 
 /// Checks the feature level if a topic gets `remote.storage.enable=true`. Topics of older versions may already have it.
 pub(super) fn check_level(image: &Image, before: &ConfigMap, own: &ConfigMap) -> Result<(), ConfigError> {
-    let enables =
-        |own: &ConfigMap| Effective::topic(own, BrokerLayers::default()).bool("remote.storage.enable");
+    let enables = |own: &ConfigMap| Effective::topic(own, BrokerLayers::default()).bool(REMOTE_STORAGE);
     let level = image.feature_level();
     if level >= TIERED_STORAGE_LEVEL || !enables(own) || enables(before) {
         return Ok(());
@@ -63,22 +61,17 @@ fn check_defaults(
     match tiered_by_default_policy(image) {
         // Compaction would remove records that the object store still has.
         Some(topic) => Err(ConfigError::Conflict(format!(
-            "{POLICY} cannot contain compact, because the topic {topic} has remote.storage.enable=true. Set \
-             cleanup.policy=delete for this topic first"
+            "{DEFAULT_CLEANUP_POLICY} cannot contain compact, because the topic {topic} has remote.storage.enable=true. \
+             Set cleanup.policy=delete for this topic first"
         ))),
         None => Ok(()),
     }
 }
 
-fn compacts(layers: BrokerLayers<'_>) -> bool {
-    let policies = Effective::broker(layers).list(POLICY);
-    policies.iter().any(|policy| policy == "compact")
-}
-
 /// The name of a tiered topic without its own `cleanup.policy`.
 fn tiered_by_default_policy(image: &Image) -> Option<&str> {
     image.configs().find_map(|(resource, own)| match resource {
-        ConfigResource::Topic(id) if is_tiered(Some(own)) && !own.contains_key("cleanup.policy") => {
+        ConfigResource::Topic(id) if is_tiered(Some(own)) && !own.contains_key(CLEANUP_POLICY) => {
             let topic = image.topic(*id).filter(|topic| topic.may_have_remote_data);
             topic.map(|topic| topic.name.as_ref())
         }

@@ -15,6 +15,11 @@ pub struct UnknownConfigResource {
     pub name: String,
 }
 
+/// Whether a stored boolean config is true. It was checked when it was set.
+pub(crate) fn is_true(value: Option<&String>) -> bool {
+    value.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+}
+
 /// The owner of dynamic configs. Topics are identified by id, so that a new topic does not get the configs of a deleted
 /// one with the same name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

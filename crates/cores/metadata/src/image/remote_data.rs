@@ -6,16 +6,16 @@ use strom_proto::convert::{MalformedField, topic_id, topic_id_bytes};
 use strom_proto::v1;
 use strom_types::{BrokerId, TopicId, WallMs};
 
-use super::{ConfigResource, DynamicConfigs, Image, ImageError, TopicImage};
+use super::{ConfigResource, DynamicConfigs, Image, ImageError, TopicImage, is_true};
 use crate::features::TIERED_STORAGE_LEVEL;
+use crate::topic_settings::REMOTE_STORAGE;
 
 /// After this time, another broker deletes the objects of a topic.
 const TURN_MS: i64 = 3_600_000;
 
 /// Whether these topic configs enable tiered storage.
 pub(crate) fn is_tiered(own: Option<&DynamicConfigs>) -> bool {
-    own.and_then(|own| own.get("remote.storage.enable"))
-        .is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+    is_true(own.and_then(|own| own.get(REMOTE_STORAGE)))
 }
 
 /// A deleted topic that may still have objects in the object store.

@@ -95,7 +95,7 @@ async fn records_that_only_a_damaged_manifest_lists_are_missing() {
 #[tokio::test]
 async fn a_recent_restore_point_with_all_leaders_is_preferred() {
     let TestBackup { backup, .. } = TestBackup::write(10).await;
-    let complete = backup.find(None).await.unwrap();
+    let complete = backup.last_until(None).await.unwrap();
     let mut outdated = complete.clone();
     outdated.partitions.get_mut(&key()).unwrap().is_outdated = true;
     for minutes in 1..=6 {
@@ -104,8 +104,8 @@ async fn a_recent_restore_point_with_all_leaders_is_preferred() {
         let name = backup.folder.name(outdated.id.into());
         backup.store.put(&name, outdated.encode().into()).await.unwrap();
         let expected = if minutes <= 5 { &complete } else { &outdated };
-        assert_eq!(&backup.find(None).await.unwrap(), expected, "{minutes}");
-        assert_eq!(backup.find(Some(outdated.id.time)).await.unwrap(), outdated);
+        let preferred = backup.prefer_complete(outdated.clone(), None).await;
+        assert_eq!(&preferred.unwrap(), expected, "{minutes}");
         assert_eq!(backup.last_until(None).await.unwrap(), outdated);
         let other_topic = Some(TopicId(Uuid::from_u128(8)));
         assert_eq!(

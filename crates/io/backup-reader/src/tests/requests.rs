@@ -10,7 +10,7 @@ use super::*;
 async fn increments_are_read_once_for_all_partitions() {
     const POINTS: u32 = 8;
     let TestBackup { backup, .. } = TestBackup::write(10).await;
-    let mut point = backup.find(None).await.unwrap();
+    let mut point = backup.last_until(None).await.unwrap();
     let topic = TopicId(Uuid::from_u128(8));
     let mut keys: VecDeque<_> = (0..100)
         .map(|number| TopicIdPartition::new(topic, number))

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use strom_backup_reader::is_backup_disabled;
 use strom_config::Effective;
 use strom_metadata::Image;
 use strom_object_store::{Error as StoreError, ObjectStore};
@@ -68,7 +67,7 @@ impl Backup {
         let point = Arc::new(RestorePoint::compose(
             &head,
             existing,
-            |key| is_backup_disabled(&image, key.topic_id),
+            |key| image.is_backup_disabled(key.topic_id),
             parts,
             previous.as_deref(),
         )?);

@@ -8,11 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use strom_backup_reader::{
-    BACKUP_DISABLE, Backup, BackupError, PartitionLog, PartitionLogs, Timeline, is_backup_disabled,
-};
+use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, Timeline};
 use strom_broker_core::broker::Broker;
-use strom_metadata::{ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
+use strom_metadata::{BACKUP_DISABLE, ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
 use strom_proto::convert::{service_error, topic_id_bytes};
 use strom_proto::v1;
 use strom_remote_log::backup::{RestorePoint, RestorePointId};
@@ -103,7 +101,7 @@ impl BackupTopics {
                 topic.name
             )));
         }
-        if is_backup_disabled(&metadata, topic.id) {
+        if metadata.is_backup_disabled(topic.id) {
             return Err(refuse(format!(
                 "'{}' had {BACKUP_DISABLE}=true at {time}, so its records are not in the backup.",
                 topic.name
@@ -216,7 +214,7 @@ impl BackupTopics {
     async fn point_at(&self, time: WallMs) -> Reply<RestorePoint> {
         let point = self
             .backup()?
-            .find(Some(time))
+            .last_until(Some(time))
             .await
             .map_err(|error| unreadable(&error))?;
         let now = self.broker.clock().wall();

@@ -62,7 +62,7 @@ impl Restores {
             Some(restored) => self.sources.find(&restored.origin).await?.1,
             None => {
                 self.check_own_folder(backup, &image).await?;
-                self.choose_point(backup, restore_time(settings)?).await?
+                choose_point(backup, restore_time(settings)?, self.allows_missing()).await?
             }
         };
         let (copy, metadata) = backup.metadata(point.metadata).await?;
@@ -86,23 +86,6 @@ impl Restores {
         }
         self.create_all(backup, &point, without_topics(copy.records, &left_out))
             .await
-    }
-
-    async fn choose_point(&self, backup: &Backup, time: Option<WallMs>) -> Result<RestorePoint, BackupError> {
-        let last = backup.last_until(time).await?;
-        if time.is_some() || self.allows_missing() {
-            return Ok(last);
-        }
-        let newest = last.id;
-        let point = backup.prefer_complete(last, None).await?;
-        if point.id != newest {
-            warn!(
-                time = rfc3339(point.id.time.0),
-                newest = rfc3339(newest.time.0),
-                "using an earlier restore point, because partitions had no leader at the newest one"
-            );
-        }
-        Ok(point)
     }
 
     /// An earlier restore may have used this cluster id. Its objects have the same topic ids and leader epochs, so they
@@ -180,6 +163,29 @@ impl Restores {
     }
 }
 
+/// Without a `time`, an earlier restore point in which all partitions had a leader is preferred, unless records may be
+/// missing.
+async fn choose_point(
+    backup: &Backup,
+    time: Option<WallMs>,
+    allows_missing: bool,
+) -> Result<RestorePoint, BackupError> {
+    let last = backup.last_until(time).await?;
+    if time.is_some() || allows_missing {
+        return Ok(last);
+    }
+    let newest = last.id;
+    let point = backup.prefer_complete(last, None).await?;
+    if point.id != newest {
+        warn!(
+            time = rfc3339(point.id.time.0),
+            newest = rfc3339(newest.time.0),
+            "using an earlier restore point, because partitions had no leader at the newest one"
+        );
+    }
+    Ok(point)
+}
+
 /// Fails if partitions had no leader at the restore point.
 fn check_leaders(point: &RestorePoint, metadata: &Image) -> Result<(), RestoreError> {
     let outdated = outdated_in_cluster(point, metadata);
@@ -209,12 +215,10 @@ fn topic_of(record: &v1::MetadataRecord) -> Option<TopicId> {
         // In a snapshot, each pack has the partitions of one topic.
         Record::Partitions(pack) => topic_id(&pack.partitions.first()?.topic_id).ok(),
         Record::TopicRestore(restore) => topic_id(&restore.topic_id).ok(),
-        Record::Config(config) => {
-            match ConfigResource::from_record(config.resource_type, &config.resource_name) {
-                Ok(ConfigResource::Topic(id)) => Some(id),
-                _ => None,
-            }
-        }
+        Record::Config(_) => match config_resource(record)? {
+            ConfigResource::Topic(id) => Some(id),
+            _ => None,
+        },
         _ => None,
     }
 }
@@ -224,8 +228,16 @@ fn active_brokers(image: &Image) -> Vec<BrokerId> {
     active.map(|broker| broker.id).collect()
 }
 
-/// Divides records into parts of limited size. There is at least one.
-fn parts(records: Vec<v1::MetadataRecord>) -> Vec<Vec<v1::MetadataRecord>> {
+fn config_resource(record: &v1::MetadataRecord) -> Option<ConfigResource> {
+    let Some(Record::Config(config)) = &record.record else {
+        return None;
+    };
+    ConfigResource::from_record(config.resource_type, &config.resource_name).ok()
+}
+
+/// Divides records into parts of limited size. There is at least one. The defaults of all brokers come first.
+fn parts(mut records: Vec<v1::MetadataRecord>) -> Vec<Vec<v1::MetadataRecord>> {
+    records.sort_by_cached_key(|record| config_resource(record) != Some(ConfigResource::BrokerDefault));
     let mut parts = vec![Vec::new()];
     let mut bytes = 0;
     for record in records {
@@ -244,8 +256,11 @@ fn parts(records: Vec<v1::MetadataRecord>) -> Vec<Vec<v1::MetadataRecord>> {
 
 #[cfg(test)]
 mod tests {
+    use strom_object_store::ObjectStore;
     use strom_proto::convert::topic_id_bytes;
-    use strom_remote_log::backup::{PartitionEnd, RestorePointId};
+    use strom_remote_log::backup::{
+        BackupFolder, BackupObjectId, MetadataCopy, PartitionEnd, RestorePointId,
+    };
     use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
     use uuid::Uuid;
 
@@ -297,6 +312,65 @@ mod tests {
         Image::from_records(MetadataOffset(5), records).unwrap()
     }
 
+    fn point(index: u32, is_outdated: bool) -> RestorePoint {
+        let end = PartitionEnd {
+            is_outdated,
+            ..PartitionEnd::empty(9)
+        };
+        RestorePoint {
+            id: RestorePointId {
+                index: MetadataOffset(index.into()),
+                time: WallMs(i64::from(index) * 1_000),
+                previous_until: None,
+            },
+            metadata: MetadataOffset(5),
+            interval: Duration::from_secs(10),
+            partitions: [(TopicIdPartition::new(TOPIC, 0), end)].into(),
+            kept_increments: Vec::new(),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_restore_that_must_be_complete_and_has_no_time_goes_back() {
+        let (complete, last) = (point(5, false), point(6, true));
+        let (store, folder) = (ObjectStore::in_memory(), BackupFolder::new("c"));
+        for point in [&complete, &last] {
+            store
+                .put(&folder.name(point.id.into()), point.encode().into())
+                .await
+                .unwrap();
+        }
+        let copy = MetadataCopy {
+            index: last.metadata,
+            records: metadata(None, false).to_records().collect(),
+        };
+        let name = folder.name(BackupObjectId::Metadata(copy.index));
+        store.put(&name, copy.encode().into()).await.unwrap();
+        let backup = Backup::new(store, "c");
+        for (time, allows_missing, expected) in [
+            (None, false, &complete),
+            (None, true, &last),
+            (Some(last.id.time), false, &last),
+        ] {
+            let chosen = choose_point(&backup, time, allows_missing).await;
+            assert_eq!(chosen.unwrap().id, expected.id);
+        }
+    }
+
+    #[test]
+    fn the_defaults_of_the_brokers_are_sent_first() {
+        let mut records: Vec<v1::MetadataRecord> = metadata(None, false).to_records().collect();
+        let record = Some(Record::Config(v1::ConfigRecord {
+            resource_type: v1::ConfigResourceType::Broker.into(),
+            key: "log.cleanup.policy".into(),
+            ..Default::default()
+        }));
+        records.push(v1::MetadataRecord { record });
+        let sent = parts(records.clone()).concat();
+        records.rotate_right(1);
+        assert_eq!(sent, records);
+    }
+
     #[test]
     fn partitions_without_a_leader_need_permission_if_their_records_are_restored() {
         for (is_outdated, metadata, is_refused) in [
@@ -307,22 +381,7 @@ mod tests {
             // The whole cluster was being restored.
             (true, metadata(Some(TOPIC), false), true),
         ] {
-            let end = PartitionEnd {
-                is_outdated,
-                ..PartitionEnd::empty(9)
-            };
-            let point = RestorePoint {
-                id: RestorePointId {
-                    index: MetadataOffset(5),
-                    time: WallMs(1_000),
-                    previous_until: None,
-                },
-                metadata: MetadataOffset(5),
-                interval: Duration::from_secs(10),
-                partitions: [(TopicIdPartition::new(TOPIC, 0), end)].into(),
-                kept_increments: Vec::new(),
-            };
-            let checked = check_leaders(&point, &metadata);
+            let checked = check_leaders(&point(5, is_outdated), &metadata);
             assert_eq!(matches!(checked, Err(RestoreError::Outdated { .. })), is_refused);
         }
     }

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, is_backup_disabled};
+use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
 use strom_broker_core::transactions::LastTransactionStates;
 use strom_log::{Log, LogError, ProducerState};
 use strom_metadata::{Image, RestoreOrigin};
@@ -94,7 +94,7 @@ impl BackupTransactions {
     async fn replay(&mut self, log: &PartitionLog, logs: &PartitionLogs) -> Result<(), BackupError> {
         let mut states = LastTransactionStates::default();
         let mut is_damaged =
-            !log.missing.is_empty() || is_backup_disabled(&self.metadata, log.partition.topic_id);
+            !log.missing.is_empty() || self.metadata.is_backup_disabled(log.partition.topic_id);
         let mut records = log.records(logs, 0);
         loop {
             match records.next_records().await {

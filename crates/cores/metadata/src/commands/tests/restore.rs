@@ -136,14 +136,35 @@ fn a_cluster_gets_the_topics_and_settings_of_a_restore_point() {
     let default = value(ConfigResource::BrokerDefault, "log.retention.ms");
     assert_eq!(default.as_deref(), Some("5000"));
     assert_eq!(image.config(&ConfigResource::Broker(BrokerId(2))), None);
-    assert_eq!(
-        image.config(&ConfigResource::Topic(events)),
-        None,
-        "no object store"
-    );
+    let tiered = value(ConfigResource::Topic(events), "remote.storage.enable");
+    assert_eq!(tiered, None, "no object store");
     assert!(image.next_producer_id() >= 4_000 + (1 << 40));
     let from_snapshot = Image::from_records(image.index, image.to_records()).expect("valid");
     assert_eq!(&from_snapshot, image);
+}
+
+#[test]
+fn a_topic_that_loses_its_tiered_storage_keeps_its_cleanup_policy() {
+    for (default, kept) in [
+        ("delete", "delete"),
+        ("compact,delete", "delete"),
+        ("compact", ""),
+        ("", ""),
+    ] {
+        let (_, mut records) = backup();
+        let record = Some(config(Type::Broker, "", "log.cleanup.policy", default));
+        records.insert(0, v1::MetadataRecord { record });
+        let mut new = cluster(&[4, 5, 6]);
+        new.run(part(&new, &records, true)).expect("restored");
+        let policies = ["events", "orders"].map(|name| own_cleanup_policy(&new, name));
+        assert_eq!(policies, [Some(kept.to_owned()), None], "{default}");
+    }
+}
+
+fn own_cleanup_policy(world: &World, name: &str) -> Option<String> {
+    let id = world.image.topic_by_name(name).expect("exists").id;
+    let mut own = world.image.config_map(&ConfigResource::Topic(id));
+    own.remove("cleanup.policy")
 }
 
 #[test]
@@ -410,6 +431,41 @@ fn a_topic_is_restored_beside_the_others() {
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into()
     );
+}
+
+#[test]
+fn the_copy_of_a_tiered_topic_does_not_inherit_compact() {
+    for (default, own) in [
+        ("delete", None),
+        ("compact,delete", Some("delete")),
+        ("compact", Some("")),
+    ] {
+        let mut world = cluster(&[1, 2, 3]);
+        let defaults = [
+            ("remote.log.storage.system.enable", "true"),
+            ("log.cleanup.policy", default),
+        ];
+        let defaults = defaults.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        world.settings.static_configs.extend(defaults);
+        let request = v1::RestoreTopicRequest {
+            topic: Some(v1::NewTopic {
+                name: "copy".into(),
+                partitions: -1,
+                replication_factor: -1,
+                topic_id: uuid_bytes(60),
+                ..Default::default()
+            }),
+            source: Some(v1::BackupTopic {
+                configs: [("remote.storage.enable".to_owned(), "true".to_owned())].into(),
+                ..backup_topic()
+            }),
+            ..Default::default()
+        };
+        world
+            .run(Command::RestoreTopic(Box::new(request)))
+            .expect("answered");
+        assert_eq!(own_cleanup_policy(&world, "copy").as_deref(), own, "{default}");
+    }
 }
 
 #[test]
