@@ -5,10 +5,13 @@ use std::os::unix::fs::FileExt;
 use rdkafka::producer::Producer;
 use strom_cluster::PATIENCE;
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{CREATE_TOPICS, create_topic, now_ms, produce_values, try_create_topic};
+use strom_cluster::requests::{
+    CREATE_TOPICS, TOPIC_RESOURCE, alter_config, create_topic, now_ms, produce_values, try_create_topic,
+};
 use strom_kafka_codec::messages::CreateTopicsRequest;
 use strom_kafka_codec::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use strom_testkit::Member;
+use strom_types::TRANSACTION_STATE_TOPIC;
 use strom_types::datetime::rfc3339;
 use tempfile::TempDir;
 
@@ -149,6 +152,41 @@ async fn a_topic_with_damaged_records_gets_no_leader() {
     logged(&cluster, "is damaged at byte").await;
     let waiting = cluster.metric(Member::Broker(0), "strom_broker_restoring_partitions", &[]);
     assert_eq!(waiting, 1.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_open_transaction_is_not_aborted_without_the_states_of_its_coordinator() {
+    let store = TempDir::new().unwrap();
+    let cluster = single(&store)
+        .allow_log("cannot restore a partition yet")
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "orders", 1, &[]).await;
+    let producer = transactional_producer(&cluster.bootstrap());
+    let states = (TOPIC_RESOURCE, TRANSACTION_STATE_TOPIC);
+    assert_eq!(
+        alter_config(&mut raw, states, "strom.backup.disable", "true").await,
+        0
+    );
+    open_transaction(&producer, "orders", "undecided").await;
+    let source = format!("orders@{}", restore_point_with(&store, "orders", 1).await);
+    let id = try_create_topic(&mut raw, "copy", -1, &[("strom.restore.topic", &source)]).await;
+    assert!(id.is_ok(), "{id:?}");
+    logged(&cluster, "the outcome of an open transaction is unknown").await;
+    let waiting = cluster.metric(Member::Broker(0), "strom_broker_restoring_partitions", &[]);
+    assert_eq!(waiting, 1.0);
+
+    let configs = [
+        ("strom.restore.topic", &*source),
+        ("strom.restore.allow.missing", "true"),
+    ];
+    create_topic(&mut raw, "aborted", 1, &configs).await;
+    produce_values(&mut raw, "aborted", 0, &["later"]).await;
+    assert_eq!(
+        first_committed_value(&cluster.bootstrap(), "aborted").await,
+        "later"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
