@@ -6,6 +6,7 @@ use crate::kind::Kind;
 use crate::layers::{BrokerLayers, ConfigMap, Source};
 use crate::registry::{listener_base, registry};
 use crate::scope::Scope;
+use crate::tiered_storage::applied_overrides;
 
 /// A config in a DescribeConfigs response.
 #[derive(Clone, PartialEq, Debug)]
@@ -32,7 +33,7 @@ pub struct Synonym {
 
 /// All configs of a topic, by name. `own` has the topic's overrides.
 pub fn describe_topic(own: &ConfigMap, layers: BrokerLayers<'_>) -> Vec<Entry> {
-    describe_all(&Effective::topic(own, layers))
+    describe_all(&Effective::topic(&applied_overrides(own, layers), layers))
 }
 
 /// All configs of one broker, by name, and the configs with a listener prefix that are set.

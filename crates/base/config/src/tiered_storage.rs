@@ -1,9 +1,11 @@
 //! The configuration of tiered storage (KIP-405) as typed values.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::effective::Effective;
-use crate::layers::BrokerLayers;
+use crate::layers::{BrokerLayers, ConfigMap, Source};
+use crate::value::Value;
 
 /// What leaders do with the part of a topic's logs that is in the object store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,6 +41,31 @@ impl RemoteLogMode {
     /// Whether clients can read records that are only in the object store.
     pub const fn is_readable(self) -> bool {
         matches!(self, RemoteLogMode::Enabled | RemoteLogMode::ReadOnly)
+    }
+}
+
+/// The overrides of a topic as they apply. A tiered topic does not inherit `compact`, which would hide its records in the
+/// object store. Validation alone cannot prevent that, because it does not see the defaults of every broker.
+pub(crate) fn applied_overrides<'a>(own: &'a ConfigMap, layers: BrokerLayers<'_>) -> Cow<'a, ConfigMap> {
+    let from = Effective::topic(own, layers);
+    let mut applied = Cow::Borrowed(own);
+    if from.bool("remote.storage.enable") && inherits_compact(&from) {
+        let mut policies = from.list("cleanup.policy");
+        policies.retain(|policy| policy != "compact");
+        applied
+            .to_mut()
+            .insert("cleanup.policy".to_owned(), policies.join(","));
+    }
+    applied
+}
+
+/// Whether the topic has no `cleanup.policy` of its own, and the default contains `compact`.
+pub(crate) fn inherits_compact(from: &Effective<'_>) -> bool {
+    match from.value("cleanup.policy") {
+        Some((Value::List(policies), source)) => {
+            source != Source::Topic && policies.iter().any(|policy| policy == "compact")
+        }
+        _ => false,
     }
 }
 

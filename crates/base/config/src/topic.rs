@@ -3,7 +3,7 @@
 use crate::backup::TopicBackup;
 use crate::effective::Effective;
 use crate::layers::{BrokerLayers, ConfigMap};
-use crate::tiered_storage::RemoteLogMode;
+use crate::tiered_storage::{RemoteLogMode, applied_overrides};
 
 /// `cleanup.policy`. Both can be set, or neither, which keeps all records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -104,14 +104,11 @@ pub struct TopicConfig {
 impl TopicConfig {
     /// `own` has the topic's overrides.
     pub fn resolve(own: &ConfigMap, layers: BrokerLayers<'_>) -> Self {
-        let from = Effective::topic(own, layers);
+        let own = applied_overrides(own, layers);
+        let from = Effective::topic(&own, layers);
         let retention_ms = limit(from.int("retention.ms"));
         let retention_bytes = limit(from.int("retention.bytes"));
-        let mut cleanup_policy = cleanup_policy(&from);
-        // No validation sees the defaults of every broker. A compacted log would hide the records in the object store.
-        if from.bool("remote.storage.enable") && !own.contains_key("cleanup.policy") {
-            cleanup_policy.compact = false;
-        }
+        let cleanup_policy = cleanup_policy(&from);
         TopicConfig {
             cleanup_policy,
             retention_ms,

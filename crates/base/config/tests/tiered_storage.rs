@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use strom_config::{
-    BrokerLayers, ConfigMap, RemoteLogMode, TieredStorageConfig, TopicConfig, contradictions, validate_topic,
-    validate_topic_defaults,
+    BrokerLayers, ConfigMap, RemoteLogMode, TieredStorageConfig, TopicConfig, contradictions, describe_topic,
+    validate_topic, validate_topic_defaults,
 };
 
 const ENABLED: &str = "remote.log.storage.system.enable=true";
@@ -109,6 +109,30 @@ fn a_tiered_topic_can_be_changed_after_the_default_became_compact() {
     assert!(!is_refused("", "cleanup.policy=delete"));
     assert!(is_refused("", "cleanup.policy=compact"));
     assert!(is_refused("cleanup.policy=delete", ""));
+}
+
+#[test]
+fn disabling_tiered_storage_does_not_begin_compaction_by_default() {
+    let broker = format!("{ENABLED} log.cleanup.policy=compact");
+    let refused = |own: &str| {
+        let own = format!("remote.log.delete.on.disable=true {own}");
+        refusal("remote.storage.enable=true", &own, &broker)
+    };
+    assert!(refused("").starts_with("Without remote storage, the topic would be compacted"));
+    assert_eq!(refused("cleanup.policy=delete"), "");
+    assert_eq!(refused("cleanup.policy=compact"), "");
+}
+
+#[test]
+fn the_description_of_a_tiered_topic_has_the_policy_that_applies() {
+    let broker = map("log.cleanup.policy=compact,delete");
+    let described = |own: &str| {
+        let entries = describe_topic(&map(own), BrokerLayers::of_static(&broker));
+        let entry = entries.into_iter().find(|entry| entry.name == "cleanup.policy");
+        entry.and_then(|entry| entry.value).expect("has a value")
+    };
+    assert_eq!(described("remote.storage.enable=true"), "delete");
+    assert_eq!(described(""), "compact,delete");
 }
 
 #[test]

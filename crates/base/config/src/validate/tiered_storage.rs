@@ -1,8 +1,9 @@
-//! The rules for topics with tiered storage, in the order and with the messages of Kafka's `LogConfig`.
+//! The rules for topics with tiered storage. Those that Kafka's `LogConfig` has keep its order and its messages.
 
 use crate::effective::Effective;
 use crate::error::ConfigError;
 use crate::layers::BrokerLayers;
+use crate::tiered_storage::inherits_compact;
 
 /// Local retention and the retention that it must not exceed.
 const RETENTION: [[&str; 2]; 2] = [
@@ -18,16 +19,10 @@ pub(super) fn validate_topic(
     from: &Effective<'_>,
     layers: BrokerLayers<'_>,
 ) -> Result<(), ConfigError> {
-    let refused = |problem: &str| Err(ConfigError::Conflict(problem.to_owned()));
     let was_tiered = before.bool("remote.storage.enable");
     if !from.bool("remote.storage.enable") {
-        return match was_tiered && !from.bool("remote.log.delete.on.disable") {
-            true => refused(
-                "It is invalid to disable remote storage without deleting remote data. If you want to keep the \
-                 remote data and turn to read only, please set `remote.storage.enable=true,\
-                 remote.log.copy.disable=true`. If you want to disable remote storage and delete all remote data, \
-                 please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.",
-            ),
+        return match was_tiered {
+            true => validate_disabling(from),
             false => Ok(()),
         };
     }
@@ -38,9 +33,13 @@ pub(super) fn validate_topic(
         );
     }
     // The default may have become `compact` after tiering was enabled. The topic ignores that.
-    let policies = from.list("cleanup.policy");
-    let is_kept = was_tiered && policies == before.list("cleanup.policy");
-    if !is_kept && policies.iter().any(|policy| policy != "delete") {
+    let is_ignored = was_tiered && inherits_compact(before) && inherits_compact(from);
+    if !is_ignored
+        && from
+            .list("cleanup.policy")
+            .iter()
+            .any(|policy| policy != "delete")
+    {
         return refused(
             "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty \
              list.",
@@ -49,6 +48,28 @@ pub(super) fn validate_topic(
     validate_local_retention(from, "")?;
     if from.bool("remote.log.copy.disable") {
         validate_without_copies(from)?;
+    }
+    Ok(())
+}
+
+fn refused(problem: &str) -> Result<(), ConfigError> {
+    Err(ConfigError::Conflict(problem.to_owned()))
+}
+
+fn validate_disabling(from: &Effective<'_>) -> Result<(), ConfigError> {
+    if !from.bool("remote.log.delete.on.disable") {
+        return refused(
+            "It is invalid to disable remote storage without deleting remote data. If you want to keep the \
+             remote data and turn to read only, please set `remote.storage.enable=true,\
+             remote.log.copy.disable=true`. If you want to disable remote storage and delete all remote data, \
+             please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.",
+        );
+    }
+    if inherits_compact(from) {
+        return refused(
+            "Without remote storage, the topic would be compacted, because log.cleanup.policy contains compact. Set \
+             the topic's cleanup.policy in the same request.",
+        );
     }
     Ok(())
 }
