@@ -48,7 +48,7 @@ pub(crate) use config::is_true;
 pub(crate) use delta::ChangedKeys;
 pub(crate) use partition::uuid_bytes;
 pub(crate) use pending_deletions::pending_deletion_record;
-pub(crate) use remote_data::is_tiered;
+pub(crate) use remote_data::{REMOTE_STORAGE, is_tiered};
 pub(crate) use restore::topic_restore_record;
 pub(crate) use security::{acl_record, coded, quota_entity, quota_record, token_record};
 pub(crate) use snapshot::config_record;

@@ -10,7 +10,6 @@ pub(crate) const DURABILITY: &str = "strom.durability";
 /// Value of [`DURABILITY`] with Kafka's guarantees.
 pub(crate) const PAGE_CACHE: &str = "page_cache";
 pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
-pub(crate) const REMOTE_STORAGE: &str = "remote.storage.enable";
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// Topic config that only a new topic can have: the topic in a backup that it is a copy of.

@@ -168,6 +168,12 @@ impl Cluster {
         self.process(member).ready().err().unwrap_or_default()
     }
 
+    /// The problems that a member's process reports although it is ready.
+    pub fn degraded(&self, member: Member) -> Vec<String> {
+        let environment = self.process(member).environment();
+        environment.map_or_else(Vec::new, |environment| environment.health.degraded())
+    }
+
     /// Kills a member's process as abruptly as SIGKILL.
     pub async fn kill(&mut self, member: Member) {
         self.disturbed = true;

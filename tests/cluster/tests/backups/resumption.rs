@@ -5,7 +5,7 @@ use strom_cluster::codes::NONE;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::{alter_config, create_topic, produce_values, wait_served};
 use strom_cluster::until;
-use strom_testkit::Cluster;
+use strom_testkit::{Cluster, Member};
 use tempfile::TempDir;
 
 use super::{BROKEN, DAMAGED, backed_up, files, logged, next_restore_point, restore_point_with, single, url};
@@ -62,6 +62,27 @@ async fn a_deleted_backup_begins_again(cluster: &Cluster, store: &TempDir) {
     next_restore_point(cluster, store).await;
     logged(cluster, DAMAGED).await;
     assert_whole(store).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_points_pause_while_one_broker_has_backups_disabled() {
+    let store = TempDir::new().unwrap();
+    let cluster = single(&store).start().await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "orders", 1, &[]).await;
+    produce_values(&mut raw, "orders", 0, &["a"]).await;
+    restore_point_with(&store, "orders", 1).await;
+    let (broker, key) = ((4, "0"), "strom.backup.enable");
+    assert_eq!(alter_config(&mut raw, broker, key, "false").await, NONE);
+    produce_values(&mut raw, "orders", 0, &["b"]).await;
+    until("the controller names the cause", || async {
+        let mut problems = cluster.degraded(Member::Controller(0)).into_iter();
+        problems.find(|problem| problem.contains("broker 0: it has strom.backup.enable=false"))
+    })
+    .await;
+    assert_eq!(alter_config(&mut raw, broker, key, "true").await, NONE);
+    restore_point_with(&store, "orders", 2).await;
+    assert_whole(&store).await;
 }
 
 async fn write_everywhere(cluster: &Cluster) {

@@ -13,11 +13,11 @@ use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
 use crate::image::{
-    ConfigResource, Image, ImageError, PartitionState, RestoreOrigin, TopicRestore, config_record, is_true,
-    scram_mechanism, topic_restore_record,
+    ConfigResource, Image, ImageError, PartitionState, REMOTE_STORAGE, RestoreOrigin, TopicRestore,
+    config_record, is_true, scram_mechanism, topic_restore_record,
 };
 use crate::placement::Placement;
-use crate::topic_settings::{CLEANUP_POLICY, REMOTE_STORAGE};
+use crate::topic_settings::CLEANUP_POLICY;
 
 /// Broker config: the backup that a new cluster is created from.
 const RESTORE_FROM: &str = "strom.restore.from";

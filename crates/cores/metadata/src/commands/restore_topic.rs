@@ -12,10 +12,10 @@ use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
 use crate::image::{
-    ConfigResource, ImageError, PartitionState, RestoreOrigin, TopicRestore, config_record, is_true,
-    topic_restore_record,
+    ConfigResource, ImageError, PartitionState, REMOTE_STORAGE, RestoreOrigin, TopicRestore, config_record,
+    is_true, topic_restore_record,
 };
-use crate::topic_settings::{CLEANUP_POLICY, REMOTE_STORAGE, RESTORE_TOPIC, compacts};
+use crate::topic_settings::{CLEANUP_POLICY, RESTORE_TOPIC, compacts};
 
 /// The copy keeps all records, unless the request says otherwise. Those of last month would expire at once.
 const KEEP_ALL: [(&str, &str); 2] = [("retention.ms", "-1"), ("retention.bytes", "-1")];

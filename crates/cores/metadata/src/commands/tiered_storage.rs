@@ -3,8 +3,8 @@
 use strom_config::{BrokerLayers, ConfigError, ConfigMap, Effective, validate_topic_defaults};
 
 use crate::features::{STROM_VERSION, TIERED_STORAGE_LEVEL};
-use crate::image::{ConfigResource, Image, is_tiered};
-use crate::topic_settings::{CLEANUP_POLICY, DEFAULT_CLEANUP_POLICY, REMOTE_STORAGE, compacts};
+use crate::image::{ConfigResource, Image, REMOTE_STORAGE, is_tiered};
+use crate::topic_settings::{CLEANUP_POLICY, DEFAULT_CLEANUP_POLICY, compacts};
 
 /// Checks a change of a resource's own configs. `layers` has the configs of the brokers before the change.
 pub(super) fn check(

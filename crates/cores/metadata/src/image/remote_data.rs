@@ -8,8 +8,9 @@ use strom_types::{BrokerId, TopicId, WallMs};
 
 use super::{ConfigResource, DynamicConfigs, Image, ImageError, TopicImage, is_true};
 use crate::features::TIERED_STORAGE_LEVEL;
-use crate::topic_settings::REMOTE_STORAGE;
 
+/// Topic config.
+pub(crate) const REMOTE_STORAGE: &str = "remote.storage.enable";
 /// After this time, another broker deletes the objects of a topic.
 const TURN_MS: i64 = 3_600_000;
 

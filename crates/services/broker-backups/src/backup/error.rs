@@ -11,6 +11,8 @@ use thiserror::Error;
 pub enum BackupError {
     #[error("it has no strom.object.store.url")]
     NoStore,
+    #[error("it has strom.backup.enable=false")]
+    Disabled,
     #[error("{0}")]
     FirstPoint(String),
     #[error(transparent)]

@@ -62,6 +62,10 @@ impl Backup {
         if !reached.is_ok_and(|reached| reached.is_ok()) {
             return Err(BackupError::MetadataBehind);
         }
+        // A config of this broker alone may have changed. Its logs would then count as empty.
+        if !self.usage().is_enabled {
+            return Err(BackupError::Disabled);
+        }
         let (context, image) = (self.inner.broker.context(), (self.inner.images)());
         let since = self.inner.broker.clock().mono();
         context.pause_high_watermarks(hold_max.saturating_mul(HOLD_FACTOR));
