@@ -13,8 +13,8 @@ use strom_types::Offset;
 use crate::error::BackupError;
 use crate::partition_log::StoredPiece;
 
-/// Bytes that one request reads.
-const READ_BYTES: u64 = 2 << 20;
+/// Bytes that one request reads. With 2 MiB, SeaweedFS needs nearly twice the CPU time. More than this saves little.
+const READ_BYTES: u64 = 4 << 20;
 /// Limits of what is requested in advance.
 const AHEAD_BYTES_MAX: u64 = 8 << 20;
 const AHEAD_REQUESTS_MAX: usize = 16;

@@ -10,7 +10,7 @@ use crate::partition_log::PartitionLog;
 use crate::partition_logs::PartitionLogs;
 use crate::piece_reader::{PieceReader, StoredRecords};
 
-/// Created by [`PartitionLog::records`]. It uses about 12 MiB of memory.
+/// Created by [`PartitionLog::records`]. It uses about 16 MiB of memory.
 pub struct RecordReader<'a> {
     logs: &'a PartitionLogs,
     partition: TopicIdPartition,
@@ -32,7 +32,7 @@ impl PartitionLog {
 }
 
 impl RecordReader<'_> {
-    /// The next batches, about 2 MiB at most. `None` at the end of the log. After an error, it can be called again to
+    /// The next batches, about 4 MiB at most. `None` at the end of the log. After an error, it can be called again to
     /// retry. A deleted object is an error only if no other object has its records.
     pub async fn next_records(&mut self) -> Result<Option<StoredRecords>, BackupError> {
         loop {

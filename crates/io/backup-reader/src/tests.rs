@@ -245,7 +245,7 @@ async fn a_log_ends_at_the_restore_point() {
 
 #[tokio::test]
 async fn batches_larger_than_a_read_are_read_whole() {
-    let test = TestBackup::write(3 << 20).await;
+    let test = TestBackup::write(5 << 20).await;
     let (read, missing) = test.read().await.unwrap();
     assert_eq!((read.first(), read.last()), (Some(&(2, 4)), Some(&(24, 26))));
     assert!(read.is_sorted_by(|a, b| a.1 == b.0), "{read:?}");

@@ -28,7 +28,7 @@ use super::open_transactions::{BackupTransactions, RestoredLog, open_transaction
 use super::sources::RestoreError;
 use super::{CALL_TIMEOUT, RETRY_PAUSE, Restores};
 
-/// Logs that are filled at the same time. Each uses about 12 MiB of memory.
+/// Logs that are filled at the same time. Each uses about 16 MiB of memory.
 const PARTITIONS_AT_ONCE: usize = 16;
 /// Partitions in one call to the controllers.
 const REPORTED_MAX: usize = 500;

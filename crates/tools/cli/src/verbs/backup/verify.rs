@@ -16,7 +16,7 @@ use crate::exit::Error;
 use crate::output::{Block, Output, View, human_bytes};
 use crate::progress::Progress;
 
-/// Partitions that are checked at the same time. With `--full`, each uses about 12 MiB of memory.
+/// Partitions that are checked at the same time. With `--full`, each uses about 16 MiB of memory.
 const PARTITIONS_AT_ONCE: usize = 16;
 /// Partitions that are looked up at the same time, without `--full`.
 const LISTINGS_AT_ONCE: usize = 64;
