@@ -31,6 +31,9 @@ const VISIBLE: &[&str] = &[
     "retention.bytes",
     "retention.ms",
 ];
+/// A topic with an empty `cleanup.policy` keeps all records. Values are trimmed when they are parsed, so this sets such a
+/// list, while an empty value would remove the config.
+const EMPTY_LIST: &str = " ";
 
 /// The configs to change here. An empty value removes a config. `own` are the configs of the copy, and `default` returns
 /// the value that a topic has here without its own.
@@ -45,20 +48,26 @@ pub(super) fn changes(
     let changes = keys.filter_map(|key| {
         // Older versions do not have all configs.
         let entry = source.iter().find(|entry| entry.key == key)?;
-        let value = entry.value.as_ref().filter(|value| !value.is_empty());
-        let is_wanted = |value: &&String| {
-            let differs = || default(key).as_ref() != Some(*value);
+        let value = entry.value.as_deref().map(str::trim);
+        let value = value.filter(|value| !value.is_empty() || key == "cleanup.policy");
+        let is_wanted = |value: &&str| {
+            let differs = || default(key).as_deref() != Some(*value);
             entry.source == "topic" || (VISIBLE.contains(&key) && differs())
         };
         let wanted = value.filter(is_wanted);
-        let change = wanted.cloned().unwrap_or_default();
-        (wanted != own.get(key)).then(|| (key.to_owned(), change))
+        let change = match wanted {
+            Some("") => EMPTY_LIST,
+            other => other.unwrap_or_default(),
+        };
+        (wanted != own.get(key).map(|own| own.trim())).then(|| (key.to_owned(), change.to_owned()))
     });
     changes.collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use strom_config::{BrokerLayers, TopicConfig};
+
     use super::*;
 
     fn entry(key: &str, value: &str, source: &'static str) -> ConfigEntry {
@@ -80,6 +89,22 @@ mod tests {
         configs
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect()
+    }
+
+    #[test]
+    fn an_empty_cleanup_policy_is_copied() {
+        let default = |_| Some("delete".to_owned());
+        for origin in ["topic", "static"] {
+            let source = [entry("cleanup.policy", "", origin)];
+            let created = changes(&source, &ConfigMap::new(), default);
+            assert!(
+                created.values().all(|value| !value.is_empty()),
+                "nothing is removed"
+            );
+            let policy = TopicConfig::resolve(&created, BrokerLayers::default()).cleanup_policy;
+            assert!(!policy.delete && !policy.compact);
+            assert_eq!(changes(&source, &created, default), map(&[]));
+        }
     }
 
     #[test]
