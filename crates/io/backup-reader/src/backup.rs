@@ -69,7 +69,16 @@ impl Backup {
 
     /// Fails with [`BackupError::InUse`] if there are restore points. For a cluster that has not written any.
     pub async fn check_unused(&self) -> Result<(), BackupError> {
-        let mut listing = self.store.list(&self.folder.points());
+        self.check_no_objects(&self.folder.points()).await
+    }
+
+    /// The same if there is any object under the cluster's id, such as a segment.
+    pub async fn check_empty(&self) -> Result<(), BackupError> {
+        self.check_no_objects(&self.cluster_id).await
+    }
+
+    async fn check_no_objects(&self, folder: &str) -> Result<(), BackupError> {
+        let mut listing = self.store.list(folder);
         while let Some(page) = listing.next_page().await? {
             if !page.is_empty() {
                 let cluster_id = self.cluster_id.to_string();

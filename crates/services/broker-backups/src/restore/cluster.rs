@@ -88,17 +88,24 @@ impl Restores {
             .await
     }
 
-    /// An earlier restore may have used this cluster id. Its objects have the same topic ids and leader epochs, so they
-    /// would be taken for this cluster's own.
+    /// An earlier restore may have used this cluster id, even if it never finished. Its objects have the same topic ids
+    /// and leader epochs, so they would be taken for this cluster's own.
     async fn check_own_folder(&self, source: &Backup, image: &Image) -> Result<(), RestoreError> {
         // The controllers explain why the cluster of the backup, or one with topics, cannot be restored.
         let is_new = |own: &&Backup| own.cluster_id() != source.cluster_id() && image.topic_count() == 0;
         let Some(own) = self.sources.own.as_ref().filter(is_new) else {
             return Ok(());
         };
-        match own.check_unused().await {
-            Err(error @ BackupError::InUse { .. }) if image.restore_point().is_none() => Err(error.into()),
-            // A restore does not need the cluster's own object store.
+        // A restore does not need the cluster's own object store, unless the cluster will write to it.
+        let is_written = self.broker.partitions().backup_use(image).is_enabled
+            || self
+                .broker
+                .config()
+                .settings
+                .bool("remote.log.storage.system.enable");
+        match own.check_empty().await {
+            Err(_) if image.restore_point().is_some() => Ok(()),
+            Err(error) if is_written || matches!(error, BackupError::InUse { .. }) => Err(error.into()),
             _ => Ok(()),
         }
     }
