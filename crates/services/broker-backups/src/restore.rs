@@ -56,9 +56,10 @@ impl Restores {
         }
     }
 
-    /// Whether records that the backup lacks are left out.
-    fn may_miss(&self, restore: &TopicRestore) -> bool {
-        restore.allow_missing || self.allows_missing()
+    /// Whether records that the backup lacks are left out. The broker's setting is for the restore of the cluster, whose
+    /// topics keep their ids. It may still be set long afterwards.
+    fn may_miss(&self, key: TopicIdPartition, restore: &TopicRestore) -> bool {
+        restore.allow_missing || restore.topic == key.topic_id && self.allows_missing()
     }
 
     fn allows_missing(&self) -> bool {

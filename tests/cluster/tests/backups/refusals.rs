@@ -17,8 +17,8 @@ use tempfile::TempDir;
 
 use super::history::first_committed_value;
 use super::{
-    BROKEN, DAMAGED, builder, files, logged, next_restore_point, open_transaction, restore_point_with,
-    single, transactional_producer, url,
+    BROKEN, DAMAGED, RESTORED_ID, builder, files, logged, next_restore_point, open_transaction,
+    restore_point_with, single, transactional_producer, url,
 };
 
 const POLICY_VIOLATION: i16 = 44;
@@ -52,6 +52,8 @@ async fn refusal(raw: &mut RawClient, name: &str, source: &str) -> (i16, String)
 async fn wrong_topics_times_and_lost_objects_are_explained() {
     let store = TempDir::new().unwrap();
     let cluster = single(&store)
+        // That is for the restore of a cluster.
+        .setting("strom.restore.allow.missing", "true")
         .allow_log("aborted a transaction whose marker")
         .allow_log(BROKEN)
         .start()
@@ -132,6 +134,7 @@ async fn a_missing_abort_marker_commits_nothing(bootstrap: &str, store: &TempDir
 async fn a_topic_with_damaged_records_gets_no_leader() {
     let store = TempDir::new().unwrap();
     let cluster = single(&store)
+        .setting("strom.restore.allow.missing", "true")
         .allow_log("cannot restore a partition yet")
         .start()
         .await;
@@ -203,6 +206,25 @@ async fn restore_points_continue_after_damaged_ones() {
     cluster.restart_all().await;
     next_restore_point(&cluster, &store).await;
     logged(&cluster, DAMAGED).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_does_not_take_over_the_segments_of_an_earlier_attempt() {
+    const IN_USE: &str = "the backup of another cluster with the id";
+    let store = TempDir::new().unwrap();
+    let mut old = single(&store).start().await;
+    next_restore_point(&old, &store).await;
+    old.stop_all().await;
+    let topics = store.path().join(RESTORED_ID).join("topics");
+    std::fs::create_dir_all(&topics).unwrap();
+    std::fs::write(topics.join("left-over"), "").unwrap();
+    let new = single(&store)
+        .setting("strom.cluster.id", RESTORED_ID)
+        .setting("strom.restore.from", &url(&store))
+        .allow_log(IN_USE)
+        .start()
+        .await;
+    logged(&new, IN_USE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -46,8 +46,6 @@ pub struct BackupTopics {
     /// `None` without an object store.
     backup: Option<Backup>,
     broker: Broker,
-    /// `strom.restore.allow.missing` of the broker.
-    allows_missing: bool,
     described: Arc<Mutex<Option<(Instant, v1::DescribeBackupReply)>>>,
 }
 
@@ -67,7 +65,6 @@ impl BackupTopics {
         BackupTopics {
             backup: storage.map(|storage| Backup::new(storage.store.clone(), &storage.cluster_id)),
             broker: broker.clone(),
-            allows_missing: broker.config().settings.bool("strom.restore.allow.missing"),
             described: Arc::default(),
         }
     }
@@ -81,7 +78,7 @@ impl BackupTopics {
     /// Finds a topic at the time of the request.
     pub async fn find(&self, request: &v1::FindBackupTopicRequest) -> Reply<v1::BackupTopic> {
         let backup = self.backup()?;
-        let allows_missing = request.allow_missing || self.allows_missing;
+        let allows_missing = request.allow_missing;
         let (name, wanted_time) = (request.topic.as_str(), request.time_ms.map(WallMs));
         let point = match (wanted_time, self.topic_deleted_at(name, wanted_time)) {
             (Some(time), None) => self.point_at(time).await?,

@@ -208,7 +208,7 @@ impl RestoreJob {
             return Ok(Some(restoring.log));
         }
         let source = source.as_ref().map_err(BackupError::clone)?;
-        let may_miss = restores.may_miss(&pending.restore);
+        let may_miss = restores.may_miss(pending.key, &pending.restore);
         if !source.missing.is_empty() && !may_miss {
             return Err(RestoreError::Missing(source.missing.clone()));
         }

@@ -122,7 +122,7 @@ impl Restores {
         let log = RestoredLog {
             source: TopicIdPartition::new(restore.topic, partition.key().partition),
             is_copy: true,
-            may_miss: self.may_miss(restore),
+            may_miss: self.may_miss(partition.key(), restore),
         };
         for producer in open {
             let marker = decisions.marker(log, &producer, 0)?;

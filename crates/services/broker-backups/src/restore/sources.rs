@@ -28,7 +28,7 @@ pub(super) enum RestoreError {
     Expired(String),
     #[error(
         "records are missing in the backup, with the offsets {}. To restore the others, set \
-         strom.restore.allow.missing=true, or use --allow-missing for a single topic",
+         strom.restore.allow.missing=true for a cluster, or restore a topic again with --allow-missing",
         ranges(.0)
     )]
     Missing(Vec<std::ops::Range<Offset>>),
@@ -43,7 +43,7 @@ pub(super) enum RestoreError {
     },
     #[error(
         "the outcome of an open transaction is unknown, because records of {0} are missing in the backup. To abort it, set \
-         strom.restore.allow.missing=true, or use --allow-missing for a single topic"
+         strom.restore.allow.missing=true for a cluster, or restore a topic again with --allow-missing"
     )]
     UnknownOutcome(String),
     #[error(transparent)]
