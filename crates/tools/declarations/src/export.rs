@@ -45,8 +45,11 @@ fn of_topic(name: &str, topic: &TopicState) -> Value {
     let mut spec = Map::new();
     spec.insert("partitions".to_owned(), topic.partitions.into());
     spec.insert("replicas".to_owned(), topic.replicas.into());
-    if !topic.configs.is_empty() {
-        spec.insert("config".to_owned(), json!(topic.configs));
+    let mut configs = topic.configs.clone();
+    // A topic that is created with this config gets the records of a backup.
+    configs.remove("strom.restore.topic");
+    if !configs.is_empty() {
+        spec.insert("config".to_owned(), json!(configs));
     }
     resource(TOPIC, name, spec)
 }
@@ -157,4 +160,25 @@ fn joined(name: &str, begins_upper: bool) -> String {
         }
     }
     joined
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restored_topic_is_declared_without_its_origin() {
+        let configs = [("strom.restore.topic", "orders"), ("retention.ms", "-1")];
+        let topic = TopicState {
+            id: Default::default(),
+            is_internal: false,
+            partitions: 1,
+            replicas: 1,
+            configs: configs
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
+        };
+        let declared = of_topic("copy", &topic);
+        assert_eq!(declared["spec"]["config"], json!({"retention.ms": "-1"}));
+    }
 }
