@@ -89,12 +89,15 @@ impl Partition {
             log_start: log_start.unwrap_or(records.start()).max(deleted_end.unwrap_or(0)),
             end,
         };
+        // A restore may abort a transaction that is open now, so its records must not replace older ones when it commits.
+        let high_watermark = inner.replica.high_watermark();
+        let stable_end = self.log.local().known_last_stable_offset(high_watermark);
         Some(HeldEnd {
             log,
             lacks_log_start: log_start.is_err() && kind != LogKind::LeftOut,
             delays_deletion: inner.delays_deletion(&self.log.local()),
             records,
-            compaction: self.compaction_holds.hold(end),
+            compaction: self.compaction_holds.hold(stable_end.unwrap_or(0)),
         })
     }
 

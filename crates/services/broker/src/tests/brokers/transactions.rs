@@ -207,6 +207,26 @@ async fn a_read_committed_poll_wakes_when_the_marker_is_replicated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_was_open_at_a_restore_point_is_not_compacted_until_that_is_read() {
+    let cluster = Cluster::start(Settings::default());
+    let mut producer = Producer::new(&cluster).await;
+    producer.send(1, "", super::writing::batch(&[b"older"])).await;
+    assert_eq!(producer.reply().await, (1, 0, 0));
+    assert_eq!(begin(&cluster, &mut producer, 0, 0).await, 1);
+    let leader = cluster.partition(1, 0);
+    let held = leader.held_end().unwrap();
+    assert_eq!(held.log.end, 2);
+    let commit = v1::TxnMarker {
+        commit: true,
+        ..abort(0, 1)
+    };
+    assert_eq!(end(&cluster, 1, commit).await, 0);
+    assert_eq!(leader.compactable_end(), Some(1));
+    drop(held);
+    assert_eq!(leader.compactable_end(), Some(3));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_first_batch_of_a_transaction_waits_for_its_verification_and_other_batches_do_not() {
     let cluster = Cluster::start(Settings::default());
     let mut producer = Producer::new(&cluster).await;
