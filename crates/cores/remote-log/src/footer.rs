@@ -18,6 +18,8 @@ pub struct SegmentFooter {
     /// The log's producer snapshot at the end of the segment, in the format of `strom-log`. `None` if the log has none
     /// there.
     pub producers: Option<Bytes>,
+    /// The offset after the object's records. `None` in objects of feature level 8.
+    pub end_offset: Option<Offset>,
 }
 
 /// A record batch in a segment.
@@ -56,6 +58,7 @@ impl SegmentFooter {
             aborted: aborted.collect(),
             leader_epochs: epochs::to_proto(&self.leader_epochs),
             producers: self.producers.clone(),
+            end_offset: self.end_offset.unwrap_or(0),
         })
     }
 
@@ -78,6 +81,7 @@ impl SegmentFooter {
             leader_epochs: epochs::from_proto(&message.leader_epochs)
                 .ok_or(FormatError::Damaged("the leader epochs are out of order"))?,
             producers: message.producers,
+            end_offset: (message.end_offset > 0).then_some(message.end_offset),
         };
         let ascends = footer.index.is_sorted_by(|a, b| {
             a.base_offset < b.base_offset
@@ -93,7 +97,10 @@ impl SegmentFooter {
     /// The producers at the end of the segment. After an unclean leader election, a segment may end earlier than its
     /// object, and then they are unknown.
     pub fn producers_at(self, end_offset: Offset) -> Option<Bytes> {
-        let is_whole = self.index.last().is_none_or(|last| last.base_offset < end_offset);
+        let is_whole = match self.end_offset {
+            Some(object_end) => object_end == end_offset,
+            None => self.index.last().is_none_or(|last| last.base_offset < end_offset),
+        };
         self.producers.filter(|_| is_whole)
     }
 

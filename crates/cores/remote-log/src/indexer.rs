@@ -152,6 +152,7 @@ impl SegmentIndexer {
         let footer = SegmentFooter {
             aborted: state.aborted,
             producers: state.producers,
+            end_offset: Some(self.upload.end_offset),
             ..self.footer
         };
         let encoded = Bytes::from(footer.encode());

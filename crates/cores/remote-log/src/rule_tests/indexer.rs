@@ -69,6 +69,12 @@ fn a_reader_finds_records_with_the_footer() {
         (&footer.aborted, &footer.producers),
         (&state.aborted, &state.producers)
     );
+    assert_eq!(footer.clone().producers_at(16), state.producers);
+    assert_eq!(
+        footer.clone().producers_at(15),
+        None,
+        "cut after the last index entry"
+    );
     let second = batches[0].len() as u64;
     assert_eq!(footer.index.len(), 2, "one entry for about 64 KiB");
     assert_eq!(

@@ -112,8 +112,8 @@ async fn last_segment(
                 Err(error) if error.is_damage() => break 'segments,
                 footer => footer?,
             };
-            add_epochs(&mut history, &footer);
             let offset = segment.end_offset;
+            add_epochs(&mut history, &footer, offset);
             let producers = footer.producers_at(offset);
             ends.push(SegmentEnd {
                 offset,
@@ -145,9 +145,10 @@ async fn sizes(store: &ObjectStore, folder: &PartitionFolder) -> Result<BTreeMap
     Ok(sizes)
 }
 
-/// Adds the leader epochs that begin in a segment.
-fn add_epochs(history: &mut Vec<(LeaderEpoch, Offset)>, footer: &SegmentFooter) {
-    for (epoch, start) in &footer.leader_epochs {
+/// Adds the leader epochs that begin in a segment. Its object has further ones if an unclean leader election has
+/// replaced the records from `end` on.
+fn add_epochs(history: &mut Vec<(LeaderEpoch, Offset)>, footer: &SegmentFooter, end: Offset) {
+    for (epoch, start) in footer.leader_epochs.iter().filter(|(_, start)| *start < end) {
         if history.last().is_none_or(|(last, _)| last < epoch) {
             history.push((*epoch, *start));
         }
@@ -166,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_of_several_segments_begins_once() {
+    fn the_history_has_each_epoch_of_the_log_once() {
         let footer = |epochs: &[(i32, Offset)]| SegmentFooter {
             leader_epochs: epochs
                 .iter()
@@ -175,10 +176,16 @@ mod tests {
             ..Default::default()
         };
         let mut history = Vec::new();
-        for next in [footer(&[(1, 0)]), footer(&[(1, 10), (3, 14)]), footer(&[(3, 20)])] {
-            add_epochs(&mut history, &next);
+        for (next, end) in [
+            (footer(&[(1, 0)]), 10),
+            (footer(&[(1, 10), (3, 14)]), 20),
+            // An unclean leader has replaced the end of this one.
+            (footer(&[(3, 20), (4, 28)]), 25),
+            (footer(&[(5, 25)]), 30),
+        ] {
+            add_epochs(&mut history, &next, end);
         }
-        assert_eq!(history, [(LeaderEpoch(1), 0), (LeaderEpoch(3), 14)]);
+        assert_eq!(history, footer(&[(1, 0), (3, 14), (5, 25)]).leader_epochs);
     }
 
     #[tokio::test]
