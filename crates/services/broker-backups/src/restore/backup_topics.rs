@@ -362,7 +362,8 @@ async fn check_records(backup: &Backup, point: RestorePoint, topic: &TopicImage)
         if !missing.is_empty() {
             return Err(refuse(format!(
                 "Cannot restore the topic: records are missing in the backup, such as the offsets {} of {}-{}. Try an \
-                 earlier time, or restore the other records with --allow-missing (strom.restore.allow.missing=true).",
+                 earlier time, or restore the other records with --allow-missing (the topic config \
+                 strom.restore.allow.missing=true).",
                 ranges(&missing),
                 topic.name,
                 partition.partition

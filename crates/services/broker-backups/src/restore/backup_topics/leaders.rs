@@ -54,7 +54,8 @@ pub(super) async fn check_leaders(
     };
     Err(refuse(format!(
         "Cannot restore the topic: {name}-{partition} had no leader at {}, so the backup may lack its last records. \
-         {earlier}. Or restore all records that the backup has with --allow-missing (strom.restore.allow.missing=true).",
+         {earlier}. Or restore all records that the backup has with --allow-missing (the topic config \
+         strom.restore.allow.missing=true).",
         rfc3339(point.id.time.0)
     )))
 }
