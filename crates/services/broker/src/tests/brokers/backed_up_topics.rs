@@ -3,6 +3,7 @@
 use strom_config::RemoteLogMode;
 use strom_metadata::BACKUP_LEVEL;
 use strom_object_store::ObjectStore;
+use strom_proto::v1::{self, metadata_record::Record};
 
 use super::cluster::{Cluster, Settings, eventually};
 use super::tiered_storage::{StoreOutage, check_local_retention, elect, segments, write};
@@ -87,4 +88,37 @@ async fn deleted_records_stay_deleted_when_the_topic_becomes_tiered() {
         eventually(|| "the log start is known".into(), || start().is_ok()).await;
         assert_eq!(start(), Ok(15), "leader {leader_id}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn segments_leave_the_log_if_it_is_compacted_while_backups_are_disabled() {
+    let store = ObjectStore::in_memory();
+    let cluster = Cluster::start(Settings {
+        topic_configs: vec![("segment.bytes", "1048576"), ("file.delete.delay.ms", "0")],
+        object_store: Some(store.clone()),
+        ..Settings::with_stable_isr()
+    });
+    cluster.configure(None, "strom.backup.enable", "true");
+    cluster.finalize_features(BACKUP_LEVEL);
+    write(&cluster, 1, 25).await;
+    let leader = cluster.partition(1, 0);
+    let is_uploaded = || leader.remote().backed_up_end() >= Some(20);
+    eventually(|| "two segments are uploaded".into(), is_uploaded).await;
+    cluster.commit(|_| (vec![Record::RestorePoint(v1::RestorePointRecord::default())], ()));
+    cluster.configure(None, "strom.backup.enable", "false");
+    eventually(
+        || "backups are disabled".into(),
+        || !leader.config().backup.has_backups,
+    )
+    .await;
+
+    cluster.configure(Some("t"), "cleanup.policy", "compact");
+    let is_empty = || {
+        leader
+            .remote()
+            .led(|log| log.segments().is_empty() && log.is_idle())
+            == Some(true)
+    };
+    eventually(|| "the manifest has no segments".into(), is_empty).await;
+    assert!(segments(&store).await >= 2, "restore points need them");
 }
