@@ -44,7 +44,8 @@ def run_seeds(options: Any) -> list[dict[str, Any]]:
     def run(seed: int) -> dict[str, Any]:
         port = ports.get()
         line = run_seed(options, seed, options.features, port)
-        ports.put(port)
+        # A run that has crashed leaves its cluster running.
+        ports.put(port if "features" in line else port + options.jobs * PORTS_PER_JOB)
         print(json.dumps(line), flush=True)
         return line
 
