@@ -20,7 +20,8 @@ pub(super) fn partition_data(
         producer_id: aborted.producer_id,
         first_offset: aborted.first_offset,
     });
-    let hint = answer.current_leader.unwrap_or_default();
+    // librdkafka reads uninitialized memory if one hint names no leader and another in the same reply does.
+    let hint = answer.current_leader.filter(|hint| hint.leader_id >= 0);
     let code = client_code(error_code(answer.error));
     PartitionData {
         partition_index,
@@ -34,8 +35,8 @@ pub(super) fn partition_data(
                 epoch: end.epoch,
                 end_offset: end.end_offset,
             }),
-        current_leader: match code {
-            ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch => LeaderIdAndEpoch {
+        current_leader: match (code, hint) {
+            (ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch, Some(hint)) => LeaderIdAndEpoch {
                 leader_id: hint.leader_id,
                 leader_epoch: hint.leader_epoch,
             },
@@ -61,4 +62,28 @@ pub(super) fn failed(partition_index: i32, code: ErrorCode) -> PartitionData {
 /// No records and no changes: the client fetches again.
 pub(super) fn unchanged(partition_index: i32) -> PartitionData {
     failed(partition_index, ErrorCode::None)
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_proto::v1::LeaderHint;
+
+    use super::*;
+
+    #[test]
+    fn only_a_hint_that_names_a_leader_is_sent() {
+        let sent = |leader: Option<i32>| {
+            let answer = FetchPartitionReply {
+                error: ErrorCode::NotLeaderOrFollower as i32,
+                current_leader: leader.map(|leader_id| LeaderHint {
+                    leader_id,
+                    leader_epoch: 7,
+                }),
+                ..Default::default()
+            };
+            let hint = partition_data(0, answer, Bytes::new(), false).current_leader;
+            (hint.leader_id, hint.leader_epoch)
+        };
+        assert_eq!([Some(0), Some(-1), None].map(sent), [(0, 7), (-1, -1), (-1, -1)]);
+    }
 }
