@@ -77,7 +77,7 @@ pub(super) fn partition_reply(index: i32, answer: ProducePartitionReply) -> Part
         error_message: (!answer.error_message.is_empty()).then(|| error_text(answer.error_message)),
         current_leader: match code {
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch
-                if hint.leader_epoch > 0 || hint.leader_id > 0 =>
+                if hint.leader_id >= 0 && (hint.leader_epoch > 0 || hint.leader_id > 0) =>
             {
                 LeaderIdAndEpoch {
                     leader_id: hint.leader_id,
@@ -86,5 +86,29 @@ pub(super) fn partition_reply(index: i32, answer: ProducePartitionReply) -> Part
             }
             _ => LeaderIdAndEpoch::default(),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_proto::v1::LeaderHint;
+
+    use super::*;
+
+    #[test]
+    fn only_a_hint_that_names_a_leader_is_sent() {
+        let sent = |leader_id: i32| {
+            let answer = ProducePartitionReply {
+                error: ErrorCode::NotLeaderOrFollower as i32,
+                current_leader: Some(LeaderHint {
+                    leader_id,
+                    leader_epoch: 7,
+                }),
+                ..Default::default()
+            };
+            let hint = partition_reply(0, answer).current_leader;
+            (hint.leader_id, hint.leader_epoch)
+        };
+        assert_eq!([0, -1].map(sent), [(0, 7), (-1, -1)]);
     }
 }
