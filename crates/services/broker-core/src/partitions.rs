@@ -117,6 +117,8 @@ impl Partitions {
         self.end_gone_restores(image);
         self.stop_overrated_replicas(change);
         self.recover_logs(image, &delta.partitions);
+        // A replica that begins to lead must know whether its topic is tiered.
+        self.configs_changed(image, delta);
         let mut configs: HashMap<TopicId, Arc<TopicConfig>> = HashMap::new();
         for &key in &delta.partitions {
             if let Some(state) = self.assigned(image, key) {
@@ -129,7 +131,6 @@ impl Partitions {
         if !delta.brokers.is_empty() {
             self.brokers_changed(image, &delta.brokers);
         }
-        self.configs_changed(image, delta);
         self.replace_damaged(image);
         self.retry_unopened(image);
         self.sweep_strays(image);
