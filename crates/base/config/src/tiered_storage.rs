@@ -50,13 +50,23 @@ pub(crate) fn applied_overrides<'a>(own: &'a ConfigMap, layers: BrokerLayers<'_>
     let from = Effective::topic(own, layers);
     let mut applied = Cow::Borrowed(own);
     if from.bool("remote.storage.enable") && inherits_compact(&from) {
-        let mut policies = from.list("cleanup.policy");
-        policies.retain(|policy| policy != "compact");
         applied
             .to_mut()
-            .insert("cleanup.policy".to_owned(), policies.join(","));
+            .insert("cleanup.policy".to_owned(), tiered_default_policy(layers));
     }
     applied
+}
+
+/// The `cleanup.policy` that a tiered topic inherits.
+pub fn tiered_default_policy(layers: BrokerLayers<'_>) -> String {
+    let mut policies = Effective::broker(layers).list("log.cleanup.policy");
+    policies.retain(|policy| policy != "compact");
+    policies.join(",")
+}
+
+/// Whether these broker configs make `compact` the default of topics.
+pub fn compacts_by_default(layers: BrokerLayers<'_>) -> bool {
+    inherits_compact(&Effective::topic(&ConfigMap::new(), layers))
 }
 
 /// Whether the topic has no `cleanup.policy` of its own, and the default contains `compact`.

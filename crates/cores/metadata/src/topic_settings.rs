@@ -103,13 +103,6 @@ impl<'a> ClusterConfigs<'a> {
         Effective::topic(own, self.layers()).text(DURABILITY)
     }
 
-    /// The `cleanup.policy` that a tiered topic inherits. It ignores `compact`.
-    pub(crate) fn tiered_cleanup_policy(&self) -> String {
-        let mut policies = Effective::broker(self.layers()).list(DEFAULT_CLEANUP_POLICY);
-        policies.retain(|policy| policy != "compact");
-        policies.join(",")
-    }
-
     /// The settings of topics without own configs.
     pub(crate) fn topic_defaults(&self) -> TopicSettings {
         self.of_plain_topic
@@ -119,12 +112,6 @@ impl<'a> ClusterConfigs<'a> {
         self.of_plain_topic
             .with_own(image.config(&ConfigResource::Topic(id)))
     }
-}
-
-/// Whether these broker configs make `compact` the default of topics.
-pub(crate) fn compacts(layers: BrokerLayers<'_>) -> bool {
-    let policies = Effective::broker(layers).list(DEFAULT_CLEANUP_POLICY);
-    policies.iter().any(|policy| policy == "compact")
 }
 
 /// Whether these topic configs select the page-cache mode.

@@ -1,7 +1,7 @@
 //! RestoreCluster: creates the topics and settings of a restore point in an empty cluster. The brokers then fill the
 //! partitions.
 
-use strom_config::Effective;
+use strom_config::{Effective, tiered_default_policy};
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
@@ -255,7 +255,7 @@ fn restore_config(
             if own.contains_key(CLEANUP_POLICY) || !is_true(config.value.as_ref()) {
                 return Ok(());
             }
-            let policy = context.configs(&builder.image).tiered_cleanup_policy();
+            let policy = tiered_default_policy(context.configs(&builder.image).layers());
             builder.push(config_record(&resource, CLEANUP_POLICY, Some(policy)))
         }
         _ => builder.push(Record::Config(config.clone())),

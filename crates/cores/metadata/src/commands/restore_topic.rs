@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use strom_config::{compacts_by_default, tiered_default_policy};
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
@@ -15,7 +16,7 @@ use crate::image::{
     ConfigResource, ImageError, PartitionState, REMOTE_STORAGE, RestoreOrigin, TopicRestore, config_record,
     is_true, topic_restore_record,
 };
-use crate::topic_settings::{CLEANUP_POLICY, RESTORE_TOPIC, compacts};
+use crate::topic_settings::{CLEANUP_POLICY, RESTORE_TOPIC};
 
 /// The copy keeps all records, unless the request says otherwise. Those of last month would expire at once.
 const KEEP_ALL: [(&str, &str); 2] = [("retention.ms", "-1"), ("retention.bytes", "-1")];
@@ -61,9 +62,9 @@ pub(super) fn restore_topic(
     let id = TopicId::from_slice(&topic.topic_id).unwrap_or(TopicId::ZERO);
     let (mut new_topic, defaults) = (combined(topic, source)?, context.configs(&base));
     // The tiered topic was not compacted, so the default must neither compact its copy nor make that invalid.
-    if is_true(source.configs.get(REMOTE_STORAGE)) && compacts(defaults.layers()) {
+    if is_true(source.configs.get(REMOTE_STORAGE)) && compacts_by_default(defaults.layers()) {
         let policy = new_topic.configs.entry(CLEANUP_POLICY.to_owned());
-        policy.or_insert(defaults.tiered_cleanup_policy());
+        policy.or_insert(tiered_default_policy(defaults.layers()));
     }
     let create = v1::CreateTopicsRequest {
         topics: vec![new_topic],

@@ -1,10 +1,12 @@
 //! Checks of configs for tiered storage that need the metadata of the cluster.
 
-use strom_config::{BrokerLayers, ConfigError, ConfigMap, Effective, validate_topic_defaults};
+use strom_config::{
+    BrokerLayers, ConfigError, ConfigMap, Effective, compacts_by_default, validate_topic_defaults,
+};
 
 use crate::features::{STROM_VERSION, TIERED_STORAGE_LEVEL};
 use crate::image::{ConfigResource, Image, REMOTE_STORAGE, is_tiered};
-use crate::topic_settings::{CLEANUP_POLICY, DEFAULT_CLEANUP_POLICY, compacts};
+use crate::topic_settings::{CLEANUP_POLICY, DEFAULT_CLEANUP_POLICY};
 
 /// Checks a change of a resource's own configs. `layers` has the configs of the brokers before the change.
 pub(super) fn check(
@@ -55,7 +57,7 @@ fn check_defaults(
     if validate_topic_defaults(before).is_ok() {
         validate_topic_defaults(after)?;
     }
-    if compacts(before) || !compacts(after) {
+    if compacts_by_default(before) || !compacts_by_default(after) {
         return Ok(());
     }
     match tiered_by_default_policy(image) {
