@@ -5,7 +5,7 @@
 //! common. So records that an unclean leader election has replaced are never mixed with others, whatever was uploaded
 //! since.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
@@ -161,6 +161,8 @@ enum Closeness {
     RemovedLater(Option<MetadataOffset>),
     Current,
     Earlier,
+    /// The records before it are not there.
+    Unconnected,
 }
 
 /// All records of the partition in one object.
@@ -232,6 +234,15 @@ fn section_candidates<'a>(
     });
     let mut usable: Vec<&StoredSection> = usable.collect();
     usable.sort_by_key(|stored| (stored.section.base_offset, stored.object));
+    // A compacted section cannot be cut, so the next one must begin at its end. That of a failed restore point may begin
+    // at the end of a copy that this log does not use.
+    let mut ends = BTreeSet::new();
+    let mut is_connected = |section: &IncrementSection| {
+        let base = section.base_offset;
+        let is_connected = base <= copy_end.max(partition.log_start) || ends.contains(&base);
+        ends.extend(is_connected.then_some(section.end_offset));
+        is_connected
+    };
     let candidates = usable
         .into_iter()
         .map(|StoredSection { object, section }| Candidate {
@@ -246,6 +257,7 @@ fn section_candidates<'a>(
             is_compacted: object.compacted,
             is_diverged: false,
             closeness: match partition.first_increment {
+                _ if object.compacted && !is_connected(section) => Closeness::Unconnected,
                 Some(first) if first <= object.index => Closeness::Named,
                 _ => Closeness::Earlier,
             },

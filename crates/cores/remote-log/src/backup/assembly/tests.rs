@@ -340,3 +340,16 @@ fn random_histories_are_assembled() {
         world.check();
     }
 }
+
+#[test]
+fn a_compacted_increment_that_follows_an_unused_copy_is_left_out() {
+    let log = PartitionEnd {
+        is_compacted: true,
+        first_increment: Some(MetadataOffset(70)),
+        ..log(0, 85, 1)
+    };
+    let sections = [(70, 0..80), (80, 79..85), (90, 80..85)];
+    let sections = sections.map(|(index, offsets)| compacted(section(index, offsets, &[(1, 0)])));
+    let pieces = assemble(AT, &log, None, &sections).unwrap();
+    assert_eq!(text(&pieces), "i70:0-80 i90:80-85");
+}
