@@ -8,6 +8,8 @@ use crate::layers::BrokerLayers;
 pub struct TopicBackup {
     /// `strom.backup.enable`, which applies to all topics.
     pub has_backups: bool,
+    /// For brokers to set: the cluster has begun a restore point, so the object store may have segments of the topic.
+    pub had_backups: bool,
     /// `strom.backup.disable` of the topic.
     pub is_left_out: bool,
     /// For brokers to set: the topic has been left out since this index of the metadata, or an earlier one.
@@ -20,6 +22,7 @@ impl TopicBackup {
         let broker = Effective::broker(layers);
         TopicBackup {
             has_backups: broker.bool("strom.backup.enable"),
+            had_backups: false,
             is_left_out: from.bool("strom.backup.disable"),
             left_out_index: 0,
         }

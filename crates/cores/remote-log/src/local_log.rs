@@ -18,6 +18,8 @@ pub struct LocalLog {
     pub segments: Vec<LocalSegment>,
     /// Size of the active segment.
     pub active_bytes: u64,
+    /// Below it, this replica may have dropped tombstones and markers whose records another replica still has.
+    pub compacted_end: Offset,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -82,9 +82,13 @@ impl RemoteLog {
         self.manifests.take_over(manifest.id);
         let was_backup_only = manifest.is_backup_only;
         self.take_over_retired(&mut manifest.retired);
-        self.part.take_over(manifest, end, at.wall);
+        self.part.take_over(manifest, end, &self.local.epochs, at.wall);
         if was_backup_only {
             self.part.advance_log_start(self.local.start, at.wall);
+            // The segments may have values and aborted records that only the dropped tombstones and markers would hide.
+            if self.part.manifest().end() < self.local.compacted_end {
+                self.part.remove_all(at.wall);
+            }
         }
         let (reached, start) = (self.part.manifest().end(), self.local.start);
         let is_tiered = self.config.mode.is_tiered();

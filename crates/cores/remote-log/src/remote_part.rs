@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use strom_types::{MetadataOffset, Offset, TopicIdPartition, WallMs};
 
-use crate::epochs;
+use crate::epochs::{self, EpochEntry};
 use crate::manifest::Manifest;
 use crate::names::{ManifestId, SegmentId};
 use crate::segment::{RemoteSegment, RetiredSegment, UploadedSegment};
@@ -67,8 +67,14 @@ impl RemotePart {
     }
 
     /// Takes over a former leader's manifest, except for records from `end` on. Records that were deleted since this
-    /// leader began stay deleted.
-    pub(crate) fn take_over(&mut self, manifest: Manifest, end: Offset, now: WallMs) {
+    /// leader began stay deleted. `local_epochs` are those of the leader's log.
+    pub(crate) fn take_over(
+        &mut self,
+        manifest: Manifest,
+        end: Offset,
+        local_epochs: &[EpochEntry],
+        now: WallMs,
+    ) {
         let deleted_up_to = self.manifest.log_start;
         self.change(|own, _| {
             *own = manifest;
@@ -82,13 +88,18 @@ impl RemotePart {
             }));
             retire(own, &replaced, now, true);
             own.leader_epochs.retain(|(_, start)| *start < end);
+            // Without a segment, nothing has shown that the former leader had the same record before `end`.
+            let before = epochs::covering(local_epochs, &(end..end));
+            if own.segments.is_empty() && !before.is_empty() {
+                own.leader_epochs = before;
+            }
         });
         self.advance_log_start(deleted_up_to, now);
     }
 
     pub(crate) fn append(&mut self, uploaded: &UploadedSegment) {
         self.change(|manifest, _| {
-            crate::epochs::extend(&mut manifest.leader_epochs, &uploaded.leader_epochs);
+            epochs::extend(&mut manifest.leader_epochs, &uploaded.leader_epochs);
             manifest.segments.push(uploaded.segment);
         });
     }
@@ -170,13 +181,14 @@ impl RemotePart {
     }
 
     /// How far the segments that end at or below `bound` have all records from an offset on. Retired ones count if they
-    /// stay as long as the restore point `at`.
-    pub(crate) fn reach(&self, from: Offset, bound: Offset, at: MetadataOffset) -> Offset {
-        let retired = self
-            .manifest
-            .retired
-            .iter()
-            .filter(|retired| !retired.is_diverged && retired.serves(at));
+    /// are `usable`.
+    pub(crate) fn reach(
+        &self,
+        from: Offset,
+        bound: Offset,
+        usable: impl Fn(&RetiredSegment) -> bool,
+    ) -> Offset {
+        let retired = self.manifest.retired.iter().filter(|retired| usable(retired));
         let live = &self.manifest.segments;
         let next = live.partition_point(|segment| segment.end_offset <= from);
         let segments = retired

@@ -50,6 +50,7 @@ fn local(start: Offset, complete_end: Offset) -> LocalLog {
         epochs: vec![(LeaderEpoch(2), start)],
         segments: segments.collect(),
         active_bytes: 50,
+        compacted_end: 0,
     }
 }
 

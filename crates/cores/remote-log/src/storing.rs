@@ -6,6 +6,7 @@ use crate::config::{Config, RemoteMode};
 use crate::effect::{Effect, StoredRange};
 use crate::event::LeaderTime;
 use crate::remote_log::RemoteLog;
+use crate::segment::RetiredSegment;
 use crate::written_manifests::ManifestWrite;
 
 impl RemoteLog {
@@ -79,12 +80,16 @@ impl RemoteLog {
     /// Every later leader will find all records from `from` up to the returned offset in segments, as long as the
     /// restore point `at` exists. So it needs no increments for them. Some of the segments may be retired.
     pub fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset {
+        let usable = |retired: &RetiredSegment| {
+            let may_precede_compaction = retired.segment.end_offset < self.local.compacted_end;
+            !retired.is_diverged && retired.serves(at) && !may_precede_compaction
+        };
         match self.stored() {
-            Some(stored) => self.part.reach(from, stored.remote_end, at),
+            Some(stored) => self.part.reach(from, stored.remote_end, usable),
             // Tiered records leave the disks only when every later leader will find them.
             None if self.config.mode == RemoteMode::Enabled => self
                 .part
-                .reach(from, Offset::MAX, at)
+                .reach(from, Offset::MAX, usable)
                 .min(self.local.start)
                 .max(from),
             None => from,

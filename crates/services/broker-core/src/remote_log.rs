@@ -44,6 +44,8 @@ pub struct LocalLogPosition {
     pub complete_end: Offset,
     /// The last stable offset, but at most `complete_end`.
     pub uploadable_end: Offset,
+    /// See [`LocalLog::compacted_end`](strom_remote_log::LocalLog::compacted_end).
+    pub compacted_end: Offset,
 }
 
 impl State {
@@ -199,6 +201,8 @@ pub fn remote_mode(topic: &TopicConfig) -> Option<RemoteMode> {
         _ if backup.is_enabled() && !topic.cleanup_policy.compact => Some(RemoteMode::BackedUp),
         // The topic may have been backed up before.
         _ if backup.has_backups => Some(RemoteMode::Disabled),
+        // Later uploads must not continue these segments: they would lack the tombstones that belong to their records.
+        _ if backup.had_backups && topic.cleanup_policy.compact => Some(RemoteMode::Disabled),
         RemoteLogMode::Deleting => Some(RemoteMode::Disabled),
         RemoteLogMode::Disabled => None,
     }

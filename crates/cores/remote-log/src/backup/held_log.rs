@@ -40,4 +40,6 @@ pub trait LogDetails {
     fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset;
     /// See [`RemoteLog::gaps_end`](crate::RemoteLog::gaps_end).
     fn gaps_end(&self) -> Offset;
+    /// See [`LocalLog::compacted_end`](crate::LocalLog::compacted_end).
+    fn compacted_end(&self) -> Offset;
 }

@@ -67,6 +67,17 @@ impl PartitionProgress {
         !was_left_out && stored.end <= log.end && (is_unknown || epoch == stored.last_epoch)
     }
 
+    /// Whether the restore point `at` could join records from before a compaction with records from after it. The former
+    /// may be values and aborted records whose tombstones and markers the latter lack.
+    fn spans_compaction(&self, at: MetadataOffset, log: &LogAtPoint<'_>, details: &impl LogDetails) -> bool {
+        let whole_end = match self.reached {
+            Some(_) => self.stored.end,
+            // This leader's segments will come before the increments of the former one.
+            None => self.stored.end.min(details.segments_reach(log.log_start, at)),
+        };
+        details.compacted_end() > whole_end.max(log.log_start)
+    }
+
     /// Whether segments may never have some records of the restore point `at`, which this is the progress of.
     fn has_lost_records(&self, at: MetadataOffset, log: &LogAtPoint<'_>, details: &impl LogDetails) -> bool {
         let stored = &self.stored;
@@ -135,6 +146,7 @@ pub(super) fn plan_segmented(
 ) -> PartitionPlan {
     let (previous_at, continued) = previous
         .filter(|(_, previous)| !previous.stored.is_compacted && previous.is_continued_by(log))
+        .filter(|(_, previous)| !previous.spans_compaction(at, log, details))
         .unzip();
     let bounds = log.bounds(continued);
     let known_end = continued

@@ -102,6 +102,7 @@ impl Broker {
             epochs: epochs_of(start, &self.records),
             segments,
             active_bytes: bytes(base_offset, end),
+            compacted_end: 0,
         }
     }
 }

@@ -195,3 +195,29 @@ fn retired_segments_stay_while_the_oldest_restore_point_begins_in_them() {
     let effects = bench.step(with_oldest_start(RemoteMode::Enabled, 100, 10));
     assert_eq!(write(&mut bench, &effects).retired, []);
 }
+
+#[test]
+fn segments_that_end_within_the_new_leaders_compaction_are_uploaded_again() {
+    let take_over = |compacted_end, is_backup_only| {
+        let log = LocalLog {
+            compacted_end,
+            ..local(0, 30)
+        };
+        let manifest = Manifest {
+            is_backup_only,
+            ..manifest(&[(0, 10)])
+        };
+        let (mut bench, effects) = led(RemoteMode::Enabled, log, Some(manifest));
+        write(&mut bench, &effects);
+        bench.pass_second();
+        let reached = bench.log.segments_reach(0, bench.at.metadata);
+        (upload_ranges(&effects), reached)
+    };
+    assert_eq!(take_over(20, true), (vec![(0, 10)], 0));
+    assert_eq!(take_over(10, true), (vec![(10, 20)], 10));
+    assert_eq!(
+        take_over(20, false),
+        (vec![(10, 20)], 10),
+        "other replicas may lack tiered records"
+    );
+}

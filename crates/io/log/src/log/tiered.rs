@@ -65,6 +65,11 @@ impl TieredLog<'_> {
         }
     }
 
+    /// This replica's compaction has dropped no tombstone or marker from this offset on. 0 until the log's files are read.
+    pub fn compacted_end(&self) -> Offset {
+        self.log.state.lock().cleaned.end
+    }
+
     /// Whether appends are refused, because the log's disk has no space left.
     pub fn disk_is_full(&self) -> bool {
         self.log.files.dir.is_full()

@@ -70,6 +70,10 @@ impl LogDetails for HeldPartition {
         let end = remote.change(self.end.log.leader_epoch, |led| led.log.gaps_end());
         end.unwrap_or(Offset::MAX)
     }
+
+    fn compacted_end(&self) -> Offset {
+        self.partition.log().tiered().compacted_end()
+    }
 }
 
 /// Records of a segment count as equally large.

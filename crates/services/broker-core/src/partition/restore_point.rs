@@ -154,6 +154,7 @@ mod tests {
     fn tombstones_stay_during_a_pause_before_the_first_stored_restore_point() {
         let paused = TopicBackup {
             has_backups: false,
+            had_backups: true,
             is_left_out: false,
             left_out_index: 0,
         };
@@ -167,6 +168,7 @@ mod tests {
     fn tombstones_stay_until_a_restore_point_without_the_topic_is_stored() {
         let left_out = TopicBackup {
             has_backups: true,
+            had_backups: true,
             is_left_out: true,
             left_out_index: 20,
         };

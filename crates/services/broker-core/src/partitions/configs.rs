@@ -105,6 +105,7 @@ impl Partitions {
         };
         let backup = TopicBackup {
             has_backups: config.backup.has_backups && image.feature_level() >= BACKUP_LEVEL,
+            had_backups: image.restore_point().is_some(),
             left_out_index: if config.backup.is_left_out {
                 image.index.get()
             } else {

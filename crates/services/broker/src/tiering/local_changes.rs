@@ -50,10 +50,7 @@ impl RemoteLogs {
             .backup_needs()
             .read()
             .segments(partition.key(), usage);
-        // Also while backups are disabled, compaction makes the uploaded segments leave the log. Later uploads must not
-        // continue them, because they would lack the tombstones and markers that belong to their records.
-        let has_outdated_segments = topic.cleanup_policy.compact && usage.last_attempt.is_some();
-        let Some(mode) = remote_mode(&topic).or(has_outdated_segments.then_some(RemoteMode::Disabled)) else {
+        let Some(mode) = remote_mode(&topic) else {
             return self.stop_backup(partition, &topic, needed);
         };
         let Some(leader_epoch) = partition.led_epoch() else {

@@ -16,6 +16,7 @@ pub(super) fn position(partition: &Partition) -> (LocalLogPosition, Offset) {
         start: log.log_start_offset(),
         complete_end,
         uploadable_end: stable.min(complete_end),
+        compacted_end: log.tiered().compacted_end(),
     };
     (position, stable)
 }
@@ -25,6 +26,7 @@ pub(super) fn read(partition: &Partition, from: Offset) -> Result<LocalLog, LogE
     let log = partition.log();
     // Read before the segments, so that it is not beyond the log's end.
     let last_stable_offset = log.last_stable_offset(partition.high_watermark())?;
+    let compacted_end = log.tiered().compacted_end();
     let log = log.tiered().segments_after(from)?;
     let segments = log.complete.iter().map(|segment| LocalSegment {
         base_offset: segment.base_offset,
@@ -38,5 +40,6 @@ pub(super) fn read(partition: &Partition, from: Offset) -> Result<LocalLog, LogE
         segments: segments.collect(),
         epochs: log.leader_epochs,
         active_bytes: log.active_bytes,
+        compacted_end,
     })
 }

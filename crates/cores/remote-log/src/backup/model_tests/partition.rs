@@ -33,12 +33,42 @@ pub(super) struct Log {
     /// The next leader begins here, so a deletion can be lost.
     follower_start: Offset,
     pub(super) end: Offset,
-    /// Also those below the start.
-    records: BTreeMap<Offset, Record>,
+    /// The leader's, and the next leader's.
+    replicas: [Replica; 2],
     epochs: Vec<EpochEntry>,
     segment_ends: BTreeSet<Offset>,
+}
+
+/// Each replica compacts at its own time.
+#[derive(Clone, Default)]
+struct Replica {
+    /// Also those below the start.
+    records: BTreeMap<Offset, Record>,
     /// When compaction has found each tombstone.
     tombstones: BTreeMap<Offset, WallMs>,
+    compacted_end: Offset,
+    /// Its dirty ratio is not reached.
+    is_slow: bool,
+}
+
+impl Replica {
+    fn compact(&mut self, offsets: Range<Offset>, now: WallMs, tombstone_retention: Duration) {
+        let mut keys = BTreeSet::new();
+        let kept_ms = i64::try_from(tombstone_retention.as_millis()).unwrap();
+        self.compacted_end = offsets.end;
+        let records: Records = self
+            .records
+            .range(offsets)
+            .map(|(offset, record)| (*offset, *record))
+            .collect();
+        for (offset, record) in records.into_iter().rev() {
+            let is_expired =
+                is_tombstone(&record) && now.0 - self.tombstones.entry(offset).or_insert(now).0 > kept_ms;
+            if !keys.insert(key_of(&record)) || is_expired {
+                self.records.remove(&offset);
+            }
+        }
+    }
 }
 
 impl Log {
@@ -48,8 +78,13 @@ impl Log {
         self.epochs.push((epoch, self.end));
     }
 
+    pub(super) fn swap_replicas(&mut self) {
+        self.replicas.reverse();
+    }
+
     pub(super) fn read(&self, from: Offset, to: Offset) -> Records {
-        self.records
+        self.replicas[0]
+            .records
             .range(from.min(to)..to)
             .map(|(offset, record)| (*offset, *record))
             .collect()
@@ -77,20 +112,7 @@ impl Log {
                 .collect(),
             segments,
             active_bytes: bytes(base_offset, self.end),
-        }
-    }
-
-    fn compact(&mut self, now: WallMs, tombstone_retention: Duration) {
-        let (mut keys, kept_ms) = (
-            BTreeSet::new(),
-            i64::try_from(tombstone_retention.as_millis()).unwrap(),
-        );
-        for (offset, record) in self.read(self.follower_start, self.end).into_iter().rev() {
-            let is_expired =
-                is_tombstone(&record) && now.0 - self.tombstones.entry(offset).or_insert(now).0 > kept_ms;
-            if !keys.insert(key_of(&record)) || is_expired {
-                self.records.remove(&offset);
-            }
+            compacted_end: self.replicas[0].compacted_end,
         }
     }
 }
@@ -239,27 +261,29 @@ impl World {
             0
         };
         let values: Vec<u64> = (0..appended).map(|_| self.rng.below(1_000_000)).collect();
-        let [rolls, follows, lags, cleans] = [15, 30, 5, 20].map(|percent| self.rng.chance(percent));
+        let [rolls, follows, lags, cleans, slows] =
+            [15, 30, 5, 20, 1].map(|percent| self.rng.chance(percent));
         let (store_works, now) = (!self.store_fails(), self.wall(leader));
         // The broker does not let tombstones expire by a clock that has just jumped.
         let true_time = self.true_time();
         let partition = &mut self.partitions[number];
         let log = &mut partition.log;
         for value in values {
-            log.records.insert(
-                log.end,
-                Record {
-                    epoch: partition.epoch,
-                    value,
-                    written_ms: now.0,
-                },
-            );
+            let record = Record {
+                epoch: partition.epoch,
+                value,
+                written_ms: now.0,
+            };
+            for replica in &mut log.replicas {
+                replica.records.insert(log.end, record);
+            }
             log.end += 1;
         }
         log.segment_ends.extend(rolls.then_some(log.end));
         if follows {
             log.follower_start = log.start;
         }
+        log.replicas[0].is_slow ^= slows;
         if lags {
             partition.lagging_log = log.clone();
         }
@@ -273,7 +297,10 @@ impl World {
                 limits()
                     .tombstones
                     .retention(left_out_at.is_none(), last.map(|last| last.time), true_time);
-            log.compact(true_time, retention);
+            let offsets = log.follower_start..log.end;
+            for replica in log.replicas.iter_mut().filter(|replica| !replica.is_slow) {
+                replica.compact(offsets.clone(), true_time, retention);
+            }
             partition.was_compacted = true;
         } else if cleans {
             partition.apply_retention(store_works);
@@ -358,7 +385,7 @@ impl World {
             Effect::Upload(upload) => {
                 let read = |offset: Offset| {
                     let epoch = epoch_at(&log.epochs, offset);
-                    log.records.get(&offset).copied().unwrap_or(Record {
+                    log.replicas[0].records.get(&offset).copied().unwrap_or(Record {
                         epoch,
                         value: NO_RECORD,
                         written_ms: 0,

@@ -158,6 +158,10 @@ impl LogDetails for Details<'_> {
     fn gaps_end(&self) -> Offset {
         self.1.remote.as_ref().map_or(0, RemoteLog::gaps_end)
     }
+
+    fn compacted_end(&self) -> Offset {
+        self.0.local.compacted_end
+    }
 }
 
 /// The controller.

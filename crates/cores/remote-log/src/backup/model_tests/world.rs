@@ -212,6 +212,10 @@ impl World {
         let epoch = LeaderEpoch(partition.epoch.get() + 1);
         (partition.leader, partition.epoch, partition.remote) = (leader, epoch, None);
         partition.log.begin_epoch(epoch);
+        // A tiered log cannot be uploaded again, so it stays with the compaction of one replica.
+        if !partition.is_tiered {
+            partition.log.swap_replicas();
+        }
         let offsets = partition.log.start..partition.log.end;
         self.trace(format_args!(
             "partition {number}: leader {leader:?} in epoch {epoch} has {offsets:?}"

@@ -49,6 +49,10 @@ impl LogDetails for Log {
     fn gaps_end(&self) -> Offset {
         0
     }
+
+    fn compacted_end(&self) -> Offset {
+        0
+    }
 }
 
 fn key(partition: usize) -> TopicIdPartition {

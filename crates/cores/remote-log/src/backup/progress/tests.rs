@@ -20,8 +20,8 @@ fn at(index: u64) -> MetadataOffset {
     MetadataOffset(index)
 }
 
-/// The offsets that are uploaded.
-struct Segments(Range<Offset>);
+/// The offsets that are uploaded, and where the leader's compaction ends.
+struct Segments(Range<Offset>, Offset);
 
 impl LogDetails for Segments {
     type Error = ();
@@ -45,6 +45,10 @@ impl LogDetails for Segments {
     fn gaps_end(&self) -> Offset {
         0
     }
+
+    fn compacted_end(&self) -> Offset {
+        self.1
+    }
 }
 
 fn segmented(
@@ -54,7 +58,7 @@ fn segmented(
     uploaded: Range<Offset>,
 ) -> PartitionPlan {
     let previous = previous.map(|plan| (at(index - 10), &plan.progress));
-    plan_segmented(previous, at(index), &log, &Segments(uploaded))
+    plan_segmented(previous, at(index), &log, &Segments(uploaded, 0))
 }
 
 fn compacted(
@@ -217,4 +221,18 @@ fn a_copy_that_retention_has_passed_is_not_used() {
             ((65..70, Some(20)), None)
         );
     }
+}
+
+#[test]
+fn records_from_before_a_compaction_are_not_joined_with_later_ones() {
+    let own = segmented(None, 10, log(0, 50), 0..20).progress;
+    let of_former_leader = PartitionProgress::after(at(10), own.stored.clone());
+    let increment = |previous, uploaded, compacted_end| {
+        let details = Segments(uploaded, compacted_end);
+        plan_segmented(Some((at(10), previous)), at(20), &log(0, 90), &details).increment
+    };
+    assert_eq!(increment(&own, 0..0, 60), 0..90);
+    assert_eq!(increment(&own, 0..20, 50), 50..90);
+    assert_eq!(increment(&of_former_leader, 0..0, 30), 0..90);
+    assert_eq!(increment(&of_former_leader, 0..30, 30), 50..90);
 }

@@ -55,4 +55,8 @@ impl LogDetails for ModelLog {
     fn gaps_end(&self) -> Offset {
         0
     }
+
+    fn compacted_end(&self) -> Offset {
+        0
+    }
 }
