@@ -55,6 +55,10 @@ pub(crate) const OWN_PRODUCER_IDS_LEVEL: i32 = 8;
 /// The deletion of a topic waits for a restore point. Older leaders would continue to accept records for it.
 pub const PENDING_DELETIONS_LEVEL: i32 = 9;
 
+/// A mirror can be a standby, and stores the id of its source cluster. Older brokers would let the groups of a standby
+/// begin, and older controllers would drop both fields.
+pub const STANDBY_MIRRORS_LEVEL: i32 = 9;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

@@ -30,8 +30,8 @@ pub use controller_core::{
 pub use election::{Candidates, ElectedLeader, ElectionKind, elect};
 pub use features::{
     BACKUP_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, FeatureRange, MIRRORS_LEVEL, PENDING_DELETIONS_LEVEL,
-    RETENTION_LEVEL, SECURITY_LEVEL, SHARE_GROUPS_LEVEL, STROM_VERSION, SUPPORTED as SUPPORTED_FEATURES,
-    TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL,
+    RETENTION_LEVEL, SECURITY_LEVEL, SHARE_GROUPS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION,
+    SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL,
 };
 pub use image::{
     BrokerImage, ConfigResource, ControllerId, ControllerImage, Delta, DynamicConfigs, GatewayImage,

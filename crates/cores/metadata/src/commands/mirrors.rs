@@ -1,9 +1,10 @@
-//! Mirrors of other clusters: operators create, promote, revert and delete them.
+//! Mirrors of other clusters: operators create, change, promote, revert and delete them.
 
 mod follow;
 mod report;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use strom_proto::v1;
 use strom_proto::v1::alter_mirror_request::Action;
@@ -12,11 +13,11 @@ use strom_types::{ErrorCode, TopicIdPartition};
 
 use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{MIRRORS_LEVEL, STROM_VERSION};
-use crate::image::{Image, MirrorPartitionState, MirrorTopicImage};
+use crate::features::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION};
+use crate::image::{Image, MirrorImage, MirrorPartitionState, MirrorTopicImage};
 use crate::name_filter::NameFilter;
 
-pub(super) use follow::follow;
+pub(super) use follow::{follow, forget_source_clusters};
 pub(super) use report::report;
 
 /// A file on the brokers has this name.
@@ -33,7 +34,9 @@ pub(super) fn alter(
 ) -> Result<Reply, CommandError> {
     let base = builder.image.clone();
     match request.action() {
-        Action::Create => create(builder, context, request)?,
+        Action::Create | Action::CreateStandby => create(builder, context, request)?,
+        Action::SetStandby => set_standby(builder, &request.mirror, true)?,
+        Action::ClearStandby => set_standby(builder, &request.mirror, false)?,
         Action::Delete => delete(builder, &request.mirror)?,
         Action::Promote | Action::FailOver | Action::Revert | Action::Cancel => {
             change_topics(builder, request)?;
@@ -50,15 +53,45 @@ fn invalid(message: impl Into<String>) -> CommandError {
     refuse(ErrorCode::InvalidRequest, message)
 }
 
-fn check_exists(image: &Image, mirror: &str) -> Result<(), CommandError> {
-    let exists = image.mirrors().get(mirror).is_some();
+fn find<'a>(image: &'a Image, mirror: &str) -> Result<&'a MirrorImage, CommandError> {
     let missing = || {
         refuse(
             ErrorCode::ResourceNotFound,
             format!("There is no mirror {mirror}."),
         )
     };
-    exists.then_some(()).ok_or_else(missing)
+    image.mirrors().get(mirror).map(Arc::as_ref).ok_or_else(missing)
+}
+
+fn store(builder: &mut MetadataBatchBuilder, mirror: v1::MirrorRecord) -> Result<(), CommandError> {
+    builder
+        .push(Record::Mirror(mirror))
+        .map_err(|error| broken(&error))
+}
+
+/// `feature` is a noun in the plural.
+fn check_level(image: &Image, feature: &str, needed: i32) -> Result<(), CommandError> {
+    let level = image.feature_level();
+    if level >= needed {
+        return Ok(());
+    }
+    Err(refuse(
+        ErrorCode::UnsupportedVersion,
+        format!(
+            "{feature} need {STROM_VERSION} {needed}, and the cluster runs at {level}. Once all nodes run a version \
+             that supports it, raise it: strom features upgrade"
+        ),
+    ))
+}
+
+fn check_standby(image: &Image, mirror: &v1::MirrorRecord) -> Result<(), CommandError> {
+    if !mirror.is_standby {
+        return Ok(());
+    }
+    if mirror.forwards_writes {
+        return Err(invalid("A mirror that forwards writes cannot be a standby."));
+    }
+    check_level(image, "Standby mirrors", STANDBY_MIRRORS_LEVEL)
 }
 
 /// Only the mirror may add partitions to a topic that it still copies.
@@ -117,16 +150,7 @@ fn create(
     context: &Context<'_>,
     request: &v1::AlterMirrorRequest,
 ) -> Result<(), CommandError> {
-    let level = builder.image.feature_level();
-    if level < MIRRORS_LEVEL {
-        return Err(refuse(
-            ErrorCode::UnsupportedVersion,
-            format!(
-                "Mirrors need {STROM_VERSION} {MIRRORS_LEVEL}, and the cluster runs at {level}. Once all nodes run a \
-                 version that supports it, raise it: strom features upgrade"
-            ),
-        ));
-    }
+    check_level(&builder.image, "Mirrors", MIRRORS_LEVEL)?;
     check_name(&request.mirror)?;
     let settings = request.settings.clone().unwrap_or_default();
     if settings.topics.is_empty() {
@@ -149,11 +173,15 @@ fn create(
     let mut record = v1::MirrorRecord {
         name: request.mirror.clone(),
         created_ms: context.wall.0,
+        is_standby: request.action() == Action::CreateStandby,
+        source_cluster_id: String::new(),
         ..settings
     };
+    check_standby(&builder.image, &record)?;
     if let Some(existing) = builder.image.mirrors().get(&request.mirror) {
         let existing = existing.to_record();
         record.created_ms = existing.created_ms;
+        record.source_cluster_id.clone_from(&existing.source_cluster_id);
         // The request may have been repeated.
         return (existing == record).then_some(()).ok_or_else(|| {
             refuse(
@@ -165,14 +193,26 @@ fn create(
             )
         });
     }
-    builder
-        .push(Record::Mirror(record))
-        .map_err(|error| broken(&error))
+    store(builder, record)
+}
+
+fn set_standby(
+    builder: &mut MetadataBatchBuilder,
+    mirror: &str,
+    is_standby: bool,
+) -> Result<(), CommandError> {
+    let mut record = find(&builder.image, mirror)?.to_record();
+    if record.is_standby == is_standby {
+        return Ok(());
+    }
+    record.is_standby = is_standby;
+    check_standby(&builder.image, &record)?;
+    store(builder, record)
 }
 
 /// A mirror can be deleted once nothing is copied any more. Otherwise clients could write to incomplete topics.
 fn delete(builder: &mut MetadataBatchBuilder, mirror: &str) -> Result<(), CommandError> {
-    check_exists(&builder.image, mirror)?;
+    find(&builder.image, mirror)?;
     let image = &builder.image;
     let incomplete = image.mirrors().topics_of(mirror).filter(|mirrored| {
         let topic = image.topic(mirrored.id);
@@ -201,7 +241,7 @@ fn change_topics(
     builder: &mut MetadataBatchBuilder,
     request: &v1::AlterMirrorRequest,
 ) -> Result<(), CommandError> {
-    check_exists(&builder.image, &request.mirror)?;
+    find(&builder.image, &request.mirror)?;
     let image = builder.image.clone();
     let wanted: BTreeSet<&str> = request.topics.iter().map(String::as_str).collect();
     let of_mirror = image.mirrors().topics_of(&request.mirror);

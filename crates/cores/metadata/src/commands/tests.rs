@@ -5,6 +5,7 @@ mod configs;
 mod controllers;
 mod directories;
 mod features;
+mod mirror_settings;
 mod mirrors;
 mod partitions;
 mod reassignments;

@@ -7,9 +7,12 @@ use strom_proto::v1::feature_update::UpgradeType;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, NodeId};
 
+use super::mirrors::forget_source_clusters;
 use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{FIRST_LEVEL, FeatureRange, PENDING_DELETIONS_LEVEL, STROM_VERSION, SUPPORTED};
+use crate::features::{
+    FIRST_LEVEL, FeatureRange, PENDING_DELETIONS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED,
+};
 use crate::image::{GatewayImage, Image};
 
 /// Limit of processes that an error lists.
@@ -66,6 +69,9 @@ pub(super) fn update_features(
                 format!("{} cannot be set to {}: {reason}", update.name, update.level),
             )
         })?;
+        if update.level < STANDBY_MIRRORS_LEVEL {
+            forget_source_clusters(builder)?;
+        }
         if update.level != base.feature_level() {
             set_level(builder, update.level)?;
         }
@@ -113,6 +119,14 @@ fn check(
         return Err(format!(
             "the deletion of the topic {} waits for a restore point. Try again when the topic is gone.",
             topic.name
+        ));
+    }
+    if level < STANDBY_MIRRORS_LEVEL
+        && let Some(mirror) = image.mirrors().iter().find(|mirror| mirror.is_standby)
+    {
+        return Err(format!(
+            "the mirror {0} is a standby. Stop its standby consumers, and run: strom mirror alter {0} --standby false",
+            mirror.name
         ));
     }
     let unfit = without_support(image, controllers, level);

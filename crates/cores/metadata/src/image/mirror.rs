@@ -25,6 +25,10 @@ pub struct MirrorImage {
     pub created_at: WallMs,
     /// Leaders forward clients' writes to the source until the promotion, and copy new records back after it.
     pub forwards_writes: bool,
+    /// Groups begin here only when the topics that they read are failed over or promoted.
+    pub is_standby: bool,
+    /// `None` before the first contact with the source, below feature level 9, and if the source has no id.
+    pub source_cluster_id: Option<Arc<str>>,
 }
 
 /// A topic that a mirror copies, or has copied.
@@ -75,6 +79,7 @@ impl MirrorImage {
         if record.name.is_empty() {
             return Err(MalformedField { field: "name" });
         }
+        let source_cluster_id = record.source_cluster_id.as_str();
         Ok(MirrorImage {
             name: Arc::from(record.name.as_str()),
             topics: record.topics.clone(),
@@ -83,6 +88,8 @@ impl MirrorImage {
             excluded_groups: record.excluded_groups.clone(),
             created_at: WallMs(record.created_ms),
             forwards_writes: record.forwards_writes,
+            is_standby: record.is_standby,
+            source_cluster_id: (!source_cluster_id.is_empty()).then(|| Arc::from(source_cluster_id)),
         })
     }
 
@@ -95,6 +102,8 @@ impl MirrorImage {
             excluded_groups: self.excluded_groups.clone(),
             created_ms: self.created_at.0,
             forwards_writes: self.forwards_writes,
+            is_standby: self.is_standby,
+            source_cluster_id: self.source_cluster_id.as_deref().unwrap_or_default().to_owned(),
         }
     }
 

@@ -9,15 +9,18 @@ use strom_proto::v1::config_op::Kind;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, TopicId};
 
-use super::check_exists;
+use super::{find, invalid, store};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::commands::{
     CommandError, Context, Reply, alter_configs, broken, check_broker_epoch, create_partitions,
     create_topics, refuse,
 };
+use crate::features::STANDBY_MIRRORS_LEVEL;
 use crate::image::{Image, MirrorPartitionState, MirrorTopicImage, TopicImage};
 
 const RECREATED: &str = "the topic was deleted and created again in the source cluster";
+/// Kafka's own ids have 22 characters, but other servers choose theirs freely.
+const CLUSTER_ID_BYTES_MAX: usize = 255;
 
 pub(in crate::commands) fn follow(
     builder: &mut MetadataBatchBuilder,
@@ -25,7 +28,7 @@ pub(in crate::commands) fn follow(
     request: &v1::FollowMirrorRequest,
 ) -> Result<Reply, CommandError> {
     check_broker_epoch(&builder.image, request.broker_id, request.broker_epoch)?;
-    check_exists(&builder.image, &request.mirror)?;
+    bind_to_source(builder, &request.mirror, &request.source_cluster_id)?;
     let mut seen = BTreeSet::new();
     let mut errors = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
@@ -36,6 +39,47 @@ pub(in crate::commands) fn follow(
         errors.push(outcome.err().unwrap_or_default());
     }
     Ok(Reply::FollowMirror(v1::FollowMirrorReply { errors }))
+}
+
+/// Stores the id of the first source cluster, and refuses any other. Topics of another cluster would count as created
+/// again, and their copies would fail permanently.
+fn bind_to_source(builder: &mut MetadataBatchBuilder, mirror: &str, id: &str) -> Result<(), CommandError> {
+    let mut record = find(&builder.image, mirror)?.to_record();
+    let known = record.source_cluster_id.as_str();
+    if id.is_empty() || id == known || builder.image.feature_level() < STANDBY_MIRRORS_LEVEL {
+        return Ok(());
+    }
+    if id.len() > CLUSTER_ID_BYTES_MAX {
+        return Err(invalid(format!(
+            "The id of the source cluster has more than {CLUSTER_ID_BYTES_MAX} bytes."
+        )));
+    }
+    if id == builder.image.cluster_id() {
+        return Err(invalid(format!(
+            "The source cluster has this cluster's own id, {id}. Check bootstrap.servers in {mirror}.properties."
+        )));
+    }
+    if !known.is_empty() {
+        return Err(invalid(format!(
+            "The mirror copies the cluster {known}, but has reached the cluster {id}. Check bootstrap.servers in \
+             {mirror}.properties."
+        )));
+    }
+    record.source_cluster_id = id.to_owned();
+    store(builder, record)
+}
+
+/// Removes the stored ids before a downgrade, so that older and newer controllers have the same metadata.
+pub(in crate::commands) fn forget_source_clusters(
+    builder: &mut MetadataBatchBuilder,
+) -> Result<(), CommandError> {
+    let mirrors = Arc::clone(builder.image.mirrors());
+    for mirror in mirrors.iter().filter(|mirror| mirror.source_cluster_id.is_some()) {
+        let mut record = mirror.to_record();
+        record.source_cluster_id.clear();
+        store(builder, record)?;
+    }
+    Ok(())
 }
 
 /// The inner error rejects only this topic.

@@ -94,6 +94,7 @@ fn follow(
         broker_epoch: epoch,
         mirror: "old".into(),
         topics: vec![topic],
+        source_cluster_id: String::new(),
     };
     match world.run(Command::FollowMirror(request)) {
         Ok(Reply::FollowMirror(reply)) => code(reply.errors.first()),

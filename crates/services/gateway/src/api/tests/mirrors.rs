@@ -37,6 +37,8 @@ impl BrokerMirrors for FakeBroker {
                 group: format!("group-{}", 9 - self.id.get()),
                 is_here: true,
                 waits_for: String::new(),
+                group_type: "share".into(),
+                is_on_both_sides: self.id.get() == 1,
             }],
         }))
     }
