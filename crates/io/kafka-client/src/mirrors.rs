@@ -13,6 +13,9 @@ use super::{Client, Deadline, KafkaError, Target};
 /// the connection.
 pub const MIRRORS_LEVEL: i16 = 8;
 
+/// The level of `strom.version` that has standby mirrors. Older servers refuse their actions as unknown.
+pub const STANDBY_MIRRORS_LEVEL: i16 = 9;
+
 /// What to do with a mirror or its topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MirrorAction {
@@ -20,6 +23,10 @@ pub enum MirrorAction {
         /// Leaders forward clients' writes to the source until the promotion, and copy new records back after it.
         forwards_writes: bool,
     },
+    /// Create a mirror whose groups begin only when their topics are failed over or promoted.
+    CreateStandby,
+    /// Change whether an existing mirror is a standby.
+    SetStandby(bool),
     Delete,
     /// Make topics ordinary ones once they have all records of the source.
     Promote,
@@ -40,6 +47,9 @@ impl MirrorAction {
             Self::FailOver => 4,
             Self::Cancel => 5,
             Self::Revert => 6,
+            Self::CreateStandby => 7,
+            Self::SetStandby(true) => 8,
+            Self::SetStandby(false) => 9,
         }
     }
 }

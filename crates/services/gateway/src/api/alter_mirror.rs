@@ -1,4 +1,4 @@
-//! AlterMirror (key 20000, only in Strom): creates, promotes, reverts and deletes mirrors of other clusters.
+//! AlterMirror (key 20000, only in Strom): creates, changes, promotes, reverts and deletes mirrors of other clusters.
 
 use strom_grpc_client::RetrySafety;
 use strom_kafka_codec::messages::{AlterMirrorRequest, AlterMirrorResponse};
@@ -45,7 +45,7 @@ async fn handle(call: Call, request: AlterMirrorRequest) -> AlterMirrorResponse 
 fn command(request: &AlterMirrorRequest) -> v1::AlterMirrorRequest {
     let texts = |texts: &[ByteStr]| -> Vec<String> { texts.iter().map(ToString::to_string).collect() };
     let action = Action::try_from(i32::from(request.action)).unwrap_or(Action::Unspecified);
-    let creates = action == Action::Create;
+    let creates = matches!(action, Action::Create | Action::CreateStandby);
     let settings = v1::MirrorRecord {
         topics: texts(&request.topics),
         excluded_topics: texts(&request.excluded_topics),

@@ -93,6 +93,8 @@ async fn describe(call: &Call, image: &Image, mirror: &MirrorImage) -> Described
         mirror_topics: topics,
         mirror_groups: reports.groups,
         problems: reports.problems,
+        is_standby: mirror.is_standby,
+        source_cluster_id: mirror.source_cluster_id.as_deref().map(text),
     }
 }
 
@@ -126,6 +128,8 @@ impl BrokerReports {
             group_id: text(&group.group),
             is_here: group.is_here,
             waits_for: text(&group.waits_for),
+            group_type: (!group.group_type.is_empty()).then(|| text(&group.group_type)),
+            is_on_both_sides: group.is_on_both_sides,
         }));
         let problems = reply.problems.iter();
         self.problems

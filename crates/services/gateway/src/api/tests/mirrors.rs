@@ -1,7 +1,7 @@
 //! Mirrors: changes go to the controllers, and descriptions combine the metadata with the replies of all brokers.
 
 use strom_kafka_codec::messages::*;
-use strom_metadata::MIRRORS_LEVEL;
+use strom_metadata::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_proto::v1::alter_mirror_request::Action;
@@ -96,8 +96,21 @@ async fn the_replies_of_all_brokers_are_combined() {
         partitions,
         [(0, 61, "waits"), (4, 62, "unclean election"), (0, -1, "")]
     );
-    let groups = mirror.mirror_groups.iter().map(|group| group.group_id.as_str());
-    assert_eq!(Vec::from_iter(groups), ["group-7", "group-8"]);
+    let groups = mirror.mirror_groups.iter();
+    let groups = groups.map(|one| {
+        (
+            one.group_id.as_str(),
+            one.group_type.as_deref(),
+            one.is_on_both_sides,
+        )
+    });
+    assert_eq!(
+        Vec::from_iter(groups),
+        [
+            ("group-7", Some("share"), false),
+            ("group-8", Some("share"), true)
+        ]
+    );
 
     cluster.script_brokers(|script| script.status = Some(Status::unavailable("gone")));
     let described = cluster.send(0, &DescribeMirrorsRequest::default()).await;
@@ -106,6 +119,17 @@ async fn the_replies_of_all_brokers_are_combined() {
         .iter()
         .map(|problem| problem.broker_id);
     assert_eq!(Vec::from_iter(problems), [1, 2]);
+}
+
+#[tokio::test]
+async fn a_standby_is_created_and_changed() {
+    let cluster = Cluster::with_topics().await.at_level(STANDBY_MIRRORS_LEVEL).await;
+    for (action, is_standby) in [(Action::CreateStandby, true), (Action::ClearStandby, false)] {
+        let changed = cluster.send(0, &alter(action, &["ord.*"])).await;
+        assert_eq!(changed.error_code, 0, "{:?}", changed.error_message);
+        let described = cluster.send(0, &DescribeMirrorsRequest::default()).await;
+        assert_eq!(described.mirrors[0].is_standby, is_standby);
+    }
 }
 
 #[tokio::test]
