@@ -24,11 +24,15 @@ const FAILED: i8 = 4;
 const DIVERGED: i8 = 6;
 
 fn versions() -> ApiVersionsResponse {
+    versions_up_to(8)
+}
+
+fn versions_up_to(max_version: i16) -> ApiVersionsResponse {
     ApiVersionsResponse {
         supported_features: vec![SupportedFeatureKey {
             name: "strom.version".into(),
             min_version: 1,
-            max_version: 8,
+            max_version,
         }],
         ..api_versions()
     }
@@ -55,6 +59,8 @@ fn mirror(state: i8, written_ms: i64) -> DescribedMirror {
     };
     DescribedMirror {
         name: "old".into(),
+        is_standby: true,
+        source_cluster_id: Some("MkU3OEVBNTcwNTJENDM2Qg".into()),
         mirror_topics: vec![
             MirrorTopic {
                 topic: "clicks".into(),
@@ -69,10 +75,12 @@ fn mirror(state: i8, written_ms: i64) -> DescribedMirror {
             MirrorGroup {
                 group_id: "billing".into(),
                 is_here: true,
+                is_on_both_sides: true,
                 ..Default::default()
             },
             MirrorGroup {
                 group_id: "reports".into(),
+                group_type: Some("share".into()),
                 waits_for: "the end of its 2 members at the source".into(),
                 ..Default::default()
             },
@@ -106,6 +114,41 @@ async fn descriptions_match_the_golden_files() {
         let ran = strom(&broker.address, &line, "").await;
         assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
         check(&format!("mirror-describe.{format}"), &ran.out);
+    }
+}
+
+#[tokio::test]
+async fn a_standby_is_requested_only_from_servers_that_know_it() {
+    for (level, code, expected) in [
+        (8, ExitCode::Failed, Vec::new()),
+        (9, ExitCode::Ok, vec![7, 8, 9]),
+    ] {
+        let actions = Arc::new(Mutex::new(Vec::<i8>::new()));
+        let log = Arc::clone(&actions);
+        let broker = FakeBroker::start(move |call| match call.key {
+            ApiKey::ApiVersions => call.reply(&versions_up_to(level)),
+            ApiKey::AlterMirror => {
+                log.lock().unwrap().push(call.read::<AlterMirrorRequest>().action);
+                call.reply(&AlterMirrorResponse::default())
+            }
+            _ => golden::answer(call),
+        })
+        .await;
+        for line in [
+            "create dr --standby",
+            "alter dr --standby true",
+            "alter dr --standby false",
+        ] {
+            let ran = strom(&broker.address, &format!("mirror {line}"), "").await;
+            assert_eq!(ran.code, code, "{line}: {}", ran.err);
+            assert_eq!(
+                ran.err.contains("without standby mirrors"),
+                level == 8,
+                "{}",
+                ran.err
+            );
+        }
+        assert_eq!(*actions.lock().unwrap(), expected);
     }
 }
 

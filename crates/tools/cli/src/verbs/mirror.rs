@@ -1,5 +1,6 @@
 //! `strom mirror`: copies topics and groups from another Kafka cluster, and moves clients to this one.
 
+mod alter;
 mod check;
 mod create;
 mod delete;
@@ -18,7 +19,7 @@ use clap::{Args, Subcommand};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::MIRRORS_LEVEL;
+use crate::kafka::mirrors::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
 use crate::output::Output;
 use crate::verbs::features::{self, STROM_VERSION};
 
@@ -26,6 +27,7 @@ const EXAMPLES: &str = "\
 Examples:
   strom mirror plan old                            shows what would be copied, and what needs your attention
   strom mirror create old --forward-writes         copies all topics and groups; clients can move at any time
+  strom mirror create old --standby                keeps a copy whose groups begin only after a failover
   strom mirror describe old
   strom mirror check old                           compares both clusters
   strom mirror promote old --topics orders,clicks  makes copies ordinary topics, which no longer need the source
@@ -49,6 +51,7 @@ pub struct MirrorArgs {
 enum MirrorVerb {
     Plan(plan::PlanArgs),
     Create(create::CreateArgs),
+    Alter(alter::AlterArgs),
     #[command(visible_alias = "list", alias = "ls")]
     Describe(describe::DescribeArgs),
     Check(check::CheckArgs),
@@ -65,10 +68,17 @@ pub(crate) async fn run(args: MirrorArgs, output: &mut Output) -> Result<(), Err
         // A plan can be made before this cluster supports mirrors.
         return plan::run(plan, &args.connect, output).await;
     }
-    require_mirrors(&client).await?;
+    let (level, feature) = match &args.verb {
+        MirrorVerb::Create(create::CreateArgs { standby: true, .. }) | MirrorVerb::Alter(_) => {
+            (STANDBY_MIRRORS_LEVEL, "standby mirrors")
+        }
+        _ => (MIRRORS_LEVEL, "mirrors"),
+    };
+    require_support(&client, level, feature).await?;
     match &args.verb {
         MirrorVerb::Plan(_) => Ok(()),
         MirrorVerb::Create(args) => create::run(args, &client, output).await,
+        MirrorVerb::Alter(args) => alter::run(args, &client, output).await,
         MirrorVerb::Describe(args) => describe::run(args, &client, output).await,
         MirrorVerb::Check(check) => check::run(check, &args.connect, output).await,
         MirrorVerb::Promote(args) => promote::run(args, &client, output).await,
@@ -79,13 +89,13 @@ pub(crate) async fn run(args: MirrorArgs, output: &mut Output) -> Result<(), Err
 }
 
 /// Fails if the cluster does not know the requests. Kafka would only close the connection.
-async fn require_mirrors(client: &Client) -> Result<(), Error> {
+async fn require_support(client: &Client, level: i16, feature: &str) -> Result<(), Error> {
     let features = features::describe(client).await?.features;
-    let strom = features.iter().find(|feature| feature.name == STROM_VERSION);
-    match strom.map(|feature| feature.supported_max) {
-        Some(MIRRORS_LEVEL..) => Ok(()),
+    let strom = features.iter().find(|one| one.name == STROM_VERSION);
+    match strom.map(|one| one.supported_max) {
+        Some(supported) if supported >= level => Ok(()),
         Some(_) => Err(Error::failed(
-            "the cluster runs a version of Strom without mirrors",
+            format!("the cluster runs a version of Strom without {feature}"),
             "upgrade it first (docs/deploying/upgrading.md)",
         )),
         None => Err(Error::failed(

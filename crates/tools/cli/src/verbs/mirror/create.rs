@@ -25,11 +25,17 @@ pub(crate) struct CreateArgs {
     /// Forward clients' writes to the source cluster, and copy new records back to it after the promotion
     #[arg(long)]
     forward_writes: bool,
+    /// Let groups begin here only when the topics that they read are failed over or promoted
+    #[arg(long, conflicts_with = "forward_writes")]
+    pub(super) standby: bool,
 }
 
 pub(super) async fn run(args: &CreateArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
-    let action = MirrorAction::Create {
-        forwards_writes: args.forward_writes,
+    let action = match args.standby {
+        true => MirrorAction::CreateStandby,
+        false => MirrorAction::Create {
+            forwards_writes: args.forward_writes,
+        },
     };
     let names = args.copied.names();
     client

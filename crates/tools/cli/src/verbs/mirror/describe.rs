@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
-use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
+use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorGroup};
 use strom_types::quantity;
 
 use super::topic_table::topic_table;
@@ -34,6 +34,9 @@ struct Mirrors(Vec<Mirror>);
 struct Mirror {
     name: String,
     forwards_writes: bool,
+    is_standby: bool,
+    /// Null until the cluster has stored it.
+    source_cluster_id: Option<String>,
     topics: Vec<TopicStatus>,
     /// Topics to which producers wrote at the source in the last minute.
     written_directly: Vec<String>,
@@ -51,11 +54,21 @@ struct Groups {
     here: usize,
     /// Those whose members cannot join here yet.
     waiting: Vec<WaitingGroup>,
+    /// Those that have members both here and in the source cluster.
+    on_both_sides: Vec<Group>,
+}
+
+#[derive(Serialize)]
+struct Group {
+    group: String,
+    /// Null if it is unknown.
+    group_type: Option<String>,
 }
 
 #[derive(Serialize)]
 struct WaitingGroup {
-    group: String,
+    #[serde(flatten)]
+    group: Group,
     waits_for: String,
 }
 
@@ -95,9 +108,10 @@ impl Mirror {
             .iter()
             .filter(|group| !group.waits_for.is_empty());
         let waiting = waiting.map(|group| WaitingGroup {
-            group: group.group_id.to_string(),
+            group: Group::of(group),
             waits_for: group.waits_for.to_string(),
         });
+        let on_both_sides = mirror.mirror_groups.iter().filter(|group| group.is_on_both_sides);
         let problems = mirror.problems.iter().map(|problem| Problem {
             broker: problem.broker_id,
             subject: Some(problem.subject.to_string()).filter(|subject| !subject.is_empty()),
@@ -106,28 +120,36 @@ impl Mirror {
         Mirror {
             name: mirror.name.to_string(),
             forwards_writes: mirror.forward_writes,
+            is_standby: mirror.is_standby,
+            source_cluster_id: mirror.source_cluster_id.as_deref().map(str::to_owned),
             topics: topics(mirror),
             written_directly: written_directly(&mirror.mirror_topics),
             groups: Groups {
                 total: mirror.mirror_groups.len(),
                 here: mirror.mirror_groups.iter().filter(|group| group.is_here).count(),
                 waiting: waiting.collect(),
+                on_both_sides: on_both_sides.map(Group::of).collect(),
             },
             problems: problems.collect(),
             partitions: with_partitions.then(|| partitions(mirror)),
         }
     }
 
-    fn blocks(&self) -> Vec<Block> {
-        let writes = if self.forwards_writes {
-            ", forwards writes"
-        } else {
-            ""
+    fn heading(&self) -> String {
+        let kind = match (self.forwards_writes, self.is_standby) {
+            (true, _) => ", forwards writes",
+            (false, true) => ", standby",
+            (false, false) => "",
         };
-        let mut blocks = vec![
-            Block::Line(format!("mirror {}{writes}", self.name)),
-            topic_table(&self.topics),
-        ];
+        let source = self
+            .source_cluster_id
+            .as_ref()
+            .map(|id| format!(", source cluster {id}"));
+        format!("mirror {}{kind}{}", self.name, source.unwrap_or_default())
+    }
+
+    fn blocks(&self) -> Vec<Block> {
+        let mut blocks = vec![Block::Line(self.heading()), topic_table(&self.topics)];
         if let Some(partitions) = &self.partitions {
             blocks.push(Block::table(
                 &["PARTITION", "STATE", "END", "SOURCE END", "DETAIL"],
@@ -140,17 +162,25 @@ impl Mirror {
                 "producers still use the source cluster for: {topics}"
             )));
         }
-        let Groups { total, here, waiting } = &self.groups;
+        let Groups {
+            total, here, waiting, ..
+        } = &self.groups;
         blocks.push(Block::Line(format!("groups: {here} of {total} have begun here")));
         let waiting = waiting
             .iter()
-            .map(|group| format!("  {} waits for {}", group.group, group.waits_for));
+            .map(|one| format!("  {} waits for {}", one.group.label(), one.waits_for));
         blocks.extend(waiting.map(Block::Line));
         blocks.extend(self.warnings().into_iter().map(Block::Line));
         blocks
     }
 
     fn warnings(&self) -> Vec<String> {
+        let on_both_sides = self.groups.on_both_sides.iter().map(|group| {
+            format!(
+                "{} has members in both clusters and may process records twice. Stop its members in one cluster.",
+                group.label()
+            )
+        });
         let missed = self
             .topics
             .iter()
@@ -182,7 +212,23 @@ impl Mirror {
                 problem.message
             )
         });
-        missed.chain(late).chain(problems).collect()
+        on_both_sides.chain(missed).chain(late).chain(problems).collect()
+    }
+}
+
+impl Group {
+    fn of(group: &MirrorGroup) -> Self {
+        Group {
+            group: group.group_id.to_string(),
+            group_type: group.group_type.as_deref().map(str::to_owned),
+        }
+    }
+
+    fn label(&self) -> String {
+        match &self.group_type {
+            Some(group_type) => format!("{} ({group_type} group)", self.group),
+            None => self.group.clone(),
+        }
     }
 }
 

@@ -13,7 +13,8 @@ use crate::output::{Block, Output, View, or_dash};
 
 /// Make copies ordinary topics without the source cluster, with the records that are here
 ///
-/// Open transactions are aborted, and groups begin with the offsets that were copied last. The command shows how many
+/// Open transactions are aborted. Groups that wait for these topics begin with the offsets that were copied last, also
+/// in a standby mirror. Stop their members in the source cluster first, if they still run. The command shows how many
 /// records may be missing.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct FailoverArgs {
@@ -56,7 +57,9 @@ pub(super) async fn run(args: &FailoverArgs, client: &Client, output: &mut Outpu
         return Ok(());
     }
     let count = quantity(switch.topics().len(), "topic");
-    let change = format!("to fail over: {count}, which then no longer follow the source cluster");
+    let change = format!(
+        "to fail over: {count}, which then no longer follow the source cluster. Groups that wait for them begin here."
+    );
     output.confirm(&change, args.switch.yes)?;
     switch.run(output).await
 }
