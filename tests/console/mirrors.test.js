@@ -23,6 +23,10 @@ test("the next step follows the states of the topics and groups", () => {
   assert.equal(verb({ PROMOTED: 1, REVERTING: 1 }, 2), "describe");
   assert.equal(verb({ PROMOTED: 1, FAILED: 1 }, 2), "describe");
   assert.equal(verb({ PROMOTED: 1, UNKNOWN: 1 }, 2), "describe");
+  const ofStandby = (states) => nextStep({ states, groups: { total: 2, here: 0 }, is_standby: true }).verb;
+  assert.equal(ofStandby({ COPYING: 1, MIRRORING: 1 }), "describe");
+  assert.equal(ofStandby({ MIRRORING: 2 }), "failover");
+  assert.equal(ofStandby({ PROMOTED: 2 }), "delete");
 });
 
 test("the first page leads to a failed mirror and its reason", async (t) => {
@@ -33,7 +37,10 @@ test("the first page leads to a failed mirror and its reason", async (t) => {
   const first = page.getByRole("table", { name: "Topics" }).locator("tbody tr").first();
   assert.match(await first.innerText(), /customers\s+the source has lost records\s+Failed/);
   await waitForText(page, "The copy is 22 min behind");
-  await waitForText(page, "Waits for the end of its 2 members at the source");
+  await page.getByRole("row", { name: "share Waits for the end of its 2 members at the source" }).waitFor();
+  await waitForText(page, "1 group has members in both clusters");
+  await page.getByRole("row", { name: "consumer Has members in both clusters" }).waitFor();
+  await waitForText(page, "MkU3OEVBNTcwNTJENDM2Qg");
   assertNoErrors();
 });
 
@@ -42,11 +49,11 @@ test("copies the command of the next step", async (t) => {
   await open(t, page, "mirrors", "topics");
   await menuEntry().click();
   await page.getByRole("link", { name: "standby" }).click();
-  await waitForText(page, "strom mirror promote standby");
+  await waitForText(page, "strom mirror failover standby");
   await page.getByRole("button", { name: "Copy" }).click();
   await page.getByRole("button", { name: "Copied" }).waitFor();
   const copied = await page.evaluate(() => navigator.clipboard.readText());
-  assert.equal(copied, "strom mirror promote standby --all --dry-run -b kafka-1.example:9092");
+  assert.equal(copied, "strom mirror failover standby --all --dry-run -b kafka-1.example:9092");
   assertNoErrors();
 });
 

@@ -71,7 +71,7 @@ test("the proposed commands lead through a migration", async (t) => {
   assert.deepEqual(keys(mocked, real), keys(real, mocked));
 
   await target.strom("consume orders --group billing -n 200");
-  await page.getByRole("row", { name: "billing Moved here" }).waitFor();
+  await page.getByRole("row", { name: /^billing .*Moved here$/ }).waitFor();
   await followStep("promote", " --force");
   await target.strom("mirror promote old --all --force --yes");
   await followStep("delete", " --yes");

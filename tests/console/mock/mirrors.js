@@ -30,6 +30,8 @@ function summary(cluster, query, name, topics, groups, problems) {
   return {
     name,
     forwards_writes: name === "old",
+    is_standby: name === "standby",
+    source_cluster_id: "MkU3OEVBNTcwNTJENDM2Qg",
     states,
     lag_records: sum("lag_records"),
     lag_seconds: Math.max(...topics.map((topic) => topic.lag_seconds)),
@@ -43,6 +45,7 @@ function summary(cluster, query, name, topics, groups, problems) {
     groups: {
       total: groups.length,
       here: groups.filter((group) => group.is_here).length,
+      on_both_sides: groups.filter((group) => group.is_on_both_sides).length,
       matching: matching.length,
       items: matching,
     },
@@ -57,7 +60,9 @@ export function mirrorList(cluster, query) {
   const old = topics.slice(0, -1).map((topic, i) => mirroredTopic(topic, FIRST_TOPICS[i]));
   const groups = [...cluster.groups.keys()].map((group, i) => ({
     group,
+    group_type: i === 0 ? "share" : "consumer",
     is_here: i > 1,
+    is_on_both_sides: i === 2,
     waits_for: i === 0 ? "the end of its 2 members at the source" : null,
   }));
   const problem = { subject: topics.at(-1).name, message: "a topic with this name exists here", brokers: [1, 2] };

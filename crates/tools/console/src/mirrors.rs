@@ -20,6 +20,8 @@ pub(crate) struct Mirrors {
 pub(crate) struct Mirror {
     pub(crate) name: String,
     pub(crate) forwards_writes: bool,
+    pub(crate) is_standby: bool,
+    pub(crate) source_cluster_id: Option<String>,
     pub(crate) topics: Vec<MirroredTopic>,
     pub(crate) groups: Vec<MirroredGroup>,
     pub(crate) problems: Vec<Problem>,
@@ -36,8 +38,12 @@ pub(crate) struct MirroredTopic {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct MirroredGroup {
     pub(crate) group: String,
+    /// `None` if it is unknown.
+    group_type: Option<String>,
     /// Whether it has had members here. Its offsets then no longer follow the source cluster.
     pub(crate) is_here: bool,
+    /// Whether it has members both here and in the source cluster.
+    pub(crate) is_on_both_sides: bool,
     /// Why its members cannot join here yet.
     pub(crate) waits_for: Option<String>,
 }
@@ -70,12 +76,16 @@ impl Mirror {
     fn of(mirror: &DescribedMirror) -> Self {
         let groups = mirror.mirror_groups.iter().map(|group| MirroredGroup {
             group: group.group_id.to_string(),
+            group_type: group.group_type.as_deref().map(str::to_owned),
             is_here: group.is_here,
+            is_on_both_sides: group.is_on_both_sides,
             waits_for: unless_empty(&group.waits_for),
         });
         Mirror {
             name: mirror.name.to_string(),
             forwards_writes: mirror.forward_writes,
+            is_standby: mirror.is_standby,
+            source_cluster_id: mirror.source_cluster_id.as_deref().map(str::to_owned),
             topics: mirror.mirror_topics.iter().map(MirroredTopic::of).collect(),
             groups: groups.collect(),
             problems: problems(mirror),

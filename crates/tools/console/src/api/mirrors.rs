@@ -30,6 +30,8 @@ pub(super) struct MirrorList {
 struct MirrorSummary {
     name: String,
     forwards_writes: bool,
+    is_standby: bool,
+    source_cluster_id: Option<String>,
     /// Number of topics in each state.
     states: BTreeMap<&'static str, usize>,
     lag_records: Option<i64>,
@@ -46,9 +48,10 @@ struct MirrorSummary {
 struct GroupList {
     total: usize,
     here: usize,
+    on_both_sides: usize,
     /// Number of groups that match the search.
     matching: usize,
-    /// Waiting groups first, then those that have not begun here.
+    /// Groups on both sides first, then waiting ones, then those that have not begun here.
     items: Vec<MirroredGroup>,
 }
 
@@ -98,6 +101,8 @@ impl MirrorSummary {
         MirrorSummary {
             name: mirror.name.clone(),
             forwards_writes: mirror.forwards_writes,
+            is_standby: mirror.is_standby,
+            source_cluster_id: mirror.source_cluster_id.clone(),
             states,
             lag_records: statuses()
                 .filter_map(|one| one.lag_records)
@@ -120,10 +125,11 @@ impl MirrorSummary {
 impl GroupList {
     fn of(groups: &[MirroredGroup], listing: &Listing) -> Self {
         let mut matching: Vec<_> = groups.iter().filter(|one| listing.matches(&one.group)).collect();
-        matching.sort_by_key(|group| (group.waits_for.is_none(), group.is_here));
+        matching.sort_by_key(|group| (!group.is_on_both_sides, group.waits_for.is_none(), group.is_here));
         GroupList {
             total: groups.len(),
             here: groups.iter().filter(|group| group.is_here).count(),
+            on_both_sides: groups.iter().filter(|group| group.is_on_both_sides).count(),
             matching: matching.len(),
             items: matching.into_iter().take(LISTED_MAX).cloned().collect(),
         }

@@ -31,6 +31,8 @@ fn mirror() -> DescribedMirror {
         group_id: name.into(),
         is_here,
         waits_for: waits_for.into(),
+        group_type: Some("consumer".into()),
+        is_on_both_sides: name == "shipping",
     };
     let problem = |broker_id| MirrorProblem {
         broker_id,
@@ -41,6 +43,8 @@ fn mirror() -> DescribedMirror {
     let waiting = partition(CopyState::Copying, 100, 0, "no answer");
     DescribedMirror {
         name: "old".into(),
+        is_standby: true,
+        source_cluster_id: Some("kafka".into()),
         mirror_topics: vec![
             topic("audit", vec![partition(CopyState::Copying, 97, 200, "")]),
             topic("orders", vec![failed, waiting]),
@@ -49,6 +53,7 @@ fn mirror() -> DescribedMirror {
             group("audit", true, ""),
             group("billing", false, ""),
             group("reports", false, "its members at the source"),
+            group("shipping", true, ""),
         ],
         problems: vec![problem(1), problem(2)],
         ..Default::default()
@@ -87,7 +92,11 @@ async fn failed_topics_and_waiting_groups_come_first() {
     );
     let groups = mirror["groups"]["items"].as_array().unwrap();
     let groups: Vec<_> = groups.iter().map(|group| &group["group"]).collect();
-    assert_eq!(groups, ["reports", "billing", "audit"]);
+    assert_eq!(groups, ["shipping", "reports", "billing", "audit"]);
+    assert_eq!(
+        json!([mirror["is_standby"], mirror["source_cluster_id"]]),
+        json!([true, "kafka"])
+    );
     assert_eq!(
         mirror["problems"],
         json!([{"subject": "payments", "message": "a topic with this name exists here", "brokers": [1, 2]}])
@@ -102,10 +111,12 @@ async fn a_search_does_not_change_the_figures() {
     let mirror = &list["mirrors"][0];
     assert_eq!(mirror["topics"]["total"], 1);
     assert_eq!(mirror["lag_records"], 53);
-    let audit = json!({"group": "audit", "is_here": true, "waits_for": null});
+    let audit = json!({
+        "group": "audit", "group_type": "consumer", "is_here": true, "is_on_both_sides": false, "waits_for": null
+    });
     assert_eq!(
         mirror["groups"],
-        json!({"total": 3, "here": 1, "matching": 1, "items": [audit]})
+        json!({"total": 4, "here": 2, "on_both_sides": 1, "matching": 1, "items": [audit]})
     );
 }
 

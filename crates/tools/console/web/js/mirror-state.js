@@ -32,6 +32,7 @@ export const mirrorProblems = (mirror) =>
     failed(mirror),
     diverged(mirror),
     late(mirror),
+    onBothSides(mirror),
     ...mirror.problems.map(reported),
     behind(mirror),
     missed(mirror),
@@ -61,6 +62,13 @@ const late = ({ late_records: records }) =>
     next: "This cluster does not have them. Find the producers that still write there, and stop them.",
   };
 
+const onBothSides = ({ groups: { on_both_sides: groups } }) =>
+  groups > 0 && {
+    level: "bad",
+    cause: `${plural(groups, "group has", "groups have")} members in both clusters`,
+    next: "Records may be processed twice. Stop the members in one of the clusters.",
+  };
+
 const reported = ({ subject, message, brokers }) => ({
   level: "warn",
   cause: subject === null ? capitalized(visible(message)) : [name(subject), ": ", visible(message)],
@@ -82,7 +90,7 @@ const missed = ({ missed_records: records }) =>
   };
 
 /** { text, verb, options }: what to do next, and the command of `strom mirror` that helps with it. */
-export function nextStep({ states, groups, forwards_writes: forwards }) {
+export function nextStep({ states, groups, forwards_writes: forwards, is_standby: isStandby }) {
   const present = Object.keys(states);
   const only = (...expected) => present.length > 0 && present.every((state) => expected.includes(state));
   if (only("PROMOTED", "DIVERGED")) {
@@ -91,11 +99,17 @@ export function nextStep({ states, groups, forwards_writes: forwards }) {
     const when = forwards ? " when you no longer want to go back" : "";
     return { text: `All topics are promoted. Delete the mirror${when}.${first} The topics stay.`, verb: "delete" };
   }
+  if (isStandby && only("MIRRORING", "PROMOTED"))
+    return {
+      text: "The standby is up to date. If the source cluster is lost, fail over. This command only shows which records would be missing.",
+      verb: "failover",
+      options: "--all --dry-run",
+    };
   if (only("MIRRORING") && groups.total > 0 && groups.here === 0)
     return {
       text: forwards
         ? "The copies are up to date. Compare both clusters, then restart one application after the other with the address of this cluster."
-        : "The copies are up to date. Compare both clusters, then restart the consumers with the address of this cluster. A standby needs nothing more.",
+        : "The copies are up to date. Compare both clusters, then restart the consumers with the address of this cluster.",
       verb: "check",
     };
   if (only("MIRRORING", "PROMOTED"))

@@ -48,6 +48,7 @@ function details(page, mirror) {
   const unlisted = mirror.problems_total - mirror.problems.length;
   return [
     facts(mirror),
+    mirror.source_cluster_id && h("p", { class: "quiet" }, "Source cluster ", name(mirror.source_cluster_id)),
     problemList(mirrorProblems(mirror)),
     unlisted > 0 && h("p", { class: "quiet" }, `And ${plural(unlisted, "more problem")}.`),
     step(page, mirror),
@@ -60,7 +61,7 @@ function details(page, mirror) {
   ];
 }
 
-const facts = ({ states, lag_records: lag, groups, forwards_writes: forwards }) =>
+const facts = ({ states, lag_records: lag, groups, forwards_writes: forwards, is_standby: isStandby }) =>
   h(
     "dl",
     { class: "facts" },
@@ -70,6 +71,7 @@ const facts = ({ states, lag_records: lag, groups, forwards_writes: forwards }) 
     fact("Records to copy", count(lag)),
     fact("Groups moved", `${count(groups.here)} of ${count(groups.total)}`),
     fact("Forwards writes", forwards ? "Yes" : "No"),
+    fact("Standby", isStandby ? "Yes" : "No"),
   );
 
 /** A word for a shell. */
@@ -152,6 +154,7 @@ function groups({ items, matching }) {
       cell: ({ group, is_here: isHere }) =>
         isHere ? h("a", { class: "row", href: address(["groups", group]) }, name(group)) : name(group),
     },
+    { title: "Type", minor: true, cell: ({ group_type: type }) => visible(type ?? "–") },
     { title: "State", class: "main", cell: groupState },
   ];
   return h(
@@ -163,7 +166,8 @@ function groups({ items, matching }) {
   );
 }
 
-function groupState({ is_here: isHere, waits_for: waitsFor }) {
+function groupState({ is_here: isHere, is_on_both_sides: isOnBothSides, waits_for: waitsFor }) {
+  if (isOnBothSides) return h("span", { class: "bad" }, "Has members in both clusters");
   if (waitsFor) return h("span", { class: "warn" }, `Waits for ${visible(waitsFor)}`);
   return isHere ? "Moved here" : h("span", { class: "quiet" }, "Its offsets follow the source cluster");
 }
