@@ -217,3 +217,11 @@ groups:
         annotations:
           summary: "The source cluster got {{ $value }} records for {{ $labels.topic }} after its promotion."
           description: "These records are not in this cluster. Find the producers that still write there, and stop them."
+      - alert: StromMirrorGroupOnBothSides
+        expr: sum by (mirror) (strom_mirror_groups_on_both_sides{job="strom"}) > 0
+        # A member that has crashed stays in its group until its session expires, by default after 45 seconds.
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} groups of the mirror {{ $labels.mirror }} have members in both clusters."
+          description: "Records may be processed twice. strom mirror describe lists the groups. Stop their members in one cluster."
