@@ -76,12 +76,13 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/WatchMetadata", &[Broker, Gateway]),
     // Brokers create the dead-letter topics of share groups.
     ("Controller/CreateTopics", &[Broker, Gateway]),
+    // Mirrors copy the configs of groups. The controller refuses all other resources from a broker.
+    ("Controller/AlterConfigs", &[Broker, Gateway]),
     // Requests of clients.
     ("Controller/RegisterGateway", &[Gateway]),
     ("Controller/UnregisterBroker", &[Gateway]),
     ("Controller/DeleteTopics", &[Gateway]),
     ("Controller/CreatePartitions", &[Gateway]),
-    ("Controller/AlterConfigs", &[Gateway]),
     ("Controller/ElectLeaders", &[Gateway]),
     ("Controller/AlterPartitionReassignments", &[Gateway]),
     ("Controller/DescribeQuorum", &[Gateway]),

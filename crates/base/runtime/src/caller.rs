@@ -50,7 +50,7 @@ impl Caller {
     }
 
     /// Returns an error if the caller has none of these roles.
-    pub(crate) fn check_role(&self, roles: &[Role], path: &dyn std::fmt::Display) -> Result<(), Status> {
+    pub fn check_role(&self, roles: &[Role], path: &dyn std::fmt::Display) -> Result<(), Status> {
         self.check(RefusalReason::Role, path, |identity| {
             roles.contains(&identity.role())
         })

@@ -5,9 +5,10 @@ use strom_proto::splice::{self, Payload, SplicedMessage};
 use strom_proto::v1::broker_control_client::BrokerControlClient;
 use strom_proto::v1::follower_head::Message;
 use strom_proto::v1::{
-    AllocateProducerIdsRequest, AlterPartitionRequest, BrokerHeartbeatRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, DescribeQuorumRequest, FetchHead, FetchRequestHead, FollowerHead, FollowerHello,
-    LeaderHead, RegisterBrokerRequest, UnregisterBrokerRequest,
+    AllocateProducerIdsRequest, AlterConfigsRequest, AlterConfigsResource, AlterPartitionRequest,
+    BrokerHeartbeatRequest, ConfigResourceType, DeleteRecordsRequest, DeleteTopicsRequest,
+    DescribeQuorumRequest, FetchHead, FetchRequestHead, FollowerHead, FollowerHello, LeaderHead,
+    RegisterBrokerRequest, UnregisterBrokerRequest,
 };
 use strom_testkit::{Cluster, Member};
 use strom_types::{BrokerId, ErrorCode, Identity};
@@ -60,6 +61,31 @@ async fn each_role_may_call_only_its_own_methods() {
     let fetch = splice::open::<_, _, FetchHead>(transport, path, MetadataMap::new(), body, 1024).await;
     assert_eq!(fetch.err().unwrap().code(), Code::PermissionDenied);
     assert_eq!(refused(&cluster, Member::Broker(0), "role"), 2.0);
+}
+
+#[tokio::test]
+async fn a_broker_may_change_only_the_configs_of_groups() {
+    let cluster = builder().start().await;
+    let mut broker = controller(&cluster, &peers(&cluster, &[BROKER]));
+    let request = |types: &[ConfigResourceType]| {
+        let resources = types.iter().map(|&resource_type| AlterConfigsResource {
+            resource_type: resource_type.into(),
+            resource_name: "0".to_owned(),
+            ..Default::default()
+        });
+        AlterConfigsRequest {
+            resources: resources.collect(),
+            validate_only: false,
+        }
+    };
+    let group = ConfigResourceType::Group;
+    assert!(broker.alter_configs(request(&[group])).await.is_ok());
+    for other in [ConfigResourceType::Topic, ConfigResourceType::Broker] {
+        assert_denied(
+            "AlterConfigs",
+            broker.alter_configs(request(&[group, other])).await,
+        );
+    }
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use strom_metadata::{Command, Reply};
 use strom_proto::v1;
 use strom_proto::v1::controller_server::Controller;
 use strom_runtime::{Caller, random_id};
-use strom_types::BrokerId;
+use strom_types::{BrokerId, Role};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -158,6 +158,11 @@ impl Controller for Service {
         &self,
         request: Request<v1::AlterConfigsRequest>,
     ) -> Answer<v1::AlterConfigsReply> {
+        let mut resources = request.get_ref().resources.iter();
+        if resources.any(|resource| resource.resource_type() != v1::ConfigResourceType::Group) {
+            let caller = Caller::of(request.extensions());
+            caller.check_role(&[Role::Gateway], &"AlterConfigs for other resources than groups")?;
+        }
         change!(self, request.into_inner(), AlterConfigs)
     }
 
