@@ -36,6 +36,8 @@ pub struct GroupView {
     pub state: String,
     /// `classic`, `consumer` (KIP-848), `share` (KIP-932) or `streams` (KIP-1071).
     pub kind: &'static str,
+    /// Such as `consumer` or `connect`. Empty for a group that consists of committed offsets.
+    pub protocol_type: String,
     pub assignor: String,
     pub epochs: Option<GroupEpochs>,
     pub members: Vec<MemberView>,
@@ -82,6 +84,14 @@ impl GroupView {
     pub fn is_idle(&self) -> bool {
         self.members.is_empty()
     }
+
+    /// Whether the members' assignments show all topics that they read. They do not during a rebalance, or with a
+    /// protocol such as that of Connect.
+    pub fn is_assigned(&self) -> bool {
+        let is_readable = self.kind != "classic" || self.protocol_type == "consumer";
+        let has_partitions = self.members.iter().any(|member| !member.assignment.is_empty());
+        is_readable && has_partitions && self.state == "Stable"
+    }
 }
 
 /// A group in a coordinator's list.
@@ -93,6 +103,27 @@ pub struct ListedGroup {
     pub kind: String,
     pub protocol_type: String,
     pub coordinator: i32,
+}
+
+impl ListedGroup {
+    /// `classic`, `consumer`, `share` or `streams`, or the protocol type of a classic group whose members are no
+    /// consumers, such as `connect`.
+    pub fn group_type(&self) -> String {
+        // Older servers return no type.
+        let kind = self.kind.to_ascii_lowercase();
+        match (kind.as_str(), self.protocol_type.as_str()) {
+            ("" | "classic", "" | "consumer") => "classic".to_owned(),
+            ("" | "classic", other) | (other, _) => other.to_owned(),
+        }
+    }
+
+    /// Whether the group has members. `None` if the server returns no states.
+    pub fn has_members(&self) -> Option<bool> {
+        match self.state.as_str() {
+            "" => None,
+            state => Some(!matches!(state, "Empty" | "Dead")),
+        }
+    }
 }
 
 /// The groups that a broker coordinates.
@@ -187,6 +218,7 @@ fn classic_view(group: &DescribedGroup) -> GroupView {
         group: group.group_id.as_str().to_owned(),
         state: group.group_state.as_str().to_owned(),
         kind: "classic",
+        protocol_type: group.protocol_type.as_str().to_owned(),
         assignor: group.protocol_data.as_str().to_owned(),
         epochs: None,
         members: group.members.iter().map(classic_member).collect(),
@@ -233,6 +265,7 @@ fn consumer_view(group: &NewGroup) -> GroupView {
         group: group.group_id.as_str().to_owned(),
         state: group.group_state.as_str().to_owned(),
         kind: "consumer",
+        protocol_type: "consumer".to_owned(),
         assignor: group.assignor_name.as_str().to_owned(),
         epochs: Some(GroupEpochs {
             group: group.group_epoch,
@@ -292,6 +325,7 @@ fn share_view(group: &ShareGroup) -> GroupView {
         group: group.group_id.as_str().to_owned(),
         state: group.group_state.as_str().to_owned(),
         kind: SHARE,
+        protocol_type: SHARE.to_owned(),
         assignor: group.assignor_name.as_str().to_owned(),
         epochs: Some(GroupEpochs {
             group: group.group_epoch,
@@ -336,4 +370,32 @@ fn partitions(assignment: &Assignment) -> Vec<TopicPartition> {
         partitions.map(|&partition| TopicPartition::new(&topic.topic_name, partition))
     });
     partitions.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listed_groups_have_a_type_on_all_servers() {
+        let cases = [
+            ("", "", "classic"),
+            ("", "consumer", "classic"),
+            ("", "connect", "connect"),
+            ("Classic", "sr", "sr"),
+            ("Consumer", "consumer", "consumer"),
+            ("share", "share", "share"),
+        ];
+        for (kind, protocol_type, expected) in cases {
+            let listed = ListedGroup {
+                group: "g".to_owned(),
+                state: String::new(),
+                kind: kind.to_owned(),
+                protocol_type: protocol_type.to_owned(),
+                coordinator: 1,
+            };
+            assert_eq!(listed.group_type(), expected);
+            assert_eq!(listed.has_members(), None);
+        }
+    }
 }

@@ -27,11 +27,10 @@ pub struct ShareProgress {
     pub lag: Option<i64>,
 }
 
-/// All partitions that a share group has a state for.
-pub async fn share_progress(
+async fn describe_share_offsets(
     client: &Client,
     group: &str,
-) -> Result<BTreeMap<TopicPartition, ShareProgress>, KafkaError> {
+) -> Result<DescribeShareGroupOffsetsResponse, KafkaError> {
     let subject = format!("offsets of group {group}");
     let build = |_: i16, _: Deadline| DescribeShareGroupOffsetsRequest {
         groups: vec![DescribeShareGroupOffsetsRequestGroup {
@@ -43,9 +42,35 @@ pub async fn share_progress(
         let mut groups = response.groups.iter();
         groups.find_map(|g| KafkaError::from_code(&subject, g.error_code, g.error_message.as_deref()))
     };
-    let response = client
+    client
         .request_ok(Target::Group(group), &subject, build, failure)
-        .await?;
+        .await
+}
+
+/// The first offset that a share group has not finished with, in each partition that it has read. Fails if that of a
+/// partition is unknown.
+pub async fn share_start_offsets(client: &Client, group: &str) -> Result<Offsets, KafkaError> {
+    let response = describe_share_offsets(client, group).await?;
+    let mut offsets = Offsets::new();
+    for topic in response.groups.iter().flat_map(|group| &group.topics) {
+        for partition in &topic.partitions {
+            let key = TopicPartition::new(&topic.topic_name, partition.partition_index);
+            let subject = format!("offset of {key} in group {group}");
+            KafkaError::check(subject, partition.error_code, partition.error_message.as_deref())?;
+            if partition.start_offset >= 0 {
+                offsets.insert(key, partition.start_offset);
+            }
+        }
+    }
+    Ok(offsets)
+}
+
+/// All partitions that a share group has a state for.
+pub async fn share_progress(
+    client: &Client,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, ShareProgress>, KafkaError> {
+    let response = describe_share_offsets(client, group).await?;
     let known = |number: i64| (number >= 0).then_some(number);
     let topics = response.groups.iter().flat_map(|group| &group.topics);
     let partitions = topics.flat_map(|topic| {
@@ -129,12 +154,10 @@ pub async fn delete_share_offsets(client: &Client, group: &str, topic: &str) -> 
 
 /// The first offset that a group has not finished with in each partition. `kind` is the group's type.
 pub async fn stored_offsets(client: &Client, group: &str, kind: &str) -> Result<Offsets, KafkaError> {
-    if kind != SHARE {
-        return client.committed(group).await;
+    match kind == SHARE {
+        true => share_start_offsets(client, group).await,
+        false => client.committed(group).await,
     }
-    let progress = share_progress(client, group).await?.into_iter();
-    let started = progress.filter_map(|(key, progress)| Some((key, progress.start_offset?)));
-    Ok(started.collect())
 }
 
 /// Replaces these offsets of a group without members.

@@ -75,6 +75,7 @@ fn view(group: &DescribedGroup, sizes: &BTreeMap<&str, usize>, topology: Vec<Sub
         group: group.group_id.as_str().to_owned(),
         state: group.group_state.as_str().to_owned(),
         kind: STREAMS,
+        protocol_type: STREAMS.to_owned(),
         assignor: "sticky".to_owned(),
         epochs: Some(GroupEpochs {
             group: group.group_epoch,
