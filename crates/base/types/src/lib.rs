@@ -6,6 +6,7 @@ mod coordinator;
 pub mod datetime;
 mod epochs;
 mod error_code;
+mod group_side;
 mod identity;
 mod ids;
 mod mirror_producers;
@@ -23,6 +24,7 @@ pub use coordinator::{
 };
 pub use epochs::{BrokerEpoch, LeaderEpoch, MetadataOffset, PartitionEpoch};
 pub use error_code::{ErrorCode, OUTCOME_UNKNOWN, UnknownErrorCode};
+pub use group_side::GroupSide;
 pub use identity::{Identity, Role, UnknownIdentity};
 pub use ids::{
     BrokerId, DirectoryIndex, NodeId, ProducerEpoch, ProducerId, TopicId, TopicIdPartition, kafka_uuid,

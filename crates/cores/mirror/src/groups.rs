@@ -1,0 +1,146 @@
+//! The decisions of a mirror for one group: on which side it runs, whether it may begin here, and which offsets are
+//! copied in which direction. `K` identifies a partition.
+
+mod admission;
+mod offsets;
+mod scope;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use strom_types::{GroupSide, Mono, Offset};
+
+pub use admission::{GroupWait, SourceSilence};
+pub use offsets::{OffsetCopy, PartitionEnd};
+pub use scope::{GroupScope, GroupTopics, TopicRole};
+
+/// How a mirror treats groups.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum GroupMode {
+    /// Offsets are copied in both directions.
+    Forwarding,
+    ReadOnly,
+    /// Groups begin here only after a failover or a promotion.
+    Standby,
+}
+
+/// A group in this cluster.
+#[derive(Clone, Debug)]
+pub struct GroupHere<K> {
+    pub side: GroupSide,
+    pub has_members: bool,
+    /// Committed offsets, or the start offsets of a share group.
+    pub offsets: BTreeMap<K, Offset>,
+}
+
+/// A group in the source cluster.
+#[derive(Clone, Debug)]
+pub struct GroupAtSource<K> {
+    pub members: usize,
+    /// Otherwise the group is unknown there, or consists of committed offsets.
+    pub has_had_members: bool,
+    /// An open transaction may change further offsets.
+    pub has_unstable: bool,
+    /// Only those of topics in which groups continue where they were at the source.
+    pub offsets: BTreeMap<K, Offset>,
+}
+
+/// What both clusters have returned for a group.
+#[derive(Clone, Debug)]
+pub struct GroupFacts<K> {
+    pub mode: GroupMode,
+    pub scope: GroupScope,
+    pub here: GroupHere<K>,
+    pub source: GroupAtSource<K>,
+}
+
+impl<K> GroupFacts<K> {
+    pub fn is_on_both_sides(&self) -> bool {
+        self.here.has_members && self.source.members > 0 && self.scope.role != TopicRole::Outside
+    }
+}
+
+/// What to do with a group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum GroupStep {
+    /// It runs here. Its offsets here must not change.
+    Keep,
+    /// It has gone back to the source. Its coordinator has to store that.
+    HandBack,
+    /// Its offsets here follow the source.
+    Copy,
+}
+
+/// The group's members at the source.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Presence {
+    Never,
+    Present,
+    GoneSince(Mono),
+}
+
+/// What a broker remembers of a group. Only the group's side is stored. All of this is lost with its coordinator.
+#[derive(Debug)]
+pub struct GroupTracker<K> {
+    /// `None` before the first observation.
+    presence: Option<Presence>,
+    /// The source's offsets whose changes have been handled.
+    source: Option<BTreeMap<K, Offset>>,
+    /// The offsets of this cluster that the source does not need again.
+    sent: BTreeMap<K, Offset>,
+    /// When all copies were last written here.
+    refreshed_at: Option<Mono>,
+}
+
+impl<K> Default for GroupTracker<K> {
+    fn default() -> Self {
+        GroupTracker {
+            presence: None,
+            source: None,
+            sent: BTreeMap::new(),
+            refreshed_at: None,
+        }
+    }
+}
+
+impl<K: Ord + Clone> GroupTracker<K> {
+    /// Call this with each answer of the source.
+    pub fn observe(&mut self, now: Mono, facts: &GroupFacts<K>) -> GroupStep {
+        let GroupFacts { here, source, .. } = facts;
+        // An earlier coordinator has followed the group, and may have seen members a moment ago.
+        let was_followed = here.side == GroupSide::Returned || !here.offsets.is_empty();
+        self.presence = Some(match self.presence {
+            _ if source.members > 0 => Presence::Present,
+            _ if here.has_members => Presence::Never,
+            Some(Presence::Present) => Presence::GoneSince(now),
+            Some(presence) => presence,
+            None if was_followed && source.has_had_members => Presence::GoneSince(now),
+            None => Presence::Never,
+        });
+        if here.side != GroupSide::Here {
+            self.sent.clear();
+            return GroupStep::Copy;
+        }
+        let runs_there = source.members > 0 || self.has_read_on(facts.mode, here, &source.offsets);
+        if runs_there && !here.has_members && facts.scope.role > TopicRole::FailedOver {
+            return GroupStep::HandBack;
+        }
+        // Offsets that have expired at the source are sent again.
+        self.sent.retain(|key, _| source.offsets.contains_key(key));
+        self.source = Some(source.offsets.clone());
+        GroupStep::Keep
+    }
+
+    /// Whether the group has run at the source between two observations. A larger offset there does not prove that,
+    /// because the group may have been reset here. Only a mirror that forwards writes would have sent such a reset.
+    fn has_read_on(&self, mode: GroupMode, here: &GroupHere<K>, source: &BTreeMap<K, Offset>) -> bool {
+        source.iter().any(|(key, offset)| {
+            let is_new = match &self.source {
+                Some(known) => known.get(key) != Some(offset),
+                None => mode == GroupMode::Forwarding,
+            };
+            is_new && here.offsets.get(key).is_none_or(|here| offset > here)
+        })
+    }
+}

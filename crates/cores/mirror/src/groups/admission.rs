@@ -1,0 +1,109 @@
+//! Decides whether a group without members here may get some.
+
+use std::time::Duration;
+
+use strom_types::{GroupSide, Mono, quantity};
+use thiserror::Error;
+
+use super::{GroupFacts, GroupMode, GroupScope, GroupTopics, GroupTracker, Presence, TopicRole};
+
+/// Members at the source that have been gone for less than this may only be restarting.
+const RESTART_MAX: Duration = Duration::from_secs(30);
+
+/// What the members of a group wait for.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+pub enum GroupWait {
+    #[error("the first check")]
+    FirstCheck,
+    #[error("its coordinator")]
+    Coordinator,
+    #[error("the end of its {} at the source", quantity(*count, "member"))]
+    Members { count: usize },
+    #[error("{} seconds without members at the source", RESTART_MAX.as_secs())]
+    Restart,
+    #[error("the end of a transaction at the source")]
+    Transaction,
+    #[error("the failover or promotion of its topics")]
+    Failover,
+    #[error("the copies of its topics")]
+    Topics,
+    #[error("its offsets ({0})")]
+    Offsets(String),
+    #[error("its configs ({0})")]
+    Configs(String),
+    #[error("the source ({0})")]
+    Source(String),
+}
+
+/// Why the source has not returned the state of a group.
+#[derive(Clone, Debug)]
+pub struct SourceSilence {
+    pub reason: String,
+    /// The source does not answer at all, and its last complete list of groups did not contain this one.
+    pub is_unlisted: bool,
+}
+
+impl GroupMode {
+    fn check_standby(self, side: GroupSide, scope: GroupScope) -> Result<(), GroupWait> {
+        let may_follow = scope.role > TopicRole::Promoted && (scope.is_known || side != GroupSide::Here);
+        match self == GroupMode::Standby && may_follow {
+            true => Err(GroupWait::Failover),
+            false => Ok(()),
+        }
+    }
+
+    /// A group that begins without its last offsets could skip records, or still run at the source. So it must have run
+    /// here last, be unknown at the source, or have lost the source.
+    pub fn admit_without_source(
+        self,
+        side: GroupSide,
+        topics: GroupTopics,
+        silence: SourceSilence,
+    ) -> Result<(), GroupWait> {
+        let scope = topics.scope(0, false);
+        if scope.role == TopicRole::FailedOver {
+            return Ok(());
+        }
+        self.check_standby(side, scope)?;
+        let has_copies = topics.here > Some(TopicRole::Outside);
+        match side {
+            GroupSide::Here => Ok(()),
+            GroupSide::Source if silence.is_unlisted && !has_copies => Ok(()),
+            GroupSide::Source | GroupSide::Returned => Err(GroupWait::Source(silence.reason)),
+        }
+    }
+}
+
+impl GroupTopics {
+    /// Whether the group may begin without a request to the source.
+    pub fn has_lost_source(self, side: GroupSide) -> bool {
+        let failed_over = TopicRole::FailedOver;
+        self.mirror == failed_over || (side == GroupSide::Here && self.here == Some(failed_over))
+    }
+}
+
+impl<K> GroupTracker<K> {
+    /// Call this after [`observe`](Self::observe). A group whose offsets are copied still needs its last copy.
+    pub fn admit(&self, now: Mono, facts: &GroupFacts<K>) -> Result<(), GroupWait> {
+        let (side, role) = (facts.here.side, facts.scope.role);
+        if role <= TopicRole::FailedOver {
+            return Ok(());
+        }
+        facts.mode.check_standby(side, facts.scope)?;
+        let count = facts.source.members;
+        let is_recent = matches!(self.presence, Some(Presence::GoneSince(at)) if now.since(at) < RESTART_MAX);
+        if count > 0 {
+            Err(GroupWait::Members { count })
+        } else if side == GroupSide::Here {
+            Ok(())
+        } else if facts.source.has_unstable {
+            Err(GroupWait::Transaction)
+        } else if role == TopicRole::Missing {
+            Err(GroupWait::Topics)
+        } else if is_recent && role == TopicRole::Following && facts.mode != GroupMode::Forwarding {
+            Err(GroupWait::Restart)
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Decides which offsets of a group to commit here, and which to commit at the source.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use strom_types::{GroupSide, Mono, Offset};
+
+use super::{GroupFacts, GroupHere, GroupMode, GroupTracker};
+
+/// Copies are written again after this time, or they would expire here.
+const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
+
+/// Where a partition ends here.
+#[derive(Clone, Copy, Debug)]
+pub struct PartitionEnd {
+    pub offset: Offset,
+    /// The partition still follows the source.
+    pub is_copying: bool,
+}
+
+/// The offsets to commit here.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OffsetCopy<K> {
+    pub commits: BTreeMap<K, Offset>,
+    /// The end of a partition is unknown, so its offset is left out.
+    pub lacks_ends: bool,
+    /// The copy of a partition still ends before the group's offset.
+    pub lacks_records: bool,
+}
+
+impl<K: Ord + Clone> GroupTracker<K> {
+    fn is_stale(&self, now: Mono) -> bool {
+        self.refreshed_at.is_none_or(|at| now.since(at) >= REFRESH_AFTER)
+    }
+
+    /// The partitions whose ends [`copy`](Self::copy) needs.
+    pub fn differing(&self, now: Mono, facts: &GroupFacts<K>) -> Vec<K> {
+        let offsets = facts.source.offsets.iter();
+        let differing = offsets
+            .filter(|(key, offset)| self.is_stale(now) || facts.here.offsets.get(*key) != Some(*offset));
+        differing.map(|(key, _)| key.clone()).collect()
+    }
+
+    /// No offset lies after the end of its partition, since a consumer could not begin there. `is_last` is for the copy
+    /// right before the group begins here.
+    pub fn copy(
+        &self,
+        now: Mono,
+        facts: &GroupFacts<K>,
+        ends: &BTreeMap<K, PartitionEnd>,
+        is_last: bool,
+    ) -> OffsetCopy<K> {
+        let mut copy = OffsetCopy {
+            commits: BTreeMap::new(),
+            lacks_ends: false,
+            lacks_records: false,
+        };
+        for key in self.differing(now, facts) {
+            let (Some(&source), Some(end)) = (facts.source.offsets.get(&key), ends.get(&key)) else {
+                copy.lacks_ends = true;
+                continue;
+            };
+            copy.lacks_records |= end.is_copying && source > end.offset;
+            let wanted = source.min(end.offset);
+            let before = self.source.as_ref().and_then(|known| known.get(&key)).copied();
+            let is_due = match facts.here.offsets.get(&key) {
+                None => true,
+                Some(&here) if wanted > here => true,
+                Some(&here) if wanted == here => self.is_stale(now),
+                // The group has read the records in between here. Only a reset at the source sets it back.
+                Some(_) if facts.here.side == GroupSide::Returned => {
+                    before.is_some_and(|before| source < before)
+                }
+                // A client without membership has committed here, or the group was reset at the source.
+                Some(_) => is_last || before.is_some_and(|before| source != before),
+            };
+            if is_due {
+                copy.commits.insert(key, wanted);
+            }
+        }
+        copy
+    }
+
+    /// Call this when the offsets of `copy` are committed here.
+    pub fn record_copy(&mut self, now: Mono, facts: &GroupFacts<K>, copy: &OffsetCopy<K>) {
+        // Otherwise a reset in a partition that was left out would be forgotten.
+        if !copy.lacks_ends {
+            self.source = Some(facts.source.offsets.clone());
+            if self.is_stale(now) {
+                self.refreshed_at = Some(now);
+            }
+        }
+    }
+
+    /// The partitions whose ends at the source [`unsent`](Self::unsent) needs.
+    pub fn changed(&self, here: &GroupHere<K>) -> Vec<K> {
+        let offsets = here.offsets.iter().filter(|_| here.side == GroupSide::Here);
+        let changed = offsets.filter(|(key, offset)| self.sent.get(*key) != Some(*offset));
+        changed.map(|(key, _)| key.clone()).collect()
+    }
+
+    /// The offsets that the source may lack. None of them lies after the source's end, where a consumer would lose its
+    /// position. Such an offset follows the end until it is reached.
+    pub fn unsent(&self, here: &GroupHere<K>, source_ends: &BTreeMap<K, Offset>) -> BTreeMap<K, Offset> {
+        let unsent = self.changed(here).into_iter().filter_map(|key| {
+            let wanted = *here.offsets.get(&key)?.min(source_ends.get(&key)?);
+            (self.sent.get(&key) != Some(&wanted)).then_some((key, wanted))
+        });
+        unsent.collect()
+    }
+
+    /// Which of the `unsent` offsets to commit at the source, given those that it has now. `None` if the group has gone
+    /// back, so that the source's offsets are the newer ones.
+    pub fn reverse_commits(
+        &self,
+        here: &GroupHere<K>,
+        unsent: &BTreeMap<K, Offset>,
+        source: &BTreeMap<K, Offset>,
+    ) -> Option<BTreeMap<K, Offset>> {
+        if !here.has_members && self.has_read_on(GroupMode::Forwarding, here, source) {
+            return None;
+        }
+        let commits = unsent.iter().filter(|(key, wanted)| match source.get(*key) {
+            None => true,
+            Some(source) if self.sent.contains_key(*key) => *wanted != source,
+            // It is unknown which side has changed the offset, so the larger one counts.
+            Some(source) => *wanted > source,
+        });
+        Some(commits.map(|(key, offset)| (key.clone(), *offset)).collect())
+    }
+
+    /// Whether the source is believed to have offsets of this cluster.
+    pub fn has_sent(&self) -> bool {
+        !self.sent.is_empty()
+    }
+
+    /// Call this when the reverse commits have succeeded. `source` are the source's offsets after them.
+    pub fn record_sent(&mut self, unsent: BTreeMap<K, Offset>, source: BTreeMap<K, Offset>) {
+        self.sent.extend(unsent);
+        self.source = Some(source);
+    }
+}

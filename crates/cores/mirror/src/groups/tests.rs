@@ -1,0 +1,224 @@
+//! Tests of the decisions for groups. Each group reads one partition.
+
+use std::time::Duration;
+
+use super::GroupMode::{Forwarding, ReadOnly, Standby};
+use super::TopicRole::{FailedOver, Following, Missing, Outside, Promoted};
+use super::*;
+use strom_types::GroupSide::{Here, Returned, Source};
+
+type Tracker = GroupTracker<u8>;
+
+fn at(seconds: u64) -> Mono {
+    Mono(0) + Duration::from_secs(seconds)
+}
+
+fn offsets(offset: Option<Offset>) -> BTreeMap<u8, Offset> {
+    offset.into_iter().map(|offset| (0, offset)).collect()
+}
+
+/// A group without members.
+fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset) -> GroupFacts<u8> {
+    GroupFacts {
+        mode,
+        scope: topics(None, Some(Following), Following).scope(0, false),
+        here: GroupHere {
+            side,
+            has_members: false,
+            offsets: offsets(here),
+        },
+        source: GroupAtSource {
+            members: 0,
+            has_had_members: true,
+            has_unstable: false,
+            offsets: offsets(Some(source)),
+        },
+    }
+}
+
+fn topics(here: Option<TopicRole>, source: Option<TopicRole>, mirror: TopicRole) -> GroupTopics {
+    GroupTopics { here, source, mirror }
+}
+
+fn check(tracker: &mut Tracker, seconds: u64, facts: &GroupFacts<u8>) -> Result<(), GroupWait> {
+    tracker.observe(at(seconds), facts);
+    tracker.admit(at(seconds), facts)
+}
+
+/// Returns what is committed here.
+fn copy(tracker: &mut Tracker, facts: &GroupFacts<u8>, end: Offset, is_last: bool) -> Option<Offset> {
+    assert_eq!(tracker.observe(at(0), facts), GroupStep::Copy);
+    let end = PartitionEnd {
+        offset: end,
+        is_copying: true,
+    };
+    let copy = tracker.copy(at(0), facts, &BTreeMap::from([(0, end)]), is_last);
+    assert_eq!(copy.lacks_records, facts.source.offsets[&0] > end.offset);
+    tracker.record_copy(at(0), facts, &copy);
+    copy.commits.get(&0).copied()
+}
+
+/// Returns what is committed at the source.
+fn send(tracker: &mut Tracker, here: Offset, source: Offset, source_end: Offset) -> Option<Offset> {
+    let facts = group(Forwarding, Here, Some(here), source);
+    let unsent = tracker.unsent(&facts.here, &offsets(Some(source_end)));
+    let commits = tracker.reverse_commits(&facts.here, &unsent, &facts.source.offsets)?;
+    let committed = commits.get(&0).copied();
+    tracker.record_sent(unsent, offsets(committed.or(Some(source))));
+    committed
+}
+
+#[test]
+fn only_assignments_prove_that_members_read_other_topics() {
+    let cases = [
+        // (here, source), members, assigned → role
+        ((None, None), 1, false, Following),
+        ((None, Some(Outside)), 1, false, Following),
+        ((None, Some(Outside)), 1, true, Outside),
+        ((Some(Following), Some(Outside)), 1, true, Outside),
+        ((None, Some(Outside)), 0, false, Outside),
+        ((Some(FailedOver), Some(Promoted)), 1, true, Promoted),
+    ];
+    for ((here, source), members, are_assigned, role) in cases {
+        let mut facts = group(Forwarding, Source, None, 5);
+        facts.scope = topics(here, source, Following).scope(members, are_assigned);
+        facts.source.members = members;
+        assert_eq!(facts.scope.role, role, "{facts:?}");
+        let is_concerned = members > 0 && role != Outside;
+        assert_eq!(check(&mut Tracker::default(), 0, &facts).is_err(), is_concerned);
+        facts.here.has_members = true;
+        assert_eq!(facts.is_on_both_sides(), is_concerned);
+    }
+}
+
+#[test]
+fn a_restart_at_the_source_admits_a_group_only_with_forwarding() {
+    let cases = [
+        (Forwarding, Following, Ok(()), Ok(())),
+        (ReadOnly, Following, Err(GroupWait::Restart), Ok(())),
+        (ReadOnly, Promoted, Ok(()), Ok(())),
+        (ReadOnly, Missing, Err(GroupWait::Topics), Err(GroupWait::Topics)),
+        (
+            Standby,
+            Following,
+            Err(GroupWait::Failover),
+            Err(GroupWait::Failover),
+        ),
+        (Standby, Promoted, Ok(()), Ok(())),
+    ];
+    for (mode, role, soon, later) in cases {
+        let (mut tracker, mut facts) = (Tracker::default(), group(mode, Source, None, 5));
+        facts.scope.role = role;
+        facts.source.members = 2;
+        assert!(check(&mut tracker, 0, &facts).is_err());
+        facts.source.members = 0;
+        // The time in which the source was not asked does not count.
+        assert_eq!(check(&mut tracker, 100, &facts), soon, "{facts:?}");
+        assert_eq!(check(&mut tracker, 129, &facts), soon, "{facts:?}");
+        assert_eq!(check(&mut tracker, 130, &facts), later, "{facts:?}");
+    }
+}
+
+#[test]
+fn a_new_coordinator_does_not_take_a_restart_for_the_end() {
+    let first = |here| check(&mut Tracker::default(), 0, &group(ReadOnly, Source, here, 5));
+    assert_eq!(first(Some(5)), Err(GroupWait::Restart));
+    assert_eq!(first(None), Ok(()));
+}
+
+#[test]
+fn few_groups_begin_without_the_source() {
+    let cases = [
+        // mode, side, its topics here, all topics, unlisted → begins
+        (ReadOnly, Source, None, Following, false, false),
+        (ReadOnly, Source, None, Following, true, true),
+        (ReadOnly, Source, Some(Following), Following, true, false),
+        (ReadOnly, Source, Some(FailedOver), Following, false, true),
+        (ReadOnly, Here, Some(Following), Following, false, true),
+        (Forwarding, Returned, Some(Promoted), Promoted, false, false),
+        (Standby, Source, None, Following, true, false),
+        (Standby, Source, None, FailedOver, false, true),
+        (Standby, Here, Some(Following), Following, false, false),
+        (Standby, Here, Some(Outside), Following, false, true),
+    ];
+    for case in cases {
+        let (mode, side, here, mirror, is_unlisted, begins) = case;
+        let silence = SourceSilence {
+            reason: String::new(),
+            is_unlisted,
+        };
+        let admitted = mode.admit_without_source(side, topics(here, None, mirror), silence);
+        assert_eq!(admitted.is_ok(), begins, "{case:?}");
+    }
+}
+
+#[test]
+fn a_group_has_gone_back_if_it_has_run_at_the_source() {
+    let mut tracker = Tracker::default();
+    // A reset here has left the source ahead.
+    let mut facts = group(ReadOnly, Here, Some(0), 100);
+    assert_eq!(tracker.observe(at(0), &facts), GroupStep::Keep);
+    assert_eq!(check(&mut tracker, 1, &facts), Ok(()));
+    facts.source.members = 1;
+    assert_eq!(tracker.observe(at(2), &facts), GroupStep::HandBack);
+    facts.scope.role = FailedOver;
+    assert_eq!(tracker.observe(at(3), &facts), GroupStep::Keep);
+    // This holds until the coordinator has stored it.
+    let read_on = group(ReadOnly, Here, Some(0), 120);
+    assert_eq!(tracker.observe(at(4), &read_on), GroupStep::HandBack);
+    assert_eq!(tracker.observe(at(5), &read_on), GroupStep::HandBack);
+}
+
+#[test]
+fn offsets_follow_the_source_up_to_the_end_of_the_copy() {
+    let mut tracker = Tracker::default();
+    let steps = [
+        // here, source, end, last → committed
+        (None, 90, 80, false, Some(80)),
+        (Some(80), 90, 80, false, None),
+        (Some(80), 90, 95, false, Some(90)),
+        (Some(90), 90, 95, false, None),
+        // A client here is ahead.
+        (Some(93), 90, 95, false, None),
+        (Some(93), 90, 95, true, Some(90)),
+        // The group was reset at the source.
+        (Some(90), 10, 95, false, Some(10)),
+    ];
+    for step in steps {
+        let (here, source, end, is_last, committed) = step;
+        let facts = group(ReadOnly, Source, here, source);
+        assert_eq!(copy(&mut tracker, &facts, end, is_last), committed, "{step:?}");
+    }
+    let unchanged = group(ReadOnly, Source, Some(10), 10);
+    assert!(tracker.differing(at(1), &unchanged).is_empty());
+    assert_eq!(
+        tracker.differing(at(6 * 3_600), &unchanged),
+        [0],
+        "it must not expire"
+    );
+}
+
+#[test]
+fn offsets_at_the_source_follow_its_end() {
+    let mut tracker = Tracker::default();
+    assert_eq!(send(&mut tracker, 1_010, 900, 1_000), Some(1_000));
+    let idle = group(Forwarding, Here, Some(1_010), 1_000).here;
+    assert!(tracker.unsent(&idle, &offsets(Some(1_000))).is_empty());
+    assert!(tracker.unsent(&idle, &offsets(None)).is_empty());
+    assert_eq!(send(&mut tracker, 1_010, 1_000, 1_050), Some(1_010));
+    assert!(tracker.changed(&idle).is_empty());
+    assert_eq!(send(&mut tracker, 0, 1_010, 1_050), Some(0), "a reset");
+    assert_eq!(send(&mut tracker, 5, 40, 1_050), None, "it has read on there");
+}
+
+#[test]
+fn a_group_that_went_back_before_its_offset_did_is_not_set_back() {
+    let mut tracker = Tracker::default();
+    assert_eq!(send(&mut tracker, 1_010, 900, 1_000), Some(1_000));
+    let returned = |source| group(Forwarding, Returned, Some(1_010), source);
+    assert_eq!(copy(&mut tracker, &returned(1_005), 1_050, true), None);
+    assert!(tracker.changed(&returned(1_005).here).is_empty());
+    assert_eq!(copy(&mut Tracker::default(), &returned(1_005), 1_050, true), None);
+    assert_eq!(copy(&mut tracker, &returned(1_020), 1_050, false), Some(1_020));
+    assert_eq!(copy(&mut tracker, &returned(7), 1_050, false), Some(7), "a reset");
+}
