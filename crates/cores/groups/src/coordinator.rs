@@ -19,6 +19,7 @@ mod records;
 mod replay;
 mod share_groups;
 mod share_states;
+mod sides;
 mod streams_groups;
 mod txn_offset_commit;
 
@@ -99,6 +100,7 @@ impl Coordinator {
             } => self.on_share_group_request(step, request, &group_id, action),
             Event::OffsetDelete(request, delete) => self.on_offset_delete(step, request, &delete),
             Event::DeleteGroups(request, group_ids) => self.on_delete_groups(step, request, &group_ids),
+            Event::HandBack(group_id) => self.on_hand_back(step, &group_id),
             Event::Appended { token } => self.on_appended(step, token),
             Event::AppendFailed { token, error } => self.on_append_failed(step, token, error),
             Event::TopicsDeleted(topics) => self.on_topics_deleted(step, &topics),

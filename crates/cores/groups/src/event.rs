@@ -39,6 +39,9 @@ pub enum Event {
     },
     /// Group ids. The reply has their order.
     DeleteGroups(RequestId, Vec<String>),
+    /// This group has gone back to the source cluster of a mirror. It keeps its offsets. The event is ignored while the
+    /// group has members or is being changed. [`crate::Coordinator::side`] shows the outcome.
+    HandBack(String),
     /// The records of this append are committed: the high watermark has passed them.
     Appended {
         token: AppendToken,

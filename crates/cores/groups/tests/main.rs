@@ -11,4 +11,5 @@ mod random;
 mod scenarios;
 mod share_random;
 mod share_states;
+mod sides;
 mod streams_random;

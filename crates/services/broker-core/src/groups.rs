@@ -121,6 +121,13 @@ impl Coordinators {
         self.all.request(key, make_event).await
     }
 
+    /// Makes the group's coordinator store that the group has gone back to the source cluster of a mirror.
+    pub fn hand_back(&self, group: &str) {
+        if let Ok(key) = self.partition_of(group) {
+            self.all.notify(key, Event::HandBack(group.to_owned()));
+        }
+    }
+
     /// Reads the state of a partition's groups.
     pub async fn read_state<T: Send + 'static>(
         &self,

@@ -6,6 +6,7 @@ use strom_types::ErrorCode;
 
 use super::group::ClassicGroup;
 use super::state::ClassicState;
+use crate::appends::Waiter;
 use crate::classic_group_member::ClassicGroupMember;
 use crate::context::Context;
 use crate::record::{GroupMetadataValue, Protocol};
@@ -65,6 +66,13 @@ impl ClassicGroup {
         if ids.len() > cx.config.group_max_size {
             self.prepare_rebalance(cx, "the loaded group is larger than group.max.size");
         }
+    }
+
+    /// The empty group becomes a simple one. If the record is lost, the mirror hands the group back again.
+    pub(crate) fn hand_back(&mut self, cx: &mut Context<'_>) {
+        self.protocol_type = None;
+        self.generation = self.generation.max(1);
+        cx.append(vec![self.metadata_record(None)], Waiter::Nobody);
     }
 
     /// The group is about to become a consumer group. Members with parked requests have to join again.

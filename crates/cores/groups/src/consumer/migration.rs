@@ -183,19 +183,20 @@ impl ConsumerGroup {
         });
         let members = members.collect();
         let leader = self.latest.members.keys().next().cloned();
-        Some(self.write_classic(cx, Some(protocol), leader, members))
+        Some(self.write_classic(cx, CONSUMER_PROTOCOL_TYPE, Some(protocol), leader, members))
     }
 
     /// Writes the group as a classic one. Its generations continue from the epoch.
     fn write_classic(
         &mut self,
         cx: &Context<'_>,
+        protocol_type: &str,
         protocol: Option<Arc<str>>,
         leader: Option<Arc<str>>,
         members: Vec<MemberMetadata>,
     ) -> GroupTransition {
         let value = GroupMetadataValue {
-            protocol_type: Arc::from(CONSUMER_PROTOCOL_TYPE),
+            protocol_type: Arc::from(protocol_type),
             generation: self.latest.epoch,
             protocol,
             leader,
@@ -214,7 +215,13 @@ impl ConsumerGroup {
 
     /// Turns an empty group into a classic one, for a classic member that is about to join it.
     pub(crate) fn become_classic(&mut self, cx: &mut Context<'_>) {
-        let transition = self.write_classic(cx, None, None, Vec::new());
+        let transition = self.write_classic(cx, CONSUMER_PROTOCOL_TYPE, None, None, Vec::new());
+        self.append(cx, Vec::new(), transition);
+    }
+
+    /// Turns an empty group into a simple one.
+    pub(crate) fn hand_back(&mut self, cx: &mut Context<'_>) {
+        let transition = self.write_classic(cx, "", None, None, Vec::new());
         self.append(cx, Vec::new(), transition);
     }
 }

@@ -176,8 +176,6 @@ mod tests {
             coordinator.progress(),
             [progress("g", 1, &[]), progress("simple", 0, &[0, 1])]
         );
-        let had_members = ["g", "simple", "unknown"].map(|group| coordinator.has_had_members(group));
-        assert_eq!(had_members, [true, false, false]);
         let due = coordinator.next_deadline().unwrap();
         coordinator.step(due, WallMs(0), Event::Tick, &mut effects);
         let after = coordinator.counts();

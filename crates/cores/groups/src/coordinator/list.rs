@@ -52,17 +52,6 @@ impl Coordinator {
             })
             .collect()
     }
-
-    /// Whether the group has had members. Otherwise it is unknown, or consists of committed offsets.
-    pub fn has_had_members(&self, group_id: &str) -> bool {
-        self.groups
-            .get(group_id)
-            .is_some_and(|group| !group.protocol_type().is_empty())
-    }
-
-    pub fn has_members(&self, group_id: &str) -> bool {
-        self.groups.get(group_id).is_some_and(|group| !group.is_empty())
-    }
 }
 
 impl Group {

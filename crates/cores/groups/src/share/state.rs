@@ -5,12 +5,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use strom_types::{TopicIdPartition, WallMs};
+use strom_types::{GroupSide, TopicIdPartition, WallMs};
 
 use crate::record::{GroupEpoch, ShareAssignment, ShareGroupRecord, ShareMemberMetadata};
 use crate::state::GroupState;
 use crate::topics::{Topic, Topics};
 use crate::usage::text_bytes;
+
+/// The metadata hash of a group that has never had members.
+const SOURCE_HASH: i64 = i64::MIN;
+/// The metadata hash of a group that has had no members since it went back to the source cluster of a mirror.
+pub(super) const RETURNED_HASH: i64 = i64::MIN + 1;
 
 /// Cheap to clone, since the group keeps a copy of its committed state.
 #[derive(Clone, PartialEq, Default, Debug)]
@@ -127,9 +132,23 @@ impl ShareGroupState {
         self.subscribers.keys()
     }
 
-    /// See [`Topics::hash`].
+    /// See [`Topics::hash`]. A group without members has no topics to hash, so the value stores its side instead.
     pub(crate) fn hash_metadata(&self, topics: &Topics) -> i64 {
-        topics.hash(self.subscribed_topics())
+        match self.side() {
+            GroupSide::Source => SOURCE_HASH,
+            GroupSide::Returned => RETURNED_HASH,
+            GroupSide::Here => topics.hash(self.subscribed_topics()),
+        }
+    }
+
+    pub(crate) fn side(&self) -> GroupSide {
+        match self.metadata_hash {
+            _ if !self.members.is_empty() => GroupSide::Here,
+            RETURNED_HASH => GroupSide::Returned,
+            SOURCE_HASH => GroupSide::Source,
+            _ if self.epoch == 0 => GroupSide::Source,
+            _ => GroupSide::Here,
+        }
     }
 }
 

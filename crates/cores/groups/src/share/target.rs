@@ -8,6 +8,7 @@ use strom_types::{ErrorCode, RequestId, TopicId};
 
 use super::group::{DeferredReply, ShareGroup};
 use super::partitions::UNSET_OFFSET;
+use super::state::RETURNED_HASH;
 use crate::assignor::{GroupSpec, MemberSpec, Partitions, assign_shared};
 use crate::consumer::WAITING_HEARTBEAT_MS;
 use crate::context::Context;
@@ -41,6 +42,15 @@ impl ShareGroup {
             epoch: self.latest.epoch.saturating_add(1),
             metadata_hash: self.latest.hash_metadata(topics),
         })));
+    }
+
+    /// Stores that the empty group has gone back to the source cluster of a mirror.
+    pub(crate) fn hand_back(&mut self, cx: &mut Context<'_>) {
+        self.write(ShareGroupRecord::Metadata(Some(GroupEpoch {
+            epoch: self.latest.epoch,
+            metadata_hash: RETURNED_HASH,
+        })));
+        self.append(cx, Vec::new());
     }
 
     /// Computes a new assignment if one is needed and the last one is old enough.

@@ -32,8 +32,8 @@ impl StreamsGroup {
         self.append(cx, answers, GroupTransition::Unchanged);
     }
 
-    /// Turns the empty group into a classic one, for a classic member that is about to join it. Its generations
-    /// continue from the epoch.
+    /// Turns the empty group into a simple one, for a classic member that is about to join it or for a hand-back. Its
+    /// generations continue from the epoch.
     pub(crate) fn become_classic(&mut self, cx: &mut Context<'_>) {
         let value = GroupMetadataValue {
             protocol_type: Arc::from(""),

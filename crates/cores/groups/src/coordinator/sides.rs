@@ -1,0 +1,44 @@
+//! Stores whether a group runs here or in the source cluster of a mirror. This needs no record of its own: a group that
+//! has gone back becomes a simple group that keeps its generation, and a share group has a special metadata hash.
+
+use strom_types::GroupSide;
+
+use super::Coordinator;
+use crate::context::Step;
+use crate::group::{Group, GroupKind};
+
+impl Coordinator {
+    pub fn side(&self, group_id: &str) -> GroupSide {
+        match self.groups.get(group_id).map(|group| &group.kind) {
+            _ if self.has_members(group_id) => GroupSide::Here,
+            None => GroupSide::Source,
+            Some(GroupKind::Classic(group)) => match (&group.protocol_type, group.generation) {
+                (Some(_), _) => GroupSide::Here,
+                (None, 0) => GroupSide::Source,
+                (None, _) => GroupSide::Returned,
+            },
+            Some(GroupKind::Share(group)) => group.latest.side(),
+            Some(GroupKind::Consumer(_) | GroupKind::Streams(_)) => GroupSide::Here,
+        }
+    }
+
+    /// Members that are joining count, too.
+    pub fn has_members(&self, group_id: &str) -> bool {
+        let group = self.groups.get(group_id);
+        group.is_some_and(|group| group.usage().members > 0)
+    }
+
+    pub(crate) fn on_hand_back(&mut self, step: &mut Step<'_>, group_id: &str) {
+        let is_empty = self.groups.get(group_id).is_some_and(Group::is_empty);
+        if !is_empty || !self.groups.has_topics || self.side(group_id) != GroupSide::Here {
+            return;
+        }
+        self.groups
+            .with_group(step, group_id, |group, cx| match &mut group.kind {
+                GroupKind::Classic(group) => group.hand_back(cx),
+                GroupKind::Consumer(group) => group.hand_back(cx),
+                GroupKind::Share(group) => group.hand_back(cx),
+                GroupKind::Streams(group) => group.become_classic(cx),
+            });
+    }
+}

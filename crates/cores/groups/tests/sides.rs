@@ -1,0 +1,147 @@
+//! The stored side of a group, for mirrors.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use strom_groups::{
+    Config, ConsumerGroupHeartbeat, Event, JoinGroup, OffsetCommit, OffsetCommitPartition, Protocol,
+    ShareGroupHeartbeat, ShareGroupRequest, ShareOffset,
+};
+use strom_types::GroupSide::{self, Here, Returned, Source};
+use strom_types::{LeaderEpoch, Offset, RequestId, TopicId};
+
+use crate::harness::Shell;
+use crate::harness::consumer::Cluster;
+
+type MakeEvent = fn(RequestId) -> Event;
+
+fn share(request: RequestId, action: ShareGroupRequest) -> Event {
+    Event::ShareGroup {
+        request,
+        group_id: "g".to_owned(),
+        action,
+    }
+}
+
+fn commit(request: RequestId) -> Event {
+    let partition = OffsetCommitPartition {
+        topic: "t".to_owned(),
+        topic_id: TopicId::ZERO,
+        partition: 0,
+        offset: 7,
+        leader_epoch: LeaderEpoch::NONE,
+        metadata: String::new(),
+    };
+    let commit = OffsetCommit {
+        group_id: "g".to_owned(),
+        generation: -1,
+        partitions: vec![partition],
+        retention_ms: -1,
+        ..OffsetCommit::default()
+    };
+    Event::OffsetCommit(request, commit)
+}
+
+fn set_start_offset(request: RequestId) -> Event {
+    let offset = ShareOffset {
+        topic: "t".to_owned(),
+        partition: 0,
+        start_offset: 7,
+    };
+    share(request, ShareGroupRequest::AlterOffsets(vec![offset]))
+}
+
+fn join_classic(request: RequestId) -> Event {
+    let protocol = Protocol {
+        name: "sessioned".to_owned(),
+        metadata: Bytes::new(),
+    };
+    let join = JoinGroup {
+        group_id: "g".to_owned(),
+        protocol_type: "connect".to_owned(),
+        protocols: vec![protocol],
+        session_timeout_ms: 10_000,
+        rebalance_timeout_ms: 10_000,
+        member_id_suffix: "m".to_owned(),
+        ..JoinGroup::default()
+    };
+    Event::JoinGroup(request, join)
+}
+
+fn join_consumer(request: RequestId) -> Event {
+    let heartbeat = ConsumerGroupHeartbeat {
+        group_id: "g".to_owned(),
+        member_id: "m".to_owned(),
+        rebalance_timeout_ms: 10_000,
+        subscribed_topic_names: Some(vec!["t".to_owned()]),
+        owned_partitions: Some(Vec::new()),
+        ..ConsumerGroupHeartbeat::default()
+    };
+    Event::ConsumerGroupHeartbeat(request, heartbeat)
+}
+
+fn join_share(request: RequestId) -> Event {
+    let heartbeat = ShareGroupHeartbeat {
+        member_id: "m".to_owned(),
+        subscribed_topic_names: Some(vec!["t".to_owned()]),
+        ..ShareGroupHeartbeat::default()
+    };
+    share(request, ShareGroupRequest::Heartbeat(heartbeat))
+}
+
+fn send(shell: &mut Shell, make_event: MakeEvent) {
+    let request = shell.request();
+    shell.step(make_event(request));
+}
+
+/// Checks the side and the offsets, also after a failover.
+#[track_caller]
+fn assert_stored(shell: &mut Shell, side: GroupSide) {
+    shell.append_all();
+    for _ in 0..2 {
+        assert_eq!(shell.coordinator.side("g"), side);
+        let progress = shell.coordinator.progress();
+        let offsets: Vec<Offset> = progress[0]
+            .committed
+            .iter()
+            .map(|committed| committed.2)
+            .collect();
+        assert_eq!(offsets, [7]);
+        shell.reload();
+        shell.append_all();
+    }
+}
+
+#[test]
+fn an_empty_group_is_handed_back_with_its_offsets() {
+    let types: [(MakeEvent, MakeEvent); 3] = [
+        (commit, join_classic),
+        (commit, join_consumer),
+        (set_start_offset, join_share),
+    ];
+    let hand_back: MakeEvent = |_| Event::HandBack("g".to_owned());
+    for (copy, join) in types {
+        let (mut shell, mut cluster) = (Shell::new(Config::default()), Cluster::default());
+        cluster.set("t", 1, &[]);
+        shell.topics = cluster.topics;
+        shell.tell_topics(&[]);
+        send(&mut shell, copy);
+        assert!(!shell.coordinator.has_members("g"), "a pending copy is no member");
+        assert_stored(&mut shell, Source);
+        for _ in 0..2 {
+            send(&mut shell, join);
+            shell.append_all();
+            send(&mut shell, hand_back);
+            assert!(shell.coordinator.has_members("g"));
+            // The member's session expires.
+            shell.advance(Duration::from_secs(60));
+            assert_stored(&mut shell, Here);
+            send(&mut shell, copy);
+            assert_stored(&mut shell, Here);
+            send(&mut shell, hand_back);
+            assert_stored(&mut shell, Returned);
+            send(&mut shell, copy);
+            assert_stored(&mut shell, Returned);
+        }
+    }
+}
