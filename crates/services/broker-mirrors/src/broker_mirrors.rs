@@ -23,7 +23,6 @@ use tracing::info;
 use crate::copier::Copier;
 use crate::groups::GroupCopier;
 use crate::metrics::MirrorCollector;
-use crate::reverse_offsets::ReverseOffsets;
 use crate::running::{RunningMirror, RunningMirrors};
 use crate::state::MirrorState;
 use crate::topics::TopicFollower;
@@ -75,7 +74,11 @@ impl BrokerMirrors {
         let image = self.broker.metadata().image();
         let mirrors = image.mirrors();
         let mut running = self.running.write();
-        running.retain(|name, mirror| mirrors.get(name) == Some(&mirror.state.settings));
+        running.retain(|name, mirror| {
+            mirrors
+                .get(name)
+                .is_some_and(|settings| mirror.state.runs_with(settings))
+        });
         for settings in mirrors.iter() {
             if running.contains_key(&settings.name) {
                 continue;
@@ -87,14 +90,17 @@ impl BrokerMirrors {
 
     fn start(&self, settings: &Arc<MirrorImage>, tasks: &mut JoinSet<()>) -> RunningMirror {
         let folder = self.broker.config().settings.text("strom.mirror.config.dir");
-        let state = MirrorState::new(settings, Path::new(&folder.unwrap_or_default()));
+        let state = MirrorState::new(
+            settings,
+            Path::new(&folder.unwrap_or_default()),
+            images(self.broker.metadata()),
+        );
         let state = Arc::new(state);
         let (mirror, broker) = (|| Arc::clone(&state), || self.broker.clone());
-        let work: [BoxFuture<'static, ()>; 4] = [
+        let work: [BoxFuture<'static, ()>; 3] = [
             Box::pin(Copier::new(mirror(), broker()).run()),
             Box::pin(TopicFollower::new(mirror(), broker()).run()),
             Box::pin(GroupCopier::new(mirror(), broker(), self.ends.clone()).run()),
-            Box::pin(ReverseOffsets::new(mirror(), broker()).run()),
         ];
         RunningMirror {
             tasks: work.into_iter().map(|task| tasks.spawn(task)).collect(),
@@ -162,11 +168,15 @@ impl GroupAdmission for BrokerMirrors {
         }
         let coordinators = self.broker.coordinators();
         let (key, name) = (coordinators.partition_of(group)?, group.to_owned());
-        let members = move |core: &Coordinator| (core.has_had_members(&name), core.has_members(&name));
-        let (has_had_members, has_members) = coordinators.read_state(key, members).await?;
-        // If writes are forwarded, an empty group may have gone back to the source.
-        gates.retain(|mirror| !has_had_members || (mirror.settings.forwards_writes && !has_members));
-        let now = self.broker.clock().mono();
-        gates.iter().try_for_each(|mirror| mirror.gate.join(group, now))
+        let has_members = move |core: &Coordinator| core.has_members(&name);
+        // An empty group may have gone back to the source.
+        let has_members = coordinators.read_state(key, has_members).await?;
+        for mirror in gates {
+            match has_members {
+                true => mirror.gate.forget(group),
+                false => mirror.gate.pass(group, || self.broker.clock().mono()).await?,
+            }
+        }
+        Ok(())
     }
 }

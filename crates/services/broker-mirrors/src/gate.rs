@@ -1,94 +1,111 @@
 //! Groups whose members wait until the group may begin here.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use strom_locks::Mutex;
+use strom_mirror::GroupWait;
 use strom_types::{ErrorCode, Mono};
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
-/// How long members may join after the group was admitted. Its offsets are not copied meanwhile.
-const ADMITTED_FOR: Duration = Duration::from_secs(60);
+/// How long an admission waits for a member. The group's offsets are not copied meanwhile.
+const ADMITTED_FOR: Duration = Duration::from_secs(10);
+/// How long it lasts after the first member. Later members find that one in the group, or need a new check.
+const USED_FOR: Duration = Duration::from_secs(1);
 /// A group is forgotten if no member has tried to join for this long.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
 /// How often to check whether a group may begin.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a request waits before it is refused. Java's Streams client sends the next one without a pause.
+const HOLD_MAX: Duration = Duration::from_millis(500);
 /// Members of further groups have to try again later.
 const GROUPS_MAX: usize = 10_000;
 
-/// Whether a group may have members here.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Admission {
-    Begins,
-    /// It has to wait for this.
-    Waits(String),
-}
-
 struct JoiningGroup {
     asked_at: Mono,
+    /// A member has been refused since the last check began.
+    is_wanted: bool,
     checked_at: Option<Mono>,
-    admission: Admission,
+    /// The end of the admission.
+    admitted_until: Result<Mono, GroupWait>,
 }
 
 /// Members ask to join, and the task that copies the offsets admits their groups.
 #[derive(Default)]
 pub(crate) struct GroupGate {
-    groups: Mutex<HashMap<String, JoiningGroup>>,
+    groups: Mutex<BTreeMap<String, JoiningGroup>>,
     asked: Notify,
+    admitted: Notify,
 }
 
 impl GroupGate {
-    /// Call this when a member wants to join a group that may have members at the source. With this error, clients try again.
-    pub(crate) fn join(&self, group: &str, now: Mono) -> Result<(), ErrorCode> {
-        let mut groups = self.groups.lock();
-        groups.retain(|_, group| now.since(group.asked_at) < FORGOTTEN_AFTER);
-        let has_room = groups.len() < GROUPS_MAX;
-        match groups.get_mut(group) {
-            Some(known) => {
-                known.asked_at = now;
-                if known.is_admitted(now) {
-                    return Ok(());
+    /// Call this when a member wants to join an empty group. With this error, clients of all protocols try again.
+    pub(crate) async fn pass(&self, group: &str, now: impl Fn() -> Mono) -> Result<(), ErrorCode> {
+        let passed = async {
+            loop {
+                let admitted = self.admitted.notified();
+                if self.join(group, now()) {
+                    return;
                 }
+                admitted.await;
             }
-            None if has_room => {
-                let joining = JoiningGroup {
-                    asked_at: now,
-                    checked_at: None,
-                    admission: Admission::Waits("the first check".to_owned()),
-                };
-                groups.insert(group.to_owned(), joining);
-            }
-            None => {}
-        }
-        drop(groups);
-        self.asked.notify_one();
-        Err(ErrorCode::CoordinatorLoadInProgress)
+        };
+        let passed = timeout(HOLD_MAX, passed).await;
+        passed.map_err(|_| ErrorCode::CoordinatorLoadInProgress)
     }
 
-    /// Waits until a member has asked to join.
+    /// Returns whether the member may join now.
+    fn join(&self, name: &str, now: Mono) -> bool {
+        let mut groups = self.groups.lock();
+        if groups.len() >= GROUPS_MAX && !groups.contains_key(name) {
+            return false;
+        }
+        let group = groups.entry(name.to_owned()).or_insert(JoiningGroup {
+            asked_at: now,
+            is_wanted: false,
+            checked_at: None,
+            admitted_until: Err(GroupWait::FirstCheck),
+        });
+        group.asked_at = now;
+        group.is_wanted = !group.is_admitted(now);
+        if group.is_wanted {
+            self.asked.notify_one();
+        } else if let Ok(until) = &mut group.admitted_until {
+            *until = (*until).min(now + USED_FOR);
+        }
+        !group.is_wanted
+    }
+
+    /// Waits until a group may be due.
     pub(crate) async fn asked(&self) {
-        self.asked.notified().await;
+        let _ = timeout(CHECK_INTERVAL, self.asked.notified()).await;
     }
 
     /// The groups to check now.
     pub(crate) fn due(&self, now: Mono) -> Vec<String> {
         let mut groups = self.groups.lock();
+        groups.retain(|_, group| now.since(group.asked_at) < FORGOTTEN_AFTER);
         let due = groups.iter_mut().filter(|(_, group)| {
             let was_checked = group.checked_at.is_some_and(|at| now.since(at) < CHECK_INTERVAL);
-            !was_checked && !group.is_admitted(now)
+            group.is_wanted && !was_checked && !group.is_admitted(now)
         });
         let due = due.map(|(name, group)| {
-            group.checked_at = Some(now);
+            group.is_wanted = false;
             name.clone()
         });
         due.collect()
     }
 
     /// Sets the result of a check.
-    pub(crate) fn decide(&self, group: &str, now: Mono, admission: Admission) {
+    pub(crate) fn decide(&self, group: &str, now: Mono, admission: Result<(), GroupWait>) {
+        let is_admitted = admission.is_ok();
         if let Some(group) = self.groups.lock().get_mut(group) {
             group.checked_at = Some(now);
-            group.admission = admission;
+            group.admitted_until = admission.map(|()| now + ADMITTED_FOR);
+        }
+        if is_admitted {
+            self.admitted.notify_waiters();
         }
     }
 
@@ -103,19 +120,19 @@ impl GroupGate {
         groups.get(group).is_some_and(|group| group.is_admitted(now))
     }
 
-    /// What the members of a group wait for, if there are any.
-    pub(crate) fn waits_for(&self, group: &str) -> Option<String> {
-        match &self.groups.lock().get(group)?.admission {
-            Admission::Begins => None,
-            Admission::Waits(reason) => Some(reason.clone()),
-        }
+    /// What members wait for, by group.
+    pub(crate) fn waiting(&self) -> BTreeMap<String, GroupWait> {
+        let groups = self.groups.lock();
+        let waiting = groups.iter();
+        let waiting =
+            waiting.filter_map(|(name, group)| Some((name.clone(), group.admitted_until.clone().err()?)));
+        waiting.collect()
     }
 }
 
 impl JoiningGroup {
     fn is_admitted(&self, now: Mono) -> bool {
-        let is_recent = self.checked_at.is_some_and(|at| now.since(at) < ADMITTED_FOR);
-        self.admission == Admission::Begins && is_recent
+        self.admitted_until.as_ref().is_ok_and(|until| now < *until)
     }
 }
 
@@ -127,20 +144,19 @@ mod tests {
     fn members_wait_until_the_group_is_admitted() {
         let at = |ms| Mono(0) + Duration::from_millis(ms);
         let gate = GroupGate::default();
-        let waits = Err(ErrorCode::CoordinatorLoadInProgress);
-        assert_eq!(gate.join("g", at(0)), waits);
+        assert!(!gate.join("g", at(0)));
         assert_eq!(gate.due(at(0)), ["g"]);
-        assert_eq!(gate.due(at(100)), Vec::<String>::new());
-        gate.decide("g", at(100), Admission::Waits("members".to_owned()));
-        assert_eq!(gate.waits_for("g").as_deref(), Some("members"));
-        assert_eq!(gate.join("g", at(700)), waits);
+        gate.decide("g", at(100), Err(GroupWait::Restart));
+        assert_eq!(gate.waiting().get("g"), Some(&GroupWait::Restart));
+        assert!(gate.due(at(700)).is_empty(), "its members may have stopped");
+        assert!(!gate.join("g", at(700)));
         assert_eq!(gate.due(at(700)), ["g"]);
-        gate.decide("g", at(700), Admission::Begins);
-        assert_eq!(gate.join("g", at(800)), Ok(()));
-        assert!(gate.is_admitted("g", at(900)));
-        assert_eq!(gate.waits_for("g"), None);
-        // The clients have stopped. Members at the source may have continued meanwhile.
-        assert_eq!(gate.join("g", at(120_000)), waits);
-        assert_eq!(gate.due(at(120_000)), ["g"]);
+        gate.decide("g", at(700), Ok(()));
+        assert!(gate.join("g", at(5_000)));
+        assert!(gate.is_admitted("g", at(5_100)));
+        assert!(gate.waiting().is_empty());
+        // That member has left. The group may have gone back to the source meanwhile.
+        assert!(!gate.join("g", at(7_000)));
+        assert_eq!(gate.due(at(7_000)), ["g"]);
     }
 }

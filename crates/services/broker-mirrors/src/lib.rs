@@ -1,7 +1,6 @@
 //! Mirrors: copies topics and group offsets from other Kafka clusters. Each broker copies the partitions that it leads,
 //! and the offsets of the groups that it coordinates.
 
-mod agreed_offsets;
 mod broker_mirrors;
 mod copier;
 mod fetched_batches;
@@ -11,7 +10,6 @@ mod leaders;
 mod metrics;
 mod problems;
 mod producer;
-mod reverse_offsets;
 mod reverse_request;
 mod running;
 mod source;

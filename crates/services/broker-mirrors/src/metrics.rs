@@ -1,4 +1,4 @@
-//! The metrics of mirrors. Each broker exposes those of the partitions that it leads.
+//! The metrics of mirrors. Each broker exposes those of its own partitions and groups.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -90,6 +90,11 @@ impl Collector for MirrorCollector {
             None,
             series(|counts| counts.direct),
         )?;
+        out.gauges(
+            "strom_mirror_groups_on_both_sides",
+            "Groups of this coordinator that have members here and in the source cluster",
+            groups_on_both_sides(&self.running),
+        )?;
         let states = partition_states(&(self.images)(), self.broker);
         out.gauges(
             "strom_mirror_partitions",
@@ -97,6 +102,16 @@ impl Collector for MirrorCollector {
             states,
         )
     }
+}
+
+fn groups_on_both_sides(running: &RunningMirrors) -> Vec<([(&'static str, String); 1], usize)> {
+    let running = running.read();
+    let counts = running.iter().map(|(name, mirror)| {
+        let groups = mirror.state.groups.lock();
+        let count = groups.values().filter(|group| group.is_on_both_sides).count();
+        ([("mirror", name.to_string())], count)
+    });
+    counts.collect()
 }
 
 fn topic_lags(statuses: &PartitionStatuses) -> BTreeMap<Arc<str>, TopicLag> {

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use strom_broker_core::broker_context::Images;
 use strom_locks::Mutex;
 use strom_metadata::{Image, MirrorImage, NameFilter};
 use strom_mirror::MirrorStatus;
 use strom_proto::v1;
 use strom_types::TopicIdPartition;
 
-use crate::agreed_offsets::AgreedOffsets;
 use crate::gate::GroupGate;
 use crate::problems::Problems;
 use crate::source::SourceCluster;
@@ -28,36 +28,54 @@ pub(crate) struct RecordCounts {
     pub(crate) direct: u64,
 }
 
+/// What operators see of a group.
+#[derive(Clone, Default)]
+pub(crate) struct GroupStatus {
+    /// Empty if the source does not list the group.
+    pub(crate) group_type: String,
+    pub(crate) is_here: bool,
+    pub(crate) is_on_both_sides: bool,
+}
+
 pub(crate) struct MirrorState {
+    /// As they were at the start. Read `is_standby` and `source_cluster_id` from the current image.
     pub(crate) settings: Arc<MirrorImage>,
     topic_filter: NameFilter,
     pub(crate) group_filter: NameFilter,
     pub(crate) source: SourceCluster,
     pub(crate) statuses: Mutex<PartitionStatuses>,
     pub(crate) counts: Mutex<BTreeMap<Arc<str>, RecordCounts>>,
-    /// Groups of the source that this broker coordinates, and whether they have had members here.
-    pub(crate) groups: Mutex<BTreeMap<String, bool>>,
+    /// Groups of the source that this broker coordinates.
+    pub(crate) groups: Mutex<BTreeMap<String, GroupStatus>>,
     pub(crate) gate: GroupGate,
-    pub(crate) agreed: AgreedOffsets,
     pub(crate) problems: Problems,
 }
 
 impl MirrorState {
     /// `folder` has the file with the connection to the source.
-    pub(crate) fn new(settings: &Arc<MirrorImage>, folder: &Path) -> Self {
+    pub(crate) fn new(settings: &Arc<MirrorImage>, folder: &Path, images: Images) -> Self {
         MirrorState {
             // The controllers have checked the expressions.
             topic_filter: settings.topic_filter().unwrap_or_default(),
             group_filter: settings.group_filter().unwrap_or_default(),
-            source: SourceCluster::new(folder, &settings.name),
+            source: SourceCluster::new(folder, &settings.name, images),
             settings: Arc::clone(settings),
             statuses: Mutex::default(),
             counts: Mutex::default(),
             groups: Mutex::default(),
             gate: GroupGate::default(),
-            agreed: AgreedOffsets::default(),
             problems: Problems::default(),
         }
+    }
+
+    /// Whether the tasks of this mirror can continue with these settings.
+    pub(crate) fn runs_with(&self, settings: &MirrorImage) -> bool {
+        let unchanged = MirrorImage {
+            is_standby: self.settings.is_standby,
+            source_cluster_id: self.settings.source_cluster_id.clone(),
+            ..settings.clone()
+        };
+        unchanged == *self.settings
     }
 
     /// Each cluster has its own internal topics.
@@ -93,11 +111,16 @@ impl MirrorState {
 
     pub(crate) fn to_proto(&self) -> v1::DescribeMirrorReply {
         let statuses = self.statuses.lock();
-        let groups = self.groups.lock();
-        let groups = groups.iter().map(|(group, &is_here)| v1::MirrorGroupStatus {
-            group: group.clone(),
-            is_here,
-            waits_for: self.gate.waits_for(group).unwrap_or_default(),
+        let (mut groups, waiting) = (self.groups.lock().clone(), self.gate.waiting());
+        for group in waiting.keys() {
+            groups.entry(group.clone()).or_default();
+        }
+        let groups = groups.into_iter().map(|(group, status)| v1::MirrorGroupStatus {
+            waits_for: waiting.get(&group).map(ToString::to_string).unwrap_or_default(),
+            group,
+            is_here: status.is_here,
+            group_type: status.group_type,
+            is_on_both_sides: status.is_on_both_sides,
         });
         v1::DescribeMirrorReply {
             partitions: statuses

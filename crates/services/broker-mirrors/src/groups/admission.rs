@@ -1,105 +1,95 @@
-//! Admits groups that want to begin here, once nothing changes their offsets at the source any more.
-
-use std::sync::Arc;
+//! Checks the groups whose members wait at the gate.
 
 use futures::future::join_all;
 use strom_kafka_client::Client;
-use strom_metadata::MirrorTopicImage;
-use strom_types::quantity;
-use tokio::time::timeout;
+use strom_mirror::{GroupStep, GroupWait, SourceSilence, TopicRole};
 
-use super::super::gate::Admission;
 use super::local_groups::LocalGroup;
-use super::source_group::{SourceFault, SourceGroup};
-use super::without_source::GroupEvidence;
-use super::{CONCURRENT_MAX, GROUP_MAX, GroupCopier, followed_topic, mirrored_topic};
+use super::source_group::{SourceGroup, in_time};
+use super::{FollowedGroup, GroupCopier};
+
+/// Number of groups that are checked at the same time. If the source hangs, each such round takes seconds.
+const CHECKS_MAX: usize = 64;
 
 impl GroupCopier {
-    /// Checks the groups whose members want to join here.
-    pub(super) async fn admit_groups(&mut self) {
-        let names = self.mirror.gate.due(self.now());
-        if names.is_empty() {
-            return;
-        }
-        let local = LocalGroup::read_all(self.broker.coordinators(), names.iter().cloned()).await;
-        let client = self.mirror.source.client();
-        for names in names.chunks(CONCURRENT_MAX) {
-            let requests = names.iter().map(|name| request_group(&client, name));
-            for (name, source) in names.iter().zip(join_all(requests).await) {
-                let admission = match (local.get(name), source) {
-                    (Some(local), Ok(source)) => self.judge(name, source, local).await,
-                    // It has begun here before, and must not depend on the source.
-                    (Some(local), Err(_)) if local.has_had_members => Admission::Begins,
-                    (Some(local), Err(fault)) => self.judge_without_source(name, &fault, local),
-                    // Another broker coordinates the group now.
-                    (None, _) => Admission::Waits("its coordinator".to_owned()),
-                };
-                self.mirror.gate.decide(name, self.now(), admission);
+    pub(super) async fn admit_groups(&self) {
+        loop {
+            let names = self.mirror.gate.due(self.now());
+            for names in names.chunks(CHECKS_MAX) {
+                join_all(names.iter().map(|name| self.admit(name))).await;
             }
+            self.mirror.gate.asked().await;
         }
     }
 
-    async fn judge(&mut self, group: &str, mut source: SourceGroup, local: &LocalGroup) -> Admission {
-        let image = self.broker.metadata().image();
-        let name = Arc::clone(&self.mirror.settings.name);
-        let lacks_topics = source
-            .topics()
-            .any(|topic| self.mirror.lacks_topic(&image, topic));
-        let follows = |topic: &str| followed_topic(&image, &name, topic).is_some();
-        if !lacks_topics && !source.topics().any(follows) {
-            return Admission::Begins;
-        }
-        if source.members > 0 {
-            let members = quantity(source.members, "member");
-            return Admission::Waits(format!("the end of its {members} at the source"));
-        }
-        if source.offsets.has_unstable {
-            return Admission::Waits("the end of a transaction at the source".to_owned());
-        }
-        if local.has_had_members {
-            source.offsets.offsets.retain(|key, committed| {
-                let here = local.offsets.get(key).copied();
-                self.mirror.agreed.is_newer(group, key, committed.offset, here)
-            });
-        }
-        match self.copy(group, &source.offsets, local, true).await {
-            Ok(true) if !lacks_topics => Admission::Begins,
-            Ok(_) => Admission::Waits("the copies of its topics".to_owned()),
-            Err(problem) => Admission::Waits(format!("its offsets ({problem})")),
-        }
+    async fn admit(&self, name: &str) {
+        let mut followed = self.lock(name).await;
+        let admission = Box::pin(self.check(name, &mut followed)).await;
+        self.mirror.gate.decide(name, self.now(), admission);
     }
 
-    fn judge_without_source(&self, group: &str, fault: &SourceFault, local: &LocalGroup) -> Admission {
-        let image = self.broker.metadata().image();
-        let mirror = &self.mirror.settings.name;
-        let read = local.offsets.keys();
-        let read = read.filter_map(|key| mirrored_topic(&image, mirror, &key.topic));
-        let read: Vec<&MirrorTopicImage> = read.collect();
-        let all: Vec<_> = image.mirrors().topics_of(mirror).collect();
-        let mut existing = all.iter().filter(|topic| image.topic(topic.id).is_some());
-        let evidence = GroupEvidence {
-            was_listed: self.listed.as_ref().map(|groups| groups.contains(group)),
-            is_unreachable: matches!(fault, SourceFault::Unreachable(_)),
-            follows_source: read.iter().any(|topic| !topic.is_failed_over),
-            is_failed_over: read.iter().any(|topic| topic.is_failed_over)
-                || (!all.is_empty() && existing.all(|topic| topic.is_failed_over)),
+    async fn check(&self, name: &str, followed: &mut FollowedGroup) -> Result<(), GroupWait> {
+        let local = LocalGroup::read(self.broker.coordinators(), name).await;
+        let local = local.ok_or(GroupWait::Coordinator)?;
+        let (side, topics) = (local.here.side, self.roles().of_group(&local, None));
+        if local.here.has_members || topics.has_lost_source(side) {
+            return Ok(());
+        }
+        let (reason, is_unreachable) = match self.mirror.source.client() {
+            Ok(client) => match in_time(Box::pin(SourceGroup::request(&client, name))).await {
+                Ok(source) => return self.check_with(&client, name, followed, &local, &source).await,
+                Err(error) => (error.to_string(), error.code().is_none()),
+            },
+            Err(problem) => (problem, false),
         };
-        match evidence.may_begin() {
-            true => Admission::Begins,
-            false => Admission::Waits(format!("the source ({fault})")),
-        }
+        let is_unlisted = self
+            .listed
+            .lock()
+            .as_ref()
+            .is_some_and(|listed| !listed.contains(name));
+        let silence = SourceSilence {
+            reason,
+            is_unlisted: is_unreachable && is_unlisted,
+        };
+        self.mode().admit_without_source(side, topics, silence)
     }
-}
 
-async fn request_group(
-    client: &Result<Arc<Client>, String>,
-    group: &str,
-) -> Result<SourceGroup, SourceFault> {
-    let client = client
-        .as_ref()
-        .map_err(|problem| SourceFault::Refused(problem.clone()))?;
-    match timeout(GROUP_MAX, SourceGroup::request(client, group)).await {
-        Ok(found) => found.map_err(SourceFault::from),
-        Err(_) => Err(SourceFault::Unreachable("it does not answer".to_owned())),
+    async fn check_with(
+        &self,
+        client: &Client,
+        name: &str,
+        followed: &mut FollowedGroup,
+        local: &LocalGroup,
+        source: &SourceGroup,
+    ) -> Result<(), GroupWait> {
+        let facts = self.facts(&self.roles(), local, source);
+        let step = followed.tracker.observe(self.now(), &facts);
+        if step == GroupStep::HandBack {
+            self.broker.coordinators().hand_back(name);
+        }
+        followed.tracker.admit(self.now(), &facts)?;
+        match step {
+            GroupStep::HandBack => return Err(GroupWait::Coordinator),
+            GroupStep::Copy if facts.scope.role != TopicRole::FailedOver => {}
+            GroupStep::Copy | GroupStep::Keep => return Ok(()),
+        }
+        let copy = self.copy_offsets(name, &mut followed.tracker, &facts, source, true);
+        let copy = copy.await.map_err(GroupWait::Offsets)?;
+        if copy.lacks_ends {
+            return Err(GroupWait::Offsets(
+                "the leaders of its partitions do not answer".to_owned(),
+            ));
+        }
+        if copy.lacks_records {
+            return Err(GroupWait::Topics);
+        }
+        match self
+            .copy_configs(client, name, &mut followed.configs, source.is_share)
+            .await
+        {
+            // Only the configs of a share group decide which records it reads.
+            Err(problem) if source.is_share => Err(GroupWait::Configs(problem)),
+            _ => Ok(()),
+        }
     }
 }

@@ -1,25 +1,34 @@
 //! What the coordinators on this broker know of groups.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use strom_broker_core::groups::Coordinators;
+use strom_groups::{Coordinator, GroupFilter};
 use strom_kafka_client::TopicPartition;
-use strom_types::{Offset, TopicIdPartition};
+use strom_kafka_client::offsets::Offsets;
+use strom_mirror::GroupHere;
+use strom_types::TopicIdPartition;
 
 #[derive(Debug)]
-pub(crate) struct LocalGroup {
-    pub(crate) has_had_members: bool,
-    pub(crate) has_members: bool,
-    pub(crate) offsets: HashMap<TopicPartition, Offset>,
+pub(super) struct LocalGroup {
+    pub(super) here: GroupHere<TopicPartition>,
+    pub(super) is_share: bool,
 }
 
 impl LocalGroup {
-    /// The groups that this broker coordinates, by name. Those of coordinators that are not loaded yet are left out.
-    pub(crate) async fn read_all(
+    /// `None` if this broker does not coordinate the group, or has not loaded it yet.
+    pub(super) async fn read(coordinators: &Coordinators, group: &str) -> Option<LocalGroup> {
+        let (key, group) = (coordinators.partition_of(group).ok()?, group.to_owned());
+        let read_state = move |core: &Coordinator| LocalGroup::of(core, &group);
+        coordinators.read_state(key, read_state).await.ok()
+    }
+
+    /// The same for many groups, by name.
+    pub(super) async fn read_all(
         coordinators: &Coordinators,
-        groups: impl Iterator<Item = String>,
-    ) -> HashMap<String, LocalGroup> {
+        groups: BTreeSet<String>,
+    ) -> BTreeMap<String, LocalGroup> {
         let led: BTreeSet<TopicIdPartition> = coordinators.led().into_iter().collect();
         let mut by_coordinator: BTreeMap<TopicIdPartition, Vec<String>> = BTreeMap::new();
         for group in groups {
@@ -30,7 +39,7 @@ impl LocalGroup {
             }
         }
         let reads = by_coordinator.into_iter().map(|(key, groups)| {
-            let read_state = move |core: &strom_groups::Coordinator| -> Vec<(String, LocalGroup)> {
+            let read_state = move |core: &Coordinator| -> Vec<(String, LocalGroup)> {
                 let groups = groups.into_iter();
                 groups
                     .map(|group| {
@@ -44,19 +53,34 @@ impl LocalGroup {
         join_all(reads).await.into_iter().flatten().flatten().collect()
     }
 
-    fn of(core: &strom_groups::Coordinator, group: &str) -> Self {
-        let offsets = core.fetch_all_offsets(group, false).into_iter();
-        let offsets = offsets.map(|committed| {
-            let key = TopicPartition {
-                topic: committed.topic,
-                partition: committed.partition,
-            };
-            (key, committed.offset)
-        });
-        LocalGroup {
-            has_had_members: core.has_had_members(group),
+    /// The names of all groups that exist on this broker.
+    pub(super) async fn names(coordinators: &Coordinators) -> BTreeSet<String> {
+        let list = |core: &Coordinator| core.list(&GroupFilter::default());
+        let lists = coordinators
+            .led()
+            .into_iter()
+            .map(|key| coordinators.read_state(key, list));
+        let listed = join_all(lists).await.into_iter().flatten().flatten();
+        listed.map(|group| group.group_id.to_string()).collect()
+    }
+
+    fn of(core: &Coordinator, group: &str) -> Self {
+        let key = |topic, partition| TopicPartition { topic, partition };
+        let share_offsets = core.describe_share_offsets(group);
+        let is_share = share_offsets.is_ok();
+        let started = share_offsets
+            .into_iter()
+            .flatten()
+            .filter(|one| one.start_offset >= 0);
+        let started = started.map(|one| (key(one.topic, one.partition.partition), one.start_offset));
+        let committed = core.fetch_all_offsets(group, false).into_iter();
+        let committed = committed.map(|one| (key(one.topic, one.partition), one.offset));
+        let offsets: Offsets = started.chain(committed).collect();
+        let here = GroupHere {
+            side: core.side(group),
             has_members: core.has_members(group),
-            offsets: offsets.collect(),
-        }
+            offsets,
+        };
+        LocalGroup { here, is_share }
     }
 }

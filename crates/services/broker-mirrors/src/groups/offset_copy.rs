@@ -1,101 +1,126 @@
-//! Decides which committed offsets of the source to commit here.
+//! Writes the source's offsets of a group to its coordinator here.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use strom_types::{Mono, Offset};
+use strom_broker_core::end_offsets::EndRequest;
+use strom_groups::{
+    Event, OffsetCommit, OffsetCommitPartition, Reply, RequestId, ShareGroupRequest, ShareOffset,
+};
+use strom_kafka_client::TopicPartition;
+use strom_kafka_client::offsets::Offsets;
+use strom_mirror::{GroupFacts, GroupTracker, OffsetCopy, PartitionEnd};
+use strom_types::{ErrorCode, LeaderEpoch, TopicId};
 
-/// Copies are written again after this time, or they would expire here.
-const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
+use super::GroupCopier;
+use super::source_group::SourceGroup;
 
-/// An offset that was copied.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct CopiedOffset {
-    /// The offset at the source. Less may have been committed here.
-    pub(super) source: Offset,
-    pub(super) at: Mono,
-}
-
-/// A group's offset in one partition.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct OffsetPair {
-    pub(super) source: Offset,
-    pub(super) here: Option<Offset>,
-    /// What this broker has copied before.
-    pub(super) copied: Option<CopiedOffset>,
-}
-
-impl OffsetPair {
-    /// Whether [`next_commit`](Self::next_commit) can return an offset.
-    pub(super) fn may_change(&self, now: Mono) -> bool {
-        self.here != Some(self.source) || self.is_stale(now)
+impl GroupCopier {
+    /// Commits the offsets that differ from those here. `is_last` is for the copy right before the group begins here.
+    pub(super) async fn copy_offsets(
+        &self,
+        group: &str,
+        tracker: &mut GroupTracker<TopicPartition>,
+        facts: &GroupFacts<TopicPartition>,
+        source: &SourceGroup,
+        is_last: bool,
+    ) -> Result<OffsetCopy<TopicPartition>, String> {
+        let now = self.now();
+        let ends = self.local_ends(&tracker.differing(now, facts)).await;
+        let copy = tracker.copy(now, facts, &ends, is_last);
+        if !copy.commits.is_empty() {
+            let written = self.write(group, &copy.commits, source).await;
+            written.map_err(|error| format!("cannot commit its offsets here: {error}"))?;
+        }
+        tracker.record_copy(now, facts, &copy);
+        Ok(copy)
     }
 
-    fn is_stale(&self, now: Mono) -> bool {
-        self.copied
-            .is_none_or(|copied| now.since(copied.at) >= REFRESH_AFTER)
+    /// Leaves out partitions whose leaders do not answer.
+    async fn local_ends(&self, keys: &[TopicPartition]) -> BTreeMap<TopicPartition, PartitionEnd> {
+        // The ends must be at least as new as the states, or a promotion could hide missing records.
+        let image = self.broker.metadata().image();
+        let requests = keys.iter().map(|key| EndRequest {
+            topic: &key.topic,
+            partition: key.partition,
+            read_from: None,
+        });
+        let requests = Vec::from_iter(requests);
+        let ends = self.ends.fetch(&requests).await.into_iter();
+        let ends = ends.filter(|(_, end)| end.error == 0).filter_map(|(index, end)| {
+            let key = keys.get(index)?;
+            let topic = image.mirrors().topic(image.topic_by_name(&key.topic)?.id)?;
+            let end = PartitionEnd {
+                offset: end.offset,
+                is_copying: !topic.partition(key.partition).is_promoted(),
+            };
+            Some((key.clone(), end))
+        });
+        ends.collect()
     }
 
-    /// The offset to commit here. `end` is that of the partition here, since a consumer could not begin after it. The
-    /// last copy before the group begins here (`is_last`) also replaces offsets that a client has committed here.
-    pub(super) fn next_commit(&self, now: Mono, end: Offset, is_last: bool) -> Option<Offset> {
-        let wanted = self.source.min(end);
-        let Some(here) = self.here else {
-            return Some(wanted);
+    async fn write(&self, group: &str, offsets: &Offsets, source: &SourceGroup) -> Result<(), ErrorCode> {
+        let coordinators = self.broker.coordinators();
+        let key = coordinators.partition_of(group)?;
+        let reply = match source.is_share {
+            true => {
+                let (group_id, action) = (group.to_owned(), start_offsets(offsets));
+                let event = move |request: RequestId| Event::ShareGroup {
+                    request,
+                    group_id,
+                    action,
+                };
+                coordinators.request(key, event).await?
+            }
+            false => {
+                let commit = self.commit(group, offsets, source);
+                coordinators
+                    .request(key, move |id| Event::OffsetCommit(id, commit))
+                    .await?
+            }
         };
-        // An earlier offset is copied only if it was reset at the source.
-        let is_reset = self.copied.is_some_and(|copied| copied.source != self.source);
-        let is_due = match wanted == here {
-            true => self.is_stale(now),
-            false => wanted > here || is_reset || is_last,
+        let errors = match reply {
+            Reply::OffsetCommit(errors) => errors,
+            Reply::ShareErrors(errors) => errors?,
+            _ => vec![ErrorCode::UnknownServerError],
         };
-        is_due.then_some(wanted)
+        errors
+            .into_iter()
+            .find(|error| *error != ErrorCode::None)
+            .map_or(Ok(()), Err)
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn offsets_follow_the_source_up_to_the_end_of_the_copy() {
-        let now = Mono(0) + Duration::from_secs(1);
-        let copied = |source| Some(CopiedOffset { source, at: now });
-        let cases = [
-            // (source, here, copied), end, last → committed
-            ((50, None, None), 80, false, Some(50)),
-            ((90, None, None), 80, false, Some(80)),
-            ((90, Some(80), copied(90)), 80, false, None),
-            ((90, Some(80), copied(90)), 85, false, Some(85)),
-            ((50, Some(50), copied(50)), 80, false, None),
-            ((50, Some(50), None), 80, false, Some(50)),
-            // A client here is ahead.
-            ((50, Some(60), copied(50)), 80, false, None),
-            ((50, Some(60), None), 80, false, None),
-            ((50, Some(60), None), 80, true, Some(50)),
-            // The group was reset at the source.
-            ((10, Some(50), copied(50)), 80, false, Some(10)),
-        ];
-        for ((source, here, copied), end, is_last, committed) in cases {
-            let pair = OffsetPair { source, here, copied };
-            assert_eq!(
-                pair.next_commit(now, end, is_last),
-                committed,
-                "{pair:?} {end} {is_last}"
-            );
+    /// The source's leader epochs are unknown here.
+    fn commit(&self, group: &str, offsets: &Offsets, source: &SourceGroup) -> OffsetCommit {
+        let image = self.broker.metadata().image();
+        let partitions = offsets.iter().map(|(key, &offset)| {
+            let (topic, committed) = (image.topic_by_name(&key.topic), source.committed.offsets.get(key));
+            OffsetCommitPartition {
+                topic: key.topic.to_string(),
+                topic_id: topic.map_or(TopicId::ZERO, |topic| topic.id),
+                partition: key.partition,
+                offset,
+                leader_epoch: LeaderEpoch::NONE,
+                metadata: committed
+                    .map(|committed| committed.metadata.clone())
+                    .unwrap_or_default(),
+            }
+        });
+        OffsetCommit {
+            group_id: group.to_owned(),
+            member_id: String::new(),
+            group_instance_id: None,
+            generation: -1,
+            partitions: partitions.collect(),
+            retention_ms: -1,
         }
     }
+}
 
-    #[test]
-    fn unchanged_offsets_do_not_expire() {
-        let at = Mono(0) + Duration::from_secs(1);
-        let pair = OffsetPair {
-            source: 5,
-            here: Some(5),
-            copied: Some(CopiedOffset { source: 5, at }),
-        };
-        assert!(!pair.may_change(at));
-        let later = at + REFRESH_AFTER;
-        assert!(pair.may_change(later));
-        assert_eq!(pair.next_commit(later, 9, false), Some(5));
-    }
+fn start_offsets(offsets: &Offsets) -> ShareGroupRequest {
+    let offsets = offsets.iter().map(|(key, &start_offset)| ShareOffset {
+        topic: key.topic.to_string(),
+        partition: key.partition,
+        start_offset,
+    });
+    ShareGroupRequest::AlterOffsets(offsets.collect())
 }

@@ -10,7 +10,7 @@ use tonic::{Request, Response};
 use super::convert::codes;
 use super::convert::consumer::heartbeat_reply;
 use super::convert::share as convert;
-use super::{Groups, Reply};
+use super::{Groups, JOINING, Reply};
 
 impl Groups {
     async fn share_request(
@@ -19,6 +19,9 @@ impl Groups {
         action: ShareGroupRequest,
     ) -> Result<CoreReply, ErrorCode> {
         let group = group_id.clone();
+        if matches!(&action, ShareGroupRequest::Heartbeat(heartbeat) if heartbeat.member_epoch == JOINING) {
+            self.admission.admit(&group).await?;
+        }
         let make_event = |request| Event::ShareGroup {
             request,
             group_id,

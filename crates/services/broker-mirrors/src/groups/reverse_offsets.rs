@@ -1,0 +1,141 @@
+//! Commits the offsets of groups that run here to the source, so that their applications can go back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::future::join_all;
+use strom_kafka_client::groups::SHARE;
+use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::share_groups::{store_offsets, stored_offsets};
+use strom_kafka_client::{Client, KafkaError, TopicPartition};
+use strom_metadata::MirrorPartitionState::Diverged;
+use strom_mirror::GroupHere;
+use strom_types::{ErrorCode, Mono};
+use tokio::time::sleep;
+
+use super::local_groups::LocalGroup;
+use super::source_group::{in_time, is_missing};
+use super::topic_roles::TopicRoles;
+use super::{CONCURRENT_MAX, GroupCopier};
+use crate::problems::Reporter;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The pause for a group after the source has not taken its offsets.
+const RETRY_AFTER: Duration = Duration::from_secs(3);
+
+/// When and why the source has not taken the offsets of a group, by group. `None` = the group runs at the source.
+type Failures = BTreeMap<String, (Mono, Option<String>)>;
+
+impl GroupCopier {
+    /// Ends at once if the mirror does not forward writes.
+    pub(super) async fn copy_back(&self) {
+        if !self.mirror.settings.forwards_writes {
+            return;
+        }
+        let mut failures = Failures::new();
+        loop {
+            sleep(INTERVAL).await;
+            failures.retain(|_, (at, _)| self.now().since(*at) < RETRY_AFTER);
+            // The periodic copy reports a missing connection.
+            if let Ok(client) = self.mirror.source.client() {
+                Box::pin(self.commit_all(&client, &mut failures)).await;
+            }
+            let problems = failures.iter();
+            let problems = problems.filter_map(|(name, (_, problem))| Some((name.clone(), problem.clone()?)));
+            let name = &self.mirror.settings.name;
+            self.mirror
+                .problems
+                .set(name, Reporter::ReverseOffsets, problems.collect());
+        }
+    }
+
+    /// Groups whose offsets the source has cause no request. All other groups share the request for the source's ends.
+    async fn commit_all(&self, client: &Client, failures: &mut Failures) {
+        let (coordinators, roles) = (self.broker.coordinators(), self.roles());
+        let mut names = LocalGroup::names(coordinators).await;
+        names.retain(|name| self.mirror.group_filter.selects(name) && !failures.contains_key(name));
+        let (mut changed, mut topics) = (Vec::new(), BTreeSet::new());
+        for (name, local) in LocalGroup::read_all(coordinators, names).await {
+            let followed = self.followed.lock().entry(name.clone()).or_default().clone();
+            // A group that is being compared must not delay the other groups.
+            let keys = match followed.try_lock() {
+                Ok(followed) => followed.tracker.changed(&copied_back(&roles, &local)),
+                Err(_) => Vec::new(),
+            };
+            topics.extend(keys.iter().map(|key| key.topic.to_string()));
+            changed.extend((!keys.is_empty()).then_some(name));
+        }
+        // The periodic copy reports a source that does not answer.
+        let topics = Vec::from_iter(topics);
+        let Ok(topics) = client.existing_topics(&topics).await else {
+            return;
+        };
+        let ends = client.available_end_offsets(&topics).await;
+        for names in changed.chunks(CONCURRENT_MAX) {
+            let commits = names
+                .iter()
+                .map(|name| self.commit_back(client, &roles, name, &ends));
+            let outcomes = join_all(commits).await;
+            for (name, outcome) in names.iter().zip(outcomes) {
+                let problem = match outcome {
+                    Ok(()) => continue,
+                    // The periodic copy hands such a group back, or reports it.
+                    Err(error) if has_members(&error) => None,
+                    Err(error) => Some(format!("its offsets cannot be committed at the source: {error}")),
+                };
+                failures.insert(name.clone(), (self.now(), problem));
+            }
+        }
+    }
+
+    async fn commit_back(
+        &self,
+        client: &Client,
+        roles: &TopicRoles<'_>,
+        name: &str,
+        ends: &Offsets,
+    ) -> Result<(), KafkaError> {
+        let mut followed = self.lock(name).await;
+        let Some(local) = LocalGroup::read(self.broker.coordinators(), name).await else {
+            return Ok(());
+        };
+        let unsent = followed.tracker.unsent(&copied_back(roles, &local), ends);
+        if unsent.is_empty() {
+            return Ok(());
+        }
+        let kind = if local.is_share { SHARE } else { "consumer" };
+        let source = match in_time(Box::pin(stored_offsets(client, name, kind))).await {
+            Err(error) if is_missing(&error) => Offsets::new(),
+            source => source?,
+        };
+        let mut source = roles.followed_offsets(source);
+        let Some(commits) = followed.tracker.reverse_commits(&local.here, &unsent, &source) else {
+            self.broker.coordinators().hand_back(name);
+            return Ok(());
+        };
+        if !commits.is_empty() {
+            in_time(Box::pin(store_offsets(client, name, kind, &commits))).await?;
+        }
+        source.extend(commits);
+        followed.tracker.record_sent(unsent, source);
+        Ok(())
+    }
+}
+
+/// The group with only those offsets that have a meaning at the source.
+fn copied_back(roles: &TopicRoles<'_>, group: &LocalGroup) -> GroupHere<TopicPartition> {
+    let mut here = group.here.clone();
+    here.offsets.retain(|key, _| {
+        let state = roles.followed(&key.topic, key.partition);
+        state.is_some_and(|state| !matches!(state, Diverged(..)))
+    });
+    here
+}
+
+/// Whether the source has refused offsets because the group has members there.
+fn has_members(error: &KafkaError) -> bool {
+    matches!(
+        error.code(),
+        Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup)
+    )
+}

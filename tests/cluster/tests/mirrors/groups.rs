@@ -1,0 +1,159 @@
+//! Groups that wait in a standby cluster, move to it, and go back.
+
+use strom_cluster::codes::{COORDINATOR_LOAD_IN_PROGRESS, NONE};
+use strom_cluster::group::{Member, wait_coordinator};
+use strom_cluster::raw::RawClient;
+use strom_cluster::requests::{alter_config, produce_values};
+use strom_cluster::until;
+use strom_kafka_codec::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResource;
+use strom_kafka_codec::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use strom_kafka_codec::messages::{
+    AlterMirrorRequest, AlterShareGroupOffsetsRequest, DescribeConfigsRequest, DescribeMirrorsRequest,
+    DescribeShareGroupOffsetsRequest, LeaveGroupRequest, ShareGroupHeartbeatRequest,
+};
+use strom_testkit::Cluster;
+use tempfile::TempDir;
+
+use super::{GROUP, MIRROR, TOPIC, committed, source, target, wait_copied};
+
+const SHARE_GROUP: &str = "workers";
+const GROUP_RESOURCE: i8 = 32;
+const RESET_CONFIG: &str = "share.auto.offset.reset";
+/// Actions of AlterMirror.
+const CREATE_STANDBY: i8 = 7;
+const CLEAR_STANDBY: i8 = 9;
+
+async fn connect(cluster: &Cluster) -> RawClient {
+    RawClient::connect(&cluster.bootstrap()).await
+}
+
+async fn alter(cluster: &Cluster, action: i8) {
+    let all = || Vec::from_iter((action == CREATE_STANDBY).then(|| ".*".into()));
+    let request = AlterMirrorRequest {
+        mirror: MIRROR.into(),
+        action,
+        topics: all(),
+        groups: all(),
+        timeout_ms: 10_000,
+        ..Default::default()
+    };
+    assert_eq!(connect(cluster).await.call(0, &request).await.error_code, NONE);
+}
+
+async fn create_share_group(raw: &mut RawClient, start_offset: i64) {
+    wait_coordinator(raw, SHARE_GROUP).await;
+    let altered = alter_config(raw, (GROUP_RESOURCE, SHARE_GROUP), RESET_CONFIG, "earliest").await;
+    assert_eq!(altered, NONE);
+    let request = AlterShareGroupOffsetsRequest {
+        group_id: SHARE_GROUP.into(),
+        topics: vec![AlterShareGroupOffsetsRequestTopic {
+            topic_name: TOPIC.into(),
+            partitions: vec![AlterShareGroupOffsetsRequestPartition {
+                partition_index: 0,
+                start_offset,
+            }],
+        }],
+    };
+    assert_eq!(raw.call(0, &request).await.error_code, NONE);
+}
+
+async fn join_share_group(cluster: &Cluster) -> i16 {
+    let request = ShareGroupHeartbeatRequest {
+        group_id: SHARE_GROUP.into(),
+        member_id: "member".into(),
+        subscribed_topic_names: Some(vec![TOPIC.into()]),
+        ..Default::default()
+    };
+    connect(cluster).await.call(1, &request).await.error_code
+}
+
+async fn start_offset(raw: &mut RawClient) -> i64 {
+    let request = DescribeShareGroupOffsetsRequest {
+        groups: vec![DescribeShareGroupOffsetsRequestGroup {
+            group_id: SHARE_GROUP.into(),
+            topics: None,
+        }],
+    };
+    raw.call(0, &request).await.groups[0].topics[0].partitions[0].start_offset
+}
+
+async fn reset_config(cluster: &Cluster) -> Option<String> {
+    let request = DescribeConfigsRequest {
+        resources: vec![DescribeConfigsResource {
+            resource_type: GROUP_RESOURCE,
+            resource_name: SHARE_GROUP.into(),
+            configuration_keys: Some(vec![RESET_CONFIG.into()]),
+        }],
+        ..Default::default()
+    };
+    let reply = connect(cluster).await.call(4, &request).await;
+    reply.results[0].configs[0].value.as_deref().map(str::to_owned)
+}
+
+async fn waits_for(cluster: &Cluster, group: &str, reason: &str) -> bool {
+    let reply = connect(cluster)
+        .await
+        .call(0, &DescribeMirrorsRequest::default())
+        .await;
+    let mut groups = reply.mirrors.iter().flat_map(|mirror| &mirror.mirror_groups);
+    groups.any(|one| one.group_id.as_str() == group && one.waits_for.contains(reason))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_wait_in_a_standby_and_then_move_and_go_back() {
+    let folder = TempDir::new().unwrap();
+    let source = source().await;
+    let mut old = connect(&source).await;
+    produce_values(&mut old, TOPIC, 0, &["a", "b", "c"]).await;
+    create_share_group(&mut old, 2).await;
+    wait_coordinator(&mut old, GROUP).await;
+    let mut target = target(&source, &folder).await;
+    target.allow_log("mirror");
+    alter(&target, CREATE_STANDBY).await;
+    wait_copied(&source, &target).await;
+    let mut new = connect(&target).await;
+    wait_coordinator(&mut new, SHARE_GROUP).await;
+    until("the share group waits", || async {
+        assert_eq!(join_share_group(&target).await, COORDINATOR_LOAD_IN_PROGRESS);
+        waits_for(&target, SHARE_GROUP, "failover").await.then_some(())
+    })
+    .await;
+
+    alter(&target, CLEAR_STANDBY).await;
+    let mut member = Member::new(GROUP);
+    assert_eq!(member.join(&mut new).await.error_code, NONE);
+    until("the share group begins", || async {
+        (join_share_group(&target).await == NONE).then_some(())
+    })
+    .await;
+    assert_eq!(start_offset(&mut new).await, 2);
+    until("the gateway has the config", || async {
+        reset_config(&target).await.filter(|value| value == "earliest")
+    })
+    .await;
+
+    let leave = LeaveGroupRequest {
+        group_id: GROUP.into(),
+        member_id: member.id.into(),
+        ..Default::default()
+    };
+    assert_eq!(new.call(1, &leave).await.error_code, NONE);
+    let mut back = Member::new(GROUP);
+    assert_eq!(back.join(&mut old).await.error_code, NONE);
+    assert_eq!(back.sync(&mut old, &[]).await.error_code, NONE);
+    assert_eq!(back.commit(&mut old, TOPIC, 3, "").await, NONE);
+    until("the offset follows the source again", || async {
+        assert_eq!(back.heartbeat(&mut connect(&source).await).await, NONE);
+        (committed(&target).await == 3).then_some(())
+    })
+    .await;
+    let mut second = Member::new(GROUP);
+    second.send_join(&mut new).await;
+    assert_eq!(
+        second.joined(&mut new).await.error_code,
+        COORDINATOR_LOAD_IN_PROGRESS
+    );
+}
