@@ -18,10 +18,12 @@ const COMPOSED: [&str; 8] = [
 ];
 
 /// Files that name keys without using their values.
-const CHECKS: [&str; 5] = [
+const CHECKS: [&str; 7] = [
     "contradictions.rs",
     "group_bounds.rs",
     "key.rs",
+    "mirrored.rs",
+    "nearest.rs",
     "validate.rs",
     "tests.rs",
 ];

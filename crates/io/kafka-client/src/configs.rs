@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use strom_config::SourceConfig;
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResource;
 use strom_kafka_codec::messages::describe_configs_response::DescribeConfigsResult;
@@ -100,6 +101,16 @@ pub struct ConfigEntry {
     pub documentation: Option<String>,
     /// Other places where the config is set, as source, key and value. The first one takes precedence.
     pub synonyms: Vec<(&'static str, String, Option<String>)>,
+}
+
+impl<'a> From<&'a ConfigEntry> for SourceConfig<'a> {
+    fn from(entry: &'a ConfigEntry) -> Self {
+        SourceConfig {
+            key: &entry.key,
+            value: entry.value.as_deref(),
+            is_own: entry.source == source_name(TOPIC_SOURCE),
+        }
+    }
 }
 
 /// The `ConfigSource` of topic configs.

@@ -1,36 +1,10 @@
-//! Decides which configs of a source topic its copy gets.
+//! The changes that give a copy the configs of its source topic.
 
 use std::collections::BTreeMap;
 
-use strom_config::{ConfigMap, registry};
+use strom_config::{ConfigMap, SourceConfig, copy_configs};
 use strom_kafka_client::configs::ConfigEntry;
 
-/// Configs of the copy itself: its replicas and how they are stored.
-const OWN: &[&str] = &[
-    "min.insync.replicas",
-    "unclean.leader.election.enable",
-    "leader.replication.throttled.replicas",
-    "follower.replication.throttled.replicas",
-    "file.delete.delay.ms",
-    "preallocate",
-];
-/// Tiered storage has other settings here.
-const OWN_PREFIXES: &[&str] = &["remote.", "local.", "strom."];
-/// Configs that change what consumers find in a topic. They are copied even if the source topic has the default of its
-/// cluster.
-const VISIBLE: &[&str] = &[
-    "cleanup.policy",
-    "compression.type",
-    "delete.retention.ms",
-    "max.compaction.lag.ms",
-    "max.message.bytes",
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.type",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-];
 /// A topic with an empty `cleanup.policy` keeps all records. Values are trimmed when they are parsed, so this sets such a
 /// list, while an empty value would remove the config.
 const EMPTY_LIST: &str = " ";
@@ -42,24 +16,15 @@ pub(super) fn changes(
     own: &ConfigMap,
     default: impl Fn(&'static str) -> Option<String>,
 ) -> BTreeMap<String, String> {
-    let is_copied =
-        |key: &&str| !OWN.contains(key) && !OWN_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
-    let keys = registry().topic_keys().map(|key| key.name).filter(is_copied);
-    let changes = keys.filter_map(|key| {
-        // Older versions do not have all configs.
-        let entry = source.iter().find(|entry| entry.key == key)?;
-        let value = entry.value.as_deref().map(str::trim);
-        let value = value.filter(|value| !value.is_empty() || key == "cleanup.policy");
-        let is_wanted = |value: &&str| {
-            let differs = || default(key).as_deref() != Some(*value);
-            entry.source == "topic" || (VISIBLE.contains(&key) && differs())
-        };
-        let wanted = value.filter(is_wanted);
-        let change = match wanted {
+    let source: Vec<SourceConfig<'_>> = source.iter().map(SourceConfig::from).collect();
+    let copies = copy_configs(&source, own, default).into_iter();
+    let changes = copies.filter_map(|(key, copy)| {
+        let is_changed = !copy.keeps_own() && copy.value() != own.get(&key).map(|own| own.trim());
+        let change = match copy.value() {
             Some("") => EMPTY_LIST,
             other => other.unwrap_or_default(),
         };
-        (wanted != own.get(key).map(|own| own.trim())).then(|| (key.to_owned(), change.to_owned()))
+        is_changed.then(|| (key, change.to_owned()))
     });
     changes.collect()
 }
@@ -105,6 +70,32 @@ mod tests {
             assert!(!policy.delete && !policy.compact);
             assert_eq!(changes(&source, &created, default), map(&[]));
         }
+    }
+
+    #[test]
+    fn a_cleanup_policy_that_becomes_empty_is_not_removed() {
+        let default = |_| Some("delete".to_owned());
+        let (compacted, empty) = (
+            map(&[("cleanup.policy", "compact")]),
+            map(&[("cleanup.policy", EMPTY_LIST)]),
+        );
+        assert_eq!(
+            changes(&[entry("cleanup.policy", "", "topic")], &compacted, default),
+            empty
+        );
+        let reset = [entry("cleanup.policy", "delete", "default")];
+        assert_eq!(changes(&reset, &empty, default), map(&[("cleanup.policy", "")]));
+    }
+
+    #[test]
+    fn invalid_values_are_changed_once() {
+        let source = [
+            entry("segment.bytes", "102400", "topic"),
+            entry("compression.type", "brotli", "topic"),
+        ];
+        let created = changes(&source, &ConfigMap::new(), |_| None);
+        assert_eq!(created, map(&[("segment.bytes", "1048576")]));
+        assert_eq!(changes(&source, &created, |_| None), map(&[]));
     }
 
     #[test]
