@@ -239,7 +239,8 @@ fn config_value(key: &str, field: Field<'_>) -> Result<WithLocation<String>, Err
     } else {
         let without = |_| {
             field.location().wrong(format!(
-                "{key} has no value; remove the line, and use --prune configs to reset it to the default"
+                "{key} has no value; remove the line, and use --prune configs to reset it to the default, or write \
+                 \"\" for an empty value"
             ))
         };
         config_value_of(key, field.text().map_err(without)?).into_owned()

@@ -155,11 +155,16 @@ impl Change {
 impl FieldChange {
     fn summary(&self) -> String {
         let field = &self.field;
-        match (&self.from, &self.to) {
+        match (self.from.as_deref().map(shown), self.to.as_deref().map(shown)) {
             (None, None) => field.clone(),
             (None, Some(to)) => format!("{field}: {to}"),
             (Some(from), Some(to)) => format!("{field}: {from} → {to}"),
             (Some(from), None) => format!("{field}: {from} → the default"),
         }
     }
+}
+
+/// An empty value is not the default. An empty `cleanup.policy`, for example, keeps all records.
+fn shown(value: &str) -> &str {
+    if value.is_empty() { "(empty)" } else { value }
 }

@@ -23,14 +23,14 @@ fn line((change, key, value): &Alteration, current: &[ConfigEntry]) -> String {
     let entry = current.iter().find(|entry| entry.key == *key);
     let before = match entry {
         Some(entry) if entry.sensitive => "(hidden)",
-        Some(entry) => entry.value.as_deref().unwrap_or_default(),
+        Some(entry) => entry.value.as_deref().map(or_empty).unwrap_or_default(),
         None => "",
     };
     let after = value
         .as_deref()
         .map(|value| config_value(key, value))
         .unwrap_or_default();
-    let (before, after) = (with_unit(key, before), with_unit(key, &after));
+    let (before, after) = (with_unit(key, before), with_unit(key, or_empty(&after)));
     match change {
         ConfigChange::Set if entry.is_some_and(|entry| entry.sensitive) => {
             format!("  {key}: {before} → (hidden)")
@@ -40,6 +40,11 @@ fn line((change, key, value): &Alteration, current: &[ConfigEntry]) -> String {
         ConfigChange::Append => format!("  {key}: {before}, and {after}"),
         ConfigChange::Subtract => format!("  {key}: {before}, without {after}"),
     }
+}
+
+/// An empty value is not the default. An empty `cleanup.policy`, for example, keeps all records.
+pub(crate) fn or_empty(value: &str) -> &str {
+    if value.is_empty() { "(empty)" } else { value }
 }
 
 #[cfg(test)]
@@ -61,6 +66,7 @@ mod tests {
         };
         let current = [
             entry("retention.ms", "5", false),
+            entry("cleanup.policy", "", false),
             entry("ssl.key.password", "", true),
         ];
         let shown = |change, key: &str, value: &str| {
@@ -73,6 +79,10 @@ mod tests {
         assert_eq!(
             shown(ConfigChange::Delete, "retention.ms", ""),
             "  retention.ms: 5 → the default"
+        );
+        assert_eq!(
+            shown(ConfigChange::Set, "cleanup.policy", ""),
+            "  cleanup.policy: (empty) → (empty)"
         );
         let secret = shown(ConfigChange::Set, "ssl.key.password", "hunter2");
         assert_eq!(secret, "  ssl.key.password: (hidden) → (hidden)");

@@ -150,6 +150,24 @@ fn only_differences_are_changed() {
 }
 
 #[test]
+fn an_empty_value_is_not_the_default() {
+    let mut current = cluster();
+    for value in ["\"\"", "[]"] {
+        let text = format!(
+            "kind: KafkaTopic\nmetadata: {{name: old}}\nspec:\n  config:\n    cleanup.policy: {value}\n"
+        );
+        current.topics.get_mut("old").unwrap().configs.clear();
+        assert_eq!(
+            shown(&plan(&text, &current, &[]))[1],
+            "    cleanup.policy: (empty)"
+        );
+        let configs = &mut current.topics.get_mut("old").unwrap().configs;
+        configs.insert("cleanup.policy".to_owned(), String::new());
+        assert!(shown(&plan(&text, &current, &[]))[0].starts_with("nothing to change"));
+    }
+}
+
+#[test]
 fn prune_removes_undeclared_resources() {
     let all = [
         PruneKind::Topics,
