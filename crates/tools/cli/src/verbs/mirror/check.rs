@@ -1,33 +1,33 @@
-//! `strom mirror check`: compares the records in both clusters.
+//! `strom mirror check`: compares both clusters, and decides whether the source cluster can be switched off.
 
 mod comparison;
-
-use std::collections::BTreeMap;
+mod groups;
+mod obstacles;
+mod producers;
+mod records;
+mod settings;
+mod topics;
 
 use clap::Args;
-use futures::StreamExt;
 use serde::Serialize;
-use strom_kafka_codec::messages::describe_mirrors_response::{MirrorPartition, MirrorTopic};
-use strom_types::{Offset, quantity};
+use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
+use strom_types::quantity;
 
-use self::comparison::{Comparison, compare};
-use super::names::TopicFilter;
-use super::source::SourceArgs;
+use self::obstacles::{CheckScope, Obstacle, ObstacleKind, Obstacles};
+use self::records::{CheckedTopic, compare_topics};
+use super::names::{NameFilter, TopicFilter};
+use super::source::{SourceArgs, SourceCluster, cluster_id, foreign_internal_topics, is_internal};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
-use crate::kafka::offsets::{EARLIEST, Offsets};
-use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
+use crate::kafka::partition_names::named;
+use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
-use crate::progress::Progress;
 
-/// Number of places in each partition that are compared without --full.
-const SAMPLES: i64 = 10;
-/// Number of partitions that are compared at the same time.
-const CONCURRENT_MAX: usize = 8;
-
-/// Compare the records of both clusters: samples, or all with --full
+/// Compare both clusters, and show whether the source cluster can be switched off
 ///
-/// This machine reads from both clusters. For compacted topics, only records at offsets that both have are compared.
+/// This machine reads from both clusters. It compares samples of the records, committed offsets, topic configs and
+/// ACLs, and looks for groups and producers that still use the source. For compacted topics, only records at offsets
+/// that both have are compared. Without --require-ready, the exit code depends only on the records.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CheckArgs {
     /// Name of the mirror
@@ -38,28 +38,11 @@ pub(crate) struct CheckArgs {
     /// Compare all records
     #[arg(long)]
     full: bool,
+    /// Exit with 3 if the source cluster is still needed
+    #[arg(long)]
+    require_ready: bool,
     #[command(flatten)]
     source: SourceArgs,
-}
-
-/// A partition in both clusters.
-struct PartitionPair {
-    key: TopicPartition,
-    source_leader: i32,
-    copy_leader: i32,
-    /// The offsets that both have.
-    start: Offset,
-    end: Offset,
-    is_compacted: bool,
-}
-
-#[derive(Debug, Default, Serialize)]
-struct CheckedTopic {
-    topic: String,
-    partitions: usize,
-    records: u64,
-    /// Partitions with differences.
-    differing: usize,
 }
 
 #[derive(Serialize)]
@@ -67,6 +50,15 @@ struct Report {
     topics: Vec<CheckedTopic>,
     /// Partitions that differ or could not be read.
     problems: Vec<String>,
+    /// Other reasons why the source cluster is still needed.
+    obstacles: Vec<Obstacle>,
+    /// Internal topics of other products, which no mirror copies.
+    internal_topics: Vec<String>,
+    /// Number of topics of the source that --topics leaves out.
+    unchecked_topics: usize,
+    /// Whether nothing that was checked needs the source cluster.
+    is_ready: bool,
+    verdict: String,
 }
 
 impl View for Report {
@@ -83,8 +75,22 @@ impl View for Report {
             &["TOPIC", "PARTITIONS", "COMPARED RECORDS", "DIFFERENT"],
             rows.collect(),
         );
-        let problems = self.problems.iter().cloned().map(Block::Line);
-        std::iter::once(table).chain(problems).collect()
+        let mut lines = self.problems.clone();
+        lines.extend(
+            self.obstacles
+                .iter()
+                .map(|one| format!("- {}: {}", one.message, named(&one.names))),
+        );
+        if !self.internal_topics.is_empty() {
+            lines.push(format!(
+                "note: internal topics are not copied: {}",
+                named(&self.internal_topics)
+            ));
+        }
+        lines.push(self.verdict.clone());
+        std::iter::once(table)
+            .chain(lines.into_iter().map(Block::Line))
+            .collect()
     }
 }
 
@@ -93,58 +99,38 @@ pub(super) async fn run(
     connect: &ConnectionArgs,
     output: &mut Output,
 ) -> Result<(), Error> {
-    let (here, source) = (connect.client(), args.source.client(&args.mirror, connect)?);
+    let (here, source) = (connect.client(), args.source.cluster(&args.mirror, connect)?);
     let filter = args.topics.filter()?;
     let names = [args.mirror.clone()];
-    let mirrors = here.describe_mirrors(Some(&names)).await?;
-    let mut topics: Vec<MirrorTopic> = mirrors
-        .into_iter()
-        .flat_map(|mirror| mirror.mirror_topics)
-        .collect();
-    topics.retain(|topic| filter.selects(&topic.topic));
-    let pairs = pairs(&topics, &here, &source).await?;
-    let total = u64::try_from(pairs.len()).unwrap_or(u64::MAX);
-    let mut progress = Progress::new("comparing", Some(total), output).of("partitions");
-    let checks = pairs.into_iter().map(|pair| {
-        let (here, source) = (&here, &source);
-        async move {
-            let checked = check(&pair, args.full, source, here).await;
-            (pair.key, checked)
-        }
-    });
-    let mut checks = futures::stream::iter(checks).buffer_unordered(CONCURRENT_MAX);
-    let mut found: BTreeMap<String, CheckedTopic> = BTreeMap::new();
-    let mut problems = Vec::new();
-    while let Some((key, checked)) = checks.next().await {
-        progress.add(1, 0, output);
-        let topic = found
-            .entry(key.topic.to_string())
-            .or_insert_with(|| CheckedTopic {
-                topic: key.topic.to_string(),
-                ..CheckedTopic::default()
-            });
-        topic.partitions += 1;
-        match checked {
-            Ok(comparison) => {
-                topic.records += comparison.records;
-                if !comparison.differing.is_empty() {
-                    topic.differing += 1;
-                    problems.push(format!("{key} differs at offsets {:?}", comparison.differing));
-                }
-            }
-            Err(error) => problems.push(format!("{key} was not compared: {error}")),
-        }
-    }
-    progress.finish();
-    problems.sort();
-    let count = problems.len();
-    output.show(&Report {
-        topics: found.into_values().collect(),
+    let mut mirror = here
+        .describe_mirrors(Some(&names))
+        .await?
+        .pop()
+        .unwrap_or_default();
+    mirror.mirror_topics.retain(|topic| filter.selects(&topic.topic));
+    let (topics, problems) =
+        compare_topics(&mirror.mirror_topics, args.full, &source.client, &here, output).await?;
+    let mut obstacles = Obstacles::default();
+    let examined = Box::pin(examine(&mirror, &filter, &source, &here, &mut obstacles)).await;
+    let (internal_topics, unchecked_topics) = obstacles.checked("topics", examined).unwrap_or_default();
+    let obstacles = obstacles.into_list();
+    let is_ready = problems.is_empty() && obstacles.is_empty();
+    let report = Report {
+        topics,
         problems,
-    })?;
-    match count {
+        obstacles,
+        internal_topics,
+        unchecked_topics,
+        is_ready,
+        verdict: verdict(is_ready, unchecked_topics),
+    };
+    output.show(&report)?;
+    match report.problems.len() {
+        0 if args.require_ready && !is_ready => {
+            Err(Error::Unhealthy("the source cluster is still needed".to_owned()))
+        }
         0 => Ok(()),
-        _ => Err(Error::failed(
+        count => Err(Error::failed(
             format!(
                 "{} differ, or could not be compared",
                 quantity(count, "partition")
@@ -154,89 +140,53 @@ pub(super) async fn run(
     }
 }
 
-/// The partitions that both clusters have, with their common offsets.
-async fn pairs(topics: &[MirrorTopic], here: &Client, source: &Client) -> Result<Vec<PartitionPair>, Error> {
-    let names: Vec<String> = topics.iter().map(|topic| topic.topic.to_string()).collect();
-    let (views, source_views) = (
-        here.existing_topics(&names).await?,
-        source.existing_topics(&names).await?,
-    );
-    let policies = source.topics_config(&names, "cleanup.policy").await?;
-    let starts = both(&views, &source_views, here, source).await;
-    let mut pairs = Vec::new();
-    for topic in topics {
-        let view = |views: &[TopicView]| views.iter().find(|view| *view.name == *topic.topic).cloned();
-        let (Some(view), Some(source_view)) = (view(&views), view(&source_views)) else {
-            continue;
-        };
-        let policy = policies.get(&*topic.topic);
-        for partition in &topic.partitions {
-            let index = partition.partition_index;
-            let leader = |view: &TopicView| view.partitions.get(&index).map(|partition| partition.leader);
-            let key = TopicPartition::new(&topic.topic, index);
-            if let (Some(copy_leader), Some(source_leader)) = (leader(&view), leader(&source_view)) {
-                pairs.push(PartitionPair {
-                    start: starts.get(&key).copied().unwrap_or(0),
-                    end: copied_end(partition),
-                    key,
-                    source_leader,
-                    copy_leader,
-                    is_compacted: policy.is_some_and(|policy| policy.contains("compact")),
-                });
-            }
-        }
-    }
-    Ok(pairs)
-}
-
-/// The first offset that both clusters have, by partition.
-async fn both(views: &[TopicView], source_views: &[TopicView], here: &Client, source: &Client) -> Offsets {
-    let mut starts = here.available_offsets(views, EARLIEST).await;
-    for (key, start) in source.available_offsets(source_views, EARLIEST).await {
-        let known = starts.entry(key).or_insert(start);
-        *known = start.max(*known);
-    }
-    starts
-}
-
-/// Records that were written to the source after a promotion are not here.
-fn copied_end(partition: &MirrorPartition) -> Offset {
-    (partition.source_end_offset - partition.late_records).min(partition.end_offset)
-}
-
-/// Compares all records, or samples from the whole partition.
-async fn check(
-    pair: &PartitionPair,
-    full: bool,
-    source: &Client,
+/// Compares everything but the records. Returns the internal topics of other products, and the number of topics that
+/// the filter leaves out.
+async fn examine(
+    mirror: &DescribedMirror,
+    filter: &NameFilter,
+    source: &SourceCluster,
     here: &Client,
-) -> Result<Comparison, KafkaError> {
-    let mut sum = Comparison::default();
-    let (mut at, mut samples) = (pair.start, 0);
-    while at < pair.end && sum.differing.is_empty() {
-        let (of_source, of_copy) = tokio::try_join!(
-            source.stored_batches(&pair.key, pair.source_leader, at),
-            here.stored_batches(&pair.key, pair.copy_leader, at),
-        )?;
-        let compared = compare(&of_source, &of_copy, at, pair.is_compacted)
-            .map_err(|error| KafkaError::Records(pair.key.to_string(), error.to_string()))?;
-        sum.records += compared.records;
-        let differing = compared.differing.into_iter();
-        sum.differing
-            .extend(differing.filter(|offset| *offset < pair.end));
-        sum.until = compared.until;
-        samples += 1;
-        let next = match full {
-            true => compared.until,
-            false => compared
-                .until
-                .max(pair.start + (pair.end - pair.start) / SAMPLES * samples),
-        };
-        // One of the clusters has no more records.
-        if next <= at || (!full && samples >= SAMPLES) {
-            break;
-        }
-        at = next;
+    obstacles: &mut Obstacles,
+) -> Result<(Vec<String>, usize), KafkaError> {
+    let source_id = cluster_id(&source.client).await?;
+    if source_id.is_some() && source_id == cluster_id(here).await? {
+        let name = "the source, because its address leads to this same cluster";
+        obstacles.add(ObstacleKind::NotChecked, name.to_owned());
     }
-    Ok(sum)
+    let mut views = source.client.all_topics().await?;
+    let internal = foreign_internal_topics(&views);
+    views.retain(|topic| !is_internal(topic));
+    let count = views.len();
+    views.retain(|topic| filter.selects(&topic.name));
+    let scope = CheckScope {
+        source,
+        here,
+        mirror,
+        views: &views,
+        is_complete: views.len() == count,
+    };
+    topics::check_states(&scope, obstacles);
+    let outcome = topics::check_ends(&scope, obstacles).await;
+    obstacles.checked("end offsets", outcome);
+    let outcome = producers::check(&scope, obstacles).await;
+    obstacles.checked("producers", outcome);
+    let outcome = groups::check(&scope, obstacles).await;
+    obstacles.checked("groups", outcome);
+    let outcome = settings::check_configs(&scope, obstacles).await;
+    obstacles.checked("topic configs", outcome);
+    let outcome = settings::check_acls(&scope, obstacles).await;
+    obstacles.checked("ACLs", outcome);
+    Ok((internal, count - views.len()))
+}
+
+fn verdict(is_ready: bool, unchecked_topics: usize) -> String {
+    match (is_ready, unchecked_topics) {
+        (false, _) => "not ready: do not switch off the source cluster yet".to_owned(),
+        (true, 0) => "ready: the source cluster can be switched off".to_owned(),
+        (true, count) => format!(
+            "partly ready: the selected topics no longer need the source cluster, but --topics leaves out {}",
+            quantity(count, "topic")
+        ),
+    }
 }

@@ -1,25 +1,33 @@
 //! `strom mirror plan`: shows what a mirror would copy, and what needs a decision first.
 
 mod access;
+mod advice;
+mod groups;
+mod protocol;
 mod storage;
+mod topics;
 
 use clap::Args;
 use serde::Serialize;
-use strom_config::{Scope, registry};
-use strom_types::{ErrorCode, quantity};
+use strom_config::{BrokerLayers, ConfigMap};
+use strom_types::quantity;
 
-use self::storage::{free_bytes, topic_bytes};
+use self::advice::Advice;
+use self::groups::PlannedGroups;
+use self::storage::free_bytes;
+use self::topics::PlannedTopic;
 use super::names::MirroredArgs;
-use super::source::SourceArgs;
+use super::source::{SourceArgs, foreign_internal_topics, is_internal};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
-use crate::kafka::configs::ConfigEntry;
+use crate::kafka::configs::Resource;
 use crate::kafka::groups::list_groups;
-use crate::kafka::partition_names::named;
-use crate::kafka::{Client, KafkaError, TopicView};
+use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View, human_bytes};
 
-/// Show what would be copied, and what has to be done by hand
+/// Show what would be copied, what would be different, and what has to be done by hand
+///
+/// Connect to the source cluster as the mirror's user. The plan contains only what this user may describe.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct PlanArgs {
     /// Name of the mirror
@@ -36,22 +44,15 @@ struct MirrorPlan {
     topics: Vec<PlannedTopic>,
     /// Number of groups whose offsets are copied.
     groups: usize,
+    group_types: Vec<PlannedGroups>,
     /// Size of one replica of each partition.
     bytes: u64,
     /// Free space on all disks here; null if the cluster does not report it.
     free_bytes: Option<u64>,
     /// What needs a decision or has to be done by hand.
     tasks: Vec<String>,
-}
-
-#[derive(Serialize)]
-struct PlannedTopic {
-    topic: String,
-    partitions: usize,
-    bytes: u64,
-    is_compacted: bool,
-    /// Why the topic cannot be copied, or what will be different.
-    problem: Option<String>,
+    /// What is not copied, and what a mirror cannot promise for this source.
+    notes: Vec<String>,
 }
 
 impl View for MirrorPlan {
@@ -76,88 +77,59 @@ impl View for MirrorPlan {
         );
         let tasks = self.tasks.iter().map(|task| Block::Line(format!("- {task}")));
         let table = Block::table(&["TOPIC", "PARTITIONS", "SIZE", "PROBLEM"], rows.collect());
-        [table, Block::Line(sum)].into_iter().chain(tasks).collect()
+        let groups = self
+            .group_types
+            .iter()
+            .map(|groups| Block::Line(groups.summary()));
+        let notes = self.notes.iter().map(|note| Block::Line(format!("note: {note}")));
+        let blocks = [table, Block::Line(sum)].into_iter();
+        blocks.chain(groups).chain(tasks).chain(notes).collect()
     }
 }
 
 pub(super) async fn run(args: &PlanArgs, connect: &ConnectionArgs, output: &mut Output) -> Result<(), Error> {
-    let (here, source) = (connect.client(), args.source.client(&args.mirror, connect)?);
-    let topics = topics(args, &source, &here).await?;
-    let filter = args.copied.group_filter()?;
-    let groups = list_groups(&source).await?.into_iter();
-    let groups = groups.filter(|group| filter.selects(&group.group)).count();
-    let bytes = topics.iter().map(|topic| topic.bytes).sum();
+    let (here, source) = (connect.client(), args.source.cluster(&args.mirror, connect)?);
+    let (topic_filter, group_filter) = (args.copied.topic_filter()?, args.copied.group_filter()?);
+    let mut advice = Advice::default();
+    let mut views = source.client.all_topics().await?;
+    views.retain(|topic| topic_filter.selects(&topic.name));
+    advice.note("internal topics are not copied", &foreign_internal_topics(&views));
+    views.retain(|topic| !is_internal(topic));
+    let mut listed = list_groups(&source.client).await?;
+    listed.retain(|group| group_filter.selects(&group.group));
     let free_bytes = free_bytes(&here).await?;
-    let mut tasks = Vec::new();
-    // Kafka leaves out groups that the user may not describe. Any name shows whether there can be some.
-    let unknown = source.coordinator("strom-mirror").await;
-    let is_refused = |error: KafkaError| error.code() == Some(ErrorCode::GroupAuthorizationFailed);
-    if unknown.is_err_and(is_refused) {
-        tasks.push(
-            "let the mirror's user describe all groups of the source; otherwise they cannot move".to_owned(),
-        );
-    }
+    let defaults = broker_configs(&here).await.unwrap_or_else(|error| {
+        advice.unread("the defaults of this cluster", &error);
+        ConfigMap::new()
+    });
+    let layers = BrokerLayers::of_static(&defaults);
+    protocol::advise(&source.client, &here, &views, &mut advice).await?;
+    let topics = topics::plan(&source.client, &here, &views, layers, &mut advice).await?;
+    let bytes = topics.iter().map(|topic| topic.bytes).sum();
     if free_bytes.is_some_and(|free| bytes > free) {
-        tasks.push("there is not enough disk space here".to_owned());
+        advice
+            .tasks
+            .push("there is not enough disk space here".to_owned());
     }
-    let compacted = topics
-        .iter()
-        .filter(|topic| topic.is_compacted && topic.bytes > 0);
-    let compacted: Vec<String> = compacted.map(|topic| topic.topic.clone()).collect();
-    if !compacted.is_empty() {
-        tasks.push(format!(
-            "compacted topics must be copied within their delete.retention.ms, or deleted keys can remain here: {}",
-            named(&compacted)
-        ));
-    }
-    tasks.extend(access::tasks(&source, &here).await?);
+    let group_types = groups::plan(&source, &here, &listed, layers, &mut advice).await?;
+    access::advise(&source, &here, &args.mirror, &mut advice).await;
     output.show(&MirrorPlan {
         topics,
-        groups,
+        groups: listed.len(),
+        group_types,
         bytes,
         free_bytes,
-        tasks,
+        tasks: advice.tasks,
+        notes: advice.notes,
     })
 }
 
-/// The topics of the source that the mirror would copy.
-async fn topics(args: &PlanArgs, source: &Client, here: &Client) -> Result<Vec<PlannedTopic>, Error> {
-    let filter = args.copied.topic_filter()?;
-    let mut topics = source.all_topics().await?;
-    topics.retain(|topic| !topic.internal && !topic.name.starts_with("__") && filter.selects(&topic.name));
-    let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-    let existing = here.existing_topics(&names).await?;
-    let mut configs = source.topics_configs(&names, None).await?;
-    let sizes = topic_bytes(source).await?;
-    let plan = |topic: &TopicView| {
-        let configs = configs.remove(&topic.name);
-        let (configs, unreadable) = match configs {
-            Some(Ok(configs)) => (configs, None),
-            Some(Err(error)) => (Vec::new(), Some(format!("its configs cannot be read: {error}"))),
-            None => (Vec::new(), None),
-        };
-        let exists = existing.iter().any(|known| known.name == topic.name);
-        let policy = configs.iter().find(|entry| entry.key == "cleanup.policy");
-        PlannedTopic {
-            topic: topic.name.clone(),
-            partitions: topic.partitions.len(),
-            bytes: sizes.get(&topic.name).copied().unwrap_or(0),
-            is_compacted: policy
-                .and_then(|policy| policy.value.as_deref())
-                .is_some_and(|policy| policy.contains("compact")),
-            problem: match exists {
-                true => Some("exists here, and is left out".to_owned()),
-                false => unreadable.or_else(|| unsupported(&configs)),
-            },
-        }
+/// The configs that are set for a broker. They contain the defaults and limits of topics and groups.
+async fn broker_configs(here: &Client) -> Result<ConfigMap, KafkaError> {
+    let Some(broker) = here.broker_ids().await?.into_iter().min() else {
+        return Ok(ConfigMap::new());
     };
-    Ok(topics.iter().map(plan).collect())
-}
-
-/// Configs of the topic that do not exist here.
-fn unsupported(configs: &[ConfigEntry]) -> Option<String> {
-    let own = configs.iter().filter(|entry| entry.source == "topic");
-    let unknown = own.filter(|entry| registry().get(Scope::Topic, &entry.key).is_none());
-    let unknown: Vec<String> = unknown.map(|entry| entry.key.clone()).collect();
-    (!unknown.is_empty()).then(|| format!("without {}", named(&unknown)))
+    let entries = here.describe_configs(&Resource::broker(broker)).await?;
+    let set = entries.into_iter().filter(|entry| !entry.is_default);
+    Ok(set.filter_map(|entry| Some((entry.key, entry.value?))).collect())
 }

@@ -1,75 +1,78 @@
 //! Users, ACLs, quotas and transactional ids of the source, which a mirror does not copy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use futures::future::join_all;
-use strom_kafka_codec::messages::ListTransactionsRequest;
-use strom_security::acl::{AclBinding, AclFilter};
-use strom_types::{ErrorCode, quantity};
+use strom_types::quantity;
 
-use crate::kafka::partition_names::named;
+use super::advice::Advice;
+use crate::kafka::quotas::{CLIENT_ID, QuotaEntity, USER, entity_name};
 use crate::kafka::{Client, KafkaError};
+use crate::verbs::mirror::source::{SourceCluster, acls};
 
-/// What to do by hand.
-pub(super) async fn tasks(source: &Client, here: &Client) -> Result<Vec<String>, KafkaError> {
-    let mut tasks = Vec::new();
+/// An entity, the key of its quota, and the limit.
+type Quota = (QuotaEntity, String, f64);
+/// Of the user, and then of the client id. The lowest applies.
+type Precedence = [u8; 2];
+
+/// The quotas that can slow down a mirror.
+const THROTTLES: [&str; 3] = ["consumer_byte_rate", "producer_byte_rate", "request_percentage"];
+
+pub(super) async fn advise(source: &SourceCluster, here: &Client, mirror: &str, advice: &mut Advice) {
     let users = missing(
-        "users",
-        self::users(source).await,
-        &self::users(here).await?,
-        &mut tasks,
+        "the users",
+        users(&source.client).await,
+        users(here).await,
+        advice,
     );
-    let acls = missing(
-        "ACLs",
-        self::acls(source).await,
-        &self::acls(here).await?,
-        &mut tasks,
+    advice.task(
+        "set the passwords of these users here, since Kafka does not return them",
+        &users,
     );
-    let quotas = missing(
-        "quotas",
-        self::quotas(source).await,
-        &self::quotas(here).await?,
-        &mut tasks,
+    let acls = missing("the ACLs", acls(&source.client).await, acls(here).await, advice);
+    let all = QuotaEntity::new();
+    let (of_source, of_here) = (
+        source.client.describe_quotas(&all).await,
+        here.describe_quotas(&all).await,
     );
-    if !users.is_empty() {
-        tasks.push(format!(
-            "set the passwords of these users here, since Kafka does not return them: {}",
-            named(&users)
-        ));
+    if let Ok(quotas) = &of_source {
+        let throttles = throttles(quotas, source.user.as_deref(), &format!("strom-mirror-{mirror}"));
+        advice.note(
+            "quotas of the source can slow down the copy and forwarded writes",
+            &throttles,
+        );
     }
+    let texts = |quotas: Vec<Quota>| quotas.iter().map(quota_text).collect::<BTreeSet<String>>();
+    let quotas = missing("the quotas", of_source.map(texts), of_here.map(texts), advice);
     if !acls.is_empty() || !quotas.is_empty() {
-        tasks.push(format!(
+        advice.tasks.push(format!(
             "copy {} and {}: strom apply --export --only acls,quotas",
             quantity(acls.len(), "ACL"),
             quantity(quotas.len(), "quota")
         ));
     }
-    let ids = transactional_ids(source).await;
-    if !ids.is_empty() {
-        tasks.push(format!(
-            "stop these transactional producers, promote their topics, and start them here: {}",
-            named(&ids)
-        ));
+    match source.transactions().await {
+        Ok(listed) => {
+            let ids: BTreeSet<String> = listed.into_iter().map(|one| one.transactional_id).collect();
+            let text = "stop these transactional producers, promote their topics, and start them here";
+            advice.task(text, &Vec::from_iter(ids));
+        }
+        Err(error) => advice.unread("the transactional ids", &error),
     }
-    Ok(tasks)
 }
 
 /// What only the source has. If it cannot be read, that is a task.
 fn missing<T: Clone + Ord>(
     what: &str,
     source: Result<BTreeSet<T>, KafkaError>,
-    here: &BTreeSet<T>,
-    tasks: &mut Vec<String>,
+    here: Result<BTreeSet<T>, KafkaError>,
+    advice: &mut Advice,
 ) -> Vec<T> {
-    match source {
-        Ok(source) => source.difference(here).cloned().collect(),
-        Err(error) => {
-            tasks.push(format!(
-                "compare the {what} by hand, because they cannot be read: {error}"
-            ));
-            Vec::new()
-        }
+    match (source, here) {
+        (Ok(source), Ok(here)) => return source.difference(&here).cloned().collect(),
+        (Err(error), _) => advice.unread(&format!("{what} of the source"), &error),
+        (_, Err(error)) => advice.unread(&format!("{what} of this cluster"), &error),
     }
+    Vec::new()
 }
 
 async fn users(client: &Client) -> Result<BTreeSet<String>, KafkaError> {
@@ -77,32 +80,75 @@ async fn users(client: &Client) -> Result<BTreeSet<String>, KafkaError> {
     Ok(users.map(|credential| credential.user).collect())
 }
 
-/// Empty if the cluster has no authorizer.
-async fn acls(client: &Client) -> Result<BTreeSet<AclBinding>, KafkaError> {
-    match client.describe_acls(&AclFilter::default()).await {
-        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(BTreeSet::new()),
-        acls => Ok(acls?.into_iter().collect()),
+fn quota_text((entity, key, limit): &Quota) -> String {
+    format!("{key}={limit} ({})", entity_name(entity))
+}
+
+/// The quotas that apply to a client. If its user is unknown, the quotas of each user can apply.
+fn throttles(quotas: &[Quota], user: Option<&str>, client_id: &str) -> Vec<String> {
+    let mut chosen: BTreeMap<(&str, Option<&str>), (Precedence, &Quota)> = BTreeMap::new();
+    for quota in quotas
+        .iter()
+        .filter(|quota| THROTTLES.contains(&quota.1.as_str()))
+    {
+        let (entity, key, _) = quota;
+        let possible_user = name_in(entity, USER).flatten().filter(|_| user.is_none());
+        let of_user = precedence(name_in(entity, USER), user.or(possible_user));
+        let of_client = precedence(name_in(entity, CLIENT_ID), Some(client_id));
+        if let (Some(of_user), Some(of_client)) = (of_user, of_client) {
+            let candidate = ([of_user, of_client], quota);
+            let best = chosen.entry((key.as_str(), possible_user)).or_insert(candidate);
+            if candidate.0 < best.0 {
+                *best = candidate;
+            }
+        }
+    }
+    chosen.into_values().map(|(_, quota)| quota_text(quota)).collect()
+}
+
+/// `None` if the entity has no part of this type, and `Some(None)` if that part is the default.
+fn name_in<'a>(entity: &'a QuotaEntity, kind: &str) -> Option<Option<&'a str>> {
+    let (_, name) = entity.iter().find(|(own, _)| own == kind)?;
+    Some(name.as_deref())
+}
+
+/// Kafka prefers a name to the default, and the default to an entity without this part. `None` for another name.
+fn precedence(part: Option<Option<&str>>, wanted: Option<&str>) -> Option<u8> {
+    match part {
+        Some(Some(name)) => (Some(name) == wanted).then_some(0),
+        Some(None) => Some(1),
+        None => Some(2),
     }
 }
 
-/// Each limit with its entity, as text that can be compared.
-async fn quotas(client: &Client) -> Result<BTreeSet<String>, KafkaError> {
-    let quotas = client.describe_quotas(&Vec::new()).await?.into_iter();
-    Ok(quotas
-        .map(|(entity, limit, value)| format!("{entity:?} {limit} {value}"))
-        .collect())
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// The ids with transactions now. Older clusters do not list them.
-async fn transactional_ids(client: &Client) -> Vec<String> {
-    let brokers = client.broker_ids().await.unwrap_or_default();
-    let request = ListTransactionsRequest::default();
-    let requests = brokers
-        .into_iter()
-        .map(|broker| client.list_transactions(broker, &request));
-    let listed = join_all(requests).await.into_iter().flatten().flatten();
-    let mut ids: Vec<String> = listed.map(|transaction| transaction.transactional_id).collect();
-    ids.sort();
-    ids.dedup();
-    ids
+    #[test]
+    fn the_most_specific_quota_applies() {
+        let quota = |kind: &str, name: Option<&str>, limit: f64| -> Quota {
+            let entity = vec![(kind.to_owned(), name.map(str::to_owned))];
+            (entity, "consumer_byte_rate".to_owned(), limit)
+        };
+        let quotas = [
+            quota(CLIENT_ID, Some("other"), 1.0),
+            quota(CLIENT_ID, Some("strom-mirror-old"), 2.0),
+            quota(USER, None, 3.0),
+            quota(USER, Some("strom"), 4.0),
+        ];
+        let applied =
+            |count: usize, user: Option<&str>| throttles(&quotas[..count], user, "strom-mirror-old");
+        assert!(applied(1, Some("strom")).is_empty());
+        assert_eq!(
+            applied(2, None),
+            ["consumer_byte_rate=2 (client-id strom-mirror-old)"]
+        );
+        assert_eq!(
+            applied(4, Some("alice")),
+            ["consumer_byte_rate=3 (user <default>)"]
+        );
+        assert_eq!(applied(4, Some("strom")), ["consumer_byte_rate=4 (user strom)"]);
+        assert_eq!(applied(4, None).len(), 2, "the user may be strom");
+    }
 }

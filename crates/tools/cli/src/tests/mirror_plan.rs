@@ -1,0 +1,116 @@
+//! `strom mirror plan` names what is not copied, and what a mirror cannot promise.
+
+use strom_kafka_codec::ApiKey;
+
+use super::mirror_clusters::{MirrorCluster, OF_DEFAULT, OF_GROUP, OF_TOPIC, run};
+use crate::ExitCode;
+
+fn empty() -> MirrorCluster {
+    MirrorCluster {
+        topics: Vec::new(),
+        ..MirrorCluster::new("new")
+    }
+}
+
+async fn assert_named(source: MirrorCluster, here: MirrorCluster, texts: &[&str]) {
+    let ran = run("plan old", source, here).await;
+    assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
+    for text in texts {
+        assert!(ran.out.contains(text), "{text}:\n{}", ran.out);
+    }
+}
+
+#[tokio::test]
+async fn an_ordinary_plan_has_no_tasks() {
+    let ran = run("plan old -o json", MirrorCluster::new("old"), empty()).await;
+    let plan: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
+    assert_eq!(plan["groups"], 1);
+    assert_eq!(plan["group_types"][0]["type"], "classic");
+    assert!(plan["topics"][0]["problem"].is_null());
+    assert_eq!(plan["tasks"], serde_json::json!([]));
+    assert_eq!(plan["notes"].as_array().unwrap().len(), 1, "{}", ran.out);
+}
+
+#[tokio::test]
+async fn changed_and_omitted_configs_are_named() {
+    let source = MirrorCluster {
+        configs: vec![
+            ("delete.retention.ms", "-1", OF_DEFAULT),
+            ("segment.bytes", "102400", OF_TOPIC),
+            ("write.caching", "true", OF_TOPIC),
+            ("min.insync.replicas", "2", OF_TOPIC),
+            ("unclean.leader.election.enable", "true", OF_DEFAULT),
+            ("message.format.version", "0.10.2-IV0", OF_DEFAULT),
+        ],
+        ..MirrorCluster::new("old")
+    };
+    let texts = [
+        "without write.caching; with another segment.bytes",
+        "delete.retention.ms=-1 becomes 9223372036854775807",
+        "segment.bytes=102400 becomes 1048576",
+        "min.insync.replicas=2 is not copied",
+        "below min.insync.replicas",
+        "unclean leader elections",
+        "does not report retention.ms",
+        "before Kafka 0.11 cannot be copied: orders",
+    ];
+    assert_named(source, empty(), &texts).await;
+}
+
+#[tokio::test]
+async fn groups_are_named_by_type() {
+    let source = MirrorCluster {
+        groups: vec![
+            ("jobs", "share", "share"),
+            ("sinks", "classic", "connect"),
+            ("manual", "", ""),
+        ],
+        configs: vec![
+            ("share.delivery.count.limit", "999", OF_GROUP),
+            ("share.other", "1", OF_GROUP),
+        ],
+        ..MirrorCluster::new("old")
+    };
+    let here = MirrorCluster {
+        group_level: 0,
+        ..empty()
+    };
+    let texts = [
+        "1 share group, with start offsets and group configs: jobs",
+        "1 connect group",
+        "even if they have acknowledged them: jobs",
+        "before you start them here: manual",
+        "these share groups cannot start here: jobs",
+        "share.delivery.count.limit must be less",
+        "Unknown group config name: share.other",
+    ];
+    assert_named(source, here, &texts).await;
+}
+
+#[tokio::test]
+async fn limits_of_the_source_are_named() {
+    let source = MirrorCluster {
+        id: None,
+        topics: vec![
+            ("orders", 1),
+            ("__amazon_msk_canary", 1),
+            ("__consumer_offsets", 1),
+        ],
+        log_end: -1,
+        is_restricted: true,
+        lacking_apis: vec![ApiKey::WriteTxnMarkers, ApiKey::ListTransactions],
+        ..MirrorCluster::new("old")
+    };
+    let texts = [
+        "no cluster id",
+        "internal topics are not copied: __amazon_msk_canary\n",
+        "replica id -2",
+        "WriteTxnMarkers",
+        "Alter and ClusterAction",
+        "check the ACLs of the source by hand",
+        "check the sizes of the topics by hand",
+        "check the transactional ids by hand",
+    ];
+    assert_named(source, empty(), &texts).await;
+    assert_named(empty(), empty(), &["this same cluster"]).await;
+}

@@ -1,0 +1,103 @@
+//! Finds producers that still write to the source cluster directly.
+
+use std::collections::BTreeMap;
+
+use strom_kafka_codec::messages::describe_producers_response::ProducerState;
+use strom_types::ProducerId;
+
+use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
+use crate::datetime::Timestamp;
+use crate::kafka::mirror_status::written_directly;
+use crate::kafka::{KafkaError, TopicPartition};
+
+/// Producers that wrote this recently are probably still running.
+const ACTIVE_WITHIN_MS: u64 = 60_000;
+/// The states of a transaction that has begun, and whose markers are not all written.
+const OPEN_STATES: [&str; 4] = ["Ongoing", "PrepareAbort", "PrepareCommit", "PrepareEpochFence"];
+
+pub(super) async fn check(scope: &CheckScope<'_>, obstacles: &mut Obstacles) -> Result<(), KafkaError> {
+    for topic in written_directly(&scope.mirror.mirror_topics) {
+        obstacles.add(ObstacleKind::DirectWrites, topic);
+    }
+    let transactions = unless_unsupported(scope.source.transactions().await)?;
+    let mut ids: BTreeMap<i64, String> = BTreeMap::new();
+    for transaction in transactions {
+        if scope.is_complete && OPEN_STATES.contains(&transaction.state.as_str()) {
+            obstacles.add(
+                ObstacleKind::OpenTransactions,
+                transaction.transactional_id.clone(),
+            );
+        }
+        ids.insert(transaction.producer_id, transaction.transactional_id);
+    }
+    let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
+    for view in scope.views {
+        for (&index, partition) in view.partitions.iter().filter(|(_, one)| one.leader >= 0) {
+            by_leader
+                .entry(partition.leader)
+                .or_default()
+                .push(TopicPartition::new(&view.name, index));
+        }
+    }
+    let (mirrored, now) = (scope.mirrored(), Timestamp::now());
+    for (leader, keys) in by_leader {
+        for (key, producer) in unless_unsupported(scope.source.client.producers(leader, &keys).await)? {
+            let is_forwarded = scope.mirror.forward_writes && mirrored.contains(&*key.topic);
+            if let Some(kind) = activity(&producer, is_forwarded, now) {
+                let id = producer.producer_id;
+                let name = ids.get(&id).cloned();
+                obstacles.add(
+                    kind,
+                    name.unwrap_or_else(|| format!("producer {id} in {}", key.topic)),
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Older clusters lack the APIs of KIP-664. The mirror's own report of direct writes covers them.
+fn unless_unsupported<T>(outcome: Result<Vec<T>, KafkaError>) -> Result<Vec<T>, KafkaError> {
+    match outcome {
+        Err(KafkaError::Unsupported { .. }) => Ok(Vec::new()),
+        other => other,
+    }
+}
+
+/// `is_forwarded` is whether the mirror writes to the partition for Strom's clients. They keep their producer ids,
+/// which are never in Kafka's range.
+fn activity(producer: &ProducerState, is_forwarded: bool, now: Timestamp) -> Option<ObstacleKind> {
+    let id = ProducerId(producer.producer_id);
+    if id.is_of_reverse_copy() {
+        return None;
+    }
+    if producer.current_txn_start_offset >= 0 {
+        return Some(ObstacleKind::OpenTransactions);
+    }
+    let is_direct = !is_forwarded || id.may_collide();
+    let is_recent = now.0.abs_diff(producer.last_timestamp) < ACTIVE_WITHIN_MS;
+    (is_direct && is_recent).then_some(ObstacleKind::ActiveProducers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_writes_of_the_mirror_do_not_count() {
+        let is_active = |producer_id: i64, last_timestamp: i64, is_forwarded: bool| {
+            let producer = ProducerState {
+                producer_id,
+                last_timestamp,
+                ..Default::default()
+            };
+            activity(&producer, is_forwarded, Timestamp(100_000)).is_some()
+        };
+        let (of_kafka, of_strom, of_reverse_copy) = (7, 1 << 50, 0x7fff << 48);
+        assert!(is_active(of_kafka, 99_000, true));
+        assert!(!is_active(of_kafka, 10_000, true));
+        assert!(!is_active(of_strom, 99_000, true));
+        assert!(is_active(of_strom, 99_000, false));
+        assert!(!is_active(of_reverse_copy, 99_000, false));
+    }
+}

@@ -1,0 +1,180 @@
+//! The groups of a plan: what moves for each type, and what this cluster would refuse.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use serde::Serialize;
+use strom_config::{BrokerLayers, ConfigMap, Effective, validate_group};
+use strom_kafka_codec::ApiKey;
+use strom_types::{ErrorCode, quantity};
+
+use super::advice::Advice;
+use crate::kafka::configs::{Resource, ResourceKind};
+use crate::kafka::groups::{ListedGroup, SHARE};
+use crate::kafka::partition_names::named;
+use crate::kafka::{Client, KafkaError};
+use crate::verbs::features;
+use crate::verbs::mirror::source::{CONCURRENT_MAX, SourceCluster};
+
+const CLASSIC: &str = "classic";
+/// The types that have group configs, and the features that they need here.
+const NEWER_TYPES: [(&str, &str); 3] = [
+    ("consumer", "group.version"),
+    (SHARE, "share.version"),
+    ("streams", "streams.version"),
+];
+
+#[derive(Serialize)]
+pub(super) struct PlannedGroups {
+    /// `classic`, `consumer`, `share`, `streams`, `connect` or another protocol type.
+    #[serde(rename = "type")]
+    kind: String,
+    groups: Vec<String>,
+    /// What the mirror copies for these groups.
+    moves_with: &'static str,
+}
+
+impl PlannedGroups {
+    pub(super) fn summary(&self) -> String {
+        let count = quantity(self.groups.len(), &format!("{} group", self.kind));
+        format!("{count}, with {}: {}", self.moves_with, named(&self.groups))
+    }
+}
+
+/// `layers` has the configs of a broker here.
+pub(super) async fn plan(
+    source: &SourceCluster,
+    here: &Client,
+    groups: &[ListedGroup],
+    layers: BrokerLayers<'_>,
+    advice: &mut Advice,
+) -> Result<Vec<PlannedGroups>, KafkaError> {
+    if source.hides_groups().await {
+        let text = "let the mirror's user describe all groups of the source; otherwise they cannot move";
+        advice.tasks.push(text.to_owned());
+    }
+    let mut by_type: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for group in groups {
+        by_type
+            .entry(type_of(group))
+            .or_default()
+            .push(group.group.clone());
+    }
+    let features = features::describe(here).await?.features;
+    let protocols = Effective::broker(layers).list("group.coordinator.rebalance.protocols");
+    for (kind, feature) in NEWER_TYPES {
+        let names = by_type.get(kind).map(Vec::as_slice).unwrap_or_default();
+        if !features
+            .iter()
+            .any(|one| one.name == feature && one.finalized > Some(0))
+        {
+            advice.task(
+                &format!("run `strom features upgrade`, or these {kind} groups cannot start here"),
+                names,
+            );
+        }
+        if kind != SHARE
+            && !protocols
+                .iter()
+                .any(|protocol| protocol.eq_ignore_ascii_case(kind))
+        {
+            let text = format!(
+                "add {kind} to group.coordinator.rebalance.protocols, or these groups cannot start here"
+            );
+            advice.task(&text, names);
+        }
+        advise_on_configs(&source.client, names, layers, advice).await;
+    }
+    let connection = source.client.any(source.client.deadline()).await?;
+    let text = match connection.served().choose(ApiKey::DescribeShareGroupOffsets) {
+        Some(_) => {
+            "share groups get the records after their start offsets again, even if they have acknowledged them"
+        }
+        None => {
+            "the source lacks DescribeShareGroupOffsets, so these share groups begin at share.auto.offset.reset"
+        }
+    };
+    advice.note(text, by_type.get(SHARE).map(Vec::as_slice).unwrap_or_default());
+    let assigning = groups
+        .iter()
+        .filter(|group| type_of(group) == CLASSIC && group.protocol_type.is_empty());
+    let assigning: Vec<String> = assigning.map(|group| group.group.clone()).collect();
+    advice.task(
+        "consumers that use assign() cannot be held back, so stop them at the source before you start them here",
+        &assigning,
+    );
+    let planned = by_type.into_iter().map(|(kind, groups)| PlannedGroups {
+        moves_with: match kind == SHARE {
+            true => "start offsets and group configs",
+            false => "committed offsets and group configs",
+        },
+        kind,
+        groups,
+    });
+    Ok(planned.collect())
+}
+
+/// Before Kafka 3.8, ListGroups returns no type.
+fn type_of(group: &ListedGroup) -> String {
+    let kind = group.kind.to_ascii_lowercase();
+    match (kind.as_str(), group.protocol_type.as_str()) {
+        ("" | CLASSIC, "" | "consumer") => CLASSIC.to_owned(),
+        ("" | CLASSIC, protocol) => protocol.to_owned(),
+        (other, _) => other.to_owned(),
+    }
+}
+
+async fn advise_on_configs(
+    source: &Client,
+    groups: &[String],
+    layers: BrokerLayers<'_>,
+    advice: &mut Advice,
+) {
+    let mut by_problem: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for chunk in groups.chunks(CONCURRENT_MAX) {
+        let requests: Vec<_> = chunk.iter().map(|group| own_configs(source, group)).collect();
+        for (group, configs) in chunk.iter().zip(join_all(requests).await) {
+            let problems = match configs {
+                Ok(configs) => refusals(&configs, layers),
+                // The source has no group configs.
+                Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => Vec::new(),
+                Err(error) => {
+                    let cause = error
+                        .code()
+                        .map_or_else(|| error.to_string(), |code| code.to_string());
+                    vec![format!("group configs cannot be read at the source ({cause})")]
+                }
+            };
+            for problem in problems {
+                by_problem.entry(problem).or_default().push(group.clone());
+            }
+        }
+    }
+    for (problem, names) in &by_problem {
+        advice.task(problem, names);
+    }
+}
+
+async fn own_configs(source: &Client, group: &str) -> Result<ConfigMap, KafkaError> {
+    let resource = Resource {
+        kind: ResourceKind::Group,
+        name: group.to_owned(),
+    };
+    let entries = source.describe_configs(&resource).await?.into_iter();
+    let own = entries.filter(|entry| entry.source == "group");
+    Ok(own.filter_map(|entry| Some((entry.key, entry.value?))).collect())
+}
+
+/// Validation stops at the first error, so this removes the config that the error names, and validates again.
+fn refusals(configs: &ConfigMap, layers: BrokerLayers<'_>) -> Vec<String> {
+    let (mut rest, mut refusals) = (configs.clone(), Vec::new());
+    while let Err(error) = validate_group(&rest, layers) {
+        let (error, count) = (error.to_string(), rest.len());
+        rest.retain(|key, _| !error.contains(key.as_str()));
+        refusals.push(format!("this cluster refuses a group config ({error})"));
+        if rest.len() == count {
+            break;
+        }
+    }
+    refusals
+}
