@@ -17,6 +17,7 @@ mod header;
 mod invalid;
 mod leader_epoch;
 mod legacy;
+mod merge;
 mod policy;
 mod record;
 mod resend;
@@ -46,6 +47,7 @@ pub use legacy::{
     ConvertedMessages, DownConversion, DownConversionError, InvalidMessageSet, MAGIC_V0, MAGIC_V1,
     batch_from_message_set, is_message_set,
 };
+pub use merge::merge_batches;
 pub use policy::ProducePolicy;
 pub use record::{Headers, MAX_DECOMPRESSED_BYTES, Record, RecordHeader, RecordIter};
 pub use resend::{Resend, ResendError, as_produced, resend_at};

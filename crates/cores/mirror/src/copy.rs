@@ -11,15 +11,17 @@ mod status;
 mod switch;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::time::Duration;
 
 use strom_types::{Mono, Offset};
 
-pub use forwarding::{ForwardOutcome, ForwardedWrite, WriteRoute};
+pub use forwarding::{ForwardedWrite, WriteRoute};
 pub use reverse::{ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest};
 pub use status::{MirrorFailure, MirrorStatus, MirrorWait};
-pub use switch::LATE_WRITE_MAX;
+pub(crate) use switch::LATE_WRITE_MAX;
+pub(crate) use watch::SourceWatch;
 
 use crate::{BatchIdentity, MirrorRules};
 use forwarding::Forwarding;
@@ -30,8 +32,8 @@ const CONFIRM_AFTER: Duration = Duration::from_secs(10);
 /// The pause after the first error. It doubles up to the second value.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// How often a promotion checks whether an open transaction has ended.
-const TRANSACTION_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a promotion checks whether an open transaction has ended, or the source has replicated its records.
+const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the source of a promoted partition is checked for late records.
 const WATCH_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -43,8 +45,6 @@ pub enum MirrorGoal {
     Promote,
     /// End the copy with the records that it has.
     FailOver,
-    /// The copy has ended at this offset. Only records that are written to the source afterwards are counted.
-    Watch(Offset),
 }
 
 /// The state of the log that contains the copy.
@@ -70,6 +70,24 @@ pub struct SourceLeader {
 pub struct SourceExtent {
     pub start: Offset,
     pub end: Offset,
+}
+
+/// The reply to a request for the source's offsets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SourceOffsets {
+    pub extent: SourceExtent,
+    /// The source may have acknowledged the records up to here, with `acks=1`.
+    pub log_end: Offset,
+}
+
+/// The fetches to a broker of the source are divided, so that a backlog does not delay forwarded writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FetchLane {
+    /// The copy has recently had all records. It is not throttled.
+    Current,
+    /// It is unknown how far the copy is behind. It fetches a few records together with the current ones.
+    Probe,
+    Backlog,
 }
 
 /// A reply to [`MirrorCopy::next_fetch`].
@@ -118,6 +136,8 @@ pub struct MirrorCopy {
     resume_at: Offset,
     /// The requested offset was not in the source's log.
     is_out_of_range: bool,
+    /// No fetch was answered since the start or the last failure.
+    is_probing: bool,
     shorter_since: Option<Mono>,
     /// More is fetched once the high watermark has reached this offset.
     awaited: Offset,
@@ -136,8 +156,12 @@ pub struct MirrorCopy {
 }
 
 impl MirrorCopy {
-    /// `last_batch` is the last one of the log that has records.
-    pub fn new(now: Mono, goal: MirrorGoal, last_batch: Option<BatchIdentity>) -> Self {
+    pub(crate) fn new(
+        now: Mono,
+        goal: MirrorGoal,
+        last_batch: Option<BatchIdentity>,
+        rules: MirrorRules,
+    ) -> Self {
         MirrorCopy {
             goal,
             began: now,
@@ -147,6 +171,7 @@ impl MirrorCopy {
             extent: None,
             resume_at: 0,
             is_out_of_range: false,
+            is_probing: true,
             shorter_since: None,
             awaited: 0,
             pause: PAUSE_MIN,
@@ -158,19 +183,11 @@ impl MirrorCopy {
             direct: 0,
             has_ended: false,
             forwarding: None,
-            rules: MirrorRules::default(),
+            rules,
         }
     }
 
-    /// Breaks the rules that are switched off, for mutation tests.
-    #[cfg(any(test, feature = "mutants"))]
-    #[must_use]
-    pub fn with_rules(self, rules: MirrorRules) -> Self {
-        MirrorCopy { rules, ..self }
-    }
-
-    /// Call this when the partition's state in the metadata has changed. An earlier report then has no effect any more.
-    pub fn set_goal(&mut self, goal: MirrorGoal) {
+    pub(crate) fn set_goal(&mut self, goal: MirrorGoal) {
         (self.goal, self.promotion, self.has_ended) = (goal, Promotion::default(), false);
         if let Some(forwarding) = &mut self.forwarding {
             forwarding.switch = switch::Switch::default();
@@ -181,16 +198,18 @@ impl MirrorCopy {
         !self.has_ended && matches!(self.goal, MirrorGoal::Copy | MirrorGoal::Promote)
     }
 
-    /// Whether to ask the source for its first and last offset now.
-    pub fn needs_offsets(&self, now: Mono) -> bool {
+    pub(crate) fn has_timer(&self, now: Mono) -> bool {
+        self.goal != MirrorGoal::Copy || now < self.resume_after || self.is_starting(now)
+    }
+
+    pub(crate) fn needs_offsets(&self, now: Mono) -> bool {
         let is_wanted = match self.goal {
-            MirrorGoal::Watch(_) => true,
             MirrorGoal::FailOver => false,
             MirrorGoal::Copy => self.is_out_of_range,
             MirrorGoal::Promote => {
                 let is_compared = self.last_batch.is_none() || self.compared_with.is_some();
                 self.is_out_of_range
-                    || (is_compared && self.is_source_idle() && self.promotion.needs_end(now))
+                    || (is_compared && self.is_source_idle() && self.promotion.needs_end(now, self.extent))
             }
         };
         is_wanted && !self.has_ended && now >= self.resume_after
@@ -206,15 +225,25 @@ impl MirrorCopy {
 
     /// Whether clients' writes may depend on a fetch that [`next_fetch`](Self::next_fetch) does not allow yet, or on a
     /// quick reply. Fetches from the same broker should then not wait long.
-    pub fn is_urgent(&self, log: &CopyPosition) -> bool {
-        let waits = self.complete_at.is_none() || log.high_watermark < self.awaited;
+    pub fn is_urgent(&self, now: Mono, log: &CopyPosition) -> bool {
+        let waits = self.is_starting(now) || (self.is_current(now) && log.high_watermark < self.awaited);
         waits && self.forwarding.is_some() && self.follows_source() && self.problem.is_none()
+    }
+
+    pub fn fetch_lane(&self, now: Mono) -> FetchLane {
+        match self.is_probing {
+            _ if self.is_current(now) => FetchLane::Current,
+            true => FetchLane::Probe,
+            false => FetchLane::Backlog,
+        }
     }
 
     /// The offset to fetch from `leader` now, if any.
     pub fn next_fetch(&self, now: Mono, log: &CopyPosition, leader: SourceLeader) -> Option<Offset> {
         let waits = now < self.resume_after || log.high_watermark < self.awaited;
-        if !self.follows_source() || self.is_out_of_range || waits {
+        // The missed records may have had its marker. It ends when its records are deleted here, too.
+        let has_cut_transaction = self.resume_at > log.end && log.has_open_transaction;
+        if !self.follows_source() || self.is_out_of_range || waits || has_cut_transaction {
             return None;
         }
         match self.is_compared_with(leader) {
@@ -241,6 +270,7 @@ impl MirrorCopy {
             return;
         }
         self.source_answered(now, fetched.extent);
+        self.is_probing = false;
         if fetched.first.is_none() && fetched.extent.end < log.end {
             // The source may have lost records that were copied.
             return self.on_out_of_range();
@@ -254,8 +284,7 @@ impl MirrorCopy {
                 // There is nothing to compare.
                 self.compared_with = Some(fetched.leader);
             }
-            skip_empty(log, fetched.extent, effects);
-            return self.follow_start(log, effects);
+            return skip_empty(log, fetched.extent, effects);
         };
         if self.compared_with != Some(fetched.leader) {
             if let Some(last) = self.last_batch.filter(|last| !last.agrees_with(&first))
@@ -277,7 +306,6 @@ impl MirrorCopy {
         if fetched.next_offset >= fetched.extent.end {
             self.complete_at = Some(now);
         }
-        self.follow_start(log, effects);
     }
 
     /// Call this when fetched records were appended. `last` is the last batch.
@@ -290,20 +318,15 @@ impl MirrorCopy {
         self.is_out_of_range = true;
     }
 
-    /// Handles a leader's reply to a request for the source's offsets.
-    pub fn on_offsets(
+    pub(crate) fn on_offsets(
         &mut self,
         now: Mono,
         log: &CopyPosition,
         leader: SourceLeader,
-        extent: SourceExtent,
+        SourceOffsets { extent, log_end }: SourceOffsets,
         effects: &mut Vec<MirrorEffect>,
     ) {
         self.source_answered(now, extent);
-        if let MirrorGoal::Watch(_) = self.goal {
-            self.resume_after = now + WATCH_INTERVAL;
-            return;
-        }
         if !self.follows_source() {
             return;
         }
@@ -317,7 +340,11 @@ impl MirrorCopy {
             } else if extent.end < log.end {
                 self.is_out_of_range = true;
             } else if self.is_source_idle() {
-                self.promotion.set_end(extent.end);
+                let end = match self.rules.promotion_waits_for_source_replicas {
+                    true => log_end.max(extent.end),
+                    false => extent.end,
+                };
+                self.promotion.set_end(end, extent.end, now + ASK_INTERVAL);
                 self.on_progress(now, log, effects);
             }
         }
@@ -356,7 +383,7 @@ impl MirrorCopy {
 
     /// The source did not answer, or refused a request for another reason than its offset.
     pub fn on_unavailable(&mut self, now: Mono, problem: String) {
-        self.problem = Some(problem);
+        (self.problem, self.is_probing) = (Some(problem), true);
         self.resume_after = now + self.pause;
         self.pause = (self.pause * 2).min(PAUSE_MAX);
     }
@@ -387,20 +414,20 @@ impl MirrorCopy {
         effects.push(MirrorEffect::Fail(failure));
     }
 
-    fn follow_start(&self, log: &CopyPosition, effects: &mut Vec<MirrorEffect>) {
-        if let Some(extent) = self.extent.filter(|extent| extent.start > log.start) {
-            effects.push(MirrorEffect::AdvanceStart(extent.start));
-        }
-    }
-
-    /// Call this regularly, and when the log, its high watermark or the goal has changed.
+    /// Call this regularly, after each reply, and when the log, its high watermark or the goal has changed.
     pub fn on_progress(&mut self, now: Mono, log: &CopyPosition, effects: &mut Vec<MirrorEffect>) {
         if self.has_ended {
             return;
         }
+        if let Some(extent) = self
+            .extent
+            .filter(|extent| extent.start > log.start && self.follows_source())
+        {
+            effects.push(MirrorEffect::AdvanceStart(extent.start));
+        }
         let is_replicated = log.high_watermark >= log.end;
         let is_due = match self.goal {
-            MirrorGoal::Copy | MirrorGoal::Watch(_) => false,
+            MirrorGoal::Copy => false,
             MirrorGoal::FailOver if log.has_open_transaction => {
                 effects.push(MirrorEffect::AbortTransactions);
                 false
@@ -412,7 +439,7 @@ impl MirrorCopy {
                 let is_complete = has_forwarded && has_end;
                 if is_complete && is_replicated && log.has_open_transaction {
                     // Its producer may write more, so the end is asked for again.
-                    self.promotion.ask_again(now + TRANSACTION_INTERVAL);
+                    self.promotion.ask_again(now + ASK_INTERVAL);
                 }
                 is_complete && is_replicated && !log.has_open_transaction
             }

@@ -4,20 +4,26 @@
 mod copy;
 mod groups;
 mod identity;
+mod partition;
+mod reverse_pipeline;
 mod rules;
-mod source_sequences;
+mod source_write;
+mod write_gate;
 mod write_queue;
 
 pub use copy::{
-    CopyPosition, ForwardOutcome, ForwardedWrite, LATE_WRITE_MAX, MirrorCopy, MirrorEffect, MirrorFailure,
-    MirrorGoal, MirrorStatus, MirrorWait, ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest,
-    SourceExtent, SourceLeader, SourceRecords, WriteRoute,
+    CopyPosition, FetchLane, ForwardedWrite, MirrorCopy, MirrorEffect, MirrorFailure, MirrorGoal,
+    MirrorStatus, MirrorWait, ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest, SourceExtent,
+    SourceLeader, SourceOffsets, SourceRecords, WriteRoute,
 };
 pub use groups::{
     GroupAtSource, GroupFacts, GroupHere, GroupMode, GroupScope, GroupStep, GroupTopics, GroupTracker,
     GroupWait, OffsetCopy, PartitionEnd, SourceSilence, TopicRole,
 };
 pub use identity::BatchIdentity;
+pub use partition::{MirroredPartition, PartitionGoal};
+pub use reverse_pipeline::{ReversePipeline, ReverseStep, SourceHistory};
 pub use rules::Rules as MirrorRules;
-pub use source_sequences::SourceSequences;
-pub use write_queue::WriteQueue;
+pub use source_write::{SourceWriteError, TRY_AGAIN};
+pub use write_gate::{MirrorRole, WriteAdmission, WriteGate};
+pub use write_queue::{ForwardId, WriteHeader};

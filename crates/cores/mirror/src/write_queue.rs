@@ -1,117 +1,214 @@
-//! Clients' writes to one partition that wait to be forwarded, or for the end of a switch.
+//! Clients' writes to one partition that wait to be forwarded, are in flight, or wait for the end of a switch.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use strom_types::{ErrorCode, FailedBatch, OUTCOME_UNKNOWN, ProducerBatch, ProducerId, leaves_gap};
+use strom_types::{
+    ErrorCode, FailedBatch, OUTCOME_UNKNOWN, ProducerBatch, ProducerEpoch, ProducerId, leaves_gap,
+};
 
 use crate::MirrorRules;
+use crate::source_write::{SourceWriteError, TRY_AGAIN};
 
-/// Limit of batches that are sent to the source without waiting for its answers.
-pub(crate) const PIPELINE_MAX: usize = 64;
-
-/// Limit of failed batches. A producer that never retries leaves its entry behind.
-const FAILED_MAX: usize = 10_000;
+/// Limit of batches in flight for each idempotent producer, and for all others together. Kafka recognizes the last five
+/// batches of a producer.
+const IN_FLIGHT_MAX: usize = 5;
+/// Limit of producers that are remembered. One that never returns leaves its entry behind.
+const PRODUCERS_MAX: usize = 10_000;
 /// Limit of waiting writes: five for each of a thousand producers.
 const WAITING_MAX: usize = 5_000;
 
-/// An idempotent producer has at most one write in flight, so that the source gets its batches in order and without gaps.
-/// The other producers share one pipeline.
+/// What the decisions about a client's batch depend on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct WriteHeader {
+    pub producer: Option<ProducerBatch>,
+    pub is_transactional: bool,
+    pub records: i64,
+    pub bytes: usize,
+    /// The id of the compression codec.
+    pub codec: u8,
+}
+
+/// Identifies a batch that is in flight to the source.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct ForwardId(u64);
+
 #[derive(Debug)]
-pub struct WriteQueue<W> {
-    waiting: VecDeque<(Option<ProducerBatch>, W)>,
-    in_flight: BTreeMap<ProducerId, ProducerBatch>,
-    /// Writes without a producer id are in flight.
-    has_pipeline: bool,
+pub(crate) struct QueuedWrite<W> {
+    pub(crate) header: WriteHeader,
+    pub(crate) write: W,
+    /// The source has refused it together with others.
+    is_alone: bool,
+}
+
+/// One batch at the source: a write, or several without a producer id that were merged.
+#[derive(Debug)]
+struct ForwardedBatch<W> {
+    producer: Option<ProducerBatch>,
+    writes: Vec<QueuedWrite<W>>,
+    /// An earlier batch of its producer was in flight when it was sent.
+    is_pipelined: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct WriteQueue<W> {
+    waiting: VecDeque<QueuedWrite<W>>,
+    in_flight: BTreeMap<ForwardId, ForwardedBatch<W>>,
+    /// The source has accepted a batch of these producers, so it refuses one that would leave a gap. It accepts any
+    /// sequence from other producers, so their batches are not pipelined.
+    accepted: BTreeMap<ProducerId, ProducerEpoch>,
     failed: BTreeMap<ProducerId, FailedBatch>,
+    /// Writes whose clients get an error.
+    pub(crate) refused: Vec<(W, ErrorCode)>,
     rules: MirrorRules,
 }
 
-impl<W> Default for WriteQueue<W> {
-    fn default() -> Self {
+impl<W> WriteQueue<W> {
+    pub(crate) fn new(rules: MirrorRules) -> Self {
         WriteQueue {
             waiting: VecDeque::new(),
             in_flight: BTreeMap::new(),
-            has_pipeline: false,
+            accepted: BTreeMap::new(),
             failed: BTreeMap::new(),
-            rules: MirrorRules::default(),
+            refused: Vec::new(),
+            rules,
         }
     }
-}
 
-impl<W> WriteQueue<W> {
-    /// Breaks the rules that are switched off, for mutation tests.
-    #[cfg(any(test, feature = "mutants"))]
-    #[must_use]
-    pub fn with_rules(self, rules: MirrorRules) -> Self {
-        WriteQueue { rules, ..self }
-    }
-
-    /// Whether further writes must be refused.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.waiting.len() >= WAITING_MAX
     }
 
-    pub fn push(&mut self, batch: Option<ProducerBatch>, write: W) {
-        self.waiting.push_back((batch, write));
+    pub(crate) fn push(&mut self, header: WriteHeader, write: W) {
+        self.waiting.push_back(QueuedWrite {
+            header,
+            write,
+            is_alone: false,
+        });
     }
 
-    /// The pipelines to forward now, and the writes to refuse because they follow a failed one. Call
-    /// [`complete`](Self::complete) for all writes of a pipeline when it has ended.
-    pub fn take_ready(&mut self) -> (Vec<Vec<W>>, Vec<W>) {
-        let (mut ready, mut without_id, mut refused) = (Vec::new(), Vec::new(), Vec::new());
-        let room = if self.has_pipeline { 0 } else { PIPELINE_MAX };
-        for (batch, write) in std::mem::take(&mut self.waiting) {
-            match batch {
-                None if without_id.len() < room => without_id.push(write),
-                Some(next) if !self.in_flight.contains_key(&next.id) => match self.follows_failed(batch) {
-                    true => refused.push(write),
-                    false => {
-                        self.in_flight.insert(next.id, next);
-                        ready.push(vec![write]);
-                    }
-                },
-                _ => self.waiting.push_back((batch, write)),
+    /// Refuses the waiting writes for which `check` fails.
+    pub(crate) fn check_waiting(&mut self, check: impl Fn(&WriteHeader) -> Result<(), ErrorCode>) {
+        for write in std::mem::take(&mut self.waiting) {
+            match check(&write.header) {
+                Ok(()) => self.waiting.push_back(write),
+                Err(code) => self.refuse(write, code),
             }
         }
-        if !without_id.is_empty() {
-            self.has_pipeline = true;
-            ready.push(without_id);
-        }
-        (ready, refused)
     }
 
-    /// All waiting writes in their order. Those in flight count as failed, so that no write overtakes them. Call
-    /// [`fail`](Self::fail) for each returned write that fails.
-    pub fn take_all(&mut self) -> Vec<W> {
-        for batch in std::mem::take(&mut self.in_flight).into_values() {
-            self.fail(Some(batch), OUTCOME_UNKNOWN);
+    /// Begins to forward the writes that may be sent now. Their batches get the ids after `last_id`.
+    pub(crate) fn forward(&mut self, last_id: &mut ForwardId, merged_bytes_max: usize) {
+        let mut in_flight: BTreeMap<Option<ProducerId>, usize> = BTreeMap::new();
+        for batch in self.in_flight.values() {
+            *in_flight.entry(batch.producer.map(|batch| batch.id)).or_default() += 1;
         }
-        self.waiting.drain(..).map(|(_, write)| write).collect()
+        // The batch that further writes without a producer id can join, and its size.
+        let mut merged: Option<(ForwardId, usize)> = None;
+        for write in std::mem::take(&mut self.waiting) {
+            let WriteHeader { producer, bytes, .. } = write.header;
+            if producer.is_none()
+                && let Some((id, size)) = merged.take()
+                && let Some(batch) = self.in_flight.get_mut(&id).filter(|batch| batch.may_take(&write))
+                && size + bytes <= merged_bytes_max
+            {
+                batch.writes.push(write);
+                merged = Some((id, size + bytes));
+                continue;
+            }
+            let count = in_flight.entry(producer.map(|batch| batch.id)).or_default();
+            if *count >= self.window(producer) {
+                // No later write of its producer may overtake it.
+                *count = usize::MAX;
+                self.waiting.push_back(write);
+            } else if self.follows_failed(producer) {
+                self.refused.push((write.write, TRY_AGAIN));
+            } else {
+                last_id.0 += 1;
+                merged = merged.or(producer.is_none().then_some((*last_id, bytes)));
+                let batch = ForwardedBatch {
+                    producer,
+                    writes: vec![write],
+                    is_pipelined: *count > 0,
+                };
+                self.in_flight.insert(*last_id, batch);
+                *count += 1;
+            }
+        }
     }
 
-    /// Records the source's answer to a write.
-    pub fn complete(&mut self, batch: Option<ProducerBatch>, code: ErrorCode) {
-        let was_in_flight = match batch {
-            Some(batch) => self.in_flight.remove(&batch.id).is_some(),
-            None => std::mem::take(&mut self.has_pipeline),
+    fn window(&self, producer: Option<ProducerBatch>) -> usize {
+        let is_new = producer.is_some_and(|batch| self.accepted.get(&batch.id) != Some(&batch.epoch));
+        match is_new && self.rules.send_first_batch_alone {
+            true => 1,
+            false => IN_FLIGHT_MAX,
+        }
+    }
+
+    /// The batches in flight after `id`, with their writes.
+    pub(crate) fn forwarded_after(
+        &self,
+        id: ForwardId,
+    ) -> impl Iterator<Item = (ForwardId, &[QueuedWrite<W>])> {
+        let later = self.in_flight.range(ForwardId(id.0 + 1)..);
+        later.map(|(id, batch)| (*id, batch.writes.as_slice()))
+    }
+
+    /// The source has written a batch. Returns its writes in their order.
+    pub(crate) fn accept(&mut self, id: ForwardId) -> Vec<QueuedWrite<W>> {
+        let Some(batch) = self.in_flight.remove(&id) else {
+            return Vec::new();
         };
-        if was_in_flight {
-            self.fail(batch, code);
+        if let Some(producer) = batch.producer {
+            *entry(&mut self.accepted, producer.id, producer.epoch) = producer.epoch;
         }
+        batch.writes
+    }
+
+    /// The source has not confirmed a batch.
+    pub(crate) fn reject(&mut self, id: ForwardId, error: &SourceWriteError) {
+        let Some(batch) = self.in_flight.remove(&id) else {
+            return;
+        };
+        if batch.writes.len() > 1 && matches!(error, SourceWriteError::Invalid(_)) {
+            // The cause may be one of the writes, or their size.
+            for write in batch.writes.into_iter().rev() {
+                self.waiting.push_front(QueuedWrite {
+                    is_alone: true,
+                    ..write
+                });
+            }
+            return;
+        }
+        // The source may lack the batch before it, which the producer will send again.
+        let follows_gap = batch.is_pipelined && error.is_out_of_sequence();
+        for write in batch.writes {
+            self.refuse(write, if follows_gap { TRY_AGAIN } else { error.code() });
+        }
+    }
+
+    /// All waiting writes in their order. Those in flight fail, so that no write overtakes them.
+    pub(crate) fn take_all(&mut self) -> Vec<QueuedWrite<W>> {
+        let in_flight = std::mem::take(&mut self.in_flight).into_values();
+        for write in in_flight.flat_map(|batch| batch.writes) {
+            self.refuse(write, OUTCOME_UNKNOWN);
+        }
+        self.waiting.drain(..).collect()
+    }
+
+    pub(crate) fn refuse(&mut self, write: QueuedWrite<W>, code: ErrorCode) {
+        self.record_failure(write.header.producer, code);
+        self.refused.push((write.write, code));
     }
 
     /// Records that the client gets this error for a write.
-    pub fn fail(&mut self, batch: Option<ProducerBatch>, code: ErrorCode) {
+    pub(crate) fn record_failure(&mut self, batch: Option<ProducerBatch>, code: ErrorCode) {
         if let Some(batch) = batch.filter(|_| leaves_gap(code) && self.rules.keep_producer_order) {
-            if self.failed.len() >= FAILED_MAX {
-                self.failed.clear();
-            }
-            self.failed.entry(batch.id).or_default().record(batch);
+            entry(&mut self.failed, batch.id, FailedBatch::default()).record(batch);
         }
     }
 
     /// Whether the batch must be refused, because an earlier one of its producer has failed.
-    pub fn follows_failed(&mut self, batch: Option<ProducerBatch>) -> bool {
+    pub(crate) fn follows_failed(&mut self, batch: Option<ProducerBatch>) -> bool {
         let Some(batch) = batch else {
             return false;
         };
@@ -126,38 +223,17 @@ impl<W> WriteQueue<W> {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use strom_types::ProducerEpoch;
-
-    use super::*;
-
-    fn batch(sequence: i32) -> Option<ProducerBatch> {
-        Some(ProducerBatch {
-            id: ProducerId(1),
-            epoch: ProducerEpoch(0),
-            sequence,
-        })
+impl<W> ForwardedBatch<W> {
+    fn may_take(&self, next: &QueuedWrite<W>) -> bool {
+        let fits = |first: &QueuedWrite<W>| !first.is_alone && first.header.codec == next.header.codec;
+        !next.is_alone && self.writes.first().is_some_and(fits)
     }
+}
 
-    #[test]
-    fn no_write_overtakes_one_that_is_in_flight_at_a_failover() {
-        let mut queue = WriteQueue::default();
-        for (batch, write) in [
-            (batch(0), "first"),
-            (None, "a"),
-            (batch(1), "second"),
-            (None, "b"),
-        ] {
-            queue.push(batch, write);
-        }
-        assert_eq!(queue.take_ready(), (vec![vec!["first"], vec!["a", "b"]], vec![]));
-        queue.push(None, "c");
-        assert_eq!(queue.take_ready(), (vec![], vec![]));
-        assert_eq!(queue.take_all(), ["second", "c"]);
-        assert!(queue.follows_failed(batch(1)));
-        assert!(!queue.follows_failed(batch(0)), "the producer repeats it");
-        queue.complete(batch(0), OUTCOME_UNKNOWN);
-        assert!(!queue.follows_failed(batch(1)), "the late answer changes nothing");
+/// The entry of a producer. All others are forgotten if there are too many.
+pub(crate) fn entry<T>(producers: &mut BTreeMap<ProducerId, T>, id: ProducerId, new: T) -> &mut T {
+    if producers.len() >= PRODUCERS_MAX && !producers.contains_key(&id) {
+        producers.clear();
     }
+    producers.entry(id).or_insert(new)
 }

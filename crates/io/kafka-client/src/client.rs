@@ -1,6 +1,7 @@
 //! Finds the broker for each request, and retries until a deadline.
 
 use std::collections::{BTreeMap, HashMap};
+use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -65,6 +66,14 @@ pub enum Target<'a> {
     Transaction(&'a str),
 }
 
+/// Decides whether a new connection leads to the right cluster.
+pub trait ClusterCheck: Debug + Send + Sync {
+    /// The topics whose metadata `check` needs.
+    fn topics(&self) -> Vec<String>;
+    /// The error says why the connection is not used.
+    fn check(&self, metadata: &MetadataResponse) -> Result<(), String>;
+}
+
 #[derive(Debug, Default)]
 struct ConnectionCache {
     connections: HashMap<Address, Arc<Connection>>,
@@ -75,6 +84,7 @@ struct ConnectionCache {
 #[derive(Debug)]
 pub struct Client {
     options: Options,
+    cluster: Option<Arc<dyn ClusterCheck>>,
     cache: Mutex<ConnectionCache>,
 }
 
@@ -82,7 +92,16 @@ impl Client {
     pub fn new(options: Options) -> Self {
         Self {
             options,
+            cluster: None,
             cache: Mutex::default(),
+        }
+    }
+
+    /// A client that takes servers of other clusters for unreachable.
+    pub fn of_cluster(options: Options, cluster: Arc<dyn ClusterCheck>) -> Self {
+        Self {
+            cluster: Some(cluster),
+            ..Self::new(options)
         }
     }
 
@@ -91,7 +110,10 @@ impl Client {
     pub fn with_own_connections(&self, limit: Duration) -> Self {
         let mut options = self.options.clone();
         options.timeout = options.timeout.min(limit);
-        Self::new(options)
+        Self {
+            cluster: self.cluster.clone(),
+            ..Self::new(options)
+        }
     }
 
     /// The deadline of an operation that starts now.
@@ -134,7 +156,23 @@ impl Client {
         let Options {
             client_id, security, ..
         } = &self.options;
-        Connection::open(address, client_id, security, deadline).await
+        let connection = Connection::open(address, client_id, security, deadline).await?;
+        if let Some(cluster) = &self.cluster {
+            let topics = cluster.topics();
+            let request = |version| -> MetadataRequest { metadata_request(Some(&topics), version) };
+            let metadata = match connection.call(deadline, request).await {
+                Err(KafkaError::Lost { .. })
+                    if security.credentials.is_none() && connection.was_rejected() =>
+                {
+                    Err("it has closed the connection, and may require a login".to_owned())
+                }
+                metadata => Ok(metadata?),
+            };
+            let checked = metadata.and_then(|metadata| cluster.check(&metadata));
+            let address = address.to_string();
+            checked.map_err(|reason| KafkaError::Connect { address, reason })?;
+        }
+        Ok(connection)
     }
 
     /// The shared connection to a broker.

@@ -51,7 +51,7 @@ pub mod users;
 mod versions;
 
 pub use address::{Address, Bootstrap};
-pub use client::{Client, Options, Target};
+pub use client::{Client, ClusterCheck, Options, Target};
 pub use connection::{Connection, Reply};
 pub use deadline::Deadline;
 pub use error::{CertificateFault, KafkaError, OtherProtocol};

@@ -102,24 +102,57 @@ impl Client {
 
     /// The log start offset, the high watermark and the log end offset of a partition, without retries.
     pub async fn extent_at(&self, leader: i32, key: &TopicPartition) -> Result<[Offset; 3], KafkaError> {
+        let mut extents = self.extents_at(leader, std::slice::from_ref(key)).await?;
+        let missing = || no_leader("offsets", &OffsetSpecs::from([(key.clone(), LATEST)]));
+        extents.pop().ok_or_else(missing)?
+    }
+
+    /// The same for several partitions of a leader, in their order. The log end is the high watermark if the server never
+    /// returns it.
+    pub async fn extents_at(
+        &self,
+        leader: i32,
+        keys: &[TopicPartition],
+    ) -> Result<Vec<Result<[Offset; 3], KafkaError>>, KafkaError> {
         let deadline = self.deadline();
         let connection = self.broker(leader, deadline).await?;
         let list = async |timestamp, replica_id| {
-            let wanted = OffsetSpecs::from([(key.clone(), timestamp)]);
+            let wanted = OffsetSpecs::from_iter(keys.iter().map(|key| (key.clone(), timestamp)));
             let request = |version| ListOffsetsRequest {
                 replica_id,
                 ..list_request(&wanted, false, version, deadline)
             };
-            let response = connection.call(deadline, request).await?;
-            let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
-            listed(key, answers.next().ok_or_else(|| no_leader("offsets", &wanted))?)
+            let mut answers = BTreeMap::new();
+            for topic in connection.call(deadline, request).await?.topics {
+                let key = |answer: &ListOffsetsPartitionResponse| {
+                    TopicPartition::new(&topic.name, answer.partition_index)
+                };
+                answers.extend(topic.partitions.into_iter().map(|answer| (key(&answer), answer)));
+            }
+            let offset = |key| {
+                listed(
+                    key,
+                    answers.get(key).ok_or_else(|| no_leader("offsets", &wanted))?,
+                )
+            };
+            Ok::<_, KafkaError>(Vec::from_iter(keys.iter().map(offset)))
         };
-        let listed = tokio::try_join!(
+        let (starts, log_ends, ends) = tokio::try_join!(
             list(EARLIEST, CONSUMER),
-            list(LATEST, CONSUMER),
-            list(LATEST, DEBUGGING_REPLICA)
-        );
-        listed.map(Into::into)
+            list(LATEST, DEBUGGING_REPLICA),
+            list(LATEST, CONSUMER)
+        )?;
+        let extents = starts
+            .into_iter()
+            .zip(ends)
+            .zip(log_ends)
+            .map(|((start, end), log_end)| {
+                let end = end?;
+                let log_end =
+                    log_end.or_else(|error| if error.is_retriable() { Err(error) } else { Ok(end) })?;
+                Ok([start?, end, log_end.max(end)])
+            });
+        Ok(extents.collect())
     }
 
     /// The end offsets of these topics' partitions, without retries. Partitions whose leader does not answer are left

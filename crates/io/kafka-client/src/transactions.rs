@@ -146,25 +146,10 @@ impl Client {
             .await?;
         Ok(())
     }
-
-    /// Writes one abort marker for each producer, in their order. The request is never repeated, because each marker
-    /// takes an offset.
-    pub async fn write_abort_markers(
-        &self,
-        leader: i32,
-        key: &TopicPartition,
-        producers: &[MarkedProducer],
-    ) -> Result<(), KafkaError> {
-        let deadline = self.deadline();
-        let connection = self.broker(leader, deadline).await?;
-        let response = connection
-            .call(deadline, |_| abort_markers(key, producers))
-            .await?;
-        marker_failure(&format!("markers in {key}"), &response).map_or(Ok(()), Err)
-    }
 }
 
-fn abort_markers(key: &TopicPartition, producers: &[MarkedProducer]) -> WriteTxnMarkersRequest {
+/// A request that writes a marker for each producer, in this order.
+pub fn abort_markers(key: &TopicPartition, producers: &[MarkedProducer]) -> WriteTxnMarkersRequest {
     let topic = ByteStr::from(key.topic.to_string());
     let markers = producers.iter().map(|producer| WritableTxnMarker {
         producer_id: producer.id,
@@ -182,7 +167,7 @@ fn abort_markers(key: &TopicPartition, producers: &[MarkedProducer]) -> WriteTxn
     }
 }
 
-fn marker_failure(subject: &str, response: &WriteTxnMarkersResponse) -> Option<KafkaError> {
+pub fn marker_failure(subject: &str, response: &WriteTxnMarkersResponse) -> Option<KafkaError> {
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     let mut partitions = topics.flat_map(|topic| &topic.partitions);
     partitions.find_map(|partition| KafkaError::from_code(subject, partition.error_code, None))

@@ -166,6 +166,20 @@ impl Producers {
         }
     }
 
+    /// Ends the open transactions whose batches are all before `offset`. Returns whether there were any.
+    pub(crate) fn forget_transactions_before(&mut self, offset: Offset) -> bool {
+        let is_before = |id: &ProducerId| self.last_batch_of(*id).is_none_or(|(_, last)| last < offset);
+        let begun = self.transactions.open_before(offset);
+        let forgotten = Vec::from_iter(begun.filter(|(_, id)| is_before(id)));
+        for (first, id) in &forgotten {
+            self.transactions.forget(*first);
+            if let Some(producer) = self.entries.get_mut(id) {
+                Arc::make_mut(producer).txn_first_offset = None;
+            }
+        }
+        !forgotten.is_empty()
+    }
+
     fn forget_oldest(&mut self, count: usize) {
         let idle = self
             .entries

@@ -11,7 +11,6 @@ mod effects;
 mod fetched_records;
 mod last_markers;
 mod log_view;
-mod mirror;
 mod mirror_log;
 mod mirror_writes;
 mod offsets;
@@ -44,9 +43,8 @@ pub use compaction_holds::CompactionHold;
 pub use dir_move::{FutureLog, MoveError};
 pub use fetched_records::OFFSET_MAX;
 pub(crate) use fetched_records::check_records;
-pub(crate) use mirror::MirrorRole;
 pub use mirror_log::{MirrorLog, batch_identity};
-pub use mirror_writes::WaitingWrite;
+pub use mirror_writes::ForwardedBatch;
 pub use offsets::OffsetLookup;
 pub use produce::ProduceOptions;
 pub(crate) use produce::{ProduceError, ValidatedBatch};
@@ -113,9 +111,7 @@ struct Inner {
     remote_producers: Option<(Offset, Bytes)>,
     /// The topic is deleted after the next restore point, which must have all its records.
     is_deletion_pending: bool,
-    mirror: MirrorRole,
-    /// Only while this replica leads a partition of a mirror that forwards writes.
-    mirror_writes: Option<Box<MirrorWrites>>,
+    mirror: MirrorWrites,
 }
 
 impl Inner {
@@ -155,8 +151,7 @@ impl Partition {
             moving_log: MovingLog::default(),
             remote_producers: None,
             is_deletion_pending: false,
-            mirror: MirrorRole::default(),
-            mirror_writes: None,
+            mirror: MirrorWrites::default(),
         };
         Arc::new(Partition {
             key,

@@ -30,7 +30,7 @@ use tracing::{debug, error, warn};
 
 use crate::broker_context::{BrokerContext, PartitionEvent};
 use crate::config::BrokerConfig;
-use crate::partition::{MirrorRole, Partition};
+use crate::partition::Partition;
 use dir_moves::DirMoves;
 use reassignments::Reassignments;
 pub use replica_events::{broker_state, metadata_applied};
@@ -63,7 +63,7 @@ impl Partitions {
         dirs: Arc<LogDirs>,
         context: Arc<BrokerContext>,
     ) -> Self {
-        Partitions {
+        let partitions = Partitions {
             config,
             broker_epoch,
             dirs,
@@ -77,7 +77,10 @@ impl Partitions {
             restoring: RestoringLogs::default(),
             mirrors: Mutex::default(),
             pending_deletions: Mutex::default(),
-        }
+        };
+        // The rates in the broker's file apply until the metadata has others.
+        partitions.set_replication_quotas(&Image::default());
+        partitions
     }
 
     pub fn config(&self) -> &BrokerConfig {
@@ -216,7 +219,7 @@ impl Partitions {
             }
         };
         let partition = self.new_partition(key, topic, config.clone(), log);
-        partition.set_mirror_role(MirrorRole::of(image.mirrors(), key));
+        partition.set_mirror_role(mirrors::mirror_role(image.mirrors(), key));
         partition.set_deletion_pending(image.is_deletion_pending(key.topic_id));
         partition.set_moving(self.has_future_log(key));
         self.hosted.write().insert(key, partition.clone());

@@ -51,6 +51,11 @@ impl ReplicationQuota {
         self.is_limited.load(Ordering::Relaxed)
     }
 
+    /// `None` = unlimited.
+    pub fn bytes_per_second(&self) -> Option<u64> {
+        self.state.lock().bytes_per_second
+    }
+
     pub fn record(&self, bytes: usize) {
         let mut state = self.state.lock();
         state.deduct_allowed(Instant::now());

@@ -1,48 +1,49 @@
 //! Copies the partitions of one mirror that this broker leads: from the source until their promotion, and back to it
-//! afterwards if the mirror forwards writes. There is at most one fetch in flight for each broker of the source.
+//! afterwards if the mirror forwards writes.
 
 mod copies;
 mod fetch;
+mod fetch_session;
+mod fetcher;
 mod forward;
 mod offsets;
 mod partition_copy;
 mod reports;
 mod reverse;
+mod visits;
+mod wake;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use strom_broker_core::broker::Broker;
-use strom_broker_core::partition::Wake;
-use strom_kafka_client::{Client, Connection, Deadline, KafkaError};
+use strom_kafka_client::{Client, Deadline, KafkaError};
 use strom_kafka_codec::messages::MetadataResponse;
-use strom_locks::Mutex;
 use strom_mirror::MirrorFailure;
 use strom_types::{MetadataOffset, Mono, TopicIdPartition};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 
+use crate::forwarder::Forwarder;
 use crate::leaders::SourceLeaders;
-use crate::problems::Reporter;
-use crate::producer::SourceProducer;
+use crate::produce_request::WriteResult;
+use crate::reverse_writer::ReverseWriter;
 use crate::state::MirrorState;
 use copies::BegunCopy;
 use fetch::FetchReply;
-use forward::ForwardReply;
+use fetcher::{Fetcher, FetcherId};
+use forward::Ticket;
 use offsets::OffsetsReply;
 use partition_copy::PartitionCopy;
 use reports::{ReportReply, Reports};
 use reverse::ReverseOutcome;
+use wake::WokenPartitions;
 
-/// How often to look for work if nothing happens.
-const TICK: Duration = Duration::from_millis(100);
-/// The same while clients' writes wait for a switch.
-const SWITCH_TICK: Duration = Duration::from_millis(5);
 /// Limit for clients' writes that wait or are being forwarded.
 const WRITE_BYTES_MAX: usize = 64 << 20;
 /// Limit of reverse copies that ask for the source's end at the same time. Kafka answers the requests of a connection one
@@ -50,9 +51,9 @@ const WRITE_BYTES_MAX: usize = 64 << 20;
 const SHARED_REQUESTS_MAX: usize = 4;
 /// How often the file with the connection's settings is read.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the statuses for operators and metrics are updated.
-const PUBLISH_INTERVAL: Duration = Duration::from_millis(500);
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
+
+type ForwardOutcome = (Ticket, WriteResult);
 
 /// The result of a request.
 enum Reply {
@@ -61,8 +62,14 @@ enum Reply {
     Fetched(FetchReply),
     Offsets(OffsetsReply),
     Reported(ReportReply),
-    Forwarded(ForwardReply),
     Reversed(ReverseOutcome),
+}
+
+/// What uses the current settings of the connection.
+struct SourceClients {
+    client: Arc<Client>,
+    forwarder: Forwarder<Ticket>,
+    reverse: ReverseWriter,
 }
 
 pub(crate) struct Copier {
@@ -71,50 +78,32 @@ pub(crate) struct Copier {
     /// The metadata that the copies follow.
     applied: MetadataOffset,
     copies: BTreeMap<TopicIdPartition, PartitionCopy>,
-    leaders: SourceLeaders,
-    /// Has the client for the current settings.
-    producer: Option<SourceProducer>,
+    /// The partitions to visit: at once, at the next tick, and as often as possible.
+    changed: BTreeSet<TopicIdPartition>,
+    timed: BTreeSet<TopicIdPartition>,
+    switching: BTreeSet<TopicIdPartition>,
+    woken: Arc<WokenPartitions>,
+    tick_at: Mono,
+    sweep_at: Mono,
+    source: Option<SourceClients>,
     settings_read: Option<Mono>,
-    /// Connections for fetches, by broker of the source.
-    connections: Arc<Mutex<HashMap<i32, Arc<Connection>>>>,
-    /// Brokers of the source with a fetch in flight.
-    busy: BTreeSet<i32>,
-    requests_offsets: bool,
+    leaders: SourceLeaders,
     requests_leaders: bool,
-    /// The number of requests in flight for reverse copies, and the partition of the last one.
+    fetchers: BTreeMap<FetcherId, Fetcher>,
+    /// Partitions that want to join a fetch soon.
+    urgent: BTreeSet<TopicIdPartition>,
+    needs_offsets: BTreeSet<TopicIdPartition>,
+    /// Brokers of the source with a request for offsets in flight.
+    asked_for_offsets: BTreeSet<i32>,
+    /// Reverse copies with a request to send, and the number of requests in flight.
+    reverse_queue: VecDeque<TopicIdPartition>,
     reverse_requests: usize,
-    last_reversed: Option<TopicIdPartition>,
     shared_requests: Arc<Semaphore>,
     write_memory: Arc<Semaphore>,
+    /// The outcomes of forwarded writes, in the order of the source's replies.
+    forwarded: (UnboundedSender<ForwardOutcome>, UnboundedReceiver<ForwardOutcome>),
     reports: Reports,
     in_flight: FuturesUnordered<BoxFuture<'static, Reply>>,
-    wake: Arc<CopierWake>,
-    /// Rotates the order of partitions in requests, so that no partition is always the last.
-    turn: usize,
-    published: Option<Mono>,
-}
-
-/// Wakes the copier when copied records are replicated, and when a client writes.
-#[derive(Default)]
-struct CopierWake {
-    notify: Notify,
-    has_ended: AtomicBool,
-}
-
-impl Wake for CopierWake {
-    fn wake(&self) {
-        self.notify.notify_one();
-    }
-
-    fn is_done(&self) -> bool {
-        self.has_ended.load(Ordering::Relaxed)
-    }
-}
-
-impl Drop for Copier {
-    fn drop(&mut self) {
-        self.wake.has_ended.store(true, Ordering::Relaxed);
-    }
 }
 
 impl Copier {
@@ -124,45 +113,50 @@ impl Copier {
             broker,
             applied: MetadataOffset(0),
             copies: BTreeMap::new(),
-            leaders: SourceLeaders::default(),
-            producer: None,
+            changed: BTreeSet::new(),
+            timed: BTreeSet::new(),
+            switching: BTreeSet::new(),
+            woken: Arc::default(),
+            tick_at: Mono(0),
+            sweep_at: Mono(0),
+            source: None,
             settings_read: None,
-            connections: Arc::default(),
-            busy: BTreeSet::new(),
-            requests_offsets: false,
+            leaders: SourceLeaders::default(),
             requests_leaders: false,
+            fetchers: BTreeMap::new(),
+            urgent: BTreeSet::new(),
+            needs_offsets: BTreeSet::new(),
+            asked_for_offsets: BTreeSet::new(),
+            reverse_queue: VecDeque::new(),
             reverse_requests: 0,
-            last_reversed: None,
             shared_requests: Arc::new(Semaphore::new(SHARED_REQUESTS_MAX)),
             write_memory: Arc::new(Semaphore::new(WRITE_BYTES_MAX)),
+            forwarded: unbounded_channel(),
             reports: Reports::default(),
             in_flight: FuturesUnordered::new(),
-            wake: Arc::default(),
-            turn: 0,
-            published: None,
         }
     }
 
     /// Runs until it is dropped, or until the broker stops.
     pub(crate) async fn run(mut self) {
-        let wake = Arc::clone(&self.wake);
+        let woken = Arc::clone(&self.woken);
         let mut metadata = self.broker.applied().subscribe();
         self.broker.producer_ids().discard_colliding().await;
         loop {
             self.follow_metadata();
-            self.advance_promotions();
-            self.advance_reverse_copies();
+            self.read_settings();
+            let pause = self.visit_due();
             self.send_requests();
-            self.publish();
-            let is_switching = self.copies.values().any(PartitionCopy::is_switching);
             tokio::select! {
-                Some(reply) = self.in_flight.next() => self.take_all(reply).await,
-                () = wake.notify.notified() => {}
+                Some(reply) = self.in_flight.next() => self.take(reply).await,
+                Some((ticket, result)) = self.forwarded.1.recv() => drop(self.take_forwarded(&ticket, result)),
+                () = woken.notify.notified() => {}
                 changed = metadata.changed() => if changed.is_err() {
                     return;
                 },
-                () = sleep(if is_switching { SWITCH_TICK } else { TICK }) => {}
+                () = sleep(pause) => {}
             }
+            self.take_arrived().await;
         }
     }
 
@@ -172,16 +166,12 @@ impl Copier {
 
     fn send_requests(&mut self) {
         self.send_reports();
-        self.read_settings();
-        let producer = self.producer.clone();
-        if self.mirror.settings.forwards_writes {
-            self.forward_writes(producer.as_ref());
-        }
-        if let Some(producer) = producer {
-            self.request_leaders(producer.client());
-            self.request_offsets(producer.client());
-            self.request_records(producer.client());
-            self.send_reverse_requests(&producer);
+        if let Some(source) = &self.source {
+            let (client, reverse) = (Arc::clone(&source.client), source.reverse.clone());
+            self.request_leaders(&client);
+            self.request_offsets(&client);
+            self.request_records(&client);
+            self.send_reverse_requests(&reverse);
         }
     }
 
@@ -195,16 +185,21 @@ impl Copier {
             return;
         }
         self.settings_read = Some(now);
-        let known = self.producer.as_ref().map(SourceProducer::client);
+        let known = self.source.as_ref().map(|source| &source.client);
         match self.mirror.source.client() {
             Ok(client) if known.is_some_and(|known| Arc::ptr_eq(known, &client)) => {}
             Ok(client) => {
-                self.connections.lock().clear();
-                self.producer = Some(SourceProducer::new(client));
+                self.fetchers.values_mut().for_each(Fetcher::disconnect);
+                self.source = Some(SourceClients {
+                    forwarder: Forwarder::new(Arc::clone(&client), self.forwarded.0.clone()),
+                    reverse: ReverseWriter::new(Arc::clone(&client)),
+                    client,
+                });
             }
             Err(problem) => {
-                self.producer = None;
-                self.source_is_unavailable(&problem);
+                self.source = None;
+                self.fetchers.values_mut().for_each(Fetcher::disconnect);
+                self.leaders_are_unknown(&problem);
             }
         }
     }
@@ -225,9 +220,11 @@ impl Copier {
         }));
     }
 
-    /// Handles this reply and all others that have arrived, before all partitions are visited again.
-    async fn take_all(&mut self, first: Reply) {
-        self.take(first).await;
+    /// Handles all replies that have arrived, before their partitions are visited.
+    async fn take_arrived(&mut self) {
+        while let Ok((ticket, result)) = self.forwarded.1.try_recv() {
+            self.take_forwarded(&ticket, result);
+        }
         while let Some(Some(reply)) = self.in_flight.next().now_or_never() {
             self.take(reply).await;
         }
@@ -240,13 +237,12 @@ impl Copier {
                 self.requests_leaders = false;
                 match response {
                     Ok(response) => self.take_leaders(&response),
-                    Err(error) => self.source_is_unavailable(&error.to_string()),
+                    Err(error) => self.leaders_are_unknown(&error.to_string()),
                 }
             }
             Reply::Fetched(reply) => self.take_records(reply).await,
             Reply::Offsets(reply) => self.take_offsets(&reply),
             Reply::Reported(reply) => self.take_report(reply),
-            Reply::Forwarded(reply) => self.take_forwarded(reply),
             Reply::Reversed(outcome) => self.take_reversed(outcome),
         }
     }
@@ -254,59 +250,51 @@ impl Copier {
     fn take_leaders(&mut self, response: &MetadataResponse) {
         let now = self.now();
         self.leaders.update(now, response);
+        if let Some(source) = &mut self.source {
+            let brokers = response.brokers.iter().map(|broker| broker.node_id);
+            source.forwarder.retain_brokers(&brokers.collect());
+        }
+        let topics = BTreeSet::from_iter(response.topics.iter().flat_map(|topic| topic.name.as_deref()));
         let mut deleted = Vec::new();
         for (key, copy) in &mut self.copies {
             let topic = copy.partition.topic();
+            if !topics.contains(&**topic) {
+                continue;
+            }
+            self.changed.insert(*key);
             if self.leaders.is_deleted(topic, now) {
                 deleted.push(*key);
             } else if !self.leaders.has(topic, key.partition) {
                 let problem = "the partition has no leader in the source cluster".to_owned();
-                copy.source_is_unavailable(now, problem);
+                copy.core.on_unavailable(now, problem);
             }
         }
         for key in deleted {
-            let mut effects = Vec::new();
+            let (mut effects, mut end) = (Vec::new(), None);
             if let Some(copy) = self.copies.get_mut(&key) {
-                copy.core.on_unusable(MirrorFailure::Deleted, &mut effects);
+                if let Some(core) = copy.core.copy() {
+                    core.on_unusable(MirrorFailure::Deleted, &mut effects);
+                }
+                end = (copy.core.reverse()).and_then(|reverse| reverse.on_unusable(MirrorFailure::Deleted));
             }
             self.carry_out(key, effects, None);
-            let reverse = self.copies.get_mut(&key).and_then(|copy| copy.reverse.as_mut());
-            let end = reverse.and_then(|reverse| reverse.on_unusable(MirrorFailure::Deleted));
             self.end_reverse_copy(key, end);
         }
     }
 
-    /// Records a problem that concerns all partitions.
-    fn source_is_unavailable(&mut self, problem: &str) {
+    /// Copies whose leaders still answer go on.
+    fn leaders_are_unknown(&mut self, problem: &str) {
         let now = self.now();
-        for copy in self.copies.values_mut() {
-            copy.source_is_unavailable(now, problem.to_owned());
-        }
-    }
-
-    /// Updates what operators and metrics see.
-    fn publish(&mut self) {
-        let now = self.now();
-        if self.published.is_some_and(|at| now.since(at) < PUBLISH_INTERVAL) {
-            return;
-        }
-        self.published = Some(now);
-        let (mut statuses, mut problems) = (BTreeMap::new(), BTreeMap::new());
+        let is_answered = |id| {
+            self.fetchers
+                .get(&id)
+                .is_some_and(|fetcher| fetcher.is_answered(now))
+        };
         for (key, copy) in &mut self.copies {
-            let Some(status) = copy.status(now) else {
-                continue;
-            };
-            copy.hold_compaction(status.copy.lag);
-            let of_reverse = copy.reverse.as_ref().and(status.copy.problem.as_ref());
-            if let Some(problem) = of_reverse.or(copy.write_problem.as_ref()) {
-                problems.insert(status.topic.to_string(), problem.clone());
+            if !copy.fetch.is_some_and(|(id, _)| is_answered(id)) {
+                copy.core.on_unavailable(now, problem.to_owned());
+                self.changed.insert(*key);
             }
-            statuses.insert(*key, status);
         }
-        let mirror = &self.mirror;
-        mirror.set_statuses(statuses);
-        mirror
-            .problems
-            .set(&mirror.settings.name, Reporter::Writes, Vec::from_iter(problems));
     }
 }

@@ -18,15 +18,15 @@ pub(crate) struct FetchedBatches {
 pub(crate) enum FetchFault {
     /// Another attempt would return the same.
     Permanent(MirrorFailure),
-    /// They may have been damaged on the way.
-    Damaged(String),
+    /// For example, they may have been damaged on the way.
+    Passing(String),
 }
 
 impl FetchedBatches {
     /// Leaves out an incomplete batch at the end.
     pub(crate) fn check(records: &Bytes) -> Result<Self, FetchFault> {
         let damaged =
-            |error: &dyn std::fmt::Display| FetchFault::Damaged(format!("damaged records: {error}"));
+            |error: &dyn std::fmt::Display| FetchFault::Passing(format!("damaged records: {error}"));
         let (mut batches, mut expected) = (Vec::new(), 0);
         let mut walk = BatchIter::new(records.clone());
         loop {
@@ -97,13 +97,13 @@ mod tests {
         let overlap = [batch(4), batch(5)].concat().into();
         assert!(matches!(
             FetchedBatches::check(&overlap),
-            Err(FetchFault::Damaged(_))
+            Err(FetchFault::Passing(_))
         ));
         let mut flipped = batch(4);
         flipped[62] ^= 1;
         assert!(matches!(
             FetchedBatches::check(&flipped.into()),
-            Err(FetchFault::Damaged(_))
+            Err(FetchFault::Passing(_))
         ));
         let mut old = batch(4);
         old[16] = 1;

@@ -5,8 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_broker_core::broker_context::Images;
 use strom_kafka_client::{Client, Options, Properties};
 use strom_locks::Mutex;
+
+use crate::source_identity::SourceIdentity;
 
 /// Limit for one request to the source, including its retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -15,15 +18,17 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct SourceCluster {
     mirror: Arc<str>,
     file: PathBuf,
+    pub(crate) identity: Arc<SourceIdentity>,
     /// The text of the file and the client that was created from it.
     current: Mutex<Option<(String, Arc<Client>)>>,
 }
 
 impl SourceCluster {
-    pub(crate) fn new(folder: &Path, mirror: &Arc<str>) -> Self {
+    pub(crate) fn new(folder: &Path, mirror: &Arc<str>, images: Images) -> Self {
         SourceCluster {
             mirror: Arc::clone(mirror),
             file: folder.join(format!("{mirror}.properties")),
+            identity: Arc::new(SourceIdentity::new(mirror, images)),
             current: Mutex::default(),
         }
     }
@@ -33,6 +38,9 @@ impl SourceCluster {
         let text = fs::read_to_string(&self.file)
             .map_err(|error| format!("cannot read {}: {error}", self.file.display()))?;
         let mut current = self.current.lock();
+        if self.identity.adopt_stored() {
+            *current = None;
+        }
         if let Some((known, client)) = &*current
             && *known == text
         {
@@ -41,7 +49,7 @@ impl SourceCluster {
         let client_id = format!("strom-mirror-{}", self.mirror);
         let options = Options::of(&Properties::parse(&text), client_id, REQUEST_TIMEOUT);
         let options = options.map_err(|error| format!("{}: {error}", self.file.display()))?;
-        let client = Arc::new(Client::new(options));
+        let client = Arc::new(Client::of_cluster(options, self.identity.clone()));
         *current = Some((text, Arc::clone(&client)));
         Ok(client)
     }
@@ -54,7 +62,7 @@ mod tests {
     #[test]
     fn a_changed_file_replaces_the_client() {
         let folder = tempfile::tempdir().unwrap();
-        let source = SourceCluster::new(folder.path(), &Arc::from("old"));
+        let source = SourceCluster::new(folder.path(), &Arc::from("old"), Arc::new(Arc::default));
         let file = folder.path().join("old.properties");
         assert!(source.client().unwrap_err().contains("cannot read"));
         fs::write(&file, "security.protocol=PLAINTEXT").unwrap();

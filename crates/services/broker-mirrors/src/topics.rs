@@ -14,7 +14,7 @@ use strom_grpc_client::RetrySafety;
 use strom_kafka_client::configs::ConfigEntry;
 use strom_kafka_client::{Client, TopicView};
 use strom_metadata::MirrorPartitionState::{Copying, Promoting};
-use strom_metadata::{ConfigResource, Image, MirrorTopicImage, TopicImage};
+use strom_metadata::{ConfigResource, Image, MirrorTopicImage, STANDBY_MIRRORS_LEVEL, TopicImage};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_runtime::random_id;
@@ -223,7 +223,14 @@ impl TopicFollower {
         mut changed: Vec<v1::SourceTopic>,
         problems: &mut TopicProblems,
     ) -> Result<(), String> {
-        while !changed.is_empty() {
+        let (image, cluster_id) = (
+            self.broker.metadata().image(),
+            self.mirror.source.identity.cluster_id(),
+        );
+        let mirror = image.mirrors().get(&self.mirror.settings.name);
+        let mut stores_id = image.feature_level() >= STANDBY_MIRRORS_LEVEL
+            && mirror.is_some_and(|mirror| mirror.source_cluster_id != cluster_id);
+        while std::mem::take(&mut stores_id) || !changed.is_empty() {
             let topics: Vec<v1::SourceTopic> = changed.drain(..batch_size(&changed)).collect();
             let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
             let request = v1::FollowMirrorRequest {
@@ -231,6 +238,7 @@ impl TopicFollower {
                 broker_epoch: self.broker.epoch().get(),
                 mirror: self.mirror.settings.name.to_string(),
                 topics,
+                source_cluster_id: cluster_id.as_deref().unwrap_or_default().to_owned(),
             };
             let reply = self.broker.controller().call(
                 CALL_TIMEOUT,
@@ -249,14 +257,14 @@ impl TopicFollower {
     }
 }
 
-/// The number of topics for the next request. At least one.
+/// The number of topics for the next request. At least one, if there is any.
 fn batch_size(topics: &[v1::SourceTopic]) -> usize {
     let mut partitions = 0;
     let fitting = topics.iter().take(TOPICS_MAX).take_while(|topic| {
         partitions += usize::try_from(topic.partitions).unwrap_or(0);
         partitions <= PARTITIONS_MAX
     });
-    fitting.count().max(1)
+    fitting.count().max(1).min(topics.len())
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Simulates a partition of a mirror that forwards writes. An operator promotes and reverts it while producers write,
-//! leaders change, and a model of the source cluster loses and delays requests.
+//! leaders change, and a model of the source cluster loses requests, elects leaders and lacks replicas.
 
 mod leader;
 mod log;
@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use strom_datadriven::Random;
 use strom_mirror::MirrorRules;
-use strom_types::{Mono, OUTCOME_UNKNOWN};
+use strom_types::Mono;
 
 use leader::{Leader, Replicas, State};
 use log::Batch;
-use producers::{Producers, Write};
-use source::{Request, Source};
+use producers::Producers;
+use source::{Call, Source};
 
 const SEEDS: u64 = 300;
 const STEP: Duration = Duration::from_millis(5);
@@ -40,7 +40,6 @@ struct World {
     applied: Metadata,
     /// Reports on their way to the controllers, with the leader's epoch and metadata.
     reports: Vec<(State, i32, Metadata)>,
-    forwarded: Vec<Write>,
     /// A producer has written to the source directly while that could end the reverse copy.
     has_direct_write: bool,
     reverts: u32,
@@ -48,20 +47,20 @@ struct World {
 
 impl World {
     fn new(seed: u64, rules: MirrorRules) -> Self {
-        let here = Replicas::default();
+        let (mut here, mut leader) = (Replicas::default(), Leader::new(Mono(0), 0, rules));
+        leader.follow_metadata(Mono(0), State::Copying, &mut here);
         World {
             now: Mono(0),
             random: Random(seed),
             rules,
             source: Source::default(),
-            leader: Leader::new(Mono(0), true, &here, rules),
+            leader,
             here,
             producers: Producers::default(),
             metadata: (State::Copying, 0),
             leader_epoch: 0,
             applied: (State::Copying, 0),
             reports: Vec::new(),
-            forwarded: Vec::new(),
             has_direct_write: false,
             reverts: 0,
         }
@@ -76,15 +75,11 @@ impl World {
         let now = self.now;
         let adds = adds_records && self.happens(20);
         while let Some(write) = self.producers.send(&mut self.random, adds) {
-            self.leader.produce(write);
+            self.leader.produce(write, &mut self.here);
         }
-        for reply in self.source.advance(now, &mut self.random) {
-            if reply.leader_epoch == self.leader_epoch {
-                if let Request::Forward(_, write) = &reply.request {
-                    self.forwarded.retain(|forwarded| forwarded != write);
-                }
-                self.leader
-                    .on_reply(now, reply.request, reply.answer, &mut self.here);
+        for (call, answer) in self.source.advance(now, &mut self.random) {
+            if call.leader_epoch == self.leader_epoch {
+                self.leader.on_reply(now, call, answer, &mut self.here);
             }
         }
         if self.happens(2) {
@@ -92,16 +87,17 @@ impl World {
         }
         if self.applied != self.metadata && self.happens(4) {
             self.applied = self.metadata;
-            self.leader.follow_metadata(now, self.applied.0, &self.here);
+            self.leader.follow_metadata(now, self.applied.0, &mut self.here);
         }
-        self.leader.tick(now, &mut self.here);
+        self.leader.tick(now, self.source.leader(), &mut self.here);
         let out = std::mem::take(&mut self.leader.out);
         for request in out.requests {
-            if let Request::Forward(_, write) = &request {
-                self.forwarded.push(*write);
-            }
-            self.source
-                .send(now, &mut self.random, self.leader_epoch, request);
+            let call = Call {
+                leader_epoch: self.leader_epoch,
+                to: self.source.leader(),
+                request,
+            };
+            self.source.send(now, &mut self.random, call);
         }
         for (write, outcome) in out.outcomes {
             self.producers.complete(write, outcome);
@@ -155,12 +151,20 @@ impl World {
             .log
             .batches
             .retain(|batch| batch.end() <= high_watermark);
-        let mut next = Leader::new(self.now, false, &self.here, self.rules);
-        next.follow_metadata(self.now, self.metadata.0, &self.here);
         (self.leader_epoch, self.applied) = (self.leader_epoch + 1, self.metadata);
-        let unanswered = std::mem::replace(&mut self.leader, next).resign();
-        for write in unanswered.into_iter().chain(self.forwarded.drain(..)) {
-            self.producers.complete(write, Err(OUTCOME_UNKNOWN));
+        let mut next = Leader::new(self.now, self.leader_epoch, self.rules);
+        next.follow_metadata(self.now, self.metadata.0, &mut self.here);
+        for (write, outcome) in std::mem::replace(&mut self.leader, next).resign() {
+            self.producers.complete(write, outcome);
+        }
+    }
+
+    fn disturb_source(&mut self) {
+        if self.happens(if self.source.is_below_min_isr { 300 } else { 6_000 }) {
+            self.source.is_below_min_isr ^= true;
+        }
+        if self.happens(6_000) {
+            self.source.elect(self.now, &mut self.random);
         }
     }
 
@@ -175,7 +179,7 @@ impl World {
             producer: None,
             value,
         };
-        if self.leader.appends() && self.happens(100) {
+        if self.leader.admits_markers() && self.happens(100) {
             let aborted = batch(1 + self.random.below(4) as i32, None);
             self.here.log.append(aborted).unwrap();
         }
@@ -204,7 +208,21 @@ impl World {
         {
             return Err(format!("{lost:?} was acknowledged, and is not in the log"));
         }
-        let mut last = BTreeMap::new();
+        let (mut last, mut copies) = (BTreeMap::new(), BTreeMap::new());
+        for (_, value) in self.here.log.visible(i64::MAX) {
+            let count = copies.entry(value).or_insert(0);
+            *count += 1;
+            if self
+                .producers
+                .attempts
+                .get(&value)
+                .is_some_and(|attempts| *count > *attempts)
+            {
+                return Err(format!(
+                    "{value} was written although its producer got a definite error"
+                ));
+            }
+        }
         for batch in &self.here.log.batches {
             if let Some(producer) = batch
                 .producer
@@ -225,14 +243,18 @@ fn run(seed: u64, rules: MirrorRules) -> Result<u32, String> {
     let mut world = World::new(seed, rules);
     world.source.fault_rate = [0, 2, 10][world.random.index(3)];
     let writes_directly = world.random.chance(25);
+    let is_degraded = world.random.chance(50);
     for _ in 0..STEPS {
+        if is_degraded {
+            world.disturb_source();
+        }
         world.disturb(writes_directly);
         world.step(true)?;
         if world.metadata.0 == State::Ended {
             return world.check_records().map(|()| world.reverts);
         }
     }
-    world.source.fault_rate = 0;
+    (world.source.fault_rate, world.source.is_below_min_isr) = (0, false);
     for _ in 0..STEPS {
         if matches!(world.metadata.0, State::Promoted(_) | State::Promoting) {
             world.switch();
@@ -263,6 +285,7 @@ fn broken_rules_are_noticed() {
         "promotion_waits_for_writes",
         "wait_for_late_writes",
         "keep_producer_order",
+        "send_first_batch_alone",
         "check_source_writer",
         "revert_holds_writes",
     ];

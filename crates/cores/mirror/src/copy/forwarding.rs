@@ -8,6 +8,7 @@ use strom_types::{Mono, Offset};
 
 use super::switch::{LATE_WRITE_MAX, Switch};
 use super::{MirrorCopy, MirrorGoal};
+use crate::SourceWriteError;
 
 /// Writes are forwarded only if the copy had all records this recently. They are acknowledged when they are copied.
 const LAG_MAX: Duration = Duration::from_secs(10);
@@ -29,15 +30,6 @@ pub struct ForwardedWrite {
     /// It gets no earlier offset, unless it is a duplicate or the source has lost records.
     offset_min: Offset,
     is_idempotent: bool,
-}
-
-/// What has become of a forwarded write.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ForwardOutcome {
-    Written(Range<Offset>),
-    Refused,
-    /// It may have been written, or may still be.
-    Unknown,
 }
 
 #[derive(Debug, Default)]
@@ -65,6 +57,26 @@ impl Forwarding {
         !self.in_flight.is_empty()
     }
 
+    fn end_write(
+        &mut self,
+        now: Mono,
+        write: ForwardedWrite,
+        written: &Result<Range<Offset>, SourceWriteError>,
+    ) {
+        if let Some(index) = self.in_flight.iter().position(|known| *known == write) {
+            self.in_flight.swap_remove(index);
+        }
+        match written {
+            Ok(offsets) => {
+                self.end = self.end.max(offsets.end);
+                self.records += offsets.end - offsets.start;
+                self.uncounted.insert(offsets.start, offsets.end);
+            }
+            Err(SourceWriteError::Indeterminate(_)) => self.late_writes_until = now + LATE_WRITE_MAX,
+            Err(SourceWriteError::Invalid(_) | SourceWriteError::Unavailable(_)) => {}
+        }
+    }
+
     /// The number of new records before `source_end` that were written to the source directly.
     pub(super) fn count_direct(&mut self, now: Mono, source_end: Offset) -> i64 {
         let from = *self.counted_end.get_or_insert(source_end);
@@ -87,7 +99,7 @@ impl MirrorCopy {
     /// Makes the copy forward clients' writes. Until `late_writes_until`, those of an earlier leader may reach the
     /// source.
     #[must_use]
-    pub fn forwarding(mut self, late_writes_until: Mono) -> Self {
+    pub(crate) fn forwarding(mut self, late_writes_until: Mono) -> Self {
         self.forwarding = Some(Forwarding {
             late_writes_until,
             ..Forwarding::default()
@@ -95,7 +107,7 @@ impl MirrorCopy {
         self
     }
 
-    pub fn write_route(&self, now: Mono) -> WriteRoute {
+    pub(crate) fn write_route(&self, now: Mono) -> WriteRoute {
         match self.goal {
             _ if self.forwarding.is_none() => WriteRoute::Refuse,
             // The source may have writes that are not here. Their producers send them again, in order.
@@ -104,16 +116,20 @@ impl MirrorCopy {
             // The source may have lost records.
             _ if self.is_out_of_range || self.shorter_since.is_some() => WriteRoute::Refuse,
             _ if self.is_current(now) => WriteRoute::Forward,
-            _ if self.complete_at.is_none() && now.since(self.began) < BEGIN_MAX => WriteRoute::Hold,
+            _ if self.is_starting(now) => WriteRoute::Hold,
             _ => WriteRoute::Refuse,
         }
     }
 
     /// Whether an attempt of a promotion makes clients' writes wait.
-    pub fn holds_writes(&self) -> bool {
+    pub(crate) fn holds_writes(&self) -> bool {
         self.forwarding
             .as_ref()
             .is_some_and(|forwarding| forwarding.switch.holds_writes())
+    }
+
+    pub(super) fn is_starting(&self, now: Mono) -> bool {
+        self.forwarding.is_some() && self.complete_at.is_none() && now.since(self.began) < BEGIN_MAX
     }
 
     pub(super) fn is_current(&self, now: Mono) -> bool {
@@ -132,43 +148,40 @@ impl MirrorCopy {
         write
     }
 
-    /// Returns whether a written batch may be acknowledged once the high watermark of the copy has passed it. The batch of
-    /// an idempotent producer must also be found at its offset.
-    pub fn end_forward(&mut self, now: Mono, write: ForwardedWrite, outcome: ForwardOutcome) -> bool {
-        let mut may_acknowledge = self.follows_source();
-        let Some(forwarding) = &mut self.forwarding else {
-            return false;
-        };
-        if let Some(index) = forwarding.in_flight.iter().position(|known| *known == write) {
-            forwarding.in_flight.swap_remove(index);
+    /// Takes the source's answer, and returns what the [`WriteGate`](crate::WriteGate) must learn: the batch's first
+    /// offset, if the records that are copied from there will be its own.
+    pub fn end_forward(
+        &mut self,
+        now: Mono,
+        write: ForwardedWrite,
+        written: Result<Range<Offset>, SourceWriteError>,
+    ) -> Result<Offset, SourceWriteError> {
+        if let Some(forwarding) = &mut self.forwarding {
+            forwarding.end_write(now, write, &written);
         }
-        match outcome {
-            ForwardOutcome::Written(offsets) => {
-                may_acknowledge &= write.is_idempotent || offsets.start >= write.offset_min;
-                forwarding.end = forwarding.end.max(offsets.end);
-                forwarding.records += offsets.end - offsets.start;
-                forwarding.uncounted.insert(offsets.start, offsets.end);
-            }
-            ForwardOutcome::Refused => {}
-            ForwardOutcome::Unknown => forwarding.late_writes_until = now + LATE_WRITE_MAX,
+        let offset = written?.start;
+        // The gate looks for the batch of an idempotent producer in the log.
+        match self.follows_source() && (write.is_idempotent || offset >= write.offset_min) {
+            true => Ok(offset),
+            false => Err(SourceWriteError::Indeterminate("it is not copied".to_owned())),
         }
-        may_acknowledge
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::SourceExtent;
     use super::*;
+    use crate::{MirrorRules, SourceExtent};
 
     #[test]
     fn a_write_at_an_offset_that_is_copied_already_is_not_acknowledged() {
-        let mut copy = MirrorCopy::new(Mono(0), MirrorGoal::Copy, None).forwarding(Mono(0));
+        let mut copy =
+            MirrorCopy::new(Mono(0), MirrorGoal::Copy, None, MirrorRules::default()).forwarding(Mono(0));
         copy.source_answered(Mono(0), SourceExtent { start: 0, end: 100 });
         for (offsets, may_acknowledge) in [(90..91, false), (100..101, true)] {
             let write = copy.begin_forward(false);
             assert_eq!(
-                copy.end_forward(Mono(0), write, ForwardOutcome::Written(offsets)),
+                copy.end_forward(Mono(0), write, Ok(offsets)).is_ok(),
                 may_acknowledge
             );
         }
@@ -177,7 +190,8 @@ mod tests {
     #[test]
     fn only_records_that_were_not_forwarded_are_direct() {
         let at = |s| Mono(0) + Duration::from_secs(s);
-        let mut copy = MirrorCopy::new(at(0), MirrorGoal::Copy, None).forwarding(at(0));
+        let mut copy =
+            MirrorCopy::new(at(0), MirrorGoal::Copy, None, MirrorRules::default()).forwarding(at(0));
         let direct_at = |copy: &mut MirrorCopy, now, end| {
             copy.source_answered(now, SourceExtent { start: 0, end });
             copy.direct
@@ -185,20 +199,21 @@ mod tests {
         assert_eq!(direct_at(&mut copy, at(1), 100), 0);
         let write = copy.begin_forward(true);
         assert_eq!(direct_at(&mut copy, at(2), 105), 0, "they may be in flight");
-        copy.end_forward(at(2), write, ForwardOutcome::Written(102..105));
+        copy.end_forward(at(2), write, Ok(102..105)).unwrap();
         assert_eq!(direct_at(&mut copy, at(3), 105), 2);
         let write = copy.begin_forward(true);
-        copy.end_forward(at(3), write, ForwardOutcome::Written(105..109));
+        copy.end_forward(at(3), write, Ok(105..109)).unwrap();
         assert_eq!(
             direct_at(&mut copy, at(4), 105),
             2,
             "the source's end is outdated"
         );
         let repeated = copy.begin_forward(true);
-        copy.end_forward(at(4), repeated, ForwardOutcome::Written(102..105));
+        copy.end_forward(at(4), repeated, Ok(102..105)).unwrap();
         assert_eq!(direct_at(&mut copy, at(5), 109), 2);
         let lost = copy.begin_forward(true);
-        copy.end_forward(at(5), lost, ForwardOutcome::Unknown);
+        copy.end_forward(at(5), lost, Err(SourceWriteError::Indeterminate("lost".into())))
+            .unwrap_err();
         assert_eq!(direct_at(&mut copy, at(6), 112), 2);
         assert_eq!(direct_at(&mut copy, at(30), 113), 3);
     }

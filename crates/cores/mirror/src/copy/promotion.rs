@@ -2,6 +2,8 @@
 
 use strom_types::{Mono, Offset};
 
+use super::SourceExtent;
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Promotion {
     /// The source's end after the promotion began.
@@ -10,12 +12,15 @@ pub(super) struct Promotion {
 }
 
 impl Promotion {
-    pub(super) fn needs_end(&self, now: Mono) -> bool {
-        self.end.is_none() && now >= self.ask_after
+    pub(super) fn needs_end(&self, now: Mono, source: Option<SourceExtent>) -> bool {
+        now >= self.ask_after && !source.is_some_and(|source| self.is_reached(source.end))
     }
 
-    pub(super) fn set_end(&mut self, end: Offset) {
-        self.end.get_or_insert(end);
+    /// Until the source has replicated the end, an election can remove records before it, and producers can add more.
+    pub(super) fn set_end(&mut self, end: Offset, replicated_end: Offset, ask_after: Mono) {
+        if !self.is_reached(replicated_end) {
+            (self.end, self.ask_after) = (Some(end), ask_after);
+        }
     }
 
     pub(super) fn ask_again(&mut self, at: Mono) {

@@ -5,6 +5,7 @@
 //! are pipelined. Offsets without visible records are filled with transaction markers, which consumers skip. The source
 //! recognizes a single repeated batch, but not a repeated marker or pipeline.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use strom_types::{Mono, Offset};
@@ -12,10 +13,13 @@ use strom_types::{Mono, Offset};
 use super::switch::{LATE_WRITE_MAX, Switch};
 use super::{
     CONFIRM_AFTER, CopyPosition, MirrorFailure, MirrorRules, MirrorStatus, MirrorWait, PAUSE_MAX, PAUSE_MIN,
-    SourceExtent, WATCH_INTERVAL,
+    SourceExtent, SourceOffsets, WATCH_INTERVAL,
 };
-use crate::write_queue::PIPELINE_MAX;
 
+/// Limit of requests that are sent to the source without waiting for its answers.
+const PIPELINE_MAX: usize = 64;
+/// The source's state may have changed after a longer pause, so a single request tests it.
+const PIPELINE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A revert holds clients' writes only if the source had all records this recently.
 const REVERT_LAG_MAX: Duration = Duration::from_millis(400);
 
@@ -24,10 +28,10 @@ const REVERT_LAG_MAX: Duration = Duration::from_millis(400);
 pub enum ReverseRequest {
     /// Find the source's end. If it is after `known_end`, also check which producer wrote the last batch.
     Locate { known_end: Offset },
-    /// Write what the log has at this offset: batches or markers.
+    /// Write what the log has from this offset on, with a [`ReversePipeline`](crate::ReversePipeline).
     Write {
         offset: Offset,
-        batches_max: usize,
+        steps_max: usize,
         /// The batch of an idempotent producer keeps its id and sequence.
         keeps_producer: bool,
     },
@@ -36,7 +40,7 @@ pub enum ReverseRequest {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReverseReply {
     Located {
-        extent: SourceExtent,
+        offsets: SourceOffsets,
         /// The last batch is one of this log, or there is none to check.
         is_own: bool,
     },
@@ -52,6 +56,16 @@ pub enum ReverseReply {
     Failed { problem: String, may_be_late: bool },
     /// The records can no longer be sent.
     Unusable(MirrorFailure),
+}
+
+impl ReverseReply {
+    /// Nothing was sent.
+    pub fn failed(problem: impl Display) -> Self {
+        ReverseReply::Failed {
+            problem: problem.to_string(),
+            may_be_late: false,
+        }
+    }
 }
 
 /// What to report to the controllers.
@@ -81,9 +95,9 @@ pub struct ReverseCopy {
     shorter_since: Option<Mono>,
     /// Until then, writes with an unknown outcome may reach the source.
     late_writes_until: Mono,
-    /// The source's leader has accepted the last write. One that is just taking over could refuse a batch and accept the
+    /// When the source's leader accepted the last write. One that is just taking over could refuse a batch and accept the
     /// next one.
-    may_pipeline: bool,
+    accepted_at: Option<Mono>,
     pause: Duration,
     resume_after: Mono,
     problem: Option<String>,
@@ -99,7 +113,7 @@ pub struct ReverseCopy {
 
 impl ReverseCopy {
     /// The logs are equal before `promoted`. Until `late_writes_until`, an earlier leader may still write to the source.
-    pub fn new(now: Mono, promoted: Offset, late_writes_until: Mono) -> Self {
+    pub(crate) fn new(now: Mono, promoted: Offset, late_writes_until: Mono, rules: MirrorRules) -> Self {
         ReverseCopy {
             end: promoted,
             confirmed_end: promoted,
@@ -110,7 +124,7 @@ impl ReverseCopy {
             sequence_refusals: 0,
             shorter_since: None,
             late_writes_until,
-            may_pipeline: false,
+            accepted_at: None,
             pause: PAUSE_MIN,
             resume_after: now,
             problem: None,
@@ -119,24 +133,16 @@ impl ReverseCopy {
             reverts: false,
             switch: Switch::default(),
             has_ended: false,
-            rules: MirrorRules::default(),
+            rules,
         }
     }
 
-    /// Breaks the rules that are switched off, for mutation tests.
-    #[cfg(any(test, feature = "mutants"))]
-    #[must_use]
-    pub fn with_rules(self, rules: MirrorRules) -> Self {
-        ReverseCopy { rules, ..self }
-    }
-
-    /// Call this when the partition's state in the metadata has changed. An earlier report then has no effect any more.
-    pub fn set_reverting(&mut self, reverts: bool) {
+    pub(crate) fn set_reverting(&mut self, reverts: bool) {
         (self.reverts, self.switch, self.has_ended) = (reverts, Switch::default(), false);
     }
 
     /// Whether nothing may be appended to the log now.
-    pub fn holds_writes(&self) -> bool {
+    pub(crate) fn holds_writes(&self) -> bool {
         self.switch.holds_writes() && self.rules.revert_holds_writes
     }
 
@@ -145,8 +151,18 @@ impl ReverseCopy {
         self.end
     }
 
-    /// The request to send now, if any.
+    pub(crate) fn has_timer(&self, log: &CopyPosition) -> bool {
+        self.reverts || self.needs_location || self.confirmed_at.is_none() || self.end < log.end
+    }
+
+    /// Begins the request that is due, if any.
     pub fn next_request(&mut self, now: Mono, log: &CopyPosition) -> Option<ReverseRequest> {
+        let request = self.due_request(now, log)?;
+        self.is_requesting = true;
+        Some(request)
+    }
+
+    pub fn due_request(&self, now: Mono, log: &CopyPosition) -> Option<ReverseRequest> {
         let waits =
             now < self.resume_after || (now < self.late_writes_until && self.rules.wait_for_late_writes);
         if self.is_requesting || self.has_ended || waits {
@@ -154,28 +170,38 @@ impl ReverseCopy {
         }
         let is_behind = self.end < log.stable_end;
         let is_watched = self.confirmed_at.is_some_and(|at| now.since(at) < WATCH_INTERVAL);
-        let request = if self.needs_location || (!is_behind && !is_watched) {
-            ReverseRequest::Locate { known_end: self.end }
-        } else if is_behind {
-            ReverseRequest::Write {
-                offset: self.end,
-                batches_max: if self.may_pipeline { PIPELINE_MAX } else { 1 },
-                // After one refusal, another leader may have written the batch. After two, the source expects another
-                // sequence, for example because compaction has removed the producer's previous batch here.
-                keeps_producer: self.sequence_refusals < 2,
-            }
-        } else {
-            return None;
-        };
-        self.is_requesting = true;
-        Some(request)
+        if self.needs_location || (!is_behind && !is_watched) {
+            return Some(ReverseRequest::Locate { known_end: self.end });
+        }
+        let may_pipeline = self
+            .accepted_at
+            .is_some_and(|at| now.since(at) < PIPELINE_PAUSE_MAX);
+        is_behind.then_some(ReverseRequest::Write {
+            offset: self.end,
+            steps_max: if may_pipeline { PIPELINE_MAX } else { 1 },
+            // After one refusal, another leader may have written the batch. After two, the source expects another
+            // sequence, for example because compaction has removed the producer's previous batch here.
+            keeps_producer: self.sequence_refusals < 2,
+        })
     }
 
     pub fn on_reply(&mut self, now: Mono, log: &CopyPosition, reply: ReverseReply) -> Option<ReverseEnd> {
         self.is_requesting = false;
-        self.may_pipeline = matches!(reply, ReverseReply::Appended { .. } | ReverseReply::Filled { .. });
         match reply {
-            ReverseReply::Located { extent, is_own } => return self.on_located(now, log, extent, is_own),
+            ReverseReply::Appended { .. } | ReverseReply::Filled { .. } => self.accepted_at = Some(now),
+            // It confirms the markers before it.
+            ReverseReply::Located { .. } if !self.needs_location => {}
+            _ => self.accepted_at = None,
+        }
+        match reply {
+            // The last records may be those of an earlier request, and must not be sent again.
+            ReverseReply::Located { offsets, .. } if offsets.log_end > offsets.extent.end => {
+                self.accepted_at = None;
+                self.retry(now, "the source has not replicated its last records yet".into());
+            }
+            ReverseReply::Located { offsets, is_own } => {
+                return self.on_located(now, log, offsets.extent, is_own);
+            }
             ReverseReply::Misplaced => {
                 return self.on_unusable(MirrorFailure::DirectWrite {
                     offset: self.confirmed_end,
@@ -244,7 +270,7 @@ impl ReverseCopy {
     }
 
     /// No request can be sent, for example because the source's leader is unknown.
-    pub fn on_unavailable(&mut self, problem: String) {
+    pub(crate) fn on_unavailable(&mut self, problem: String) {
         (self.needs_location, self.problem) = (true, Some(problem));
     }
 
@@ -258,7 +284,7 @@ impl ReverseCopy {
         Some(ReverseEnd::Diverged(self.confirmed_end, failure))
     }
 
-    /// Call this regularly. Apply [`holds_writes`](Self::holds_writes) before the position for the next call is read.
+    /// Call this regularly. Apply the hold of writes before the position for the next call is read.
     pub fn on_progress(&mut self, now: Mono, log: &CopyPosition) -> Option<ReverseEnd> {
         if self.end >= log.stable_end {
             (self.complete_at, self.pursued) = (now, (log.stable_end, now));
@@ -275,7 +301,7 @@ impl ReverseCopy {
         self.has_ended.then_some(ReverseEnd::Reverted)
     }
 
-    pub fn status(&self, now: Mono, log: &CopyPosition) -> MirrorStatus {
+    pub(crate) fn status(&self, now: Mono, log: &CopyPosition) -> MirrorStatus {
         let waits_for = match log.end - self.end {
             _ if now < self.late_writes_until => Some(MirrorWait::LateWrites),
             _ if !self.reverts => None,

@@ -38,6 +38,10 @@ pub enum MirrorWait {
     SourceEnd,
     #[error("waits for {0} records of the source")]
     Records(i64),
+    #[error(
+        "waits for {0} records that the source has not replicated; its partition may be below the minimum ISR"
+    )]
+    SourceReplicas(i64),
     #[error("waits for the followers")]
     Followers,
     #[error("waits for the end of an open transaction")]
@@ -74,33 +78,45 @@ pub struct MirrorStatus {
     pub problem: Option<String>,
 }
 
-impl MirrorCopy {
-    pub fn status(&self, now: Mono, log: &CopyPosition) -> MirrorStatus {
-        let late = match (self.goal, self.extent) {
-            (MirrorGoal::Watch(promoted), Some(extent)) => (extent.end - promoted).max(0),
-            _ => 0,
-        };
+impl MirrorStatus {
+    pub(crate) fn plus_counts(self, earlier: &MirrorStatus) -> Self {
         MirrorStatus {
-            extent: self.extent,
-            lag: now.since(self.complete_at.unwrap_or(self.began)),
-            written: self.written_at.map(|at| now.since(at)),
-            reverse_lag: None,
+            direct: self.direct + earlier.direct,
+            forwarded: self.forwarded + earlier.forwarded,
+            missed: self.missed + earlier.missed,
+            ..self
+        }
+    }
+}
+
+impl MirrorCopy {
+    pub(crate) fn counts(&self) -> MirrorStatus {
+        MirrorStatus {
             direct: self.direct,
             forwarded: self
                 .forwarding
                 .as_ref()
                 .map_or(0, |forwarding| forwarding.records),
             missed: self.missed,
-            late,
+            ..MirrorStatus::default()
+        }
+    }
+
+    pub(crate) fn status(&self, now: Mono, log: &CopyPosition) -> MirrorStatus {
+        MirrorStatus {
+            extent: self.extent,
+            lag: now.since(self.complete_at.unwrap_or(self.began)),
+            written: self.written_at.map(|at| now.since(at)),
             waits_for: self.waits_for(now, log),
             problem: self.problem.clone(),
+            ..self.counts()
         }
     }
 
     fn waits_for(&self, now: Mono, log: &CopyPosition) -> Option<MirrorWait> {
         let is_replicated = log.high_watermark >= log.end;
         let missing = match self.goal {
-            MirrorGoal::Copy | MirrorGoal::Watch(_) => return None,
+            MirrorGoal::Copy => return None,
             MirrorGoal::Promote | MirrorGoal::FailOver if self.has_ended => {
                 return Some(MirrorWait::Controllers);
             }
@@ -115,7 +131,9 @@ impl MirrorCopy {
             },
             MirrorGoal::FailOver => Some(0),
         };
+        let has_readable = self.extent.is_some_and(|source| log.end >= source.end);
         Some(match missing {
+            Some(missing @ 1..) if has_readable => MirrorWait::SourceReplicas(missing),
             Some(missing @ 1..) => MirrorWait::Records(missing),
             _ if log.has_open_transaction => MirrorWait::Transaction,
             None => MirrorWait::SourceEnd,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use strom_types::Mono;
 
 /// A write whose outcome is unknown, or one of an earlier leader, can reach the source for this long.
-pub const LATE_WRITE_MAX: Duration = Duration::from_secs(15);
+pub(crate) const LATE_WRITE_MAX: Duration = Duration::from_secs(15);
 /// An attempt that takes longer is given up, so that clients do not wait.
 const ATTEMPT_MAX: Duration = Duration::from_millis(750);
 /// The time between two attempts.

@@ -67,6 +67,13 @@ impl Source {
         }
     }
 
+    fn offsets(&self) -> SourceOffsets {
+        SourceOffsets {
+            extent: self.extent(),
+            log_end: self.end(),
+        }
+    }
+
     /// `None` = OFFSET_OUT_OF_RANGE.
     fn fetch(&self, from: Offset, batches_max: usize) -> Option<Vec<BatchIdentity>> {
         let is_committed = |batch: &&BatchIdentity| batch.last_offset < self.high_watermark;
@@ -96,7 +103,7 @@ struct Copier {
 
 impl Copier {
     fn new(rules: MirrorRules) -> Self {
-        let core = MirrorCopy::new(Mono(0), MirrorGoal::Copy, None).with_rules(rules);
+        let core = MirrorCopy::new(Mono(0), MirrorGoal::Copy, None, rules);
         Copier {
             now: Mono(0),
             core,
@@ -126,7 +133,7 @@ impl Copier {
         self.batches.retain(|batch| batch.last_offset < end);
         self.end = end;
         let goal = self.core.goal;
-        self.core = MirrorCopy::new(self.now, goal, self.batches.last().copied()).with_rules(self.rules);
+        self.core = MirrorCopy::new(self.now, goal, self.batches.last().copied(), self.rules);
     }
 
     /// One exchange with the source. The reply may be lost.
@@ -138,7 +145,7 @@ impl Copier {
         }
         if self.core.needs_offsets(now) {
             self.core
-                .on_offsets(now, &log, source.leader, source.extent(), &mut effects);
+                .on_offsets(now, &log, source.leader, source.offsets(), &mut effects);
             self.carry_out(&effects, &[]);
             return;
         }
@@ -196,7 +203,7 @@ impl Copier {
 
     fn settle(&mut self, source: &Source) {
         let mut random = Random(1);
-        for _ in 0..2_000 {
+        for _ in 0..300 {
             self.now = self.now + Duration::from_millis(100);
             self.exchange(source, &mut random);
             self.replicate();
@@ -247,7 +254,14 @@ fn run(seed: u64, rules: MirrorRules) -> (bool, bool) {
     }
     source.append(1);
     source.commit();
+    // The source is below its minimum ISR for a while. It has acknowledged records with acks=1, and may lose them.
+    source.append(1);
     copier.core.set_goal(MirrorGoal::Promote);
+    copier.settle(&source);
+    match random.chance(50) {
+        true => source.commit(),
+        false => source.elect(source.high_watermark),
+    }
     copier.settle(&source);
     let is_complete = copier.promoted == Some(source.high_watermark);
     let failed = copier.failure.is_some();
@@ -270,7 +284,11 @@ fn a_copy_equals_its_source_or_fails() {
 
 #[test]
 fn broken_rules_are_noticed() {
-    for mutant in ["compare_with_new_leader", "promotion_asks_for_end"] {
+    for mutant in [
+        "compare_with_new_leader",
+        "promotion_asks_for_end",
+        "promotion_waits_for_source_replicas",
+    ] {
         let is_noticed = (0..3_000).any(|seed| !run(seed, MirrorRules::without(mutant).unwrap()).1);
         assert!(is_noticed, "{mutant:?}");
     }
@@ -341,14 +359,20 @@ fn a_promotion_waits_for_transactions_and_a_failover_ends_them() {
         has_open_transaction: true,
     };
     let leader = SourceLeader { broker: 1, epoch: 1 };
-    let mut copy = MirrorCopy::new(now, MirrorGoal::Promote, None);
+    let mut copy = MirrorCopy::new(now, MirrorGoal::Promote, None, MirrorRules::default());
     let mut effects = Vec::new();
     assert!(copy.needs_offsets(now));
-    copy.on_offsets(now, &open, leader, extent, &mut effects);
+    copy.on_offsets(
+        now,
+        &open,
+        leader,
+        SourceOffsets { extent, log_end: 9 },
+        &mut effects,
+    );
     assert_eq!((effects.as_slice(), copy.needs_offsets(now)), (&[][..], false));
     assert_eq!(copy.status(now, &open).waits_for, Some(MirrorWait::Transaction));
     assert!(
-        copy.needs_offsets(now + TRANSACTION_INTERVAL),
+        copy.needs_offsets(now + ASK_INTERVAL),
         "more may have been written"
     );
     copy.set_goal(MirrorGoal::FailOver);
@@ -398,20 +422,56 @@ fn a_reply_without_room_for_the_partition_compares_nothing() {
 }
 
 #[test]
-fn late_records_at_the_source_are_counted() {
-    let log = CopyPosition {
-        start: 0,
-        end: 30,
-        high_watermark: 30,
-        stable_end: 30,
-        has_open_transaction: false,
+fn a_transaction_that_was_open_before_missed_records_is_deleted_first() {
+    let mut source = Source::new(0);
+    source.append(1);
+    source.commit();
+    let mut copier = Copier::new(MirrorRules::default());
+    copier.settle(&source);
+    let (now, leader, mut effects) = (copier.now, source.leader, Vec::new());
+    let open = CopyPosition {
+        has_open_transaction: true,
+        ..copier.log()
     };
-    let mut copy = MirrorCopy::new(Mono(0), MirrorGoal::Watch(20), None);
-    assert!(copy.needs_offsets(Mono(0)));
-    let leader = SourceLeader { broker: 1, epoch: 1 };
-    let extent = SourceExtent { start: 0, end: 23 };
-    copy.on_offsets(Mono(0), &log, leader, extent, &mut Vec::new());
-    assert_eq!(copy.status(Mono(0), &log).late, 3);
-    assert!(!copy.needs_offsets(Mono(0)) && copy.needs_offsets(Mono(0) + WATCH_INTERVAL));
-    assert_eq!(copy.next_fetch(Mono(0), &log, leader), None);
+    let extent = SourceExtent { start: 2, end: 12 };
+    copier.core.on_out_of_range();
+    copier.core.on_offsets(
+        now,
+        &open,
+        leader,
+        SourceOffsets { extent, log_end: 12 },
+        &mut effects,
+    );
+    copier.core.on_progress(now, &open, &mut effects);
+    assert_eq!(effects, [MirrorEffect::AdvanceStart(2)]);
+    assert_eq!(copier.core.next_fetch(now, &open, leader), None);
+    assert_eq!(copier.core.next_fetch(now, &copier.log(), leader), Some(2));
+}
+
+#[test]
+fn only_a_copy_that_is_behind_is_a_backlog() {
+    let mut source = Source::new(0);
+    source.append(1);
+    source.append(1);
+    source.commit();
+    let mut copier = Copier::new(MirrorRules::default());
+    assert_eq!(copier.core.fetch_lane(copier.now), FetchLane::Probe);
+    let first_batch = SourceRecords {
+        leader: source.leader,
+        extent: source.extent(),
+        first: source.batches.first().copied(),
+        may_be_left_out: true,
+        next_offset: 1,
+    };
+    copier
+        .core
+        .on_fetched(copier.now, &copier.log(), &first_batch, &mut Vec::new());
+    assert_eq!(copier.core.fetch_lane(copier.now), FetchLane::Backlog);
+    copier.settle(&source);
+    assert_eq!(copier.core.fetch_lane(copier.now), FetchLane::Current);
+    copier.core.on_unavailable(copier.now, "lost".into());
+    assert_eq!(
+        copier.core.fetch_lane(copier.now + Duration::from_secs(60)),
+        FetchLane::Probe
+    );
 }

@@ -5,6 +5,7 @@ use strom_records::{BatchHeader, empty_batch};
 use strom_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::Log;
+use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use crate::config::{AppendInfo, FollowerAppend};
 use crate::error::{AppendError, LogError};
 use crate::producers::Verdict;
@@ -29,6 +30,19 @@ impl Log {
     pub fn skip_to(&self, offset: Offset, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
         let header = empty_batch(offset.saturating_sub(1), 0, by.leader_epoch);
         self.append_as_follower(&Bytes::copy_from_slice(&header.encode()), by)
+    }
+
+    /// Ends the open transactions whose records were copied before `copied_end`, and are all deleted. The other cluster may
+    /// have deleted their markers before they were copied.
+    pub fn forget_deleted_transactions(&self, copied_end: Offset) {
+        let mut state = self.state.lock();
+        let deleted_end = state.offsets.start.min(copied_end);
+        if state.producers.forget_transactions_before(deleted_end) {
+            self.files.update_stability(&state);
+            // A replay from an earlier snapshot would open them again.
+            state.snapshots.bytes_since = state.snapshots.bytes_since.max(SNAPSHOT_EVERY_BYTES);
+            state.checkpoint_dirty = true;
+        }
     }
 
     /// The last offset of an idempotent producer's batch, if it is among the last batches of that producer in the log.

@@ -23,6 +23,14 @@ impl Transactions {
         self.unreplicated.insert(first, marker);
     }
 
+    pub(super) fn forget(&mut self, first: Offset) {
+        self.open.remove(&first);
+    }
+
+    pub(super) fn open_before(&self, offset: Offset) -> impl Iterator<Item = (Offset, ProducerId)> + '_ {
+        self.open.range(..offset).map(|(first, id)| (*first, *id))
+    }
+
     pub(super) fn first_open(&self) -> Option<(Offset, ProducerId)> {
         self.open.get_min().copied()
     }

@@ -13,7 +13,7 @@ impl Partition {
     /// Moves the log start offset up to `offset` (`-1` = the high watermark). Waits for the disk, without the
     /// partition's lock. The caller waits for the followers and for the object store with the returned [`Deletion`].
     pub fn delete_records(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
-        self.inner.lock().mirror.check_own()?;
+        self.inner.lock().mirror.role().check_own()?;
         self.delete_before(offset)
     }
 

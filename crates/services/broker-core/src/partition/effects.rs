@@ -165,6 +165,10 @@ impl Partition {
             if delays_move(&done.mutation) {
                 inner.moving_log.end_change();
             }
+            if let Mutation::AdvanceStart(_) = done.mutation {
+                done.log
+                    .forget_deleted_transactions(inner.mirror.role().copied_end());
+            }
             let event = self.event_of(&done.mutation, &done.outcome);
             self.step_locked(&mut inner, event);
         }

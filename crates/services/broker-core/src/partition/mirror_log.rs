@@ -54,6 +54,10 @@ impl MirrorLog<'_> {
         let leads = inner.replica.role() == RoleKind::Leader && inner.replica.leader().1 == self.leader_epoch;
         let log = self.partition.log.local();
         let high_watermark = inner.replica.high_watermark();
+        // A restart can have opened them again.
+        if log.oldest_transaction().is_some() {
+            log.forget_deleted_transactions(inner.mirror.role().copied_end());
+        }
         leads.then(|| CopyPosition {
             start: log.log_start_offset(),
             end: log.log_end_offset(),
@@ -63,15 +67,18 @@ impl MirrorLog<'_> {
         })
     }
 
-    /// Wakes `wake` once the high watermark has reached the log's current end.
-    pub fn wake_when_replicated(&self, wake: &Arc<dyn Wake>) {
+    /// Wakes `wake` once the high watermark has reached `end`.
+    pub fn wake_at(&self, end: Offset, wake: &Arc<dyn Wake>) {
         let at = WakeAt {
-            offset: self.partition.log.local().log_end_offset() - 1,
+            offset: end - 1,
             always: false,
             wake,
         };
         // If the leadership has ended, there is nothing to wait for.
-        let _ = self.partition.admit_read(Some(self.leader_epoch), Some(at));
+        let bounds = self.partition.admit_read(Some(self.leader_epoch), Some(at));
+        if bounds.is_ok_and(|bounds| bounds.high_watermark >= end) {
+            wake.wake();
+        }
     }
 
     /// The last batch of the log. May read from the disk.
@@ -88,11 +95,12 @@ impl MirrorLog<'_> {
     }
 
     /// The batches before the last stable offset that end at or after `offset`, and whether consumers see their records.
-    /// They end with the first one that they do not see. May read from the disk.
+    /// May read from the disk.
     pub fn committed_batches(
         &self,
         offset: Offset,
         max_bytes: usize,
+        batches_max: usize,
     ) -> Result<Vec<(Batch, bool)>, ErrorCode> {
         let bounds = self.partition.admit_read(Some(self.leader_epoch), None)?;
         let read = PartitionRead {
@@ -110,19 +118,18 @@ impl MirrorLog<'_> {
             [whole] => whole.clone(),
             pieces => pieces.concat().into(),
         };
-        let mut batches = Vec::new();
-        for batch in BatchIter::new(records) {
+        let (mut batches, mut aborted) = (Vec::new(), part.aborted);
+        for batch in BatchIter::new(records).take(batches_max) {
             let batch = batch.map_err(|_| ErrorCode::CorruptMessage)?;
             let header = batch.header;
-            // The listed transactions end after this batch, because no marker has come before it.
             let is_its_own = |(producer, first): &(i64, Offset)| {
                 *producer == header.producer_id.get() && *first <= header.base_offset
             };
-            let is_aborted = header.is_transactional() && part.aborted.iter().any(is_its_own);
-            batches.push((batch, !is_aborted && !header.is_control()));
-            if is_aborted || header.is_control() {
-                break;
+            let is_aborted = header.is_transactional() && aborted.iter().any(is_its_own);
+            if header.is_control() {
+                aborted.retain(|transaction| !is_its_own(transaction));
             }
+            batches.push((batch, !is_aborted && !header.is_control()));
         }
         Ok(batches)
     }
@@ -150,7 +157,7 @@ impl MirrorLog<'_> {
         let partition = self.partition;
         let mut inner = partition.inner.lock();
         let by = FollowerAppend {
-            leader_epoch: self.admit(&inner)?,
+            leader_epoch: self.admit_copy(&inner)?,
             now: partition.context.clock().wall(),
         };
         let appended = append(&partition.log.local(), by);
@@ -165,8 +172,8 @@ impl MirrorLog<'_> {
         })
     }
 
-    fn admit(&self, inner: &Inner) -> Result<LeaderEpoch, ErrorCode> {
-        if !inner.mirror.is_mirroring() {
+    pub(super) fn admit_copy(&self, inner: &Inner) -> Result<LeaderEpoch, ErrorCode> {
+        if !inner.mirror.role().is_mirroring() {
             return Err(ErrorCode::InvalidRequest);
         }
         let at = self.partition.now_with_lease();
@@ -179,7 +186,7 @@ impl MirrorLog<'_> {
     pub fn follow_start(&self, source_start: Offset) {
         let partition = self.partition;
         let inner = partition.inner.lock();
-        if !inner.mirror.is_mirroring() {
+        if !inner.mirror.role().is_mirroring() {
             return;
         }
         let start = source_start.min(inner.replica.deletable_end());
@@ -208,7 +215,7 @@ impl MirrorLog<'_> {
         let now = partition.context.clock().wall();
         let options = AppendOptions::of_coordinator(now, &partition.config());
         let mut inner = partition.inner.lock();
-        let leader_epoch = self.admit(&inner)?;
+        let leader_epoch = self.admit_copy(&inner)?;
         for producer in open {
             let batch = abort_marker(&producer, now.0)?;
             let ack = Ack::ignored();

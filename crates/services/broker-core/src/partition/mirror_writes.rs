@@ -1,333 +1,229 @@
-//! Clients' writes to a partition of a mirror. They wait here until they are forwarded to the source, or until a switch
-//! between the clusters has ended.
+//! Carries out what the [`WriteGate`] decides about clients' writes to a partition of a mirror.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use strom_locks::MutexGuard;
 use strom_log::AppendInfo;
-use strom_mirror::WriteQueue;
-use strom_records::{BatchHeader, as_produced};
+use strom_mirror::{
+    ForwardId, MirrorRole, MirrorRules, SourceWriteError, TRY_AGAIN, WriteAdmission, WriteGate, WriteHeader,
+};
+use strom_records::{Batch, BatchHeader};
 use strom_replication::{AckWait, Acks};
-use strom_types::{ErrorCode, LeaderEpoch, OUTCOME_UNKNOWN, ProducerBatch};
+use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::{Ack, Inner, MirrorLog, MirrorRole, Partition, ValidatedBatch, Wake};
+use super::{Ack, Inner, MirrorLog, Partition, ValidatedBatch, Wake};
 
-/// Nothing was written. Clients retry without refreshing their metadata.
-const TRY_AGAIN: ErrorCode = ErrorCode::NotEnoughReplicas;
 /// A larger batch counts as this size, so that it fits into the memory for waiting writes.
 const COUNTED_BYTES_MAX: u32 = 16 << 20;
+/// Limit of a batch that is merged from several writes.
+const MERGED_BYTES_MAX: usize = 256 << 10;
 
-/// The writes of one leadership.
+#[derive(Default)]
 pub(super) struct MirrorWrites {
-    leader_epoch: LeaderEpoch,
-    queue: WriteQueue<WaitingWrite>,
-    /// Writes that the source has, and this log not yet.
-    uncopied: Vec<(WaitingWrite, AppendInfo)>,
-    /// The log of a promoted partition must not grow, because a revert is under way.
-    is_held: bool,
-    /// One permit is one byte.
-    memory: Arc<Semaphore>,
-    /// Wakes the task that takes the writes.
-    wake: Arc<dyn Wake>,
+    /// The source's answers have the append time, if its topic sets one.
+    gate: WriteGate<WaitingWrite, Option<WallMs>>,
+    /// The memory for waiting writes, in bytes, and what wakes the task that forwards them.
+    forwarder: Option<(Arc<Semaphore>, Arc<dyn Wake>)>,
 }
 
-pub struct WaitingWrite {
+struct WaitingWrite {
     batch: ValidatedBatch,
     ack: Ack,
     _memory: OwnedSemaphorePermit,
 }
 
-impl WaitingWrite {
-    /// The batch to send to the source.
-    pub fn records(&self) -> Bytes {
-        as_produced(&self.batch.batch)
-    }
+/// What to send to the source as one batch.
+pub struct ForwardedBatch {
+    pub id: ForwardId,
+    pub parts: Vec<Batch>,
+}
 
-    pub fn record_count(&self) -> i64 {
-        i64::from(self.batch.batch.header.record_count)
-    }
-
-    /// Call this if the leadership has ended while the write was in flight.
-    pub fn abandon(self) {
-        self.ack.complete(Err(OUTCOME_UNKNOWN));
-    }
-
-    pub fn producer(&self) -> Option<ProducerBatch> {
-        self.batch.batch.header.producer_batch()
+fn write_header(header: &BatchHeader) -> WriteHeader {
+    WriteHeader {
+        producer: header.producer_batch(),
+        is_transactional: header.is_transactional(),
+        records: header.record_count.into(),
+        bytes: header.total_len(),
+        codec: header.codec().unwrap_or_default() as u8,
     }
 }
 
 impl MirrorWrites {
-    fn fail(&mut self, write: WaitingWrite, code: ErrorCode) {
-        self.queue.fail(write.producer(), code);
-        write.ack.complete(Err(code));
+    pub(super) fn role(&self) -> MirrorRole {
+        self.gate.role()
     }
 
-    fn fail_uncopied(&mut self) {
-        for (write, _) in std::mem::take(&mut self.uncopied) {
-            self.fail(write, OUTCOME_UNKNOWN);
-        }
-    }
-
-    fn fail_all(&mut self, code: ErrorCode) {
-        self.fail_uncopied();
-        for write in self.queue.take_all() {
-            self.fail(write, code);
-        }
-    }
-}
-
-impl Inner {
-    fn writes_in(&mut self, leader_epoch: LeaderEpoch) -> Option<&mut MirrorWrites> {
-        let writes = self.mirror_writes.as_deref_mut();
-        writes.filter(|writes| writes.leader_epoch == leader_epoch)
-    }
-
-    pub(super) fn holds_writes(&self) -> bool {
-        let writes = self.mirror_writes.as_ref();
-        writes.is_some_and(|writes| writes.is_held && writes.leader_epoch == self.replica.leader().1)
-    }
-
-    /// Whether clients' batches go to [`Partition::defer_write`] instead of the log.
-    pub(super) fn defers_writes(&self) -> bool {
-        self.mirror == MirrorRole::Forwarding || self.holds_writes()
-    }
-
-    /// Refuses a batch that follows one of its producer that failed while it waited here.
-    pub(super) fn check_write_order(&mut self, header: &BatchHeader) -> Result<(), ErrorCode> {
-        let writes = self.mirror_writes.as_mut();
-        match writes.is_some_and(|writes| writes.queue.follows_failed(header.producer_batch())) {
-            true => Err(TRY_AGAIN),
-            false => Ok(()),
-        }
-    }
-}
-
-impl Partition {
-    /// Adds a batch to the waiting writes. `Err` = it was rejected, and `ack` is not completed.
-    pub(super) fn defer_write(
+    pub(super) fn admit_marker(
         &self,
-        inner: &mut Inner,
-        batch: ValidatedBatch,
-        ack: Ack,
-    ) -> Result<(), ErrorCode> {
-        let leader_epoch = inner
-            .replica
-            .admit_produce(self.now_with_lease(), Acks::All, None)?;
-        let header = batch.batch.header;
-        if header.is_transactional() {
-            // Its records, markers and offsets must all be in one cluster.
-            return Err(ErrorCode::ConcurrentTransactions);
+        leader_epoch: LeaderEpoch,
+        is_of_coordinator: bool,
+    ) -> Result<bool, ErrorCode> {
+        self.gate.admit_marker(leader_epoch, is_of_coordinator)
+    }
+
+    fn change<T>(&mut self, change: impl FnOnce(&mut WriteGate<WaitingWrite, Option<WallMs>>) -> T) -> T {
+        let result = change(&mut self.gate);
+        for (write, code) in self.gate.take_refused() {
+            write.ack.complete(Err(code));
         }
-        if inner.mirror.is_mirroring() {
-            check_producer_id(&header)?;
-        }
-        let writes = inner
-            .writes_in(leader_epoch)
-            .filter(|writes| !writes.queue.is_full());
-        let writes = writes.ok_or(TRY_AGAIN)?;
-        let bytes = u32::try_from(header.total_len() + size_of::<WaitingWrite>());
-        let bytes = bytes.map_or(COUNTED_BYTES_MAX, |len| len.min(COUNTED_BYTES_MAX));
-        let memory = Arc::clone(&writes.memory).try_acquire_many_owned(bytes);
+        result
+    }
+
+    /// Makes a batch wait. `Err` = it was rejected, and `ack` is not completed.
+    pub(super) fn push(&mut self, batch: ValidatedBatch, ack: Ack) -> Result<(), ErrorCode> {
+        let (memory, wake) = self.forwarder.clone().ok_or(TRY_AGAIN)?;
+        let header = write_header(&batch.batch.header);
+        let bytes = u32::try_from(header.bytes + size_of::<WaitingWrite>());
+        let memory = memory.try_acquire_many_owned(bytes.unwrap_or(u32::MAX).min(COUNTED_BYTES_MAX));
         let write = WaitingWrite {
             batch,
             ack,
             _memory: memory.map_err(|_| TRY_AGAIN)?,
         };
-        writes.queue.push(header.producer_batch(), write);
-        writes.wake.wake();
+        self.change(|gate| gate.push(header, write));
+        wake.wake();
         Ok(())
     }
+}
 
-    /// Ends a hold. Unless the partition is a copy, the waiting writes are appended before any new one.
-    pub(super) fn release_writes(&self, mut inner: MutexGuard<'_, Inner>) {
-        let (is_mirroring, (_, leader_epoch)) = (inner.mirror.is_mirroring(), inner.replica.leader());
-        let Some(writes) = &mut inner.mirror_writes else {
-            return;
-        };
-        writes.is_held = false;
-        if is_mirroring {
-            return;
-        }
-        let is_of_earlier_leader = writes.leader_epoch != leader_epoch;
-        for write in writes.queue.take_all() {
-            let (producer, ack) = (write.producer(), write.ack.clone());
-            let appended = match is_of_earlier_leader {
-                true => Err(ErrorCode::NotLeaderOrFollower),
-                false => self.append_waiting(&mut inner, write),
-            };
-            if let (Err(code), Some(writes)) = (appended, &mut inner.mirror_writes) {
-                writes.queue.fail(producer, code);
+impl Partition {
+    /// Call this before the partition can lead, and when the metadata changes.
+    pub(crate) fn set_mirror_role(&self, role: MirrorRole) {
+        let mut inner = self.inner.lock();
+        let (_, leader_epoch) = inner.replica.leader();
+        let released = inner.mirror.change(|gate| gate.set_role(role, leader_epoch));
+        self.append_released(inner, released);
+    }
+
+    pub fn forwards_writes(&self) -> bool {
+        self.inner.lock().mirror.role() == MirrorRole::Forwarding
+    }
+
+    /// Checks a client's batch, and returns the leader epoch and where the batch goes.
+    pub(super) fn admit_write(
+        &self,
+        inner: &mut Inner,
+        batch: &ValidatedBatch,
+    ) -> Result<(LeaderEpoch, WriteAdmission), ErrorCode> {
+        let leader_epoch = self.admit_append(inner, batch)?;
+        let last_batch_of = |id| self.log.local().last_batch_of(id).map_err(|error| error.code());
+        let header = write_header(&batch.batch.header);
+        Ok((
+            leader_epoch,
+            inner.mirror.gate.admit(leader_epoch, &header, last_batch_of)?,
+        ))
+    }
+
+    fn append_released(&self, mut inner: MutexGuard<'_, Inner>, released: Vec<WaitingWrite>) {
+        let mut has_failed = false;
+        for WaitingWrite { batch, ack, .. } in released {
+            let header = write_header(&batch.batch.header);
+            let appended = self
+                .admit_write(&mut inner, &batch)
+                .and_then(|(leader_epoch, _)| {
+                    let appended = self.append_admitted(&mut inner, leader_epoch, batch, ack.clone())?;
+                    appended.map_err(|error| error.code())
+                });
+            if let Err(code) = appended {
+                inner.mirror.gate.record_failure(&header, code);
                 ack.complete(Err(code));
+                has_failed = true;
             }
         }
         drop(inner);
-        self.stop_if_damaged();
-    }
-
-    fn append_waiting(
-        &self,
-        inner: &mut MutexGuard<'_, Inner>,
-        write: WaitingWrite,
-    ) -> Result<(), ErrorCode> {
-        inner.check_write_order(&write.batch.batch.header)?;
-        let appended = self.admit_and_append(inner, write.batch, write.ack)?;
-        appended.map(drop).map_err(|error| error.code())
+        if has_failed {
+            self.stop_if_damaged();
+        }
     }
 }
 
 impl MirrorLog<'_> {
     /// Lets writes wait in this leadership, with their bytes taken from `memory`.
     pub fn open_writes(&self, memory: &Arc<Semaphore>, wake: Arc<dyn Wake>) {
-        let mut inner = self.partition.inner.lock();
-        if inner.writes_in(self.leader_epoch).is_some() {
-            return;
-        }
-        let writes = MirrorWrites {
-            leader_epoch: self.leader_epoch,
-            queue: WriteQueue::default(),
-            uncopied: Vec::new(),
-            is_held: false,
-            memory: Arc::clone(memory),
-            wake,
-        };
-        if let Some(mut earlier) = inner.mirror_writes.replace(Box::new(writes)) {
-            earlier.fail_all(ErrorCode::NotLeaderOrFollower);
-        }
+        let mirror = &mut self.partition.inner.lock().mirror;
+        mirror.change(|gate| gate.open(self.leader_epoch, MirrorRules::default()));
+        mirror.forwarder = Some((Arc::clone(memory), wake));
     }
 
-    /// Refuses the writes that wait. A hold stays, because the controllers may still commit its revert.
+    /// See [`WriteGate::close`].
     pub fn close_writes(&self) {
-        let mut inner = self.partition.inner.lock();
-        if let Some(writes) = inner.writes_in(self.leader_epoch) {
-            writes.fail_all(ErrorCode::NotLeaderOrFollower);
-            inner.mirror_writes.take_if(|writes| !writes.is_held);
-        }
+        let mirror = &mut self.partition.inner.lock().mirror;
+        mirror.change(|gate| gate.close(self.leader_epoch));
     }
 
     /// Sets whether a promoted partition makes writes wait.
     pub fn hold_writes(&self, holds: bool) {
         let mut inner = self.partition.inner.lock();
-        let is_promoted = matches!(inner.mirror, MirrorRole::Promoted(_));
-        match inner.writes_in(self.leader_epoch) {
-            Some(writes) if holds => writes.is_held = is_promoted,
-            Some(writes) if writes.is_held => self.partition.release_writes(inner),
-            _ => {}
-        }
+        let released = inner.mirror.change(|gate| gate.hold(self.leader_epoch, holds));
+        self.partition.append_released(inner, released);
     }
 
-    /// The pipelines to forward now. Pass each write to [`complete_write`](Self::complete_write).
-    pub fn take_writes(&self) -> Vec<Vec<WaitingWrite>> {
+    /// Fails unless this replica could append a write in this leadership now.
+    pub fn may_write(&self) -> Result<(), ErrorCode> {
+        self.admit_copy(&self.partition.inner.lock()).map(drop)
+    }
+
+    /// The batches to forward now, in this order. Pass each outcome to [`complete_write`](Self::complete_write).
+    pub fn take_writes(&self) -> Vec<ForwardedBatch> {
         let mut inner = self.partition.inner.lock();
-        if inner.mirror != MirrorRole::Forwarding {
-            return Vec::new();
-        }
-        let at = self.partition.now_with_lease();
-        let admitted = inner
-            .replica
-            .admit_produce(at, Acks::All, Some(self.leader_epoch));
-        let Some(writes) = inner.writes_in(self.leader_epoch) else {
-            return Vec::new();
-        };
-        let (mut ready, refused) = writes.queue.take_ready();
-        for write in refused {
-            write.ack.complete(Err(TRY_AGAIN));
-        }
-        for pipeline in &mut ready {
-            for write in std::mem::take(pipeline) {
-                // The write may have waited since before a revert, or for longer than the lease.
-                match admitted.and_then(|_| check_producer_id(&write.batch.batch.header)) {
-                    Ok(()) => pipeline.push(write),
-                    Err(code) => {
-                        writes.queue.complete(write.producer(), code);
-                        write.ack.complete(Err(code));
-                    }
-                }
+        // The offsets and timestamps of records take more room in a merged batch.
+        let bytes_max = usize::try_from(inner.config.max_message_bytes / 2).unwrap_or(0);
+        let admitted = self.admit_copy(&inner);
+        inner.mirror.change(|gate| {
+            if let Err(code) = admitted {
+                gate.refuse_waiting(self.leader_epoch, code);
             }
-        }
-        ready.retain(|pipeline| !pipeline.is_empty());
-        ready
+            let batches = gate.forward(self.leader_epoch, bytes_max.min(MERGED_BYTES_MAX));
+            Vec::from_iter(batches.into_iter().map(|(id, writes)| ForwardedBatch {
+                id,
+                parts: Vec::from_iter(writes.iter().map(|write| write.batch.batch.clone())),
+            }))
+        })
     }
 
     /// Makes the producers of the writes that wait try again.
     pub fn refuse_writes(&self) {
-        for write in self.take_writes().into_iter().flatten() {
-            self.complete_write(write, Err(TRY_AGAIN));
-        }
+        let mirror = &mut self.partition.inner.lock().mirror;
+        mirror.change(|gate| gate.refuse_waiting(self.leader_epoch, TRY_AGAIN));
     }
 
-    /// Takes the source's answer to a forwarded write.
-    pub fn complete_write(&self, write: WaitingWrite, written: Result<AppendInfo, ErrorCode>) {
+    /// Takes the first offset and the append time of a forwarded batch, or why it has none.
+    pub fn complete_write(&self, id: ForwardId, written: Result<(Offset, Option<WallMs>), SourceWriteError>) {
         let mut inner = self.partition.inner.lock();
-        let Some(writes) = inner.writes_in(self.leader_epoch) else {
-            return write.abandon();
-        };
-        writes
-            .queue
-            .complete(write.producer(), written.err().unwrap_or(ErrorCode::None));
-        match written {
-            Ok(info) => {
-                writes.uncopied.push((write, info));
-                self.await_copied_writes(&mut inner);
-            }
-            Err(code) => write.ack.complete(Err(code)),
-        }
+        inner.mirror.change(|gate| gate.complete(id, written));
+        self.await_copied_writes(&mut inner);
     }
 
-    /// Call this when the copy has grown. A copied write is acknowledged like any other: when all in-sync replicas have
-    /// it. So it survives the loss of the source, and a deposed leader cannot acknowledge it.
+    /// Call this when the copy has grown.
     pub(super) fn await_copied_writes(&self, inner: &mut MutexGuard<'_, Inner>) {
         let (partition, log) = (self.partition, self.partition.log.local());
-        let Some(writes) = inner.writes_in(self.leader_epoch) else {
-            return;
-        };
-        let (end, mut found) = (log.log_end_offset(), Vec::new());
-        let copied = writes.uncopied.extract_if(.., |(_, info)| info.last_offset < end);
-        for (write, info) in Vec::from_iter(copied) {
-            let header = &write.batch.batch.header;
-            // After an unclean leader election at the source, the copy may have other records there.
-            let is_there = || {
-                log.offset_of_batch(header)
-                    .is_ok_and(|at| at == Some(info.last_offset))
+        let last_offset_of = |write: &WaitingWrite| log.offset_of_batch(&write.batch.batch.header).ok()?;
+        let extent = log.extent();
+        let copied =
+            (inner.mirror).change(|gate| gate.take_copied(self.leader_epoch, extent.end, last_offset_of));
+        for (WaitingWrite { batch, ack, .. }, offsets, log_append_time) in copied {
+            let info = AppendInfo {
+                base_offset: offsets.start,
+                last_offset: offsets.end - 1,
+                duplicate: false,
+                log_append_time,
+                log_start: partition.remote().log_start(extent.start).unwrap_or(-1),
             };
-            match !header.has_producer_id() || is_there() {
-                true => found.push((write, info)),
-                false => writes.fail(write, OUTCOME_UNKNOWN),
-            }
-        }
-        for (WaitingWrite { batch, ack, .. }, info) in found {
             let wait = AckWait {
                 acks: Acks::All,
                 leader_epoch: self.leader_epoch,
                 last_offset: info.last_offset,
             };
             inner.acks.push(wait, info, ack, partition.clock().mono());
-            partition.count(|traffic| {
-                traffic
-                    .records_in
-                    .add(u64::try_from(batch.batch.header.record_count).unwrap_or(0));
-                traffic
-                    .bytes_in
-                    .add(u64::try_from(batch.batch.bytes.len()).unwrap_or(0));
-            });
+            partition.count_produced(&info, batch.batch.bytes.len());
         }
         partition.complete_acks(inner);
     }
 
-    /// Fails the forwarded writes that are not copied yet. Call this before other records can get their offsets.
+    /// See [`WriteGate::fail_uncopied`].
     pub fn fail_uncopied_writes(&self) {
-        if let Some(writes) = self.partition.inner.lock().writes_in(self.leader_epoch) {
-            writes.fail_uncopied();
-        }
-    }
-}
-
-/// The source could take the batch of a colliding id for a duplicate of another producer's.
-fn check_producer_id(header: &BatchHeader) -> Result<(), ErrorCode> {
-    match header.producer_id.may_collide() {
-        true => Err(ErrorCode::InvalidProducerIdMapping),
-        false => Ok(()),
+        let mirror = &mut self.partition.inner.lock().mirror;
+        mirror.change(|gate| gate.fail_uncopied(self.leader_epoch));
     }
 }

@@ -1,5 +1,6 @@
 //! Requests about offsets: ListOffsets and OffsetsForLeaderEpoch.
 
+use strom_mirror::MirrorRole;
 use strom_replication::EpochEnd;
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 
@@ -139,7 +140,7 @@ impl Partition {
     ) -> Result<Option<EpochEnd>, ErrorCode> {
         let inner = self.inner.lock();
         let log = self.log.local();
-        if inner.mirror.hides_epochs() {
+        if inner.mirror.role() != MirrorRole::None {
             let bounds = inner
                 .replica
                 .admit_fetch(self.context.now_with_lease(), current)?;

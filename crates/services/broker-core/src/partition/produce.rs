@@ -4,6 +4,7 @@ use bytes::Bytes;
 use strom_config::{TimestampType, TopicConfig};
 use strom_locks::MutexGuard;
 use strom_log::{AppendError, AppendInfo, LeaderAppend};
+use strom_mirror::WriteAdmission;
 use strom_records::{Batch, BatchHeader, InvalidBatch, ReceivedBatch};
 use strom_replication::{AckWait, Acks, AcksState, Event};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs, is_internal_topic};
@@ -91,12 +92,10 @@ impl Partition {
     /// rejected before anything was written, and `ack` is not completed.
     pub fn append_produced(&self, batch: ValidatedBatch, ack: Ack) -> Result<(), ProduceError> {
         let mut inner = self.inner.lock();
-        if inner.defers_writes() {
-            inner.check_not_deleted()?;
-            return Ok(self.defer_write(&mut inner, batch, ack)?);
+        match self.admit_write(&mut inner, &batch)? {
+            (_, WriteAdmission::Wait) => inner.mirror.push(batch, ack)?,
+            (leader_epoch, WriteAdmission::Append) => drop(self.append(inner, leader_epoch, batch, ack)?),
         }
-        inner.check_write_order(&batch.batch.header)?;
-        self.append(inner, batch, ack)?;
         Ok(())
     }
 
@@ -113,7 +112,9 @@ impl Partition {
             ..AppendOptions::of_coordinator(self.context.clock().wall(), &self.config())
         };
         let batch = Batch::whole(batch).map_err(|_| ErrorCode::CorruptMessage)?;
-        self.append(self.inner.lock(), ValidatedBatch { batch, options }, ack)
+        let (batch, inner) = (ValidatedBatch { batch, options }, self.inner.lock());
+        self.admit_append(&inner, &batch)?;
+        self.append(inner, leader_epoch, batch, ack)
     }
 
     /// The state of an append by [`Partition::append_as_coordinator`] that ends at `last_offset`.
@@ -133,27 +134,38 @@ impl Partition {
     fn append(
         &self,
         mut inner: MutexGuard<'_, Inner>,
+        leader_epoch: LeaderEpoch,
         batch: ValidatedBatch,
         ack: Ack,
     ) -> Result<AppendInfo, ErrorCode> {
-        let appended = self.admit_and_append(&mut inner, batch, ack)?;
+        let appended = self.append_admitted(&mut inner, leader_epoch, batch, ack)?;
         drop(inner);
         appended.map_err(|error| self.refused(&error))
     }
 
+    /// Returns the leader epoch if this replica may append the batch.
+    pub(super) fn admit_append(
+        &self,
+        inner: &Inner,
+        batch: &ValidatedBatch,
+    ) -> Result<LeaderEpoch, ErrorCode> {
+        let AppendOptions {
+            acks, leader_epoch, ..
+        } = batch.options;
+        let leader_epoch = inner
+            .replica
+            .admit_produce(self.now_with_lease(), acks, leader_epoch)?;
+        inner.check_not_deleted().map(|()| leader_epoch)
+    }
+
     /// The inner result is that of [`append_locked`](Self::append_locked).
-    pub(super) fn admit_and_append(
+    pub(super) fn append_admitted(
         &self,
         inner: &mut MutexGuard<'_, Inner>,
+        leader_epoch: LeaderEpoch,
         ValidatedBatch { batch, options }: ValidatedBatch,
         ack: Ack,
     ) -> Result<Result<AppendInfo, AppendError>, ErrorCode> {
-        let leader_epoch =
-            inner
-                .replica
-                .admit_produce(self.now_with_lease(), options.acks, options.leader_epoch)?;
-        inner.check_not_deleted()?;
-        inner.mirror.admit(&self.log.local(), &batch.header)?;
         let joining = match options.transaction {
             None => None,
             Some(transaction) => {
@@ -184,7 +196,7 @@ impl Partition {
             now: options.now,
             log_append_time: options.log_append_time,
         };
-        let bytes = u64::try_from(batch.bytes.len()).unwrap_or(u64::MAX);
+        let bytes = batch.bytes.len();
         let mut info = self.log.local().append_batch_as_leader(batch, by)?;
         info.log_start = self.remote().log_start(info.log_start).unwrap_or(-1);
         let wait = AckWait {
@@ -199,14 +211,18 @@ impl Partition {
             self.complete_acks(inner);
         }
         if !info.duplicate {
-            self.count(|traffic| {
-                traffic
-                    .records_in
-                    .add(records_len(info.base_offset, info.last_offset));
-                traffic.bytes_in.add(bytes);
-            });
+            self.count_produced(&info, bytes);
         }
         Ok(info)
+    }
+
+    pub(super) fn count_produced(&self, info: &AppendInfo, bytes: usize) {
+        self.count(|traffic| {
+            traffic
+                .records_in
+                .add(records_len(info.base_offset, info.last_offset));
+            traffic.bytes_in.add(u64::try_from(bytes).unwrap_or(u64::MAX));
+        });
     }
 
     pub(super) fn refused(&self, error: &AppendError) -> ErrorCode {

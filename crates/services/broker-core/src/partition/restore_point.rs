@@ -27,7 +27,7 @@ pub struct HeldEnd {
 impl Inner {
     /// See [`HeldEnd::delays_deletion`].
     fn delays_deletion(&self, log: &Log) -> bool {
-        self.is_deletion_pending && !self.mirror.is_mirroring() && may_have_open_transaction(log)
+        self.is_deletion_pending && !self.mirror.role().is_mirroring() && may_have_open_transaction(log)
     }
 
     /// Refuses records that the last restore point of the topic might lack. Transaction markers do not come here.

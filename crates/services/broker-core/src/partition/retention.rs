@@ -63,7 +63,7 @@ impl RetentionLimits {
         let config = &inner.config;
         let leads = inner.replica.admit_fetch(context.now_with_lease(), None).is_ok();
         let is_tiered = config.remote_log == RemoteLogMode::Enabled;
-        if !leads || !deletes_records(config, inner.mirror.is_mirroring()) {
+        if !leads || !deletes_records(config, inner.mirror.role().is_mirroring()) {
             return RetentionLimits::default();
         }
         let high_watermark = inner.replica.deletable_end();

@@ -138,12 +138,8 @@ impl Partition {
             .admit_produce(self.now_with_lease(), Acks::All, leader_epoch)?;
         let known = self.log.local().producer_state(marker.producer_id);
         let known = known.map_err(|error| error.code())?;
-        if inner.holds_writes() {
-            // The coordinator sends it again.
-            return Err(ErrorCode::NotEnoughReplicas);
-        }
-        let is_needless = inner.mirror.is_marker_needless(marker.token.is_some())?;
-        if is_needless || marker.is_written(known)? || is_for_earlier_transaction(&inner, marker, known) {
+        let is_needed = inner.mirror.admit_marker(leader_epoch, marker.token.is_some())?;
+        if !is_needed || marker.is_written(known)? || is_for_earlier_transaction(&inner, marker, known) {
             // The marker's offset is unknown, but it is committed once the whole log is.
             let extent = self.log.local().extent();
             let info = AppendInfo {

@@ -71,7 +71,7 @@ impl Partitions {
         }
     }
 
-    fn set_replication_quotas(&self, image: &Image) {
+    pub(super) fn set_replication_quotas(&self, image: &Image) {
         let (leader, follower, mirror) = self.with_layers(image, |layers| {
             let from = Effective::broker(layers);
             let rate = |name| from.int(name);

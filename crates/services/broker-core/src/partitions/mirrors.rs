@@ -2,11 +2,20 @@
 
 use std::sync::Arc;
 
-use strom_metadata::Image;
+use strom_metadata::{Image, MirrorPartitionState, Mirrors};
+use strom_mirror::MirrorRole;
 use strom_types::TopicIdPartition;
 
 use super::Partitions;
-use crate::partition::MirrorRole;
+
+pub(super) fn mirror_role(mirrors: &Mirrors, key: TopicIdPartition) -> MirrorRole {
+    match mirrors.partition(key).map(MirrorPartitionState::promoted_offset) {
+        None => MirrorRole::None,
+        Some(Some(offset)) => MirrorRole::Promoted(offset),
+        Some(None) if mirrors.forwards_writes(key.topic_id) => MirrorRole::Forwarding,
+        Some(None) => MirrorRole::Copy,
+    }
+}
 
 impl Partitions {
     /// Call this before a change can make a replica the leader, so that clients never write to a copy.
@@ -24,7 +33,7 @@ impl Partitions {
             for &partition in partitions {
                 let key = TopicIdPartition::new(id, partition);
                 if let Some(partition) = self.get(key) {
-                    partition.set_mirror_role(MirrorRole::of(mirrors, key));
+                    partition.set_mirror_role(mirror_role(mirrors, key));
                 }
             }
         }

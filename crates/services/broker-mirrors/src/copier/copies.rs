@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_broker_core::partition::{MirrorLog, Partition, Wake};
+use strom_broker_core::partition::{MirrorLog, Partition};
 use strom_metadata::{Image, MirrorPartitionState};
-use strom_mirror::{BatchIdentity, MirrorEffect, MirrorGoal};
+use strom_mirror::{BatchIdentity, MirrorEffect};
 use strom_types::{LeaderEpoch, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::super::fetched_batches::FetchedBatches;
 use super::partition_copy::{CopyGoal, PartitionCopy};
+use super::wake::PartitionWake;
 use super::{Copier, Reply};
+use crate::fetched_batches::FetchedBatches;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -44,32 +45,44 @@ impl Copier {
         let led = self.led_partitions(&image);
         let topics: BTreeSet<Arc<str>> = led.iter().map(|led| Arc::clone(led.partition.topic())).collect();
         self.leaders.retain(&topics);
-        let keys: BTreeSet<TopicIdPartition> = led.iter().map(|led| led.partition.key()).collect();
-        self.copies.retain(|key, _| keys.contains(key));
+        let epochs = BTreeSet::from_iter(led.iter().map(|led| (led.partition.key(), led.leader_epoch)));
+        let ended = self.copies.iter();
+        let ended = ended.filter(|(key, copy)| !epochs.contains(&(**key, copy.leader_epoch)));
+        for key in Vec::from_iter(ended.map(|(key, _)| *key)) {
+            self.update_fetch(key, None);
+            self.copies.remove(&key);
+        }
         for led in led {
             let (key, now) = (led.partition.key(), self.now());
-            let known = self.copies.get_mut(&key);
-            let begins = match known.filter(|copy| copy.leader_epoch == led.leader_epoch) {
+            let begins = match self.copies.get_mut(&key) {
+                Some(copy) if copy.wanted == led.wanted => continue,
                 // The outcome of a report arrives only in this way.
-                Some(copy) => copy.wanted != led.wanted && copy.follow(now, led.wanted),
-                None => {
-                    self.add_copy(led);
-                    true
-                }
+                Some(copy) => copy.follow(now, led.wanted),
+                None => self.add_copy(led),
             };
             if begins {
                 self.read_last_batch(key, Duration::ZERO);
             }
+            self.changed.insert(key);
         }
     }
 
-    fn add_copy(&mut self, led: LedCopy) {
+    /// Returns whether it needs the last batch.
+    fn add_copy(&mut self, led: LedCopy) -> bool {
         let (key, forwards) = (led.partition.key(), self.mirror.settings.forwards_writes);
-        let copy = PartitionCopy::new(self.now(), led.partition, led.leader_epoch, led.wanted, forwards);
+        let wake = || PartitionWake::new(key, &self.woken);
+        let copy = PartitionCopy::new(
+            self.now(),
+            led.partition,
+            led.leader_epoch,
+            led.wanted,
+            forwards,
+            wake(),
+        );
         if forwards {
-            copy.log().open_writes(&self.write_memory, self.wake.clone());
+            copy.log().open_writes(&self.write_memory, wake());
         }
-        self.copies.insert(key, copy);
+        self.copies.entry(key).or_insert(copy).core.is_beginning()
     }
 
     fn led_partitions(&self, image: &Image) -> Vec<LedCopy> {
@@ -127,36 +140,21 @@ impl Copier {
     pub(super) fn begin(&mut self, begun: BegunCopy) {
         let now = self.now();
         let copy = self.copies.get_mut(&begun.key);
-        let Some(copy) = copy.filter(|copy| copy.leader_epoch == begun.leader_epoch && copy.is_beginning)
+        let Some(copy) =
+            copy.filter(|copy| copy.leader_epoch == begun.leader_epoch && copy.core.is_beginning())
         else {
             return;
         };
         match begun.last_batch {
-            Ok(last_batch) => copy.begin(now, last_batch),
+            Ok(last_batch) => {
+                copy.core.begin(now, last_batch);
+                self.changed.insert(begun.key);
+            }
             Err(error) => {
                 let topic = copy.partition.topic();
                 warn!(%topic, partition = begun.key.partition, %error, "cannot read the end of a copy");
                 self.read_last_batch(begun.key, RETRY_PAUSE);
             }
-        }
-    }
-
-    /// Continues promotions and failovers.
-    pub(super) fn advance_promotions(&mut self) {
-        let now = self.now();
-        let ending = self.copies.iter().filter(|(_, copy)| {
-            let is_ending = matches!(copy.wanted.goal, MirrorGoal::Promote | MirrorGoal::FailOver);
-            is_ending && !copy.is_beginning
-        });
-        let keys: Vec<TopicIdPartition> = ending.map(|(key, _)| *key).collect();
-        for key in keys {
-            let mut effects = Vec::new();
-            if let Some(copy) = self.copies.get_mut(&key)
-                && let Some(position) = copy.position()
-            {
-                copy.core.on_progress(now, &position, &mut effects);
-            }
-            self.carry_out(key, effects, None);
         }
     }
 
@@ -204,13 +202,9 @@ impl Copier {
 
     /// Handles the result of a change of the log.
     fn written(&mut self, key: TopicIdPartition, outcome: Result<(), String>) {
-        let (now, wake): (_, Arc<dyn Wake>) = (self.now(), self.wake.clone());
-        let Some(copy) = self.copies.get_mut(&key) else {
-            return;
-        };
-        match outcome {
-            Ok(()) => copy.log().wake_when_replicated(&wake),
-            Err(problem) => copy.core.on_unavailable(now, problem),
+        let now = self.now();
+        if let (Some(copy), Err(problem)) = (self.copies.get_mut(&key), outcome) {
+            copy.core.on_unavailable(now, problem);
         }
     }
 

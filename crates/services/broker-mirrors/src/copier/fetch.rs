@@ -1,21 +1,20 @@
 //! Fetches records from the source.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_kafka_client::{Client, Connection, Deadline, KafkaError};
-use strom_kafka_codec::ByteStr;
-use strom_kafka_codec::messages::fetch_request::{FetchPartition, FetchTopic};
+use strom_kafka_client::{Client, Connection, Deadline, KafkaError, TopicPartition};
 use strom_kafka_codec::messages::fetch_response::PartitionData;
 use strom_kafka_codec::messages::{FetchRequest, FetchResponse};
-use strom_locks::Mutex;
-use strom_mirror::{SourceExtent, SourceLeader, SourceRecords};
-use strom_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
+use strom_mirror::{CopyPosition, FetchLane, SourceExtent, SourceRecords};
+use strom_types::{ErrorCode, TopicIdPartition};
 use tokio::task::yield_now;
 
-use super::super::fetched_batches::{FetchFault, FetchedBatches};
+use super::fetch_session::WantedFetch;
+use super::fetcher::FetcherId;
 use super::{Copier, Reply};
+use crate::fetched_batches::{FetchFault, FetchedBatches};
+use crate::produce_request::{error_code, throttle_time};
 
 /// How long the source may wait for new records.
 const WAIT_MAX: Duration = Duration::from_millis(500);
@@ -23,118 +22,160 @@ const WAIT_MAX: Duration = Duration::from_millis(500);
 /// fetch waits for the next one.
 const FORWARDING_WAIT_MAX: Duration = Duration::from_millis(100);
 const URGENT_WAIT_MAX: Duration = Duration::from_millis(5);
+/// If a reply is this late, the broker may hang, and the source may have elected other leaders.
+const OVERDUE_AFTER: Duration = Duration::from_secs(1);
 /// How much longer a reply may take.
 const REPLY_SLACK: Duration = Duration::from_secs(30);
-/// Limits of a reply and of one partition in it. A larger first batch is returned anyway.
-const REPLY_BYTES_MAX: i32 = 16 << 20;
+/// Limits of one partition in a reply.
 const PARTITION_BYTES_MAX: i32 = 4 << 20;
-
-/// A partition in a request.
-struct RequestedOffset {
-    key: TopicIdPartition,
-    leader_epoch: LeaderEpoch,
-    topic: Arc<str>,
-    leader: SourceLeader,
-    offset: Offset,
-}
-
-/// The next fetch from a broker.
-#[derive(Default)]
-struct DueFetch {
-    requested: Vec<RequestedOffset>,
-    is_urgent: bool,
-}
+const PROBE_BYTES_MAX: i32 = 64 << 10;
 
 pub(super) struct FetchReply {
-    broker: i32,
-    requested: Vec<RequestedOffset>,
-    response: Result<FetchResponse, KafkaError>,
+    fetcher: FetcherId,
+    client: Arc<Client>,
+    /// The partitions in the request.
+    sent: Vec<TopicIdPartition>,
+    outcome: Result<(Arc<Connection>, FetchResponse), KafkaError>,
 }
 
 impl Copier {
-    /// Sends a fetch to each broker of the source that has none in flight.
-    pub(super) fn request_records(&mut self, client: &Arc<Client>) {
-        let quota = &self.broker.context().replication_quotas().mirror;
-        if quota.is_limited() && quota.exceeded_until().is_some() {
+    /// Applies the last reply to a partition that it has left out because nothing has changed.
+    pub(super) fn take_unchanged(&mut self, key: TopicIdPartition, position: &CopyPosition) -> Option<()> {
+        let copy = self.copies.get_mut(&key)?;
+        let (id, wanted) = copy.fetch?;
+        let fetcher = self.fetchers.get(&id)?;
+        let (at, had_records) = fetcher.answered.filter(|(at, _)| *at > copy.fetched_at)?;
+        let known = fetcher.session.partitions.get(&copy.source_partition());
+        let unchanged = SourceRecords {
+            leader: wanted.leader,
+            extent: known.filter(|known| known.requested == wanted)?.extent?,
+            first: None,
+            may_be_left_out: had_records,
+            next_offset: wanted.offset,
+        };
+        let mut effects = Vec::new();
+        copy.fetched_at = at;
+        copy.core
+            .copy()?
+            .on_fetched(at, position, &unchanged, &mut effects);
+        self.carry_out(key, effects, None);
+        Some(())
+    }
+
+    /// Puts a partition into the next fetch of the right fetcher, or into none.
+    pub(super) fn update_fetch(&mut self, key: TopicIdPartition, position: Option<&CopyPosition>) {
+        let now = self.now();
+        let Some(copy) = self.copies.get_mut(&key) else {
+            return;
+        };
+        let leader = self.leaders.get(copy.partition.topic(), key.partition);
+        let core = copy.core.copy().zip(position);
+        match core
+            .as_ref()
+            .is_some_and(|(core, position)| core.is_urgent(now, position))
+        {
+            true => self.urgent.insert(key),
+            false => self.urgent.remove(&key),
+        };
+        let fetch = core.zip(leader).and_then(|((core, position), leader)| {
+            let lane = core.fetch_lane(now);
+            let wanted = WantedFetch {
+                key,
+                leader,
+                offset: core.next_fetch(now, position, leader)?,
+                bytes_max: match lane {
+                    FetchLane::Probe => PROBE_BYTES_MAX,
+                    FetchLane::Current | FetchLane::Backlog => PARTITION_BYTES_MAX,
+                },
+            };
+            Some((FetcherId::of(leader.broker, lane), wanted))
+        });
+        let before = std::mem::replace(&mut copy.fetch, fetch);
+        if before == fetch {
             return;
         }
-        self.turn = self.turn.wrapping_add(1);
-        for (broker, due) in self.due_fetches() {
-            let mut requested = due.requested;
-            if requested.is_empty() {
+        let changes = [
+            before.map(|(id, _)| (id, None)),
+            fetch.map(|(id, wanted)| (id, Some(wanted))),
+        ];
+        for (id, wanted) in changes.into_iter().flatten() {
+            let fetcher = self.fetchers.entry(id).or_default();
+            fetcher.session.set(copy.source_partition(), wanted);
+        }
+        // An earlier reply says nothing about this fetch.
+        copy.fetched_at = now;
+    }
+
+    /// Sends the fetches that are due. Like in-sync replicas in Kafka, current partitions count for the throttle, but do not
+    /// wait for it.
+    pub(super) fn request_records(&mut self, client: &Arc<Client>) {
+        let (now, quota) = (self.now(), &self.broker.context().replication_quotas().mirror);
+        let wait = match (self.urgent.is_empty(), self.mirror.settings.forwards_writes) {
+            (false, _) => URGENT_WAIT_MAX,
+            (true, true) => FORWARDING_WAIT_MAX,
+            (true, false) => WAIT_MAX,
+        };
+        for (&id, fetcher) in &mut self.fetchers {
+            if fetcher.overdue_at.is_some_and(|at| now >= at) {
+                fetcher.overdue_at = Some(now + OVERDUE_AFTER);
+                let partitions = fetcher.session.partitions.keys();
+                partitions.for_each(|partition| self.leaders.forget(&partition.topic));
+            }
+            if !fetcher.is_due(now) || (id.is_backlog && quota.exceeded_until().is_some()) {
                 continue;
             }
-            let wait = match (due.is_urgent, self.mirror.settings.forwards_writes) {
-                (true, _) => URGENT_WAIT_MAX,
-                (false, true) => FORWARDING_WAIT_MAX,
-                (false, false) => WAIT_MAX,
-            };
-            let turn = self.turn.checked_rem(requested.len()).unwrap_or(0);
-            requested.rotate_left(turn);
-            self.busy.insert(broker);
-            let (client, connections) = (Arc::clone(client), Arc::clone(&self.connections));
+            let rate = quota.bytes_per_second().filter(|_| id.is_backlog);
+            let rate = rate.and_then(|rate| i32::try_from(rate).ok()).unwrap_or(i32::MAX);
+            let (request, sent) = fetcher.session.request(wait, fetcher.bytes_max.min(rate).max(1));
+            fetcher.overdue_at = Some(now + wait + OVERDUE_AFTER);
+            let (client, connection) = (Arc::clone(client), fetcher.connection.take());
             self.in_flight.push(Box::pin(async move {
-                let response = fetch(&client, &connections, broker, &requested, wait).await;
                 Reply::Fetched(FetchReply {
-                    broker,
-                    requested,
-                    response,
+                    fetcher: id,
+                    sent,
+                    outcome: fetch(&client, connection, id.broker, request).await,
+                    client,
                 })
             }));
         }
     }
 
-    /// What to fetch now, by broker of the source.
-    fn due_fetches(&self) -> HashMap<i32, DueFetch> {
-        let now = self.now();
-        let mut due: HashMap<i32, DueFetch> = HashMap::new();
-        for (key, copy) in self.copies.iter().filter(|(_, copy)| !copy.is_beginning) {
-            let topic = copy.partition.topic();
-            let leader = self.leaders.get(topic, key.partition);
-            let Some(leader) = leader.filter(|leader| !self.busy.contains(&leader.broker)) else {
-                continue;
-            };
-            let Some(position) = copy.position() else {
-                continue;
-            };
-            let fetch = due.entry(leader.broker).or_default();
-            fetch.is_urgent |= copy.core.is_urgent(&position);
-            if let Some(offset) = copy.core.next_fetch(now, &position, leader) {
-                fetch.requested.push(RequestedOffset {
-                    key: *key,
-                    leader_epoch: copy.leader_epoch,
-                    topic: Arc::clone(topic),
-                    leader,
-                    offset,
-                });
-            }
-        }
-        due
-    }
-
     pub(super) async fn take_records(&mut self, reply: FetchReply) {
-        let FetchReply {
-            broker,
-            requested,
-            response,
-        } = reply;
-        self.busy.remove(&broker);
-        let response = match response {
-            Ok(response) => response,
-            Err(error) => return self.fetch_failed(broker, &requested, &error),
+        let (now, id) = (self.now(), reply.fetcher);
+        let fetcher = self.fetchers.entry(id).or_default();
+        fetcher.overdue_at = None;
+        self.changed.extend(reply.sent);
+        let (connection, response) = match reply.outcome {
+            Ok(answered) => answered,
+            Err(error) => return self.fetch_failed(id, &error.to_string()),
         };
-        let by_partition = requested
-            .iter()
-            .map(|one| ((&*one.topic, one.key.partition), one));
-        let by_partition: HashMap<(&str, i32), &RequestedOffset> = by_partition.collect();
+        let throttle = throttle_time(response.throttle_time_ms);
+        // The settings may have changed meanwhile.
+        let is_current = self
+            .source
+            .as_ref()
+            .is_some_and(|source| Arc::ptr_eq(&source.client, &reply.client));
+        fetcher.connection = is_current.then_some(connection);
+        fetcher.pace(now, throttle, id.is_backlog);
+        fetcher.session.advance(response.session_id);
+        match error_code(response.error_code) {
+            ErrorCode::None if throttle.is_zero() || !response.responses.is_empty() => {}
+            // The reply says nothing about the partitions.
+            ErrorCode::None => return fetcher.answered = None,
+            ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch => {
+                return fetcher.session.restart();
+            }
+            code => return self.fetch_failed(id, &format!("the source does not return records: {code}")),
+        }
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
         let has_records =
             partitions.any(|data| data.records.as_ref().is_some_and(|records| !records.is_empty()));
+        fetcher.answered = Some((now, has_records));
         for topic in response.responses {
-            for partition in topic.partitions {
-                let key = (topic.topic.as_str(), partition.partition_index);
-                if let Some(one) = by_partition.get(&key) {
-                    self.take_partition(one, partition, has_records);
+            for data in topic.partitions {
+                let partition = TopicPartition::new(&topic.topic, data.partition_index);
+                self.take_partition(id, &partition, data, has_records);
+                if has_records {
                     // Checking and copying a few megabytes takes milliseconds.
                     yield_now().await;
                 }
@@ -142,118 +183,105 @@ impl Copier {
         }
     }
 
-    fn fetch_failed(&mut self, broker: i32, requested: &[RequestedOffset], error: &KafkaError) {
-        self.connections.lock().remove(&broker);
-        let (now, problem) = (self.now(), error.to_string());
-        for one in requested {
-            self.leaders.forget(&one.topic);
-            if let Some(copy) = self.copies.get_mut(&one.key) {
-                copy.core.on_unavailable(now, problem.clone());
+    fn fetch_failed(&mut self, id: FetcherId, problem: &str) {
+        let (now, fetcher) = (self.now(), self.fetchers.entry(id).or_default());
+        fetcher.session.restart();
+        let keys = fetcher
+            .session
+            .partitions
+            .values()
+            .map(|known| known.requested.key);
+        for key in Vec::from_iter(keys) {
+            let copy = self.copies.get_mut(&key);
+            if let Some(copy) = copy.filter(|copy| copy.fetch.is_some_and(|(of, _)| of == id)) {
+                copy.core.on_unavailable(now, problem.to_owned());
+                self.leaders.forget(copy.partition.topic());
+                self.changed.insert(key);
             }
         }
     }
 
     /// `has_records` = the reply has records of any partition.
-    fn take_partition(&mut self, requested: &RequestedOffset, data: PartitionData, has_records: bool) {
-        let now = self.now();
-        let copy = self.copies.get_mut(&requested.key);
-        let Some(copy) =
-            copy.filter(|copy| copy.leader_epoch == requested.leader_epoch && !copy.is_beginning)
-        else {
-            return;
-        };
-        let Some(position) = copy.position() else {
-            return;
-        };
-        match ErrorCode::try_from(i32::from(data.error_code)).unwrap_or(ErrorCode::UnknownServerError) {
-            ErrorCode::None => {}
-            ErrorCode::OffsetOutOfRange => return copy.core.on_out_of_range(),
-            code => {
-                let problem = format!("the source does not return records: {code}");
-                copy.core.on_unavailable(now, problem);
-                return self.leaders.forget(&requested.topic);
-            }
-        }
-        let records = data.records.unwrap_or_default();
+    fn take_partition(
+        &mut self,
+        id: FetcherId,
+        partition: &TopicPartition,
+        data: PartitionData,
+        has_records: bool,
+    ) -> Option<()> {
+        let (now, code, records) = (
+            self.now(),
+            error_code(data.error_code),
+            data.records.unwrap_or_default(),
+        );
         let quota = &self.broker.context().replication_quotas().mirror;
         if quota.is_limited() {
             quota.record(records.len());
         }
-        let mut effects = Vec::new();
-        let fetched = match FetchedBatches::check(&records) {
-            Ok(fetched) => fetched,
-            Err(FetchFault::Damaged(problem)) => return copy.core.on_unavailable(now, problem),
-            Err(FetchFault::Permanent(failure)) => {
-                copy.core.on_unusable(failure, &mut effects);
-                return self.carry_out(requested.key, effects, None);
-            }
-        };
-        let next = fetched.last().map(|last| last.last_offset + 1);
-        let described = SourceRecords {
-            leader: requested.leader,
-            extent: SourceExtent {
-                // The oldest versions do not return it.
-                start: match data.log_start_offset {
-                    -1 => position.start,
-                    start => start,
-                },
+        let known = self
+            .fetchers
+            .get_mut(&id)?
+            .session
+            .partitions
+            .get_mut(partition)?;
+        let (requested, extent) = (
+            known.requested,
+            SourceExtent {
+                // The oldest versions return -1.
+                start: data.log_start_offset.max(0),
                 end: data.high_watermark,
             },
-            first: fetched.first(),
-            may_be_left_out: has_records,
-            next_offset: next.unwrap_or(requested.offset),
+        );
+        known.extent = code.is_none().then_some(extent);
+        self.changed.insert(requested.key);
+        let copy = self.copies.get_mut(&requested.key);
+        let copy = copy.filter(|copy| copy.fetch == Some((id, requested)))?;
+        copy.fetched_at = now;
+        let (position, core, mut effects) = (copy.position()?, copy.core.copy()?, Vec::new());
+        let fetched = match code {
+            ErrorCode::None => FetchedBatches::check(&records),
+            ErrorCode::OffsetOutOfRange => {
+                core.on_out_of_range();
+                return None;
+            }
+            code => {
+                self.leaders.forget(&partition.topic);
+                Err(FetchFault::Passing(format!(
+                    "the source does not return records: {code}"
+                )))
+            }
         };
-        copy.core.on_fetched(now, &position, &described, &mut effects);
-        self.carry_out(requested.key, effects, Some(&fetched));
+        match &fetched {
+            Ok(fetched) => {
+                let described = SourceRecords {
+                    leader: requested.leader,
+                    extent,
+                    first: fetched.first(),
+                    may_be_left_out: has_records,
+                    next_offset: fetched
+                        .last()
+                        .map_or(requested.offset, |last| last.last_offset + 1),
+                };
+                core.on_fetched(now, &position, &described, &mut effects);
+            }
+            Err(FetchFault::Passing(problem)) => core.on_unavailable(now, problem.clone()),
+            Err(FetchFault::Permanent(failure)) => core.on_unusable(failure.clone(), &mut effects),
+        }
+        self.carry_out(requested.key, effects, fetched.as_ref().ok());
+        Some(())
     }
 }
 
 async fn fetch(
     client: &Client,
-    connections: &Mutex<HashMap<i32, Arc<Connection>>>,
+    open: Option<Arc<Connection>>,
     broker: i32,
-    requested: &[RequestedOffset],
-    wait: Duration,
-) -> Result<FetchResponse, KafkaError> {
-    let open = connections.lock().get(&broker).cloned();
+    request: FetchRequest,
+) -> Result<(Arc<Connection>, FetchResponse), KafkaError> {
     let connection = match open.filter(|open| !open.is_broken() && !open.expires_soon()) {
         Some(connection) => connection,
-        None => {
-            let connection = client.open_connection(broker).await?;
-            connections.lock().insert(broker, Arc::clone(&connection));
-            connection
-        }
+        None => client.open_connection(broker).await?,
     };
-    let deadline = Deadline::after(wait + REPLY_SLACK);
-    let response = connection.call(deadline, |_| request(requested, wait)).await?;
-    KafkaError::check("fetching", response.error_code, None)?;
-    Ok(response)
-}
-
-fn request(requested: &[RequestedOffset], wait: Duration) -> FetchRequest {
-    let mut topics: Vec<FetchTopic> = Vec::new();
-    for one in requested {
-        let partition = FetchPartition {
-            partition: one.key.partition,
-            current_leader_epoch: one.leader.epoch,
-            fetch_offset: one.offset,
-            partition_max_bytes: PARTITION_BYTES_MAX,
-            ..Default::default()
-        };
-        match topics.last_mut().filter(|topic| *topic.topic == *one.topic) {
-            Some(topic) => topic.partitions.push(partition),
-            None => topics.push(FetchTopic {
-                topic: ByteStr::from(one.topic.to_string()),
-                partitions: vec![partition],
-                ..Default::default()
-            }),
-        }
-    }
-    FetchRequest {
-        max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
-        min_bytes: 1,
-        max_bytes: REPLY_BYTES_MAX,
-        topics,
-        ..Default::default()
-    }
+    let response = connection.call(Deadline::after(REPLY_SLACK), |_| request).await?;
+    Ok((connection, response))
 }

@@ -3,103 +3,76 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_kafka_client::offsets::{EARLIEST, Offsets};
-use strom_kafka_client::topics::PartitionView;
-use strom_kafka_client::{Client, TopicView};
-use strom_mirror::{SourceExtent, SourceLeader};
-use strom_types::TopicIdPartition;
-use uuid::Uuid;
+use strom_kafka_client::{Client, KafkaError, TopicPartition};
+use strom_mirror::{SourceExtent, SourceLeader, SourceOffsets};
+use strom_types::{Offset, TopicIdPartition};
 
 use super::{Copier, Reply};
 
 pub(super) struct OffsetsReply {
+    broker: i32,
     requested: Vec<(TopicIdPartition, SourceLeader)>,
-    starts: Offsets,
-    ends: Offsets,
+    extents: Result<Vec<Result<[Offset; 3], KafkaError>>, KafkaError>,
 }
 
 impl Copier {
-    /// Sends one request at a time, for all partitions that need their offsets.
+    /// Sends one request at a time to each broker, for all partitions that need their offsets.
     pub(super) fn request_offsets(&mut self, client: &Arc<Client>) {
-        if self.requests_offsets {
-            return;
-        }
         let now = self.now();
-        let (mut requested, mut topics) = (Vec::new(), BTreeMap::new());
-        for (key, copy) in &self.copies {
-            let topic = copy.partition.topic();
-            if let Some(leader) = self.leaders.get(topic, key.partition)
-                && !copy.is_beginning
-                && copy.reverse.is_none()
-                && copy.core.needs_offsets(now)
-            {
+        let mut due: BTreeMap<i32, (Vec<_>, Vec<TopicPartition>)> = BTreeMap::new();
+        self.needs_offsets.retain(|key| {
+            let Some(copy) = self.copies.get(key).filter(|copy| copy.core.needs_offsets(now)) else {
+                return false;
+            };
+            let Some(leader) = self.leaders.get(copy.partition.topic(), key.partition) else {
+                return false;
+            };
+            let waits = self.asked_for_offsets.contains(&leader.broker);
+            if !waits {
+                let (requested, partitions) = due.entry(leader.broker).or_default();
                 requested.push((*key, leader));
-                let view = topics
-                    .entry(Arc::clone(topic))
-                    .or_insert_with(|| empty_view(topic));
-                view.partitions.insert(key.partition, led_by(leader));
+                partitions.push(copy.source_partition());
             }
+            waits
+        });
+        for (broker, (requested, partitions)) in due {
+            self.asked_for_offsets.insert(broker);
+            let client = Arc::clone(client);
+            self.in_flight.push(Box::pin(async move {
+                Reply::Offsets(OffsetsReply {
+                    broker,
+                    requested,
+                    extents: client.extents_at(broker, &partitions).await,
+                })
+            }));
         }
-        if requested.is_empty() {
-            return;
-        }
-        self.requests_offsets = true;
-        let (client, topics) = (Arc::clone(client), Vec::from_iter(topics.into_values()));
-        self.in_flight.push(Box::pin(async move {
-            let (starts, ends) = tokio::join!(
-                client.available_offsets(&topics, EARLIEST),
-                client.available_end_offsets(&topics)
-            );
-            Reply::Offsets(OffsetsReply {
-                requested,
-                starts,
-                ends,
-            })
-        }));
     }
 
     pub(super) fn take_offsets(&mut self, reply: &OffsetsReply) {
-        self.requests_offsets = false;
+        self.asked_for_offsets.remove(&reply.broker);
         let now = self.now();
-        for &(key, leader) in &reply.requested {
+        for (index, &(key, leader)) in reply.requested.iter().enumerate() {
             let Some(copy) = self.copies.get_mut(&key) else {
                 continue;
             };
-            let of_source = copy.source_partition();
+            let extent = reply.extents.as_ref().map(|extents| extents.get(index));
             let mut effects = Vec::new();
-            match (reply.starts.get(&of_source), reply.ends.get(&of_source)) {
-                (Some(&start), Some(&end)) => {
-                    if let Some(position) = copy.position() {
-                        let extent = SourceExtent { start, end };
-                        copy.core.on_offsets(now, &position, leader, extent, &mut effects);
-                    }
+            match (extent, copy.position()) {
+                (Ok(Some(&Ok([start, end, log_end]))), Some(position)) => {
+                    let extent = SourceExtent { start, end };
+                    let offsets = SourceOffsets { extent, log_end };
+                    copy.core
+                        .on_offsets(now, &position, leader, offsets, &mut effects);
                 }
-                _ => {
-                    let problem = "the source does not return its offsets".to_owned();
+                (Ok(Some(Err(error))) | Err(error), _) => {
+                    let problem = format!("the source does not return its offsets: {error}");
                     copy.core.on_unavailable(now, problem);
-                    self.leaders.forget(&of_source.topic);
+                    self.leaders.forget(copy.partition.topic());
                 }
+                _ => {}
             }
             self.carry_out(key, effects, None);
+            self.changed.insert(key);
         }
-    }
-}
-
-fn empty_view(topic: &str) -> TopicView {
-    TopicView {
-        name: topic.to_owned(),
-        id: Uuid::nil(),
-        internal: false,
-        partitions: BTreeMap::new(),
-    }
-}
-
-fn led_by(leader: SourceLeader) -> PartitionView {
-    PartitionView {
-        leader: leader.broker,
-        leader_epoch: leader.epoch,
-        replicas: Vec::new(),
-        isr: Vec::new(),
-        offline: Vec::new(),
     }
 }

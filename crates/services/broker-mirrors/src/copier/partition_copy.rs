@@ -3,45 +3,44 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_broker_core::partition::{CompactionHold, MirrorLog, Partition};
+use strom_broker_core::partition::{CompactionHold, MirrorLog, Partition, Wake};
 use strom_kafka_client::TopicPartition;
 use strom_locks::Mutex;
 use strom_metadata::MirrorPartitionState;
-use strom_mirror::{
-    BatchIdentity, CopyPosition, LATE_WRITE_MAX, MirrorCopy, MirrorGoal, ReverseCopy, SourceSequences,
-};
+use strom_mirror::{CopyPosition, MirrorGoal, MirrorRules, MirroredPartition, PartitionGoal, SourceHistory};
 use strom_records::with_leader_epoch;
 use strom_types::{LeaderEpoch, Mono, Offset};
 
-use super::super::fetched_batches::FetchedBatches;
-use super::super::status::PartitionStatus;
+use super::fetch_session::WantedFetch;
+use super::fetcher::FetcherId;
+use super::wake::PartitionWake;
+use crate::fetched_batches::FetchedBatches;
+use crate::status::PartitionStatus;
 
 /// Compaction waits for a reverse copy that is further behind. Each removed record would cost the source a marker.
 const COMPACTED_LAG_MAX: Duration = Duration::from_secs(2);
 
 /// What the metadata wants of a partition.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct CopyGoal {
     pub(super) topic_epoch: i32,
-    pub(super) goal: MirrorGoal,
-    /// Whether a promoted partition is copied back, and if so, whether it is being reverted.
-    reverts: Option<bool>,
+    goal: PartitionGoal,
 }
 
 pub(super) struct PartitionCopy {
     pub(super) partition: Arc<Partition>,
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) wanted: CopyGoal,
-    pub(super) core: MirrorCopy,
-    /// While it exists, `core` is not used.
-    pub(super) reverse: Option<ReverseCopy>,
-    pub(super) sequences: Arc<Mutex<SourceSequences>>,
-    /// The last batch of the log has not been read yet.
-    pub(super) is_beginning: bool,
+    pub(super) core: MirroredPartition,
+    /// What it fetches, and since when or until when it has taken the replies.
+    pub(super) fetch: Option<(FetcherId, WantedFetch)>,
+    pub(super) fetched_at: Mono,
+    pub(super) history: Arc<Mutex<SourceHistory>>,
+    /// It waits for its turn to send a request of the reverse copy.
+    pub(super) is_queued: bool,
     /// Why the last write could not be forwarded.
     pub(super) write_problem: Option<String>,
-    /// Until then, an earlier leader may write to the source. `None` if the mirror does not forward writes.
-    late_writes_until: Option<Mono>,
+    wake: Arc<PartitionWake>,
     is_held: bool,
     compaction: Option<CompactionHold>,
 }
@@ -49,19 +48,19 @@ pub(super) struct PartitionCopy {
 impl CopyGoal {
     /// `None` if there is nothing to do any more.
     pub(super) fn of(state: &MirrorPartitionState, topic_epoch: i32, copies_back: bool) -> Option<Self> {
-        let (goal, reverts) = match *state {
-            MirrorPartitionState::Copying => (MirrorGoal::Copy, None),
-            MirrorPartitionState::Promoting => (MirrorGoal::Promote, None),
-            MirrorPartitionState::FailingOver => (MirrorGoal::FailOver, None),
-            MirrorPartitionState::Promoted(offset) => (MirrorGoal::Watch(offset), Some(false)),
-            MirrorPartitionState::Reverting(offset) => (MirrorGoal::Watch(offset), Some(true)),
+        let after_promotion = |promoted, reverts| match copies_back {
+            true => PartitionGoal::CopyBack { promoted, reverts },
+            false => PartitionGoal::Watch(promoted),
+        };
+        let goal = match *state {
+            MirrorPartitionState::Copying => PartitionGoal::Follow(MirrorGoal::Copy),
+            MirrorPartitionState::Promoting => PartitionGoal::Follow(MirrorGoal::Promote),
+            MirrorPartitionState::FailingOver => PartitionGoal::Follow(MirrorGoal::FailOver),
+            MirrorPartitionState::Promoted(offset) => after_promotion(offset, false),
+            MirrorPartitionState::Reverting(offset) => after_promotion(offset, true),
             MirrorPartitionState::Failed(_) | MirrorPartitionState::Diverged(..) => return None,
         };
-        Some(CopyGoal {
-            topic_epoch,
-            goal,
-            reverts: reverts.filter(|_| copies_back),
-        })
+        Some(CopyGoal { topic_epoch, goal })
     }
 }
 
@@ -78,82 +77,58 @@ impl PartitionCopy {
         leader_epoch: LeaderEpoch,
         wanted: CopyGoal,
         forwards_writes: bool,
+        wake: Arc<PartitionWake>,
     ) -> Self {
-        let is_first_leader = leader_epoch.get() == 0;
-        let late_writes_until = if is_first_leader {
-            now
-        } else {
-            now + LATE_WRITE_MAX
-        };
-        let mut copy = PartitionCopy {
+        let mut core = MirroredPartition::new(now, leader_epoch, forwards_writes, MirrorRules::default());
+        core.follow(now, wanted.goal);
+        PartitionCopy {
             partition,
             leader_epoch,
-            core: MirrorCopy::new(now, wanted.goal, None),
-            wanted: wanted.clone(),
-            reverse: None,
-            sequences: Arc::default(),
-            is_beginning: true,
+            wanted,
+            core,
+            fetch: None,
+            fetched_at: now,
+            history: Arc::default(),
+            is_queued: false,
             write_problem: None,
-            late_writes_until: forwards_writes.then_some(late_writes_until),
+            wake,
             is_held: false,
             compaction: None,
-        };
-        copy.follow(now, wanted);
-        copy
-    }
-
-    /// Call this when the last batch of the log was read.
-    pub(super) fn begin(&mut self, now: Mono, last_batch: Option<BatchIdentity>) {
-        let core = MirrorCopy::new(now, self.wanted.goal, last_batch);
-        self.core = match self.late_writes_until {
-            Some(until) => core.forwarding(until),
-            None => core,
-        };
-        self.is_beginning = false;
+        }
     }
 
     /// Takes a new goal. Returns `true` after a revert: the copy then begins again.
     pub(super) fn follow(&mut self, now: Mono, wanted: CopyGoal) -> bool {
-        let is_promoted = |wanted: &CopyGoal| matches!(wanted.goal, MirrorGoal::Watch(_));
-        let is_reverted = is_promoted(&self.wanted) && !is_promoted(&wanted);
-        self.core.set_goal(wanted.goal);
-        match (wanted.goal, wanted.reverts, self.late_writes_until) {
-            (MirrorGoal::Watch(promoted), Some(reverts), Some(until)) => {
-                let new = || ReverseCopy::new(now, promoted, until);
-                self.reverse.get_or_insert_with(new).set_reverting(reverts);
-                self.write_problem = None;
-            }
-            _ => (self.reverse, self.compaction) = (None, None),
-        }
-        self.wanted = wanted;
-        self.is_beginning |= is_reverted;
+        let was_beginning = self.core.is_beginning();
+        self.core.follow(now, wanted.goal);
+        (self.wanted, self.write_problem) = (wanted, None);
         self.apply_hold();
-        is_reverted
+        self.core.is_beginning() && !was_beginning
     }
 
     /// Makes the partition hold writes as long as the reverse copy needs that.
     pub(super) fn apply_hold(&mut self) {
-        let holds = self.reverse.as_ref().is_some_and(ReverseCopy::holds_writes);
+        let holds = self.core.holds_writes();
         if std::mem::replace(&mut self.is_held, holds) != holds {
             self.log().hold_writes(holds);
         }
     }
 
-    /// Whether clients' writes wait for a promotion or a revert.
-    pub(super) fn is_switching(&self) -> bool {
-        self.is_held || self.core.holds_writes()
-    }
-
     /// Call this regularly with the current lag.
     pub(super) fn hold_compaction(&mut self, lag: Duration) {
-        let behind = self.reverse.as_ref().filter(|_| lag > COMPACTED_LAG_MAX);
-        self.compaction = behind.map(|reverse| self.log().hold_compaction(reverse.end()));
+        let behind = self.core.reverse().filter(|_| lag > COMPACTED_LAG_MAX);
+        self.compaction = behind
+            .map(|reverse| reverse.end())
+            .map(|end| self.log().hold_compaction(end));
     }
 
-    pub(super) fn source_is_unavailable(&mut self, now: Mono, problem: String) {
-        match &mut self.reverse {
-            Some(reverse) => reverse.on_unavailable(problem),
-            None => self.core.on_unavailable(now, problem),
+    /// Wakes the copier when the high watermark has passed the records that are not replicated, or the next ones of a
+    /// promoted partition.
+    pub(super) fn await_progress(&mut self, position: &CopyPosition) {
+        let is_awaited = position.high_watermark < position.end || self.core.reverse().is_some();
+        if is_awaited && self.wake.register() {
+            let wake: Arc<dyn Wake> = self.wake.clone();
+            self.log().wake_at(position.high_watermark + 1, &wake);
         }
     }
 
@@ -181,11 +156,8 @@ impl PartitionCopy {
         Some(PartitionStatus {
             topic: Arc::clone(self.partition.topic()),
             end: position.end,
-            is_promoted: matches!(self.wanted.goal, MirrorGoal::Watch(_)),
-            copy: match &self.reverse {
-                Some(reverse) => reverse.status(now, &position),
-                None => self.core.status(now, &position),
-            },
+            is_promoted: !matches!(self.wanted.goal, PartitionGoal::Follow(_)),
+            copy: self.core.status(now, &position),
         })
     }
 
@@ -197,7 +169,9 @@ impl PartitionCopy {
         let records = with_leader_epoch(&records, self.leader_epoch).map_err(|error| error.to_string())?;
         let appended = self.log().append(&records);
         appended.map_err(|error| error.to_string())?;
-        self.core.appended(last);
+        if let Some(copy) = self.core.copy() {
+            copy.appended(last);
+        }
         Ok(())
     }
 }

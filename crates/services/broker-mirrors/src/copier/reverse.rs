@@ -7,12 +7,15 @@ use strom_mirror::{ReverseEnd, ReverseReply};
 use strom_types::{LeaderEpoch, TopicIdPartition};
 use tracing::{info, warn};
 
-use super::super::producer::SourceProducer;
-use super::super::reverse_request::ReversePartition;
 use super::{Copier, Reply};
+use crate::reverse_request::ReversePartition;
+use crate::reverse_writer::ReverseWriter;
 
 /// Limit of partitions with a request in flight. Each may have a pipeline of batches in memory.
 const REQUESTS_MAX: usize = 256;
+/// Limits of the batches in one pipeline. The larger one applies while few are in flight.
+const PIPELINE_BYTES: [usize; 2] = [512 << 10, 4 << 20];
+const LARGE_PIPELINES_MAX: usize = 16;
 
 pub(super) struct ReverseOutcome {
     key: TopicIdPartition,
@@ -21,35 +24,40 @@ pub(super) struct ReverseOutcome {
 }
 
 impl Copier {
-    pub(super) fn send_reverse_requests(&mut self, producer: &SourceProducer) {
+    /// Partitions take turns if there are more than the limit.
+    pub(super) fn send_reverse_requests(&mut self, writer: &ReverseWriter) {
         let now = self.now();
-        // Partitions take turns if there are more than the limit.
-        let (earlier, later): (Vec<_>, Vec<_>) = self
-            .copies
-            .iter_mut()
-            .filter(|(_, copy)| copy.reverse.is_some())
-            .partition(|(key, _)| Some(**key) <= self.last_reversed);
-        for (&key, copy) in later.into_iter().chain(earlier) {
-            if self.reverse_requests >= REQUESTS_MAX {
-                return;
-            }
+        while self.reverse_requests < REQUESTS_MAX
+            && let Some(key) = self.reverse_queue.pop_front()
+        {
+            let Some(copy) = self.copies.get_mut(&key) else {
+                continue;
+            };
+            copy.is_queued = false;
             let leader = self.leaders.get(copy.partition.topic(), key.partition);
             let (Some(leader), Some(position)) = (leader, copy.position()) else {
                 continue;
             };
-            let reverse = copy.reverse.as_mut();
-            let Some(request) = reverse.and_then(|reverse| reverse.next_request(now, &position)) else {
+            let Some(request) =
+                (copy.core.reverse()).and_then(|reverse| reverse.next_request(now, &position))
+            else {
                 continue;
             };
-            (self.reverse_requests, self.last_reversed) = (self.reverse_requests + 1, Some(key));
+            self.reverse_requests += 1;
+            let [small, large] = PIPELINE_BYTES;
             let partition = ReversePartition {
                 partition: Arc::clone(&copy.partition),
                 leader_epoch: copy.leader_epoch,
                 source: copy.source_partition(),
                 source_leader: leader.broker,
-                producer: producer.clone(),
+                writer: writer.clone(),
                 shared_requests: Arc::clone(&self.shared_requests),
-                sequences: Arc::clone(&copy.sequences),
+                history: Arc::clone(&copy.history),
+                bytes_max: if self.reverse_requests <= LARGE_PIPELINES_MAX {
+                    large
+                } else {
+                    small
+                },
             };
             self.in_flight.push(Box::pin(async move {
                 Reply::Reversed(ReverseOutcome {
@@ -71,25 +79,11 @@ impl Copier {
         if let ReverseReply::Failed { .. } = outcome.reply {
             self.leaders.forget(copy.partition.topic());
         }
-        if let (Some(position), Some(reverse)) = (copy.position(), &mut copy.reverse) {
+        if let (Some(position), Some(reverse)) = (copy.position(), copy.core.reverse()) {
             let end = reverse.on_reply(now, &position, outcome.reply);
             self.end_reverse_copy(outcome.key, end);
         }
-    }
-
-    /// Continues reverts, and measures the lag.
-    pub(super) fn advance_reverse_copies(&mut self) {
-        let (now, mut ended) = (self.now(), Vec::new());
-        for (key, copy) in self.copies.iter_mut().filter(|(_, copy)| copy.reverse.is_some()) {
-            if let (Some(position), Some(reverse)) = (copy.position(), &mut copy.reverse) {
-                let end = reverse.on_progress(now, &position);
-                ended.extend(end.map(|end| (*key, end)));
-                copy.apply_hold();
-            }
-        }
-        for (key, end) in ended {
-            self.end_reverse_copy(key, Some(end));
-        }
+        self.changed.insert(outcome.key);
     }
 
     pub(super) fn end_reverse_copy(&mut self, key: TopicIdPartition, end: Option<ReverseEnd>) {

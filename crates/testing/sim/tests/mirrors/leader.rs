@@ -1,18 +1,18 @@
-//! One leadership of the mirrored partition: drives the production cores as a broker does.
+//! One leadership of the mirrored partition. It carries out what the production cores decide, as a broker does.
 
 use strom_mirror::{
-    CopyPosition, ForwardOutcome, LATE_WRITE_MAX, MirrorCopy, MirrorEffect, MirrorGoal, MirrorRules,
-    ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest, SourceExtent, SourceLeader, SourceRecords,
-    SourceSequences, WriteQueue, WriteRoute,
+    CopyPosition, MirrorEffect, MirrorGoal, MirrorRole, MirrorRules, MirroredPartition, PartitionGoal,
+    ReverseEnd, ReverseReply, ReverseRequest, SourceHistory, SourceLeader, SourceRecords, SourceWriteError,
+    TRY_AGAIN, WriteAdmission, WriteGate, WriteHeader, WriteRoute,
 };
-use strom_types::{ErrorCode, Mono, OUTCOME_UNKNOWN, Offset, ProducerBatch};
+use strom_types::{ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset, ProducerBatch};
 
 use crate::mirrors::log::{Batch, Log};
 use crate::mirrors::producers::Write;
-use crate::mirrors::source::{Answer, Request};
+use crate::mirrors::source::{Answer, Call, Request};
 
-const SOURCE_LEADER: SourceLeader = SourceLeader { broker: 1, epoch: 0 };
-const TRY_AGAIN: ErrorCode = ErrorCode::NotEnoughReplicas;
+/// Three writes without a producer id are merged.
+const MERGED_BYTES_MAX: usize = 3;
 
 /// The partition's state in the metadata.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,18 +41,15 @@ pub(crate) struct Outbox {
 }
 
 pub(crate) struct Leader {
-    pub(crate) state: State,
     pub(crate) out: Outbox,
-    copy: MirrorCopy,
-    reverse: Option<ReverseCopy>,
-    sequences: SourceSequences,
-    queue: WriteQueue<Write>,
-    /// Writes that are acknowledged when the high watermark has passed them.
+    epoch: LeaderEpoch,
+    core: MirroredPartition,
+    gate: WriteGate<Write, ()>,
+    history: SourceHistory,
+    /// Writes in the log, which are acknowledged when the high watermark has passed them.
     replicating: Vec<(Write, Offset)>,
     is_fetching: bool,
     requests_offsets: bool,
-    late_writes_until: Mono,
-    rules: MirrorRules,
 }
 
 impl Replicas {
@@ -65,205 +62,208 @@ impl Replicas {
             has_open_transaction: false,
         }
     }
+}
 
-    fn new_copy(&self, now: Mono, late_writes_until: Mono, rules: MirrorRules) -> MirrorCopy {
-        let last = self.log.batches.last().map(Batch::identity);
-        let copy = MirrorCopy::new(now, MirrorGoal::Copy, last);
-        copy.forwarding(late_writes_until).with_rules(rules)
+fn header((_, batch): &Write) -> WriteHeader {
+    WriteHeader {
+        producer: batch.producer,
+        records: batch.records.into(),
+        bytes: 1,
+        ..WriteHeader::default()
     }
 }
 
 impl Leader {
-    pub(crate) fn new(now: Mono, is_first: bool, here: &Replicas, rules: MirrorRules) -> Self {
-        let late_writes_until = if is_first { now } else { now + LATE_WRITE_MAX };
+    /// Call [`follow_metadata`](Self::follow_metadata) next.
+    pub(crate) fn new(now: Mono, epoch: i32, rules: MirrorRules) -> Self {
+        let (epoch, mut gate) = (LeaderEpoch(epoch), WriteGate::default());
+        gate.open(epoch, rules);
         Leader {
-            state: State::Copying,
             out: Outbox::default(),
-            copy: here.new_copy(now, late_writes_until, rules),
-            reverse: None,
-            sequences: SourceSequences::default(),
-            queue: WriteQueue::default().with_rules(rules),
+            epoch,
+            core: MirroredPartition::new(now, epoch, true, rules),
+            gate,
+            history: SourceHistory::default(),
             replicating: Vec::new(),
             is_fetching: false,
             requests_offsets: false,
-            late_writes_until,
-            rules,
         }
     }
 
-    pub(crate) fn follow_metadata(&mut self, now: Mono, state: State, here: &Replicas) {
-        self.state = state;
-        match state {
-            State::Promoted(offset) | State::Reverting(offset) => {
-                self.copy.set_goal(MirrorGoal::Watch(offset));
-                let new = ReverseCopy::new(now, offset, self.late_writes_until).with_rules(self.rules);
-                let reverts = matches!(state, State::Reverting(_));
-                self.reverse.get_or_insert(new).set_reverting(reverts);
+    pub(crate) fn follow_metadata(&mut self, now: Mono, state: State, here: &mut Replicas) {
+        let back = |promoted, reverts| {
+            (
+                MirrorRole::Promoted(promoted),
+                PartitionGoal::CopyBack { promoted, reverts },
+            )
+        };
+        let (role, goal) = match state {
+            State::Copying => (MirrorRole::Forwarding, PartitionGoal::Follow(MirrorGoal::Copy)),
+            State::Promoting => (MirrorRole::Forwarding, PartitionGoal::Follow(MirrorGoal::Promote)),
+            State::Promoted(offset) => back(offset, false),
+            State::Reverting(offset) => back(offset, true),
+            State::Ended => return,
+        };
+        let released = self.gate.set_role(role, self.epoch);
+        self.append_released(released, here);
+        self.core.follow(now, goal);
+        self.core.begin(now, here.log.batches.last().map(Batch::identity));
+        self.apply_hold(here);
+    }
+
+    fn apply_hold(&mut self, here: &mut Replicas) {
+        let released = self.gate.hold(self.epoch, self.core.holds_writes());
+        self.append_released(released, here);
+    }
+
+    /// Whether a transaction of this cluster may write to the log.
+    pub(crate) fn admits_markers(&self) -> bool {
+        self.gate.admit_marker(self.epoch, true) == Ok(true)
+    }
+
+    /// Returns the error, if the write is refused at once.
+    pub(crate) fn produce(&mut self, write: Write, here: &mut Replicas) -> Option<ErrorCode> {
+        let taken = self.gate.admit(self.epoch, &header(&write), |_| Ok(None));
+        let taken = taken.and_then(|admission| {
+            match admission {
+                WriteAdmission::Wait => self.gate.push(header(&write), write),
+                WriteAdmission::Append => self.replicating.push((write, here.log.append(write.1)?)),
             }
-            State::Copying | State::Promoting => {
-                if self.reverse.take().is_some() {
-                    self.copy = here.new_copy(now, self.late_writes_until, self.rules);
-                }
-                let promotes = state == State::Promoting;
-                self.copy.set_goal(if promotes {
-                    MirrorGoal::Promote
-                } else {
-                    MirrorGoal::Copy
-                });
-            }
-            State::Ended => {}
-        }
+            Ok(())
+        });
+        self.out
+            .outcomes
+            .extend(taken.err().map(|code| (write, Err(code))));
+        taken.err()
     }
 
-    /// Whether clients' records go to the log here.
-    pub(crate) fn appends(&self) -> bool {
-        self.reverse
-            .as_ref()
-            .is_some_and(|reverse| !reverse.holds_writes())
-    }
-
-    pub(crate) fn produce(&mut self, write: Write) {
-        self.queue.push(write.1.producer, write);
-    }
-
-    fn complete(&mut self, write: Write, outcome: Result<Offset, ErrorCode>) {
-        self.queue
-            .complete(write.1.producer, outcome.err().unwrap_or(ErrorCode::None));
-        match outcome {
-            Ok(offset) => self.replicating.push((write, offset)),
-            Err(code) => {
-                self.queue.fail(write.1.producer, code);
-                self.out.outcomes.push((write, outcome));
-            }
-        }
-    }
-
-    /// Ends the leadership. Returns the writes that it has not forwarded and not acknowledged.
-    pub(crate) fn resign(mut self) -> Vec<Write> {
-        let replicating = self.replicating.into_iter().map(|(write, _)| write);
-        replicating.chain(self.queue.take_all()).collect()
-    }
-
-    pub(crate) fn tick(&mut self, now: Mono, here: &mut Replicas) {
-        if self.appends() {
-            for write in self.queue.take_all() {
-                let is_refused = self.queue.follows_failed(write.1.producer);
-                let appended = if is_refused {
-                    Err(TRY_AGAIN)
-                } else {
-                    here.log.append(write.1)
-                };
-                self.complete(write, appended);
+    fn append_released(&mut self, released: Vec<Write>, here: &mut Replicas) {
+        for write in released {
+            if let Some(code) = self.produce(write, here) {
+                self.gate.record_failure(&header(&write), code);
             }
         }
+    }
+
+    /// Ends the leadership. Returns the outcomes of the writes that it has not answered.
+    pub(crate) fn resign(mut self) -> Vec<(Write, Result<Offset, ErrorCode>)> {
+        self.gate.close(self.epoch);
+        let replicating = self
+            .replicating
+            .into_iter()
+            .map(|(write, _)| (write, OUTCOME_UNKNOWN));
+        let failed = replicating.chain(self.gate.take_refused());
+        failed.map(|(write, code)| (write, Err(code))).collect()
+    }
+
+    pub(crate) fn tick(&mut self, now: Mono, source: SourceLeader, here: &mut Replicas) {
+        self.copy(now, source, here);
+        self.copy_back(now, here);
+        self.forward(now);
+        let last_offset_of = |(_, batch): &Write| here.log.find(batch).map(|known| known.end() - 1);
+        let copied = self.gate.take_copied(self.epoch, here.log.end(), last_offset_of);
+        self.replicating.extend(
+            copied
+                .into_iter()
+                .map(|(write, offsets, ())| (write, offsets.start)),
+        );
         let is_replicated = |((_, batch), offset): &mut (Write, Offset)| {
             *offset + i64::from(batch.records) <= here.high_watermark
         };
         let replicated = self.replicating.extract_if(.., is_replicated);
+        let refused = self.gate.take_refused().into_iter();
         self.out
             .outcomes
             .extend(replicated.map(|(write, offset)| (write, Ok(offset))));
-        match self.reverse.is_some() {
-            true => self.copy_back(now, here),
-            false => self.copy(now, here),
+        self.out
+            .outcomes
+            .extend(refused.map(|(write, code)| (write, Err(code))));
+    }
+
+    fn forward(&mut self, now: Mono) {
+        match (self.core.write_route(now), self.core.copy()) {
+            (WriteRoute::Forward, Some(copy)) => {
+                for (id, writes) in self.gate.forward(self.epoch, MERGED_BYTES_MAX) {
+                    let batches = Vec::from_iter(writes.iter().map(|(_, batch)| *batch));
+                    let forwarded = copy.begin_forward(batches[0].producer.is_some());
+                    self.out.requests.push(Request::Forward(id, forwarded, batches));
+                }
+            }
+            (WriteRoute::Refuse, _) => self.gate.refuse_waiting(self.epoch, TRY_AGAIN),
+            _ => {}
         }
     }
 
-    fn copy(&mut self, now: Mono, here: &mut Replicas) {
-        let mut effects = Vec::new();
-        self.copy.on_progress(now, &here.position(), &mut effects);
-        self.carry_out(effects, &[], here);
-        let route = self.copy.write_route(now);
-        if route != WriteRoute::Hold {
-            let (ready, refused) = self.queue.take_ready();
-            self.out
-                .outcomes
-                .extend(refused.into_iter().map(|write| (write, Err(TRY_AGAIN))));
-            for write in ready.into_iter().flatten() {
-                match route {
-                    WriteRoute::Forward => self.out.requests.push(Request::Forward(
-                        self.copy.begin_forward(write.1.producer.is_some()),
-                        write,
-                    )),
-                    _ => self.complete(write, Err(TRY_AGAIN)),
-                }
-            }
-        }
-        if self.copy.needs_offsets(now) && !std::mem::replace(&mut self.requests_offsets, true) {
-            self.out.requests.push(Request::Offsets);
-        }
-        if let Some(offset) = self.copy.next_fetch(now, &here.position(), SOURCE_LEADER)
+    fn copy(&mut self, now: Mono, source: SourceLeader, here: &mut Replicas) {
+        let (Some(copy), mut effects) = (self.core.copy(), Vec::new()) else {
+            return;
+        };
+        copy.on_progress(now, &here.position(), &mut effects);
+        if let Some(offset) = copy.next_fetch(now, &here.position(), source)
             && !std::mem::replace(&mut self.is_fetching, true)
         {
             self.out.requests.push(Request::Fetch(offset));
+        }
+        self.carry_out(effects, &[], here);
+        if self.core.needs_offsets(now) && !std::mem::replace(&mut self.requests_offsets, true) {
+            self.out.requests.push(Request::Offsets);
         }
     }
 
     fn carry_out(&mut self, effects: Vec<MirrorEffect>, fetched: &[Batch], here: &mut Replicas) {
         for effect in effects {
-            match effect {
+            let state = match effect {
                 MirrorEffect::Append { from } => {
                     for batch in fetched.iter().filter(|batch| batch.base >= from) {
                         here.log.batches.push(*batch);
-                        self.copy.appended(batch.identity());
+                        self.core.copy().unwrap().appended(batch.identity());
                     }
+                    continue;
                 }
-                MirrorEffect::Promote { offset } => {
-                    let uncopied = self.replicating.extract_if(.., |(_, at)| *at >= offset);
-                    self.out
-                        .outcomes
-                        .extend(uncopied.map(|(write, _)| (write, Err(OUTCOME_UNKNOWN))));
-                    self.out.reports.push(State::Promoted(offset));
-                }
-                MirrorEffect::Fail(_) => self.out.reports.push(State::Ended),
+                MirrorEffect::Promote { offset } => State::Promoted(offset),
+                MirrorEffect::Fail(_) => State::Ended,
                 other => panic!("{other:?} without retention and transactions at the source"),
-            }
+            };
+            self.gate.fail_uncopied(self.epoch);
+            self.out.reports.push(state);
         }
     }
 
-    fn copy_back(&mut self, now: Mono, here: &Replicas) {
-        let (Some(reverse), position) = (&mut self.reverse, here.position()) else {
+    fn copy_back(&mut self, now: Mono, here: &mut Replicas) {
+        let (Some(reverse), position) = (self.core.reverse(), here.position()) else {
             return;
         };
         let end = reverse.on_progress(now, &position);
-        let request = match reverse.next_request(now, &position) {
-            None => None,
-            Some(ReverseRequest::Locate { known_end }) => Some(Request::Locate { known_end }),
-            Some(ReverseRequest::Write {
+        let request = reverse.next_request(now, &position).map(|request| match request {
+            ReverseRequest::Locate { known_end } => Request::Locate { known_end },
+            ReverseRequest::Write {
                 offset,
-                batches_max,
+                steps_max,
                 keeps_producer,
-            }) => {
+            } => {
+                let mut pipeline = self.history.pipeline(steps_max);
                 let stored = here.log.since(offset).iter();
-                let committed = stored.take_while(|batch| batch.base < here.high_watermark);
-                let mut pipeline = Vec::new();
-                for batch in committed
-                    .take(batches_max)
-                    .take_while(|batch| batch.value.is_some())
-                {
-                    let own = ProducerBatch::of_reverse_copy(batch.base);
-                    let keeps_producer = self.sequences.keeps_producer(batch.producer, keeps_producer);
-                    let producer = batch.producer.filter(|_| keeps_producer).unwrap_or(own);
-                    let is_expected = self.sequences.is_expected(producer);
-                    if is_expected || pipeline.is_empty() {
-                        self.sequences.advance(producer, batch.records);
-                        pipeline.push(Batch {
+                let _ = stored
+                    .take_while(|batch| batch.base < here.high_watermark)
+                    .all(|batch| {
+                        if batch.value.is_none() {
+                            return pipeline.push_markers(batch.base.max(offset)..batch.end());
+                        }
+                        let keeps_producer = pipeline.keeps_producer(batch.producer, keeps_producer);
+                        let producer = batch.producer.filter(|_| keeps_producer);
+                        let producer = producer.unwrap_or(ProducerBatch::of_reverse_copy(batch.base));
+                        let sent = Batch {
                             producer: Some(producer),
                             ..*batch
-                        });
-                    }
-                    if !is_expected {
-                        break;
-                    }
-                }
-                Some(match pipeline.is_empty() {
-                    true => Request::Fill(offset..here.log.since(offset)[0].end()),
-                    false => Request::Append(pipeline),
-                })
+                        };
+                        pipeline.push_batch(batch.base..batch.end(), producer, 1, sent)
+                    });
+                Request::Reverse(pipeline.finish())
             }
-        };
+        });
         self.out.requests.extend(request);
         self.report(end);
+        self.apply_hold(here);
     }
 
     fn report(&mut self, end: Option<ReverseEnd>) {
@@ -273,89 +273,65 @@ impl Leader {
         }));
     }
 
-    pub(crate) fn on_reply(
-        &mut self,
-        now: Mono,
-        request: Request,
-        answer: Option<Answer>,
-        here: &mut Replicas,
-    ) {
+    pub(crate) fn on_reply(&mut self, now: Mono, call: Call, answer: Option<Answer>, here: &mut Replicas) {
         let (position, mut effects) = (here.position(), Vec::new());
-        self.is_fetching &= !matches!(request, Request::Fetch(_));
-        self.requests_offsets &= !matches!(request, Request::Offsets);
-        match (request, answer) {
-            (Request::Forward(forwarded, write), answer) => {
-                let written = answer.map_or(Err(OUTCOME_UNKNOWN), |answer| answer.written);
-                let outcome = match written {
-                    Ok(base) => ForwardOutcome::Written(base..Batch { base, ..write.1 }.end()),
-                    Err(OUTCOME_UNKNOWN) => ForwardOutcome::Unknown,
-                    Err(_) => ForwardOutcome::Refused,
-                };
-                let may_acknowledge = self.copy.end_forward(now, forwarded, outcome);
-                self.complete(
-                    write,
-                    if may_acknowledge {
-                        written
-                    } else {
-                        Err(OUTCOME_UNKNOWN)
-                    },
-                );
+        self.is_fetching &= !matches!(call.request, Request::Fetch(_));
+        self.requests_offsets &= !matches!(call.request, Request::Offsets);
+        let written = answer.as_ref().map(|answer| answer.written.clone());
+        let written = written.unwrap_or(vec![Err(SourceWriteError::Indeterminate("lost".into()))]);
+        match (call.request, answer, self.core.copy()) {
+            (Request::Forward(id, forwarded, batches), _, Some(copy)) => {
+                let records: i64 = batches.iter().map(|batch| i64::from(batch.records)).sum();
+                let offsets = written[0]
+                    .clone()
+                    .map(|base| base.unwrap()..base.unwrap() + records);
+                let written = copy.end_forward(now, forwarded, offsets);
+                self.gate.complete(id, written.map(|offset| (offset, ())));
             }
-            (Request::Fetch(_) | Request::Offsets, None) => self.copy.on_unavailable(now, "lost".into()),
-            (Request::Fetch(offset), Some(Answer { end, batches, .. })) => {
+            (Request::Fetch(_) | Request::Offsets, None, Some(copy)) => {
+                copy.on_unavailable(now, "lost".into());
+            }
+            (Request::Fetch(offset), Some(Answer { offsets, batches, .. }), Some(copy)) => {
                 let fetched = SourceRecords {
-                    leader: SOURCE_LEADER,
-                    extent: SourceExtent { start: 0, end },
+                    leader: call.to,
+                    extent: offsets.extent,
                     first: batches.first().map(Batch::identity),
                     may_be_left_out: false,
                     next_offset: batches.last().map_or(offset, Batch::end),
                 };
-                self.copy.on_fetched(now, &position, &fetched, &mut effects);
+                copy.on_fetched(now, &position, &fetched, &mut effects);
                 self.carry_out(effects, &batches, here);
             }
-            (Request::Offsets, Some(Answer { end, .. })) => {
-                let extent = SourceExtent { start: 0, end };
-                self.copy
-                    .on_offsets(now, &position, SOURCE_LEADER, extent, &mut effects);
+            (Request::Offsets, Some(answer), _) => {
+                self.core
+                    .on_offsets(now, &position, call.to, answer.offsets, &mut effects);
                 self.carry_out(effects, &[], here);
             }
-            (request, answer) => {
-                let reply = reverse_reply(request, answer, &here.log);
-                if let ReverseReply::Failed { .. } | ReverseReply::OutOfSequence = reply {
-                    self.sequences.forget_sent();
-                }
-                let end = self
-                    .reverse
-                    .as_mut()
-                    .and_then(|reverse| reverse.on_reply(now, &position, reply));
-                self.report(end);
+            (Request::Locate { known_end }, answer, _) => {
+                self.on_reverse_reply(now, located(known_end, answer, &here.log), here);
             }
+            (Request::Reverse(steps), ..) => {
+                let reply = self.history.on_written(&steps, written);
+                self.on_reverse_reply(now, reply, here);
+            }
+            (Request::Forward(..) | Request::Fetch(_) | Request::Offsets, ..) => {}
         }
+    }
+
+    fn on_reverse_reply(&mut self, now: Mono, reply: ReverseReply, here: &Replicas) {
+        let end = (self.core.reverse()).and_then(|reverse| reverse.on_reply(now, &here.position(), reply));
+        self.report(end);
     }
 }
 
-fn reverse_reply(request: Request, answer: Option<Answer>, log: &Log) -> ReverseReply {
-    match (request, answer.map(|answer| (answer.written, answer))) {
-        (Request::Locate { known_end }, Some((_, Answer { end, batches, .. }))) => {
-            let last = batches.first().filter(|_| end > known_end);
-            let here = |last: &Batch| log.since(last.base).first().map(Batch::identity);
-            ReverseReply::Located {
-                extent: SourceExtent { start: 0, end },
-                is_own: last.is_none_or(|last| last.identity().is_copied_back(here(last).as_ref())),
-            }
-        }
-        (Request::Append(_), Some((_, answer))) if !answer.batches.is_empty() => ReverseReply::Misplaced,
-        (Request::Append(pipeline), Some((Ok(_), _))) => ReverseReply::Appended {
-            end: pipeline[pipeline.len() - 1].end(),
-        },
-        (Request::Append(pipeline), Some(_)) if pipeline.len() == 1 => ReverseReply::OutOfSequence,
-        (Request::Fill(offsets), Some((Ok(_), _))) => ReverseReply::Filled { end: offsets.end },
-        (request, _) => ReverseReply::Failed {
-            problem: "lost".into(),
-            may_be_late: match request {
-                Request::Append(pipeline) => pipeline.len() > 1,
-                request => matches!(request, Request::Fill(_)),
-            },
-        },
+fn located(known_end: Offset, answer: Option<Answer>, log: &Log) -> ReverseReply {
+    let Some(Answer { offsets, batches, .. }) = answer else {
+        return ReverseReply::failed("lost");
+    };
+    let last = batches.first().filter(|_| offsets.extent.end > known_end);
+    let here = |last: &Batch| log.since(last.base).first().map(Batch::identity);
+    ReverseReply::Located {
+        offsets,
+        is_own: last.is_none_or(|last| last.identity().is_copied_back(here(last).as_ref())),
     }
 }

@@ -47,6 +47,14 @@ impl Log {
         &self.batches[self.batches.partition_point(|batch| batch.end() <= offset)..]
     }
 
+    /// The batch of an idempotent producer, if it is among the last ones of that producer.
+    pub(crate) fn find(&self, batch: &Batch) -> Option<&Batch> {
+        let id = |batch: &Batch| batch.producer.map(|producer| producer.id);
+        let own = self.batches.iter().rev().filter(|known| id(known) == id(batch));
+        own.take(REMEMBERED)
+            .find(|known| known.producer == batch.producer)
+    }
+
     /// Returns the batch's offset, which for a duplicate is that of the first append.
     pub(crate) fn append(&mut self, batch: Batch) -> Result<Offset, ErrorCode> {
         if let Some(new) = batch.producer {

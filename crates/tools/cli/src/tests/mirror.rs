@@ -249,6 +249,10 @@ async fn broker_with(value: &'static str, epoch: i32) -> FakeBroker {
         ApiKey::DescribeMirrors => described(call, mirror(COPYING, -1)),
         ApiKey::ListOffsets => call.reply(&ListOffsetsResponse::default()),
         ApiKey::DescribeConfigs => call.reply(&DescribeConfigsResponse::default()),
+        ApiKey::ListGroups => call.reply(&ListGroupsResponse::default()),
+        ApiKey::ListTransactions => call.reply(&ListTransactionsResponse::default()),
+        ApiKey::DescribeProducers => call.reply(&DescribeProducersResponse::default()),
+        ApiKey::DescribeAcls => call.reply(&DescribeAclsResponse::default()),
         ApiKey::Fetch => {
             let request: FetchRequest = call.read();
             let wanted = &request.topics[0].partitions[0];

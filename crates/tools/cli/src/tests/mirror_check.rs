@@ -10,15 +10,15 @@ type Fault = fn(&mut MirrorCluster, &mut MirrorCluster);
 
 const FAULTS: [(&str, &str, Fault); 15] = [
     ("topics_not_copied", "clicks", |source, _| {
-        source.topics.push(("clicks", 1))
+        source.topics.push(("clicks", 1));
     }),
     ("topics_not_promoted", "orders (COPYING)", |_, here| {
-        here.copy.state = 0
+        here.copy.state = 0;
     }),
     ("topics_diverged", "orders", |_, here| here.copy.state = 6),
     ("records_missing", "orders-0", |source, _| source.log_end = 101),
     ("records_missing", "orders-0", |_, here| {
-        here.copy.late_records = 1
+        here.copy.late_records = 1;
     }),
     ("direct_writes", "orders", |_, here| here.copy.written_ms = 500),
     ("open_transactions", "producer 7 in orders", |source, _| {
@@ -53,7 +53,7 @@ const FAULTS: [(&str, &str, Fault); 15] = [
     ("acls_missing", "User:alice", |source, _| source.has_acls = true),
     ("not_checked", "ACLs", |source, _| source.is_restricted = true),
     ("not_checked", "this same cluster", |source, here| {
-        source.id = here.id
+        source.id = here.id;
     }),
 ];
 

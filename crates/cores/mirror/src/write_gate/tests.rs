@@ -1,0 +1,127 @@
+//! Single decisions of the gate. `crates/testing/sim/tests/mirrors` runs it under faults.
+
+use strom_types::ProducerBatch;
+
+use super::*;
+
+const EPOCH: LeaderEpoch = LeaderEpoch(3);
+
+struct Bench {
+    gate: WriteGate<&'static str, ()>,
+    sent: Vec<ForwardId>,
+}
+
+/// A batch of 100 bytes with two records.
+fn header(sequence: Option<i32>) -> WriteHeader {
+    WriteHeader {
+        producer: sequence.map(|sequence| ProducerBatch {
+            id: ProducerId(1 << 40),
+            epoch: ProducerEpoch(0),
+            sequence,
+        }),
+        records: 2,
+        bytes: 100,
+        ..WriteHeader::default()
+    }
+}
+
+impl Bench {
+    fn forwarding(writes: &[(Option<i32>, &'static str)]) -> Self {
+        let mut gate = WriteGate::default();
+        gate.set_role(MirrorRole::Forwarding, EPOCH);
+        gate.open(EPOCH, MirrorRules::default());
+        for (sequence, write) in writes {
+            assert_eq!(
+                gate.admit(EPOCH, &header(*sequence), |_| Ok(None)),
+                Ok(WriteAdmission::Wait)
+            );
+            gate.push(header(*sequence), *write);
+        }
+        Bench {
+            gate,
+            sent: Vec::new(),
+        }
+    }
+
+    fn forward(&mut self) -> Vec<String> {
+        let batches = self.gate.forward(EPOCH, 300);
+        self.sent.extend(batches.iter().map(|(id, _)| *id));
+        Vec::from_iter(
+            batches
+                .into_iter()
+                .map(|(_, writes)| writes.into_iter().copied().collect()),
+        )
+    }
+
+    fn answer(&mut self, batch: usize, written: Result<Offset, ErrorCode>) -> Vec<(&'static str, ErrorCode)> {
+        let written = written.map(|offset| (offset, ())).map_err(SourceWriteError::of);
+        self.gate.complete(self.sent[batch], written);
+        self.gate.take_refused()
+    }
+}
+
+#[test]
+fn merged_writes_are_acknowledged_at_their_own_offsets_once_they_are_copied() {
+    let mut bench = Bench::forwarding(&[(None, "a"), (Some(0), "I"), (None, "b"), (None, "c"), (None, "d")]);
+    assert_eq!(bench.forward(), ["abc", "I", "d"]);
+    bench.answer(0, Ok(10));
+    let mut copied = |end| bench.gate.take_copied(EPOCH, end, |_| None);
+    assert_eq!(copied(10), []);
+    assert_eq!(
+        copied(16),
+        [("a", 10..12, ()), ("b", 12..14, ()), ("c", 14..16, ())]
+    );
+}
+
+#[test]
+fn an_invalid_write_does_not_fail_those_that_it_was_merged_with() {
+    let mut bench = Bench::forwarding(&[(None, "a"), (None, "b")]);
+    assert_eq!(bench.forward(), ["ab"]);
+    assert_eq!(bench.answer(0, Err(ErrorCode::InvalidRecord)), []);
+    assert_eq!(bench.forward(), ["a", "b"]);
+    assert_eq!(
+        bench.answer(1, Err(ErrorCode::InvalidRecord)),
+        [("a", ErrorCode::InvalidRecord)]
+    );
+}
+
+#[test]
+fn batches_are_pipelined_once_the_source_knows_their_producer() {
+    let mut bench = Bench::forwarding(&[(Some(0), "a"), (Some(2), "b"), (Some(4), "c")]);
+    assert_eq!(bench.forward(), ["a"]);
+    bench.answer(0, Ok(0));
+    assert_eq!(bench.forward(), ["b", "c"]);
+    let out_of_order = Err(ErrorCode::OutOfOrderSequenceNumber);
+    assert_eq!(
+        bench.answer(2, out_of_order),
+        [("c", TRY_AGAIN)],
+        "b may have failed"
+    );
+    assert_eq!(
+        bench.answer(1, out_of_order),
+        [("b", ErrorCode::OutOfOrderSequenceNumber)]
+    );
+}
+
+#[test]
+fn no_write_overtakes_one_that_is_in_flight_at_a_failover() {
+    let mut bench = Bench::forwarding(&[(Some(0), "first"), (Some(2), "second")]);
+    assert_eq!(bench.forward(), ["first"]);
+    assert_eq!(bench.gate.set_role(MirrorRole::Promoted(0), EPOCH), ["second"]);
+    assert_eq!(bench.gate.take_refused(), [("first", OUTCOME_UNKNOWN)]);
+    let mut admit = |sequence| bench.gate.admit(EPOCH, &header(Some(sequence)), |_| Ok(None));
+    assert_eq!([admit(2), admit(0)], [Err(TRY_AGAIN), Ok(WriteAdmission::Append)]);
+    assert_eq!(bench.answer(0, Ok(7)), [], "the late answer changes nothing");
+}
+
+#[test]
+fn a_hold_outlasts_the_mirror_until_the_role_changes() {
+    let mut bench = Bench::forwarding(&[]);
+    bench.gate.set_role(MirrorRole::Promoted(0), EPOCH);
+    bench.gate.hold(EPOCH, true);
+    bench.gate.close(EPOCH);
+    assert_eq!(bench.gate.admit_marker(EPOCH, true), Err(TRY_AGAIN));
+    assert_eq!(bench.gate.admit_marker(LeaderEpoch(4), true), Ok(true));
+    bench.gate.set_role(MirrorRole::Forwarding, EPOCH);
+    assert_eq!(bench.gate.admit_marker(EPOCH, true), Ok(false));
+}

@@ -1,0 +1,96 @@
+//! The fetches on one connection to a broker of the source: when the next one is due, and how large it may be.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_kafka_client::Connection;
+use strom_mirror::FetchLane;
+use strom_types::Mono;
+
+use super::fetch_session::FetchSession;
+
+/// Limits of a reply. A larger first batch is returned anyway.
+const REPLY_BYTES_MAX: i32 = 16 << 20;
+const REPLY_BYTES_MIN: i32 = 256 << 10;
+/// A backlog waits this much longer than the source asks. That leaves a part of the quota to current partitions.
+const QUOTA_HEADROOM: Duration = Duration::from_millis(250);
+/// A broker that works answers a fetch within this time.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+/// For how long operators see that the source has throttled a fetch.
+const THROTTLE_SHOWN: Duration = Duration::from_secs(30);
+
+/// Each broker of the source has one fetcher for the backlog, and one for all other partitions.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct FetcherId {
+    pub(super) broker: i32,
+    pub(super) is_backlog: bool,
+}
+
+impl FetcherId {
+    pub(super) fn of(broker: i32, lane: FetchLane) -> Self {
+        FetcherId {
+            broker,
+            is_backlog: lane == FetchLane::Backlog,
+        }
+    }
+}
+
+pub(super) struct Fetcher {
+    pub(super) session: FetchSession,
+    pub(super) connection: Option<Arc<Connection>>,
+    /// While a fetch is in flight: when to ask whether the source has other leaders.
+    pub(super) overdue_at: Option<Mono>,
+    /// When the last reply arrived, and whether it had records.
+    pub(super) answered: Option<(Mono, bool)>,
+    pub(super) bytes_max: i32,
+    throttled_until: Option<Mono>,
+}
+
+impl Default for Fetcher {
+    fn default() -> Self {
+        Fetcher {
+            session: FetchSession::default(),
+            connection: None,
+            overdue_at: None,
+            answered: None,
+            bytes_max: REPLY_BYTES_MAX,
+            throttled_until: None,
+        }
+    }
+}
+
+impl Fetcher {
+    pub(super) fn is_due(&self, now: Mono) -> bool {
+        let is_throttled = self.throttled_until.is_some_and(|until| now < until);
+        self.overdue_at.is_none() && !is_throttled && !self.session.is_empty()
+    }
+
+    pub(super) fn is_answered(&self, now: Mono) -> bool {
+        self.answered.is_some_and(|(at, _)| now.since(at) < SILENCE_MAX)
+    }
+
+    /// Call this when the settings of the connection have changed.
+    pub(super) fn disconnect(&mut self) {
+        (self.connection, self.answered) = (None, None);
+    }
+
+    pub(super) fn was_throttled(&self, now: Mono) -> bool {
+        self.throttled_until
+            .is_some_and(|until| now < until + THROTTLE_SHOWN)
+    }
+
+    /// Call this for each reply. Kafka returns nothing if a reply would exceed the quota, so replies shrink until they fit.
+    pub(super) fn pace(&mut self, now: Mono, throttle: Duration, is_backlog: bool) {
+        if throttle.is_zero() {
+            self.bytes_max = (self.bytes_max + self.bytes_max / 4).min(REPLY_BYTES_MAX);
+            return;
+        }
+        let headroom = if is_backlog {
+            QUOTA_HEADROOM
+        } else {
+            Duration::ZERO
+        };
+        self.throttled_until = Some(now + throttle + headroom);
+        self.bytes_max = (self.bytes_max / 4).max(REPLY_BYTES_MIN);
+    }
+}
