@@ -10,7 +10,7 @@ from typing import Any
 
 import java
 from checks import check, equal, expect, main, wait_for
-from target import Target
+from target import Target, settings_of
 
 
 def free_port() -> int:
@@ -20,7 +20,7 @@ def free_port() -> int:
 
 
 class Worker(java.Program):
-    def __init__(self, target: Target, folder: pathlib.Path) -> None:
+    def __init__(self, target: Target, folder: pathlib.Path, **settings: object) -> None:
         self.url = f"http://127.0.0.1:{free_port()}"
         storage = {f"{what}.storage.topic": target.name(what) for what in ("config", "offset", "status")}
         replication = {f"{what}.storage.replication.factor": 1 for what in ("config", "offset", "status")}
@@ -35,7 +35,7 @@ class Worker(java.Program):
             "plugin.discovery": "service_load",
             "offset.storage.partitions": 5,
             "scheduled.rebalance.max.delay.ms": 0,
-        }
+        } | settings_of(settings)
         file = folder / "worker.properties"
         file.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
         super().__init__("org.apache.kafka.connect.cli.ConnectDistributed", file)

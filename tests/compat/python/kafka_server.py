@@ -1,4 +1,4 @@
-"""Starts Apache Kafka with a single broker, and changes its stored files while it is stopped."""
+"""Starts brokers of Apache Kafka, and changes its stored files while it is stopped."""
 
 import pathlib
 import struct
@@ -6,6 +6,7 @@ import subprocess
 
 import java
 import servers
+from delaying_proxy import DelayingProxy
 
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
 START_SECONDS = 120
@@ -20,15 +21,18 @@ class KafkaServer:
     """Kafka in KRaft mode, or with ZooKeeper before version 3.
 
     Clients of `bootstrap` need no login and may do everything. With `secured`, a second listener requires SCRAM, and
-    the authorizer checks its users.
+    the authorizer checks its users. With `round_trip_ms`, a second listener is behind `proxy`. With `joins`, the server
+    is the second broker in the cluster of that server.
     """
 
-    def __init__(self, directory, version=CURRENT, secured=False, **settings):
+    def __init__(self, directory, version=CURRENT, secured=False, round_trip_ms=0, joins=None, java_options=(), **settings):
         self.directory, self.version, self.secured = pathlib.Path(directory), version, secured
         self.data, self.log = self.directory / "data", self.directory / "kafka.log"
         self.directory.mkdir(parents=True, exist_ok=True)
         base = servers.free_base_port()
         self.bootstrap, self.sasl_address, self.metadata_address = (f"127.0.0.1:{base + n}" for n in range(3))
+        self.joins, self.java_options = joins, java_options
+        self.proxy = DelayingProxy(base + 3, base + 4, round_trip_ms) if round_trip_ms else None
         self.has_zookeeper = version.startswith("2.")
         self.process = self.zookeeper = None
         self.properties = self.directory / "server.properties"
@@ -62,6 +66,17 @@ class KafkaServer:
                 "controller.listener.names": "CONTROLLER",
                 "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
             }
+        if self.joins:
+            settings |= {
+                "process.roles": "broker",
+                "node.id": 2,
+                "controller.quorum.voters": f"1@{self.joins.metadata_address}",
+                "listeners": listeners,
+            }
+        if self.proxy:
+            settings["listeners"] += f",DISTANT://{self.proxy.server_address}"
+            settings["advertised.listeners"] += f",DISTANT://{self.proxy.bootstrap}"
+            settings["listener.security.protocol.map"] += ",DISTANT:PLAINTEXT"
         if self.secured:
             kraft_authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
             settings |= {
@@ -74,7 +89,7 @@ class KafkaServer:
 
     def _spawn(self, main_class, *arguments):
         if self.version == CURRENT:
-            command = java.command(main_class, *arguments)
+            command = java.command(main_class, *arguments, options=self.java_options)
         else:
             options = [f"-Dlog4j.configuration=file:{OLDER_PROJECT}/log4j.properties", "-Dzookeeper.admin.enableServer=false"]
             command = ["java", *java.OPTIONS, *options, "-cp", f"{OLDER_PROJECT}/target/{self.version}/*", main_class, *arguments]
@@ -103,9 +118,9 @@ class KafkaServer:
         self.process = self.zookeeper = None
 
     def client_properties(self):
-        """Returns the properties for a client, which logs in as USER if the server is secured."""
+        """Returns the properties for a client, which uses the second listener if there is one."""
         if not self.secured:
-            return f"bootstrap.servers={self.bootstrap}\n"
+            return f"bootstrap.servers={(self.proxy or self).bootstrap}\n"
         return (
             f"bootstrap.servers={self.sasl_address}\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism={MECHANISM}\n"
             f'sasl.jaas.config={SCRAM_MODULE} username="{USER}" password="{PASSWORD}";\n'

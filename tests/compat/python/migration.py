@@ -150,16 +150,16 @@ class Migration:
         self.connection.write_text(source.client_properties())
         self.target.settings = [f"strom.mirror.config.dir={connections}"]
 
-    def command(self, *arguments):
-        return [self.binary, *map(str, arguments), "-b", self.target.bootstrap]
+    def command(self, *arguments, server=None):
+        return [self.binary, *map(str, arguments), "-b", (server or self.target).bootstrap]
 
-    def attempt(self, *arguments):
+    def attempt(self, *arguments, server=None):
         """Runs a strom command, which may fail."""
-        command = self.command(*arguments)
+        command = self.command(*arguments, server=server)
         return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False)
 
-    def strom(self, *arguments, good=True):
-        done = self.attempt(*arguments)
+    def strom(self, *arguments, good=True, server=None):
+        done = self.attempt(*arguments, server=server)
         expect((done.returncode == 0) == good, f"{' '.join(done.args)} exited with {done.returncode}: {done.stdout}{done.stderr}")
         return done.stdout if good else done.stdout + done.stderr
 
@@ -231,17 +231,21 @@ class Migration:
 
 
 def main(description, *migrations):
-    """Runs a suite. Each of `migrations` creates a Migration from the binary, the form and a directory."""
+    """Runs a suite. Each of `migrations` creates a Migration from the binary, the form and a directory. --only can
+    leave out those that have a `name`."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--form", choices=list(servers.FORMS), required=True)
     parser.add_argument("--dir", help="directory for the servers' data, which is kept")
-    parser.add_argument("--only", default="", help="comma-separated names, or prefixes of names, of the independent steps to run")
+    parser.add_argument("--only", default="", help="comma-separated names, or prefixes of names, of the scenarios or independent steps to run")
     args = parser.parse_args()
     directory, results = pathlib.Path(args.dir or tempfile.mkdtemp(prefix="strom-mirror-")), Results()
     binary = os.environ.get("STROM_BIN") or servers.find_binary(True)
+    only = tuple(args.only.split(","))
     for number, create in enumerate(migrations):
+        if hasattr(create, "name") and not create.name.startswith(only):
+            continue
         with contextlib.closing(create(binary, args.form, directory / str(number))) as migration:
-            migration.run(results, tuple(args.only.split(",")))
+            migration.run(results, only)
     if not args.dir and not results.counts["FAIL"]:
         shutil.rmtree(directory, ignore_errors=True)
     end(results)

@@ -116,6 +116,9 @@ class Standalone:
     def names(self):
         return [self.name]
 
+    def pids(self):
+        return {self.name: self.process.pid}
+
     def logs(self):
         return [self.log]
 

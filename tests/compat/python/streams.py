@@ -86,9 +86,9 @@ def delete_internal_topics_at_end(target):
 
 
 class WordCounts:
-    """Counts words with two instances, and checks that each word was counted once."""
+    """Counts words with several instances, and checks that each word was counted once."""
 
-    def __init__(self, target, protocol="classic"):
+    def __init__(self, target, protocol="classic", instances=2):
         self.target = target
         lines, kinds, self.words_out, self.kinds_out = (
             target.topic(name, PARTITIONS) for name in ("lines", "kinds", "word-counts", "kind-counts")
@@ -96,14 +96,14 @@ class WordCounts:
         known = [{"key": word, "value": kind} for word, kind in KINDS.items()]
         target.send_ok(kinds, known, partitioner="murmur2_random")
         self.writer = LineWriter(target, lines)
-        self.instances = [Instance(target, target.prefix, protocol) for _ in range(2)]
+        self.instances = [Instance(target, target.prefix, protocol) for _ in range(instances)]
         target.closers.extend(instance.close for instance in self.instances)
         target.closers.append(lambda: delete_internal_topics_at_end(target))
         self.wait_until_running()
         self.progress()
 
     def wait_until_running(self):
-        wait_for("both instances to run", lambda: all(instance.running() for instance in self.instances), 90)
+        wait_for("all instances to run", lambda: all(instance.running() for instance in self.instances), 90)
 
     def progress(self, seconds=60):
         before = self.target.end_offset(self.words_out)
