@@ -10,8 +10,8 @@ from typing import Any
 
 from chaos.everything import features as feature_sets
 
-# A run has a live and a restored cluster.
-PORTS_PER_JOB = 200
+# A run has a live cluster, a restored cluster and the source of a mirror.
+PORTS_PER_JOB = 300
 RERUNS_MAX = 24
 
 
@@ -19,7 +19,11 @@ def arguments(options: Any, seed: int, features: set[str] | None) -> list[str]:
     """The arguments of tests/chaos/run that repeat a run."""
     words = ["everything", "--seed", str(seed), "--seconds", f"{options.seconds:g}", "--moments", str(options.moments)]
     words += ["--share-checks"] * options.share_checks
-    return words + (["--features", ",".join(sorted(features))] if features is not None else [])
+    if features is not None:
+        return [*words, "--features", ",".join(sorted(features))]
+    for option, names in (("--with", options.added), ("--without", options.removed)):
+        words += [option, ",".join(sorted(names))] if names else []
+    return words
 
 
 def run_seed(options: Any, seed: int, features: set[str] | None, base_port: int) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from wire import array, i8, i16, i32, i64, string
 from chaos.txn_wire import compact, one
 
 DELETE_TOPICS, DELETE_RECORDS, ALTER_PARTITION_REASSIGNMENTS = 20, 21, 45
-OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, TOPIC_ALREADY_EXISTS = 1, 3, 36
+OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS, TOPIC_ALREADY_EXISTS = 1, 3, 5, 19, 36
 TOPIC, BROKER, GROUP = 2, 4, 32
 TRANSACTIONAL, CONTROL = 0x10, 0x20
 TIMEOUT_MS = 10_000
@@ -116,8 +116,7 @@ class Client:
 
     def produce(self, topic: str, partition: int, record_id: int, key: bytes, value: bytes | None) -> int:
         """Writes one record with acks=all, and returns its offset."""
-        batch = wire.batch(payload=wire.record(0, key, value, [(b"id", str(record_id).encode())]))
-        reply = self.request(wire.PRODUCE, 7, wire.produce_body([(topic, [(partition, batch)])]))
+        reply = self.request(wire.PRODUCE, 7, produce_body(topic, partition, record_id, key, value))
         _, _, code, offset = wire.decode_produce(reply)[0]
         expect_success(code)
         return offset
@@ -154,6 +153,11 @@ class Client:
                 if empty_answers > 20:
                     raise TimeoutError(f"no records at offset {position}, although the log ends at {log.end}")
         return log
+
+
+def produce_body(topic: str, partition: int, record_id: int, key: bytes, value: bytes | None, acks: int = -1) -> bytes:
+    batch = wire.batch(payload=wire.record(0, key, value, [(b"id", str(record_id).encode())]))
+    return wire.produce_body([(topic, [(partition, batch)])], acks)
 
 
 def fetch(connection: wire.Connection, topic: str, partition: int, offset: int) -> tuple[list[tuple[int, int]], bytes]:

@@ -25,13 +25,18 @@ def known() -> dict[str, type[Plugin]]:
 
 
 def usable(features: set[str]) -> set[str]:
-    """Removes the features that need a missing one."""
+    """Removes the features that need a missing one, or give way to a chosen one."""
     needs = {name: set(plugin.needs) for name, plugin in known().items()}
     while (kept := {name for name in features if needs[name] <= features}) != features:
         features = kept
-    return features
+    kept = {name for name in features if features.isdisjoint(known()[name].gives_way_to)}
+    return features if kept == features else usable(kept)
 
 
-def choose(seed: int) -> set[str]:
+def choose(seed: int, added: set[str], removed: set[str]) -> set[str]:
     """Each feature has its own random number, so that a new feature does not change the others of a seed."""
-    return usable({name for name, plugin in known().items() if random.Random(f"{seed}?{name}").random() < plugin.probability})
+    every = known()
+    drawn = {name for name, plugin in every.items() if random.Random(f"{seed}?{name}").random() < plugin.probability}
+    needed = {name for feature in added for name in every[feature].needs}
+    rivals = {name for feature in added for name in every[feature].gives_way_to}
+    return usable((drawn | added | needed) - rivals - removed)

@@ -75,6 +75,8 @@ class Topic:
     replicas: int = 3
     # Producers and groups of all workloads use a shared topic.
     is_shared: bool = True
+    # A mirror copies it from another cluster.
+    is_mirrored: bool = False
     # From the answer to CreateTopics until DeleteTopics is sent.
     exists: Period = dataclasses.field(default_factory=lambda: Period(NEVER))
     # Whether compaction is or will be enabled at any time.

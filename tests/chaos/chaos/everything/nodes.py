@@ -11,7 +11,7 @@ import urllib.request
 import servers
 
 from chaos.cluster import ADMIN_OFFSET, ScenarioFailed, wait_for
-from chaos.everything.client import Client
+from chaos.everything.client import LEADER_NOT_AVAILABLE, Client, Refused
 
 Node = tuple[str, int]
 BROKERS = [("broker", n) for n in range(3)]
@@ -28,12 +28,15 @@ def environment(access_key: str) -> dict[str, str]:
 
 
 class Nodes:
-    """Controllers, three brokers and a gateway. They use 100 ports, as with scripts/cluster."""
+    """Controllers, brokers and a gateway. They use 100 ports, as with scripts/cluster."""
 
-    def __init__(self, directory: pathlib.Path, binary: pathlib.Path, base_port: int, controllers: int = 1) -> None:
+    def __init__(
+        self, directory: pathlib.Path, binary: pathlib.Path, base_port: int, controllers: int = 1, brokers: int = 3
+    ) -> None:
         self.dir, self.binary, self.base_port = directory, binary, base_port
         self.controllers = [("controller", n) for n in range(controllers)]
-        self.all = [*self.controllers, *BROKERS, GATEWAY]
+        self.brokers = BROKERS[:brokers]
+        self.all = [*self.controllers, *self.brokers, GATEWAY]
         self.cluster_id = base64.b64encode(os.urandom(16), b"A_").decode().rstrip("=")
         self.bootstrap = f"127.0.0.1:{base_port}"
         self.client = Client(self.bootstrap)
@@ -51,6 +54,16 @@ class Nodes:
 
     def log_file(self, node: Node) -> pathlib.Path:
         return self.dir / "logs" / f"{node[0]}-{node[1]}.log"
+
+    def broker_address(self, broker: int) -> str:
+        return f"127.0.0.1:{self.base_port + 1 + broker}"
+
+    def leader(self, topic: str, partition: int) -> Client:
+        """A client of the partition's leader. Unlike a gateway, a broker of Kafka serves no other partitions."""
+        placement = self.client.placements().get((topic, partition))
+        if not placement or placement.leader < 0:
+            raise Refused(LEADER_NOT_AVAILABLE)
+        return Client(self.broker_address(placement.leader))
 
     def _admin(self, node: Node) -> str:
         return f"127.0.0.1:{self.base_port + ADMIN_OFFSET[node[0]] + node[1]}"
@@ -102,10 +115,13 @@ class Nodes:
         for node in nodes:
             wait_for(f"{node[0]}-{node[1]} is ready", lambda: self._is_ready(node), DEADLINE_S, every=0.15)
 
-    def _is_ready(self, node: Node) -> bool:
+    def _expect_running(self, node: Node) -> None:
         if self.processes[node].poll() is not None:
             last_lines = self.log_file(node).read_text(errors="replace")[-400:]
             raise ScenarioFailed(f"{node[0]}-{node[1]} has exited: {last_lines}")
+
+    def _is_ready(self, node: Node) -> bool:
+        self._expect_running(node)
         return self.get(node, "/readyz") is not None
 
     def get(self, node: Node, path: str) -> str:

@@ -11,12 +11,13 @@ from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from chaos.cluster import ScenarioFailed, client_logger, wait_for
-from chaos.everything.client import FAILURES, TOPIC_ALREADY_EXISTS, Log, Refused
+from chaos.everything.client import FAILURES, TOPIC_ALREADY_EXISTS, Client, Log, Refused
 from chaos.everything.ledger import Ledger, Period, Topic
 from chaos.everything.nodes import DEADLINE_S, Nodes
 from chaos.s3_server import S3Server
 
 T = TypeVar("T")
+W = TypeVar("W", bound="Workload")
 BUCKET = "live"
 
 
@@ -32,6 +33,9 @@ class Run:
     def __init__(self, context: Any, options: Options, features: set[str], nodes: Nodes, store: S3Server) -> None:
         self.context, self.options, self.features = context, options, features
         self.nodes, self.client, self.store = nodes, nodes.client, store
+        # All clusters that end with the run.
+        self.clusters = [nodes]
+        self.workloads: list[Workload] = []
         self.ledger = Ledger()
         self.violations: defaultdict[str, list[str]] = defaultdict(list)
         self.figures: Counter[str] = Counter()
@@ -49,6 +53,10 @@ class Run:
     def random(self, purpose: str) -> random.Random:
         """Each purpose has its own numbers, so that it makes the same choices when other features are off."""
         return random.Random(f"{self.context.seed}:{purpose}")
+
+    def workload(self, kind: type[W]) -> W:
+        """The workload of a feature that the caller needs."""
+        return next(workload for workload in self.workloads if isinstance(workload, kind))
 
     def log(self, text: str) -> None:
         self.context.log(text)
@@ -115,20 +123,22 @@ class Run:
                     raise ScenarioFailed(f"timeout after {DEADLINE_S} s: {what} (last error: {error!r})") from error
             time.sleep(0.25)
 
-    def create(self, topic: Topic) -> Topic:
+    def create(self, topic: Topic, source: Client | None = None) -> Topic:
+        """With `source`, the topic does not exist in the live cluster until a mirror copies it."""
         segment_ms = self.random(topic.name).choice([400, 800, 1500])
         defaults = {"segment.ms": str(segment_ms), "retention.ms": "-1", "min.insync.replicas": str(min(topic.replicas, 2))}
         topic.config = defaults | topic.config
 
         def create() -> None:
             try:
-                self.client.create_topic(topic.name, topic.partitions, topic.replicas, topic.config)
+                (source or self.client).create_topic(topic.name, topic.partitions, topic.replicas, topic.config)
             except Refused as refusal:
                 if refusal.code != TOPIC_ALREADY_EXISTS:
                     raise
 
         self.retry(f"create {topic.name}", create)
-        topic.exists = Period()
+        if not source:
+            topic.exists = Period()
         self.ledger.topics.append(topic)
         return topic
 
@@ -159,6 +169,8 @@ class Plugin:
     name = ""
     # The features that must be on, too.
     needs: tuple[str, ...] = ()
+    # The feature is off if one of these is on.
+    gives_way_to: tuple[str, ...] = ()
     # The share of the seeds that choose the feature.
     probability = 0.6
 

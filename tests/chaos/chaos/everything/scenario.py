@@ -16,6 +16,11 @@ from chaos.everything.run import BUCKET, Check, Fault, Options, Run, Workload
 from chaos.s3_server import S3Server
 
 YEAR_MS = 365 * 86_400_000
+# Only runs that use the object store set these, so that the others also work with versions that lack them.
+OBJECT_STORE_PERIODS = {
+    "strom.internal.object.store.timeout.ms": 3000, "strom.internal.remote.orphan.interval.ms": 10_000,
+    "strom.internal.remote.late.write.ms": 8000,
+}
 
 
 class Violations(ScenarioFailed):
@@ -45,9 +50,8 @@ def settings(run: Run) -> dict[str, object]:
         "log.message.timestamp.after.max.ms": YEAR_MS, "producer.id.expiration.ms": 20 * 86_400_000,
         "strom.object.store.url": f"s3://{BUCKET}/{run.prefixes[-1]}",
         "strom.object.store.options": f"aws_region=us-east-1,aws_endpoint={run.store.endpoint}",
-        "remote.log.manager.task.interval.ms": 300, "strom.internal.object.store.timeout.ms": 3000,
-        "strom.internal.remote.orphan.interval.ms": 10_000, "strom.internal.remote.late.write.ms": 8000,
-    }
+        "remote.log.manager.task.interval.ms": 300,
+    } | (OBJECT_STORE_PERIODS if run.features & {"backups", "tiering"} else {})
 
 
 def everything(context: Any, options: Options, features: set[str]) -> dict[str, Any]:
@@ -62,11 +66,12 @@ def everything(context: Any, options: Options, features: set[str]) -> dict[str, 
         with run.reporting("progress.run"):
             run_phases(run)
     finally:
-        nodes.destroy()
+        for cluster in run.clusters:
+            cluster.destroy()
         run.end(run.calm, 2)
         run.end(run.stopping, 5)
         run.store.close()
-        for line in nodes.panics():
+        for line in (line for cluster in run.clusters for line in cluster.panics()):
             run.violation("safety.panic", line)
         if run.violations or context.keep:
             (directory / "clients.log").write_text("\n".join(CLIENT_LOG.lines))
@@ -85,7 +90,7 @@ def cpu_seconds() -> float:
 
 
 def run_phases(run: Run) -> None:
-    workloads = [plugin(run) for plugin in feature_sets.plugins(Workload) if plugin.name in run.features]
+    workloads = run.workloads = [plugin(run) for plugin in feature_sets.plugins(Workload) if plugin.name in run.features]
     faults = [plugin(run) for plugin in feature_sets.plugins(Fault) if plugin.name in run.features]
     checks = [plugin(run) for plugin in feature_sets.plugins(Check) if set(plugin.needs) <= run.features]
 
@@ -120,7 +125,8 @@ def run_phases(run: Run) -> None:
     for node, process in run.nodes.processes.items():
         if process.poll() is not None:
             run.violation("safety.exit", f"{node[0]}-{node[1]} has exited with code {process.returncode}")
-    run.nodes.stop(*run.nodes.all)
+    for cluster in run.clusters:
+        cluster.stop(*cluster.all)
     run.log("the cluster has stopped")
     call(checks, "cluster_stopped")
 

@@ -10,6 +10,7 @@ from chaos.everything.checks.cost import Usage, Work, check_usage
 from chaos.everything.client import Entry, Log
 from chaos.everything.ledger import NEVER, Change, Ledger, Period, Record, Topic, Transaction
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs, check_offset
+from chaos.everything.mirror_checker import SOURCE, TARGET, Relation, Stay, Write, check_copy, check_stays
 from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
 
 BEFORE, MOMENT, AFTER = 10.0, 20.0, 30.0
@@ -52,6 +53,22 @@ def polls(*offsets: int, answer: str = "accept", partition: int = 0) -> list[lis
     return [[Delivery(partition, offset, b"k", answer, True)] for offset in offsets]
 
 
+def copy(
+    source: list[int], target: list[int], relation: Relation = Relation.SAME, refusing: range = range(0), **second: Any
+) -> Iterable[Anomaly]:
+    """The source has acknowledged records 0 and 1 at these offsets, unless `second` changes the write of record 1.
+    Record 2 was sent to the target."""
+    writes = [Write(0, SOURCE, -1, 1, 0), dataclasses.replace(Write(1, SOURCE, -1, 1, 1), **second), Write(2, TARGET, -1, 1)]
+    both = [Log(0, len(ids), [Entry(at, number, b"k", b"v") for at, number in enumerate(ids)]) for ids in (source, target)]
+    return check_copy(*both, writes, relation, [refusing])
+
+
+def moved(offset: int, at: float, may_repeat: bool = False) -> Iterable[Anomaly]:
+    """A group commits offset 5 in the source and leaves at the moment. Then the target delivers this offset."""
+    before = Stay(SOURCE, committed={("t", 0): 5}, left_at=MOMENT)
+    return check_stays([before, Stay(TARGET, may_repeat, received={("t", 0, offset, 0): at})])
+
+
 GAP = -1
 UNKNOWN = {"acked_at": NEVER, "offset": None}
 COMPACTED = {"may_be_compacted": True}
@@ -86,6 +103,16 @@ CASES = [
     ("read", usage(read_bytes=100_000_000), usage(read_bytes=2_000_000)),
     ("delivered-again", check_deliveries(polls(0, 0), False), check_deliveries(polls(0, 0, answer="release"), False)),
     ("key-order", check_deliveries(polls(1, 0), True), check_deliveries(polls(0, 1, 0, answer="release"), True)),
+    ("lost", copy([0, 1], [0, 2], Relation.PROMOTED, acks=1), copy([0], [0, 2], Relation.PROMOTED, acks=1)),
+    ("lost", copy([0], [0]), copy([0, 1], [0, 2], Relation.FAILED_OVER)),
+    ("different", copy([0, 1], [0, 1, 2]), copy([0, 1], [0, 1, 2], Relation.PROMOTED)),
+    ("different", copy([0, 1], [1], Relation.FAILED_OVER), copy([0, 1], [0], Relation.FAILED_OVER)),
+    ("repeated", copy([0, 1, 1], [0, 1, 1]), copy([0, 1, 1], [0, 1, 1], attempts=2)),
+    ("repeated", copy([0, 1], [0, 1], attempts=0, offset=None), copy([0], [0], attempts=0, offset=None)),
+    ("repeated", copy([0, 1, 1], [0, 1, 1], refusing=range(1, 3), attempts=2),
+     copy([0, 1, 1], [0, 1, 1], refusing=range(1, 3), attempts=2, acks=1)),
+    ("both-sides", moved(4, AFTER), moved(5, AFTER)),
+    ("both-sides", moved(4, BEFORE, may_repeat=True), moved(4, AFTER, may_repeat=True)),
     ("starved", check_fairness(polls(*range(99)) + polls(0, partition=1)), check_fairness(polls(0, partition=1) + polls(*range(99)))),
 ]
 

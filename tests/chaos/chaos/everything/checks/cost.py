@@ -99,8 +99,9 @@ class Cost(Check):
 
     def work(self, since: float) -> Work:
         run, seconds = self.run, time.time() - since
-        # Records of the last seconds before may still have been on their way.
-        records = [record for record in list(run.ledger.records.values()) if record.sent_at > since - 3]
+        # Records of the last seconds before may still have been on their way. A mirror may be further behind.
+        records = list(run.ledger.records.values())
+        records = [record for record in records if record.sent_at > since - 3 or record.topic.is_mirrored]
         commits = sum(commit.sent_at > since - 3 for commits in list(run.ledger.commits.values()) for commit in commits)
         transactions = len({record.transaction for record in records})
         produced = sum((record.size or 0) + RECORD_OVERHEAD for record in records)

@@ -25,7 +25,7 @@ class Reassignments(Fault):
     name = "reassignments"
 
     def inject(self) -> None:
-        topics = self.run.ledger.shared_topics()
+        topics = [topic for topic in self.run.ledger.topics if topic.is_shared or topic.is_mirrored]
         for topic in self.rng.sample(topics, min(len(topics), 2)):
             count = 1 if topic.replicas == 1 else self.rng.choice([2, 3])
             move(self.run, (topic.name, self.rng.randrange(topic.partitions)), self.rng.sample(BROKER_IDS, count))
