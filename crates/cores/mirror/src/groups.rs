@@ -4,6 +4,7 @@
 mod admission;
 mod offsets;
 mod scope;
+mod share_start;
 #[cfg(test)]
 mod tests;
 
@@ -14,6 +15,7 @@ use strom_types::{GroupSide, Mono, Offset};
 pub use admission::{GroupWait, SourceSilence};
 pub use offsets::{OffsetCopy, PartitionEnd};
 pub use scope::{GroupScope, GroupTopics, TopicRole};
+pub use share_start::ShareStart;
 
 /// How a mirror treats groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

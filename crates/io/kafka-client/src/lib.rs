@@ -40,6 +40,7 @@ mod sasl_credentials;
 mod security;
 mod sender;
 pub mod share_groups;
+pub mod share_state;
 pub mod slow_requests;
 pub mod stable_offsets;
 mod stored_batches;

@@ -13,6 +13,7 @@ use strom_kafka_codec::messages::{
     DeleteShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
 };
 use strom_types::Offset;
+use uuid::Uuid;
 
 use super::groups::SHARE;
 use super::offsets::Offsets;
@@ -24,6 +25,15 @@ pub struct ShareProgress {
     /// The first record that the group has not finished with. `None` if the group has not read the partition yet.
     pub start_offset: Option<Offset>,
     /// Number of records that the group has not finished with. `None` if it is unknown.
+    pub lag: Option<i64>,
+}
+
+/// What a cluster reports for a partition that a share group has read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SharePosition {
+    pub topic_id: Uuid,
+    /// In Kafka, the records of the last acknowledgement may follow it.
+    pub start_offset: Offset,
     pub lag: Option<i64>,
 }
 
@@ -47,22 +57,29 @@ async fn describe_share_offsets(
         .await
 }
 
-/// The first offset that a share group has not finished with, in each partition that it has read. Fails if that of a
-/// partition is unknown.
-pub async fn share_start_offsets(client: &Client, group: &str) -> Result<Offsets, KafkaError> {
+/// The position of a share group in each partition that it has read. Fails if that of a partition is unknown.
+pub async fn share_positions(
+    client: &Client,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, SharePosition>, KafkaError> {
     let response = describe_share_offsets(client, group).await?;
-    let mut offsets = Offsets::new();
+    let mut positions = BTreeMap::new();
     for topic in response.groups.iter().flat_map(|group| &group.topics) {
         for partition in &topic.partitions {
             let key = TopicPartition::new(&topic.topic_name, partition.partition_index);
             let subject = format!("offset of {key} in group {group}");
             KafkaError::check(subject, partition.error_code, partition.error_message.as_deref())?;
             if partition.start_offset >= 0 {
-                offsets.insert(key, partition.start_offset);
+                let position = SharePosition {
+                    topic_id: topic.topic_id,
+                    start_offset: partition.start_offset,
+                    lag: (partition.lag >= 0).then_some(partition.lag),
+                };
+                positions.insert(key, position);
             }
         }
     }
-    Ok(offsets)
+    Ok(positions)
 }
 
 /// All partitions that a share group has a state for.
@@ -155,7 +172,12 @@ pub async fn delete_share_offsets(client: &Client, group: &str, topic: &str) -> 
 /// The first offset that a group has not finished with in each partition. `kind` is the group's type.
 pub async fn stored_offsets(client: &Client, group: &str, kind: &str) -> Result<Offsets, KafkaError> {
     match kind == SHARE {
-        true => share_start_offsets(client, group).await,
+        true => {
+            let positions = share_positions(client, group).await?.into_iter();
+            Ok(positions
+                .map(|(key, position)| (key, position.start_offset))
+                .collect())
+        }
         false => client.committed(group).await,
     }
 }

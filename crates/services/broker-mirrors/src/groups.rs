@@ -97,9 +97,10 @@ impl GroupCopier {
         roles: &TopicRoles<'_>,
         local: &LocalGroup,
         source: &SourceGroup,
+        tracker: &GroupTracker<TopicPartition>,
     ) -> GroupFacts<TopicPartition> {
         let topics = roles.of_group(local, Some(source));
-        let mut offsets = roles.followed_offsets(source.offsets());
+        let mut offsets = roles.followed_offsets(source.offsets(tracker));
         if local.here.side != GroupSide::Source && local.is_share != source.is_share {
             // These are two different groups with the same name.
             offsets.clear();

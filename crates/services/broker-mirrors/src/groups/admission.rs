@@ -62,7 +62,7 @@ impl GroupCopier {
         local: &LocalGroup,
         source: &SourceGroup,
     ) -> Result<(), GroupWait> {
-        let facts = self.facts(&self.roles(), local, source);
+        let facts = self.facts(&self.roles(), local, source, &followed.tracker);
         let step = followed.tracker.observe(self.now(), &facts);
         if step == GroupStep::HandBack {
             self.broker.coordinators().hand_back(name);

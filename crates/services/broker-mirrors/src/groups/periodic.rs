@@ -155,7 +155,7 @@ impl GroupCopier {
                 return report;
             }
         };
-        let facts = self.facts(roles, &local, &source);
+        let facts = self.facts(roles, &local, &source, &followed.tracker);
         report.is_on_both_sides = facts.is_on_both_sides();
         match followed.tracker.observe(self.now(), &facts) {
             GroupStep::HandBack => self.broker.coordinators().hand_back(name),

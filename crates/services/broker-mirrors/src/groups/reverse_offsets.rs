@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use strom_kafka_client::groups::SHARE;
 use strom_kafka_client::offsets::Offsets;
-use strom_kafka_client::share_groups::{store_offsets, stored_offsets};
+use strom_kafka_client::share_groups::store_offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_metadata::MirrorPartitionState::Diverged;
 use strom_mirror::GroupHere;
@@ -14,7 +14,7 @@ use strom_types::{ErrorCode, Mono};
 use tokio::time::sleep;
 
 use super::local_groups::LocalGroup;
-use super::source_group::{in_time, is_missing};
+use super::source_group::{SourceGroup, in_time, is_missing};
 use super::topic_roles::TopicRoles;
 use super::{CONCURRENT_MAX, GroupCopier};
 use crate::problems::Reporter;
@@ -104,7 +104,18 @@ impl GroupCopier {
             return Ok(());
         }
         let kind = if local.is_share { SHARE } else { "consumer" };
-        let source = match in_time(Box::pin(stored_offsets(client, name, kind))).await {
+        let source = match local.is_share {
+            true => {
+                in_time(Box::pin(SourceGroup::request_share_offsets(
+                    client,
+                    name,
+                    &followed.tracker,
+                )))
+                .await
+            }
+            false => in_time(Box::pin(client.committed(name))).await,
+        };
+        let source = match source {
             Err(error) if is_missing(&error) => Offsets::new(),
             source => source?,
         };

@@ -1,12 +1,14 @@
 //! The state of a group in the source cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strom_kafka_client::groups::{GroupView, ListedGroup, SHARE, describe_group, list_groups_at};
-use strom_kafka_client::offsets::Offsets;
-use strom_kafka_client::share_groups::share_start_offsets;
-use strom_kafka_client::stable_offsets::{CommittedOffset, StableOffsets};
-use strom_kafka_client::{Client, KafkaError};
+use strom_kafka_client::offsets::{LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::share_groups::share_positions;
+use strom_kafka_client::share_state::stored_share_states;
+use strom_kafka_client::stable_offsets::StableOffsets;
+use strom_kafka_client::{Client, KafkaError, TopicPartition};
+use strom_mirror::{GroupTracker, ShareStart};
 use strom_types::ErrorCode;
 use tokio::time::timeout;
 
@@ -23,8 +25,9 @@ pub(super) struct SourceGroup {
     read: BTreeSet<String>,
     /// The members read no other topics.
     pub(super) is_assigned: bool,
-    /// The start offsets, if it is a share group.
     pub(super) committed: StableOffsets,
+    /// A share group has these instead of committed offsets.
+    share_starts: BTreeMap<TopicPartition, ShareStart>,
 }
 
 /// Limits the time for requests about one group.
@@ -74,7 +77,7 @@ impl SourceGroup {
                 .chain(subscribed)
                 .collect(),
             is_assigned: group.is_assigned(),
-            committed: StableOffsets::default(),
+            ..SourceGroup::default()
         }
     }
 
@@ -94,38 +97,83 @@ impl SourceGroup {
         group: &str,
         coordinator: i32,
     ) -> Result<Self, KafkaError> {
-        let committed = match self.is_share {
-            true => share_start_offsets(client, group).await.map(without_metadata),
-            false => client.stable_offsets(group, coordinator).await,
+        let read = match self.is_share {
+            true => Box::pin(share_starts(client, group))
+                .await
+                .map(|starts| self.share_starts = starts),
+            false => client
+                .stable_offsets(group, coordinator)
+                .await
+                .map(|committed| self.committed = committed),
         };
-        self.committed = match committed {
-            Err(error) if is_missing(&error) => StableOffsets::default(),
-            committed => committed?,
-        };
-        Ok(self)
+        match read {
+            Err(error) if !is_missing(&error) => Err(error),
+            _ => Ok(self),
+        }
     }
 
-    pub(super) fn offsets(&self) -> Offsets {
-        let offsets = self.committed.offsets.iter();
-        offsets
-            .map(|(key, committed)| (key.clone(), committed.offset))
-            .collect()
+    /// Only the offsets of a share group.
+    pub(super) async fn request_share_offsets(
+        client: &Client,
+        group: &str,
+        tracker: &GroupTracker<TopicPartition>,
+    ) -> Result<Offsets, KafkaError> {
+        let found = SourceGroup {
+            share_starts: share_starts(client, group).await?,
+            ..SourceGroup::default()
+        };
+        Ok(found.offsets(tracker))
+    }
+
+    pub(super) fn offsets(&self, tracker: &GroupTracker<TopicPartition>) -> Offsets {
+        let (committed, started) = (self.committed.offsets.iter(), self.share_starts.iter());
+        let committed = committed.map(|(key, committed)| (key.clone(), committed.offset));
+        let started = started.map(|(key, start)| (key.clone(), tracker.share_offset(key, *start)));
+        committed.chain(started).collect()
     }
 
     /// The topics that the group reads or has read. May contain a topic more than once.
     pub(super) fn topics(&self) -> impl Iterator<Item = &str> {
-        let committed = self.committed.offsets.keys().map(|key| &*key.topic);
-        committed.chain(self.read.iter().map(String::as_str))
+        let keys = self.committed.offsets.keys().chain(self.share_starts.keys());
+        keys.map(|key| &*key.topic)
+            .chain(self.read.iter().map(String::as_str))
     }
 }
 
-fn without_metadata(offsets: Offsets) -> StableOffsets {
-    let offsets = offsets.into_iter().map(|(key, offset)| {
-        let metadata = String::new();
-        (key, CommittedOffset { offset, metadata })
-    });
-    StableOffsets {
-        offsets: offsets.collect(),
-        has_unstable: false,
+/// Where a share group stands in each partition that it has read.
+async fn share_starts(
+    client: &Client,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, ShareStart>, KafkaError> {
+    let mut positions = share_positions(client, group).await?;
+    let mut wanted = OffsetSpecs::new();
+    for (key, position) in &positions {
+        wanted.extend(position.lag.map(|_| (key.clone(), LATEST)));
     }
+    let ends = client.list_offsets(&wanted, false).await?;
+    let mut late = BTreeSet::new();
+    for (key, position) in &positions {
+        if ShareStart::may_be_late(position.start_offset, position.lag, ends.get(key).copied()) {
+            late.insert(key.clone());
+        }
+    }
+    if late.iter().any(|key| ends.contains_key(key)) {
+        // Only a lag that is newer than the end proves that records are finished.
+        positions = share_positions(client, group).await?;
+    }
+    let mut unproven = Vec::new();
+    for (key, position) in &positions {
+        if late.contains(key) && position.lag != Some(0) {
+            unproven.push((position.topic_id, key.partition));
+        }
+    }
+    let mut states = stored_share_states(client, group, &unproven).await;
+    let starts = positions.into_iter().map(|(key, position)| {
+        let start = match states.remove(&(position.topic_id, key.partition)) {
+            Some(state) => ShareStart::stored(state.start_offset, state.finished),
+            None => ShareStart::reported(position.start_offset, position.lag, ends.get(&key).copied()),
+        };
+        (key, start)
+    });
+    Ok(starts.collect())
 }
