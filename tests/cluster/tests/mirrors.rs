@@ -367,3 +367,19 @@ async fn a_copied_transaction_does_not_delay_a_deletion(
     .await;
     assert_eq!(delete_topic(&mut new, TOPIC).await, NONE);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_address_that_leads_to_this_cluster_only_interrupts_the_copy() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    let file = folder.path().join(format!("{MIRROR}.properties"));
+    fs::write(&file, format!("bootstrap.servers={}", target.bootstrap())).unwrap();
+    until("the address is refused", || async {
+        let partitions = partitions(&target).await?;
+        let is_refused = |partition: &MirrorPartition| partition.detail.contains("belongs to this cluster");
+        partitions.iter().all(is_refused).then_some(())
+    })
+    .await;
+    fs::write(&file, format!("bootstrap.servers={}", source.bootstrap())).unwrap();
+    assert_eq!(write(&target, batch(&["a"])).await, 0);
+}

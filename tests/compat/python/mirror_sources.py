@@ -38,7 +38,7 @@ def permissions(version):
     op = AclOperation
     return {
         (ResourceType.TOPIC, "*"): [op.READ, op.WRITE, op.DELETE, op.DESCRIBE, op.DESCRIBE_CONFIGS],
-        (ResourceType.GROUP, "*"): [op.READ, op.DESCRIBE],
+        (ResourceType.GROUP, "*"): [op.READ, op.DESCRIBE, op.DESCRIBE_CONFIGS],
         # This client calls the cluster BROKER. The permission is for WriteTxnMarkers.
         (ResourceType.BROKER, "kafka-cluster"): [op.CLUSTER_ACTION if version.startswith("2.") else op.ALTER],
     }

@@ -15,7 +15,7 @@ use strom_types::Offset;
 
 use super::leaders::{LeaderRequest, LeaderResponse, by_leader, no_leader};
 use super::membership::Generation;
-use super::{Client, Deadline, KafkaError, Target, TopicPartition, TopicView};
+use super::{Client, Connection, Deadline, KafkaError, Target, TopicPartition, TopicView};
 
 /// ListOffsets' timestamp for the next offset to be written (with read_committed: the last stable offset).
 pub const LATEST: i64 = -1;
@@ -116,31 +116,10 @@ impl Client {
     ) -> Result<Vec<Result<[Offset; 3], KafkaError>>, KafkaError> {
         let deadline = self.deadline();
         let connection = self.broker(leader, deadline).await?;
-        let list = async |timestamp, replica_id| {
-            let wanted = OffsetSpecs::from_iter(keys.iter().map(|key| (key.clone(), timestamp)));
-            let request = |version| ListOffsetsRequest {
-                replica_id,
-                ..list_request(&wanted, false, version, deadline)
-            };
-            let mut answers = BTreeMap::new();
-            for topic in connection.call(deadline, request).await?.topics {
-                let key = |answer: &ListOffsetsPartitionResponse| {
-                    TopicPartition::new(&topic.name, answer.partition_index)
-                };
-                answers.extend(topic.partitions.into_iter().map(|answer| (key(&answer), answer)));
-            }
-            let offset = |key| {
-                listed(
-                    key,
-                    answers.get(key).ok_or_else(|| no_leader("offsets", &wanted))?,
-                )
-            };
-            Ok::<_, KafkaError>(Vec::from_iter(keys.iter().map(offset)))
-        };
         let (starts, log_ends, ends) = tokio::try_join!(
-            list(EARLIEST, CONSUMER),
-            list(LATEST, DEBUGGING_REPLICA),
-            list(LATEST, CONSUMER)
+            list_on(&connection, keys, EARLIEST, CONSUMER, deadline),
+            list_on(&connection, keys, LATEST, DEBUGGING_REPLICA, deadline),
+            list_on(&connection, keys, LATEST, CONSUMER, deadline)
         )?;
         let extents = starts
             .into_iter()
@@ -153,6 +132,20 @@ impl Client {
                 Ok([start?, end, log_end.max(end)])
             });
         Ok(extents.collect())
+    }
+
+    /// Fails if the leader does not return the log end offset of a partition.
+    pub async fn check_log_end(&self, leader: i32, key: &TopicPartition) -> Result<(), KafkaError> {
+        let deadline = self.deadline();
+        let connection = self.broker(leader, deadline).await?;
+        let ends = list_on(
+            &connection,
+            std::slice::from_ref(key),
+            LATEST,
+            DEBUGGING_REPLICA,
+            deadline,
+        );
+        ends.await?.into_iter().try_for_each(|end| end.map(drop))
     }
 
     /// The end offsets of these topics' partitions, without retries. Partitions whose leader does not answer are left
@@ -294,6 +287,29 @@ impl Client {
         let response = self.request(Target::Group(group), &subject, build, first).await?;
         first(&response).map_or(Ok(()), Err)
     }
+}
+
+/// The offsets of these partitions at one server, in their order.
+async fn list_on(
+    connection: &Connection,
+    keys: &[TopicPartition],
+    timestamp: i64,
+    replica_id: i32,
+    deadline: Deadline,
+) -> Result<Vec<Result<Offset, KafkaError>>, KafkaError> {
+    let wanted = OffsetSpecs::from_iter(keys.iter().map(|key| (key.clone(), timestamp)));
+    let request = |version| ListOffsetsRequest {
+        replica_id,
+        ..list_request(&wanted, false, version, deadline)
+    };
+    let mut answers = BTreeMap::new();
+    for topic in connection.call(deadline, request).await?.topics {
+        for answer in topic.partitions {
+            answers.insert(TopicPartition::new(&topic.name, answer.partition_index), answer);
+        }
+    }
+    let answer = |key| answers.get(key).ok_or_else(|| no_leader("offsets", &wanted));
+    Ok(Vec::from_iter(keys.iter().map(|key| listed(key, answer(key)?))))
 }
 
 fn listed(key: &TopicPartition, answer: &ListOffsetsPartitionResponse) -> Result<Offset, KafkaError> {

@@ -212,3 +212,17 @@ fn damaged_snapshots_are_refused() {
     }
     assert_eq!(decode_snapshot(&[0; 100]), None);
 }
+
+#[test]
+fn only_transactions_without_later_batches_are_forgotten() {
+    let mut producers = Producers::default();
+    for (id, sequence, at) in [(1, 0, 0), (2, 0, 2), (2, 2, 10)] {
+        let mut data = header(id, 0, sequence, 2, at);
+        data.attributes = data.attributes.with_transactional(true);
+        producers.apply(&data, None, 0);
+    }
+    assert!(!producers.forget_transactions_before(1));
+    assert!(producers.forget_transactions_before(10));
+    assert_eq!(producers.first_unstable(12), Some(2));
+    assert_eq!(producers.state_of(ProducerId(1)).unwrap().txn_start_offset, -1);
+}

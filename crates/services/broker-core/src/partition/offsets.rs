@@ -13,6 +13,8 @@ const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
+/// Only gateways send this one.
+const LOG_END: i64 = -100;
 
 /// A request for one offset of a partition.
 #[derive(Clone, Copy, Debug)]
@@ -74,6 +76,7 @@ impl OffsetLookup {
         match self.timestamp {
             EARLIEST => Ok(without_timestamp(log.remote().log_start(local_start)?)),
             EARLIEST_LOCAL => Ok(without_timestamp(local_start)),
+            LOG_END => Ok(without_timestamp(log.local().log_end_offset())),
             LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
                 let offset = self.upload_progress(log, local_start)?;
                 Ok(offset.map_or(ListedOffset::NONE, without_timestamp))
@@ -140,6 +143,8 @@ impl Partition {
     ) -> Result<Option<EpochEnd>, ErrorCode> {
         let inner = self.inner.lock();
         let log = self.log.local();
+        // Consumers may still know leader epochs of the source cluster. They would reset their position if they learned
+        // that this log does not have them.
         if inner.mirror.role() != MirrorRole::None {
             let bounds = inner
                 .replica

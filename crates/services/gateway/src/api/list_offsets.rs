@@ -8,6 +8,7 @@ use strom_kafka_codec::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use strom_kafka_codec::messages::{ListOffsetsRequest, ListOffsetsResponse};
+use strom_metadata::STANDBY_MIRRORS_LEVEL;
 use strom_proto::convert::error_code;
 use strom_proto::v1;
 use strom_security::acl::Operation;
@@ -22,6 +23,10 @@ const READ_COMMITTED: i8 = 1;
 const LEADER_EPOCH_SINCE_VERSION: i16 = 4;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
+/// With this replica id, the latest offset is the log end. A mirror of this cluster needs that for its promotions.
+const DEBUGGING_REPLICA: i32 = -2;
+/// The timestamp for that in the call to the broker. Brokers know it from [`STANDBY_MIRRORS_LEVEL`] on.
+const LOG_END: i64 = -100;
 /// Version 0 looks up the timestamp, the latest and the earliest offset.
 const LOOKUPS_OF_VERSION_0: usize = 3;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,6 +40,8 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
 async fn handle(call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let image = call.gateway.metadata().image();
     let read_committed = request.isolation_level == READ_COMMITTED;
+    let wants_log_end =
+        request.replica_id == DEBUGGING_REPLICA && image.feature_level() >= STANDBY_MIRRORS_LEVEL;
     let mut leaders = Leaders::new(&call, &image, Operation::Describe);
     let mut requested = Vec::new();
     for topic in &request.topics {
@@ -43,7 +50,11 @@ async fn handle(call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse 
                 .and_then(|()| leaders.find(&topic.name, partition.partition_index));
             requested.extend(lookups(call.version, partition.timestamp).map(|timestamp| {
                 let (broker, key) = want.clone()?;
-                Ok((broker, query(key, partition, timestamp)))
+                let is_log_end = wants_log_end && timestamp == LATEST;
+                Ok((
+                    broker,
+                    query(key, partition, if is_log_end { LOG_END } else { timestamp }),
+                ))
             }));
         }
     }

@@ -26,12 +26,12 @@ pub(crate) enum Request {
     Reverse(Vec<ReverseStep<Batch>>),
 }
 
-pub(crate) type Written = Result<Option<Offset>, SourceWriteError>;
+pub(crate) type WriteOutcome = Result<Option<Offset>, SourceWriteError>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
     /// The result of each write.
-    pub(crate) written: Vec<Written>,
+    pub(crate) written: Vec<WriteOutcome>,
     pub(crate) offsets: SourceOffsets,
     /// The fetched batches, or the last one.
     pub(crate) batches: Vec<Batch>,
@@ -170,7 +170,7 @@ impl Source {
         self.answer_with(written, batches)
     }
 
-    fn write(&mut self, batches: &[Batch], awaits_replicas: bool) -> Written {
+    fn write(&mut self, batches: &[Batch], awaits_replicas: bool) -> WriteOutcome {
         if awaits_replicas && self.is_below_min_isr {
             return Err(SourceWriteError::of(ErrorCode::NotEnoughReplicas));
         }
@@ -178,7 +178,7 @@ impl Source {
         Ok(offsets.map_err(SourceWriteError::of)?.first().copied())
     }
 
-    fn answer_with(&self, written: Vec<Written>, batches: Vec<Batch>) -> Answer {
+    fn answer_with(&self, written: Vec<WriteOutcome>, batches: Vec<Batch>) -> Answer {
         let extent = SourceExtent {
             start: 0,
             end: self.high_watermark,

@@ -16,7 +16,7 @@ use strom_types::quantity;
 use self::obstacles::{CheckScope, Obstacle, ObstacleKind, Obstacles};
 use self::records::{CheckedTopic, compare_topics};
 use super::names::{NameFilter, TopicFilter};
-use super::source::{SourceArgs, SourceCluster, cluster_id, foreign_internal_topics, is_internal};
+use super::source::{SourceArgs, SourceCluster, foreign_internal_topics, is_internal, is_same_cluster};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
 use crate::kafka::partition_names::named;
@@ -149,8 +149,7 @@ async fn examine(
     here: &Client,
     obstacles: &mut Obstacles,
 ) -> Result<(Vec<String>, usize), KafkaError> {
-    let source_id = cluster_id(&source.client).await?;
-    if source_id.is_some() && source_id == cluster_id(here).await? {
+    if is_same_cluster(&source.client, here).await? {
         let name = "the source, because its address leads to this same cluster";
         obstacles.add(ObstacleKind::NotChecked, name.to_owned());
     }

@@ -109,6 +109,16 @@ pub(super) async fn cluster_id(client: &Client) -> Result<Option<String>, KafkaE
     Ok(metadata.cluster_id.map(String::from).filter(|id| !id.is_empty()))
 }
 
+/// Two clusters can be given the same id, but their topics have different ids.
+pub(super) async fn is_same_cluster(source: &Client, here: &Client) -> Result<bool, KafkaError> {
+    let id = cluster_id(source).await?;
+    if id.is_none() || id != cluster_id(here).await? {
+        return Ok(false);
+    }
+    let ids = |topics: Vec<TopicView>| BTreeSet::from_iter(topics.into_iter().map(|topic| topic.id));
+    Ok(ids(source.all_topics().await?) == ids(here.all_topics().await?))
+}
+
 /// The ACLs of either cluster. Empty if it has no authorizer.
 pub(super) async fn acls(client: &Client) -> Result<BTreeSet<AclBinding>, KafkaError> {
     match client.describe_acls(&AclFilter::default()).await {

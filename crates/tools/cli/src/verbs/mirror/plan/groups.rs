@@ -56,7 +56,7 @@ pub(super) async fn plan(
     let mut by_type: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for group in groups {
         by_type
-            .entry(type_of(group))
+            .entry(group.group_type())
             .or_default()
             .push(group.group.clone());
     }
@@ -87,9 +87,7 @@ pub(super) async fn plan(
     }
     let connection = source.client.any(source.client.deadline()).await?;
     let text = match connection.served().choose(ApiKey::DescribeShareGroupOffsets) {
-        Some(_) => {
-            "share groups get the records after their start offsets again, even if they have acknowledged them"
-        }
+        Some(_) => "share groups get acknowledged records again if these follow one that is not acknowledged",
         None => {
             "the source lacks DescribeShareGroupOffsets, so these share groups begin at share.auto.offset.reset"
         }
@@ -97,7 +95,7 @@ pub(super) async fn plan(
     advice.note(text, by_type.get(SHARE).map(Vec::as_slice).unwrap_or_default());
     let assigning = groups
         .iter()
-        .filter(|group| type_of(group) == CLASSIC && group.protocol_type.is_empty());
+        .filter(|group| group.group_type() == CLASSIC && group.protocol_type.is_empty());
     let assigning: Vec<String> = assigning.map(|group| group.group.clone()).collect();
     advice.task(
         "consumers that use assign() cannot be held back, so stop them at the source before you start them here",
@@ -112,16 +110,6 @@ pub(super) async fn plan(
         groups,
     });
     Ok(planned.collect())
-}
-
-/// Before Kafka 3.8, ListGroups returns no type.
-fn type_of(group: &ListedGroup) -> String {
-    let kind = group.kind.to_ascii_lowercase();
-    match (kind.as_str(), group.protocol_type.as_str()) {
-        ("" | CLASSIC, "" | "consumer") => CLASSIC.to_owned(),
-        ("" | CLASSIC, protocol) => protocol.to_owned(),
-        (other, _) => other.to_owned(),
-    }
 }
 
 async fn advise_on_configs(

@@ -6,7 +6,7 @@ use strom_security::acl::Operation;
 use super::advice::Advice;
 use crate::kafka::cluster::describe_cluster;
 use crate::kafka::{Client, KafkaError, TopicView};
-use crate::verbs::mirror::source::cluster_id;
+use crate::verbs::mirror::source::{cluster_id, is_same_cluster};
 
 /// What fails without which APIs.
 const NEEDED_APIS: [(&str, &[ApiKey]); 5] = [
@@ -39,15 +39,13 @@ pub(super) async fn advise(
     topics: &[TopicView],
     advice: &mut Advice,
 ) -> Result<(), KafkaError> {
-    let (of_source, of_here) = (cluster_id(source).await?, cluster_id(here).await?);
-    match of_source {
-        None => advice
-            .notes
-            .push("the source has no cluster id, so the mirror cannot detect a wrong address".to_owned()),
-        Some(id) if of_here.as_ref() == Some(&id) => advice.tasks.push(format!(
-            "correct bootstrap.servers of the source: it leads to this same cluster, with the id {id}"
-        )),
-        Some(_) => {}
+    if cluster_id(source).await?.is_none() {
+        let text = "the source has no cluster id, so the mirror cannot detect a wrong address";
+        advice.notes.push(text.to_owned());
+    }
+    if is_same_cluster(source, here).await? {
+        let text = "correct bootstrap.servers of the source: it leads to this same cluster";
+        advice.tasks.push(text.to_owned());
     }
     if topics.iter().any(|topic| topic.id.is_nil()) {
         let text = "the source has no topic ids, so the mirror may not detect a topic that is created again";
@@ -66,7 +64,7 @@ pub(super) async fn advise(
     }
     if let Some(problem) = log_end_problem(source, topics).await {
         advice.notes.push(format!(
-            "promotions and the reverse copy need the source's log end (ListOffsets with replica id -2), but {problem}"
+            "promotions can miss records with acks=1, because ListOffsets with replica id -2 fails: {problem}"
         ));
     }
     if lacks_rights_for_markers(source).await {
@@ -84,10 +82,8 @@ async fn log_end_problem(source: &Client, topics: &[TopicView]) -> Option<String
         let leader = topic.partitions.get(&key.partition)?.leader;
         Some((key, leader))
     })?;
-    match Box::pin(source.extent_at(leader, &key)).await {
-        Ok([_, high_watermark, end]) => (end < high_watermark).then(|| format!("it returns {end} for {key}")),
-        Err(error) => Some(format!("the request fails: {error}")),
-    }
+    let error = Box::pin(source.check_log_end(leader, &key)).await.err()?;
+    Some(error.to_string())
 }
 
 /// False if the source does not report the user's rights.
