@@ -181,14 +181,13 @@ impl RemotePart {
     }
 
     /// How far the segments that end at or below `bound` have all records from an offset on. Retired ones count if they
-    /// are `usable`.
-    pub(crate) fn reach(
-        &self,
-        from: Offset,
-        bound: Offset,
-        usable: impl Fn(&RetiredSegment) -> bool,
-    ) -> Offset {
-        let retired = self.manifest.retired.iter().filter(|retired| usable(retired));
+    /// stay as long as the restore point `at`.
+    pub(crate) fn reach(&self, from: Offset, bound: Offset, at: MetadataOffset) -> Offset {
+        let retired = self
+            .manifest
+            .retired
+            .iter()
+            .filter(|retired| !retired.is_diverged && retired.serves(at));
         let live = &self.manifest.segments;
         let next = live.partition_point(|segment| segment.end_offset <= from);
         let segments = retired

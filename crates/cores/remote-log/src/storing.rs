@@ -80,16 +80,19 @@ impl RemoteLog {
     /// Every later leader will find all records from `from` up to the returned offset in segments, as long as the
     /// restore point `at` exists. So it needs no increments for them. Some of the segments may be retired.
     pub fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset {
-        let usable = |retired: &RetiredSegment| {
-            let may_precede_compaction = retired.segment.end_offset < self.local.compacted_end;
-            !retired.is_diverged && retired.serves(at) && !may_precede_compaction
+        // A restore would prefer such a segment, and join it with records whose tombstones compaction has dropped.
+        let may_precede_compaction = |retired: &RetiredSegment| {
+            retired.serves(at) && (from + 1..self.local.compacted_end).contains(&retired.segment.end_offset)
         };
+        if self.part.manifest().retired.iter().any(may_precede_compaction) {
+            return from;
+        }
         match self.stored() {
-            Some(stored) => self.part.reach(from, stored.remote_end, usable),
+            Some(stored) => self.part.reach(from, stored.remote_end, at),
             // Tiered records leave the disks only when every later leader will find them.
             None if self.config.mode == RemoteMode::Enabled => self
                 .part
-                .reach(from, Offset::MAX, usable)
+                .reach(from, Offset::MAX, at)
                 .min(self.local.start)
                 .max(from),
             None => from,

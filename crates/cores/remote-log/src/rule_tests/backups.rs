@@ -221,3 +221,22 @@ fn segments_that_end_within_the_new_leaders_compaction_are_uploaded_again() {
         "other replicas may lack tiered records"
     );
 }
+
+#[test]
+fn new_segments_count_only_once_those_from_before_the_compaction_no_longer_serve() {
+    let log = LocalLog {
+        compacted_end: 20,
+        ..local(0, 10)
+    };
+    let manifest = Manifest {
+        is_backup_only: true,
+        ..manifest(&[(0, 10)])
+    };
+    let (mut bench, effects) = led(RemoteMode::BackedUp, log, Some(manifest));
+    write(&mut bench, &effects);
+    let effects = bench.step(uploaded(&uploads(&effects)[0]));
+    write(&mut bench, &effects);
+    bench.pass_second();
+    let reached = [NEXT_POINT, MetadataOffset(52)].map(|at| bench.log.segments_reach(0, at));
+    assert_eq!(reached, [0, 10]);
+}
