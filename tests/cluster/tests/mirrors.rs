@@ -15,7 +15,8 @@ use strom_cluster::requests::*;
 use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_kafka_codec::messages::describe_mirrors_response::MirrorPartition;
 use strom_kafka_codec::messages::{
-    AlterMirrorRequest, DescribeMirrorsRequest, OffsetFetchRequest, offset_fetch_request,
+    AlterMirrorRequest, CreatePartitionsRequest, DescribeMirrorsRequest, OffsetFetchRequest,
+    create_partitions_request, offset_fetch_request,
 };
 use strom_testkit::{Cluster, Wiring};
 use tempfile::TempDir;
@@ -382,4 +383,45 @@ async fn an_address_that_leads_to_this_cluster_only_interrupts_the_copy() {
     .await;
     fs::write(&file, format!("bootstrap.servers={}", source.bootstrap())).unwrap();
     assert_eq!(write(&target, batch(&["a"])).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_that_is_added_at_the_source_is_copied() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    let mut raw = RawClient::connect(&source.bootstrap()).await;
+    let request = CreatePartitionsRequest {
+        topics: vec![create_partitions_request::CreatePartitionsTopic {
+            name: TOPIC.into(),
+            count: 3,
+            assignments: None,
+        }],
+        timeout_ms: 10_000,
+        ..Default::default()
+    };
+    assert_eq!(raw.call(3, &request).await.results[0].error_code, NONE);
+    wait_served(&mut raw, TOPIC, 2).await;
+    produce_values(&mut raw, TOPIC, 2, &["a"]).await;
+    until("the new partition is copied", || async {
+        (partitions(&target).await?.get(2)?.end_offset == 1).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_are_copied_back_at_their_offsets() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    switch(&target, PROMOTE, PROMOTED).await;
+    let producer = librdkafka::producer_with(&target.bootstrap(), &[("transactional.id", "billing")]);
+    producer.init_transactions(PATIENCE).unwrap();
+    for _ in 0..30 {
+        producer.begin_transaction().unwrap();
+        let record = FutureRecord::to(TOPIC).partition(0).key("k").payload("v");
+        producer.send(record, PATIENCE).await.unwrap();
+        producer.commit_transaction(PATIENCE).unwrap();
+    }
+    switch(&target, REVERT, COPYING).await;
+    let mut raw = RawClient::connect(&source.bootstrap()).await;
+    assert_eq!(list_offset(&mut raw, TOPIC, 0, -1).await.offset, 60);
 }

@@ -8,7 +8,7 @@ mod tests;
 
 use std::ops::Range;
 
-use strom_types::{ErrorCode, LeaderEpoch, OUTCOME_UNKNOWN, Offset, ProducerEpoch, ProducerId};
+use strom_types::{ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset, ProducerEpoch, ProducerId};
 
 use crate::MirrorRules;
 use crate::source_write::{SourceWriteError, TRY_AGAIN};
@@ -237,6 +237,20 @@ impl<W, A: Copy> WriteGate<W, A> {
     pub fn record_failure(&mut self, header: &WriteHeader, code: ErrorCode) {
         if let Some(led) = &mut self.leadership {
             led.queue.record_failure(header.producer, code);
+        }
+    }
+
+    /// Refuses the writes that have waited too long. Call this before writes can be forwarded or released.
+    pub fn expire(&mut self, now: Mono) {
+        if let Some(led) = &mut self.leadership {
+            let is_expired = |header: &WriteHeader| header.expires_at.is_some_and(|at| now >= at);
+            (led.queue).check_waiting(|header| {
+                if is_expired(header) {
+                    Err(TRY_AGAIN)
+                } else {
+                    Ok(())
+                }
+            });
         }
     }
 

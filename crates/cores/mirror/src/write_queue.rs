@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use strom_types::{
-    ErrorCode, FailedBatch, OUTCOME_UNKNOWN, ProducerBatch, ProducerEpoch, ProducerId, leaves_gap,
+    ErrorCode, FailedBatch, Mono, OUTCOME_UNKNOWN, ProducerBatch, ProducerEpoch, ProducerId, leaves_gap,
 };
 
 use crate::MirrorRules;
@@ -26,6 +26,8 @@ pub struct WriteHeader {
     pub bytes: usize,
     /// The id of the compression codec.
     pub codec: u8,
+    /// From then on, its client may give up before it has an answer, and send it again.
+    pub expires_at: Option<Mono>,
 }
 
 /// Identifies a batch that is in flight to the source.
@@ -100,19 +102,24 @@ impl<W> WriteQueue<W> {
     pub(crate) fn forward(&mut self, last_id: &mut ForwardId, merged_bytes_max: usize) {
         let mut in_flight: BTreeMap<Option<ProducerId>, usize> = BTreeMap::new();
         for batch in self.in_flight.values() {
-            *in_flight.entry(batch.producer.map(|batch| batch.id)).or_default() += 1;
+            let count = in_flight.entry(batch.producer.map(|batch| batch.id)).or_default();
+            *count += if batch.writes.len() > 1 { IN_FLIGHT_MAX } else { 1 };
         }
         // The batch that further writes without a producer id can join, and its size.
         let mut merged: Option<(ForwardId, usize)> = None;
         for write in std::mem::take(&mut self.waiting) {
             let WriteHeader { producer, bytes, .. } = write.header;
+            // Larger writes fill the source's time well enough one by one.
+            let is_small = bytes <= merged_bytes_max / IN_FLIGHT_MAX;
             if producer.is_none()
-                && let Some((id, size)) = merged.take()
+                && let Some((id, size)) = merged.take().filter(|_| is_small)
                 && let Some(batch) = self.in_flight.get_mut(&id).filter(|batch| batch.may_take(&write))
                 && size + bytes <= merged_bytes_max
             {
                 batch.writes.push(write);
                 merged = Some((id, size + bytes));
+                // If the source refuses the batch, its writes are sent again. No later one may be in flight then.
+                in_flight.insert(None, IN_FLIGHT_MAX);
                 continue;
             }
             let count = in_flight.entry(producer.map(|batch| batch.id)).or_default();
@@ -124,7 +131,7 @@ impl<W> WriteQueue<W> {
                 self.refused.push((write.write, TRY_AGAIN));
             } else {
                 last_id.0 += 1;
-                merged = merged.or(producer.is_none().then_some((*last_id, bytes)));
+                merged = merged.or((producer.is_none() && is_small).then_some((*last_id, bytes)));
                 let batch = ForwardedBatch {
                     producer,
                     writes: vec![write],

@@ -25,7 +25,7 @@ const REQUESTS_MAX: usize = 5;
 
 /// Identifies a write in its outcome.
 pub(crate) trait ForwardTicket: Send + 'static {
-    /// A write is not sent after its leadership has ended, because the next leader waits only so long for late ones.
+    /// A write is not sent once its client may repeat it, or after its leadership has ended.
     fn may_be_sent(&self) -> bool;
 }
 
@@ -176,7 +176,7 @@ impl<T: ForwardTicket> Sender<T> {
                 bytes += write.batch.len();
                 next.push(write);
             } else {
-                self.fail([write], &unavailable("this broker cannot acknowledge it"));
+                self.fail([write], &unavailable("a write has waited too long"));
             }
         }
         next

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use strom_kafka_client::transactions::{MarkedProducer, abort_markers, marker_failure};
 use strom_kafka_client::{Client, Connection, Deadline, KafkaError, Reply, TopicPartition};
-use strom_kafka_codec::messages::{ProduceResponse, WriteTxnMarkersResponse};
+use strom_kafka_codec::messages::{ApiVersionsRequest, ProduceResponse, WriteTxnMarkersResponse};
 use strom_locks::Mutex;
+use strom_metadata::STROM_VERSION;
 use strom_mirror::{ReverseStep, SourceWriteError};
 use strom_types::{Offset, ProducerBatch};
 use tokio::sync::oneshot;
@@ -38,8 +39,14 @@ pub(crate) struct ReverseWriter {
 #[derive(Default)]
 struct BrokerQueue {
     pipelines: VecDeque<QueuedPipeline>,
-    idle: Vec<Arc<Connection>>,
+    idle: Vec<SourceConnection>,
     senders: usize,
+}
+
+struct SourceConnection {
+    connection: Arc<Connection>,
+    /// The server handles markers and batches in the order of their requests.
+    keeps_order: bool,
 }
 
 /// Steps of one partition that are written in their order.
@@ -52,7 +59,10 @@ struct QueuedPipeline {
 
 /// A request in flight, and the positions of the pipelines that have a step in it.
 enum SentRequest {
-    Batches(Vec<usize>, Result<Reply<ProduceResponse>, KafkaError>),
+    Batches(
+        Vec<(usize, TopicPartition)>,
+        Result<Reply<ProduceResponse>, KafkaError>,
+    ),
     Markers(usize, Result<Reply<WriteTxnMarkersResponse>, KafkaError>),
 }
 
@@ -102,7 +112,7 @@ impl ReverseWriter {
         while self.with_queue(broker, BrokerQueue::keeps_sender) {
             let connection = match self.with_queue(broker, BrokerQueue::idle_connection) {
                 Some(idle) => Ok(idle),
-                None => self.client.open_connection(broker).await,
+                None => SourceConnection::open(&self.client, broker).await,
             };
             let pipelines = self.with_queue(broker, BrokerQueue::next_pipelines);
             match connection {
@@ -126,8 +136,9 @@ impl BrokerQueue {
         !self.pipelines.is_empty()
     }
 
-    fn idle_connection(&mut self) -> Option<Arc<Connection>> {
-        self.idle.retain(|idle| !idle.is_broken() && !idle.expires_soon());
+    fn idle_connection(&mut self) -> Option<SourceConnection> {
+        self.idle
+            .retain(|idle| !idle.connection.is_broken() && !idle.connection.expires_soon());
         self.idle.pop()
     }
 
@@ -155,23 +166,128 @@ impl QueuedPipeline {
     }
 }
 
-/// Returns how long the source throttles the connection. `None` if it cannot be used again.
-async fn send(connection: &Connection, pipelines: Vec<QueuedPipeline>) -> Option<Duration> {
+impl SourceConnection {
+    /// Only Apache Kafka is known to keep the order. A gateway of Strom lets a marker overtake a batch.
+    async fn open(client: &Client, broker: i32) -> Result<Self, KafkaError> {
+        let connection = client.open_connection(broker).await?;
+        let request = |_| ApiVersionsRequest {
+            client_software_name: "strom-mirror".into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+        };
+        let features = connection
+            .call(client.deadline(), request)
+            .await?
+            .supported_features;
+        let has = |name: &str| features.iter().any(|feature| *feature.name == *name);
+        Ok(SourceConnection {
+            keeps_order: has("metadata.version") && !has(STROM_VERSION),
+            connection,
+        })
+    }
+}
+
+/// The steps of one round, with the positions of their pipelines.
+type Round<'a> = Vec<(usize, &'a TopicPartition, &'a ReverseStep<Bytes>)>;
+
+/// All pipelines end in the same round, so that only this one has to wait for the source's followers.
+fn rounds(pipelines: &[QueuedPipeline]) -> Vec<Round<'_>> {
     let steps_max = pipelines.iter().map(|pipeline| pipeline.steps.len()).max();
-    let rounds = (0..steps_max.unwrap_or(0)).rev();
-    let requests = Vec::from_iter(rounds.flat_map(|following| send_round(connection, &pipelines, following)));
-    let mut outcomes = vec![Vec::new(); pipelines.len()];
-    let (mut deadline, mut throttle) = (Deadline::after(REPLY_MAX), Some(Duration::ZERO));
-    for request in requests {
-        let (positions, reply) = match request {
-            SentRequest::Batches(positions, reply) => {
-                let keys = positions.iter().flat_map(|at| pipelines.get(*at));
+    let round = |following| {
+        Vec::from_iter(pipelines.iter().enumerate().filter_map(|(position, pipeline)| {
+            Some((
+                position,
+                &pipeline.key,
+                pipeline.steps.iter().nth_back(following)?,
+            ))
+        }))
+    };
+    (0..steps_max.unwrap_or(0)).rev().map(round).collect()
+}
+
+/// Returns how long the source throttles the connection. `None` if it cannot be used again.
+async fn send(source: &SourceConnection, pipelines: Vec<QueuedPipeline>) -> Option<Duration> {
+    let mut replies = PipelineReplies {
+        outcomes: vec![Vec::new(); pipelines.len()],
+        deadline: Deadline::after(REPLY_MAX),
+        throttle: Some(Duration::ZERO),
+    };
+    let has_no_markers = |round: &Round<'_>| round.iter().all(|(.., step)| step.batch.is_some());
+    let rounds = rounds(&pipelines);
+    let groups = rounds.chunk_by(|a, b| source.keeps_order || (has_no_markers(a) && has_no_markers(b)));
+    for rounds in Vec::from_iter(groups) {
+        let mut requests = Vec::new();
+        for round in rounds {
+            let steps = round
+                .iter()
+                .copied()
+                .filter(|(position, ..)| replies.may_continue(*position));
+            requests.extend(send_round(&source.connection, steps.collect()));
+        }
+        for request in requests {
+            replies.take(request).await;
+        }
+    }
+    for (pipeline, mut outcomes) in pipelines.into_iter().zip(replies.outcomes) {
+        outcomes.resize(
+            pipeline.steps.len(),
+            Err(unavailable("an earlier request has failed")),
+        );
+        let _ = pipeline.written.send(Ok(outcomes));
+    }
+    replies.throttle
+}
+
+/// Each step keeps its own `acks`. Below its minimum ISR, the source would otherwise refuse one and accept the next.
+fn send_round(connection: &Connection, round: Round<'_>) -> Vec<SentRequest> {
+    let (mut requests, mut by_acks) = (Vec::new(), BTreeMap::<bool, Vec<_>>::new());
+    for (position, key, step) in round {
+        if let Some(batch) = &step.batch {
+            by_acks
+                .entry(step.awaits_replicas)
+                .or_default()
+                .push((position, key, batch));
+        } else {
+            let reply = connection.send(|_| abort_markers(key, &marked_producers(step.offsets.clone())));
+            requests.push(SentRequest::Markers(position, reply));
+        }
+    }
+    for (awaits_replicas, steps) in by_acks {
+        let batches = steps.iter().map(|(_, key, batch)| (*key, *batch));
+        let reply = connection.send(|_| produce_request(batches, awaits_replicas));
+        let keys = steps
+            .iter()
+            .map(|(position, key, _)| (*position, TopicPartition::clone(key)));
+        requests.push(SentRequest::Batches(keys.collect(), reply));
+    }
+    requests
+}
+
+/// What the source has answered on one connection.
+struct PipelineReplies {
+    /// By pipeline and step.
+    outcomes: Vec<Vec<StepResult>>,
+    /// For the next reply.
+    deadline: Deadline,
+    /// `None` after a request has failed.
+    throttle: Option<Duration>,
+}
+
+impl PipelineReplies {
+    fn may_continue(&self, position: usize) -> bool {
+        let outcomes = self.outcomes.get(position);
+        self.throttle.is_some() && outcomes.is_some_and(|all| all.iter().all(Result::is_ok))
+    }
+
+    async fn take(&mut self, request: SentRequest) {
+        let deadline = self.deadline;
+        let (positions, reply): (Vec<usize>, _) = match request {
+            SentRequest::Batches(keys, reply) => {
                 let reply = async { reply?.wait(deadline).await }.await.map(|response| {
-                    let results = write_results(&response, keys.map(|pipeline| &pipeline.key)).into_iter();
+                    let results = write_results(&response, keys.iter().map(|(_, key)| key)).into_iter();
                     let results = results.map(|result| result.map(|(offset, _)| Some(offset)));
                     (results.collect(), throttle_time(response.throttle_time_ms))
                 });
-                (positions, reply)
+                (keys.iter().map(|(position, _)| *position).collect(), reply)
             }
             SentRequest::Markers(position, reply) => {
                 let reply = async { reply?.wait(deadline).await }.await;
@@ -183,50 +299,21 @@ async fn send(connection: &Connection, pipelines: Vec<QueuedPipeline>) -> Option
         };
         let results = match reply {
             Ok((results, pause)) => {
-                (deadline, throttle) = (Deadline::after(pause + REPLY_MAX), throttle.and(Some(pause)));
+                (self.deadline, self.throttle) =
+                    (Deadline::after(pause + REPLY_MAX), self.throttle.and(Some(pause)));
                 results
             }
             Err(error) => {
-                throttle = None;
+                self.throttle = None;
                 vec![Err(indeterminate(error)); positions.len()]
             }
         };
         for (position, result) in positions.into_iter().zip(results) {
-            outcomes
-                .get_mut(position)
-                .into_iter()
-                .for_each(|all| all.push(result.clone()));
+            if let Some(outcomes) = self.outcomes.get_mut(position) {
+                outcomes.push(result);
+            }
         }
     }
-    for (pipeline, outcomes) in pipelines.into_iter().zip(outcomes) {
-        let _ = pipeline.written.send(Ok(outcomes));
-    }
-    throttle
-}
-
-/// Sends the steps that this many others follow. So all pipelines end in the same round, and only that has to wait for the
-/// source's followers.
-fn send_round(connection: &Connection, pipelines: &[QueuedPipeline], following: usize) -> Vec<SentRequest> {
-    let (mut requests, mut batches, mut awaits_replicas) = (Vec::new(), Vec::new(), false);
-    for (position, pipeline) in pipelines.iter().enumerate() {
-        let Some(step) = pipeline.steps.iter().nth_back(following) else {
-            continue;
-        };
-        if let Some(batch) = &step.batch {
-            batches.push((position, (&pipeline.key, batch)));
-            awaits_replicas |= step.awaits_replicas;
-        } else {
-            let reply =
-                connection.send(|_| abort_markers(&pipeline.key, &marked_producers(step.offsets.clone())));
-            requests.push(SentRequest::Markers(position, reply));
-        }
-    }
-    if !batches.is_empty() {
-        let (positions, batches): (Vec<_>, Vec<_>) = batches.into_iter().unzip();
-        let reply = connection.send(|_| produce_request(batches.into_iter(), awaits_replicas));
-        requests.push(SentRequest::Batches(positions, reply));
-    }
-    requests
 }
 
 fn marked_producers(offsets: Range<Offset>) -> Vec<MarkedProducer> {

@@ -21,6 +21,7 @@ fn header(sequence: Option<i32>) -> WriteHeader {
         }),
         records: 2,
         bytes: 100,
+        expires_at: Some(Mono(7)),
         ..WriteHeader::default()
     }
 }
@@ -44,7 +45,7 @@ impl Bench {
     }
 
     fn forward(&mut self) -> Vec<String> {
-        let batches = self.gate.forward(EPOCH, 300);
+        let batches = self.gate.forward(EPOCH, 500);
         self.sent.extend(batches.iter().map(|(id, _)| *id));
         Vec::from_iter(
             batches
@@ -63,7 +64,7 @@ impl Bench {
 #[test]
 fn merged_writes_are_acknowledged_at_their_own_offsets_once_they_are_copied() {
     let mut bench = Bench::forwarding(&[(None, "a"), (Some(0), "I"), (None, "b"), (None, "c"), (None, "d")]);
-    assert_eq!(bench.forward(), ["abc", "I", "d"]);
+    assert_eq!(bench.forward(), ["abcd", "I"]);
     bench.answer(0, Ok(10));
     let mut copied = |end| bench.gate.take_copied(EPOCH, end, |_| None);
     assert_eq!(copied(10), []);
@@ -77,8 +78,10 @@ fn merged_writes_are_acknowledged_at_their_own_offsets_once_they_are_copied() {
 fn an_invalid_write_does_not_fail_those_that_it_was_merged_with() {
     let mut bench = Bench::forwarding(&[(None, "a"), (None, "b")]);
     assert_eq!(bench.forward(), ["ab"]);
+    bench.gate.push(header(None), "c");
+    assert_eq!(bench.forward(), [""; 0], "it could overtake them");
     assert_eq!(bench.answer(0, Err(ErrorCode::InvalidRecord)), []);
-    assert_eq!(bench.forward(), ["a", "b"]);
+    assert_eq!(bench.forward(), ["a", "b", "c"]);
     assert_eq!(
         bench.answer(1, Err(ErrorCode::InvalidRecord)),
         [("a", ErrorCode::InvalidRecord)]
@@ -124,4 +127,14 @@ fn a_hold_outlasts_the_mirror_until_the_role_changes() {
     assert_eq!(bench.gate.admit_marker(LeaderEpoch(4), true), Ok(true));
     bench.gate.set_role(MirrorRole::Forwarding, EPOCH);
     assert_eq!(bench.gate.admit_marker(EPOCH, true), Ok(false));
+}
+
+#[test]
+fn a_write_is_not_sent_after_its_client_may_have_given_up() {
+    let mut bench = Bench::forwarding(&[(Some(0), "sent"), (Some(2), "waiting")]);
+    bench.forward();
+    bench.gate.expire(Mono(6));
+    assert_eq!(bench.gate.take_refused(), []);
+    bench.gate.expire(Mono(7));
+    assert_eq!(bench.gate.take_refused(), [("waiting", TRY_AGAIN)]);
 }

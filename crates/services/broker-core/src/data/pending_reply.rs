@@ -19,6 +19,8 @@ pub(super) struct PendingReply {
     received: Mono,
     /// At this time, partitions without an outcome get REQUEST_TIMED_OUT.
     pub(super) deadline: Mono,
+    /// With `acks=0`, the client gets no answer.
+    is_awaited: bool,
     /// Number of partitions without an outcome. The reply is sent when it reaches zero.
     missing: AtomicUsize,
     open: Mutex<OpenReply>,
@@ -45,6 +47,7 @@ impl PendingReply {
             correlation: head.correlation,
             received,
             deadline: received + Duration::from_millis(u64::from(head.timeout_ms)),
+            is_awaited: head.acks != 0,
             missing: AtomicUsize::new(head.partitions.len()),
             traced: !span.is_disabled(),
             open: Mutex::new(OpenReply {
@@ -133,6 +136,10 @@ impl AckSink for PendingReply {
 
     fn acknowledge_timed(&self, index: usize, outcome: AckResult, times: &AckTimes) {
         self.set_timed(index, partition_reply(outcome), Some(times));
+    }
+
+    fn deadline(&self) -> Option<Mono> {
+        self.is_awaited.then_some(self.deadline)
     }
 
     fn traceparent(&self) -> Option<String> {

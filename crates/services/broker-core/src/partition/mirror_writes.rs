@@ -9,7 +9,7 @@ use strom_mirror::{
 };
 use strom_records::{Batch, BatchHeader};
 use strom_replication::{AckWait, Acks};
-use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs};
+use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, WallMs};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{Ack, Inner, MirrorLog, Partition, ValidatedBatch, Wake};
@@ -30,6 +30,7 @@ pub(super) struct MirrorWrites {
 struct WaitingWrite {
     batch: ValidatedBatch,
     ack: Ack,
+    expires_at: Option<Mono>,
     _memory: OwnedSemaphorePermit,
 }
 
@@ -37,6 +38,8 @@ struct WaitingWrite {
 pub struct ForwardedBatch {
     pub id: ForwardId,
     pub parts: Vec<Batch>,
+    /// It must not be sent from then on.
+    pub expires_at: Option<Mono>,
 }
 
 fn write_header(header: &BatchHeader) -> WriteHeader {
@@ -46,6 +49,7 @@ fn write_header(header: &BatchHeader) -> WriteHeader {
         records: header.record_count.into(),
         bytes: header.total_len(),
         codec: header.codec().unwrap_or_default() as u8,
+        expires_at: None,
     }
 }
 
@@ -71,14 +75,20 @@ impl MirrorWrites {
     }
 
     /// Makes a batch wait. `Err` = it was rejected, and `ack` is not completed.
-    pub(super) fn push(&mut self, batch: ValidatedBatch, ack: Ack) -> Result<(), ErrorCode> {
+    pub(super) fn push(&mut self, now: Mono, batch: ValidatedBatch, ack: Ack) -> Result<(), ErrorCode> {
         let (memory, wake) = self.forwarder.clone().ok_or(TRY_AGAIN)?;
-        let header = write_header(&batch.batch.header);
+        // The other half of the client's time is for the source and the copy.
+        let expires_at = ack.sink.deadline().map(|deadline| now + deadline.since(now) / 2);
+        let header = WriteHeader {
+            expires_at,
+            ..write_header(&batch.batch.header)
+        };
         let bytes = u32::try_from(header.bytes + size_of::<WaitingWrite>());
         let memory = memory.try_acquire_many_owned(bytes.unwrap_or(u32::MAX).min(COUNTED_BYTES_MAX));
         let write = WaitingWrite {
             batch,
             ack,
+            expires_at,
             _memory: memory.map_err(|_| TRY_AGAIN)?,
         };
         self.change(|gate| gate.push(header, write));
@@ -92,6 +102,7 @@ impl Partition {
     pub(crate) fn set_mirror_role(&self, role: MirrorRole) {
         let mut inner = self.inner.lock();
         let (_, leader_epoch) = inner.replica.leader();
+        inner.mirror.gate.expire(self.clock().mono());
         let released = inner.mirror.change(|gate| gate.set_role(role, leader_epoch));
         self.append_released(inner, released);
     }
@@ -155,6 +166,7 @@ impl MirrorLog<'_> {
     /// Sets whether a promoted partition makes writes wait.
     pub fn hold_writes(&self, holds: bool) {
         let mut inner = self.partition.inner.lock();
+        inner.mirror.gate.expire(self.partition.clock().mono());
         let released = inner.mirror.change(|gate| gate.hold(self.leader_epoch, holds));
         self.partition.append_released(inner, released);
     }
@@ -171,12 +183,14 @@ impl MirrorLog<'_> {
         let bytes_max = usize::try_from(inner.config.max_message_bytes / 2).unwrap_or(0);
         let admitted = self.admit_copy(&inner);
         inner.mirror.change(|gate| {
+            gate.expire(self.partition.clock().mono());
             if let Err(code) = admitted {
                 gate.refuse_waiting(self.leader_epoch, code);
             }
             let batches = gate.forward(self.leader_epoch, bytes_max.min(MERGED_BYTES_MAX));
             Vec::from_iter(batches.into_iter().map(|(id, writes)| ForwardedBatch {
                 id,
+                expires_at: writes.iter().filter_map(|write| write.expires_at).min(),
                 parts: Vec::from_iter(writes.iter().map(|write| write.batch.batch.clone())),
             }))
         })

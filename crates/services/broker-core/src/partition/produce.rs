@@ -93,7 +93,7 @@ impl Partition {
     pub fn append_produced(&self, batch: ValidatedBatch, ack: Ack) -> Result<(), ProduceError> {
         let mut inner = self.inner.lock();
         match self.admit_write(&mut inner, &batch)? {
-            (_, WriteAdmission::Wait) => inner.mirror.push(batch, ack)?,
+            (_, WriteAdmission::Wait) => inner.mirror.push(self.clock().mono(), batch, ack)?,
             (leader_epoch, WriteAdmission::Append) => drop(self.append(inner, leader_epoch, batch, ack)?),
         }
         Ok(())

@@ -34,6 +34,11 @@ pub trait AckSink: Send + Sync {
         self.acknowledge(index, outcome);
     }
 
+    /// When the client gets REQUEST_TIMED_OUT, if it waits for an answer.
+    fn deadline(&self) -> Option<Mono> {
+        None
+    }
+
     /// W3C trace context of the request, if it is recorded.
     fn traceparent(&self) -> Option<String> {
         None

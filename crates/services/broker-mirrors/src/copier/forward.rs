@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strom_broker_core::partition::{ForwardedBatch, MirrorLog, Partition};
 use strom_mirror::{ForwardId, ForwardedWrite, SourceWriteError, WriteRoute};
 use strom_records::{as_produced, merge_batches};
-use strom_types::{ErrorCode, LeaderEpoch, TopicIdPartition};
+use strom_types::{ErrorCode, LeaderEpoch, Mono, TopicIdPartition};
 
 use super::Copier;
 use crate::forwarder::{ForwardTicket, SourceWrite};
@@ -21,6 +21,7 @@ pub(super) struct Ticket {
     id: ForwardId,
     forwarded: ForwardedWrite,
     records: i64,
+    expires_at: Option<Mono>,
 }
 
 impl ForwardTicket for Ticket {
@@ -29,7 +30,9 @@ impl ForwardTicket for Ticket {
             partition: &self.partition,
             leader_epoch: self.leader_epoch,
         };
-        log.may_write().is_ok()
+        self.expires_at
+            .is_none_or(|at| self.partition.clock().mono() < at)
+            && log.may_write().is_ok()
     }
 }
 
@@ -46,7 +49,12 @@ impl Copier {
                 return None;
             }
         };
-        for ForwardedBatch { id, parts } in copy.log().take_writes() {
+        for ForwardedBatch {
+            id,
+            parts,
+            expires_at,
+        } in copy.log().take_writes()
+        {
             let producer = parts.first()?.header.producer_batch().map(|batch| batch.id);
             let batch = match parts.as_slice() {
                 [only] => Ok(as_produced(only)),
@@ -62,6 +70,7 @@ impl Copier {
                 partition: Arc::clone(&copy.partition),
                 leader_epoch: copy.leader_epoch,
                 id,
+                expires_at,
                 forwarded: copy.core.copy()?.begin_forward(producer.is_some()),
                 records: parts.iter().map(|part| i64::from(part.header.record_count)).sum(),
             };

@@ -63,6 +63,11 @@ impl Copier {
             self.timed.insert(key);
             return None;
         };
+        let has_source = copy.core.copy().is_some() || copy.core.reverse().is_some();
+        if has_source && self.leaders.get(copy.partition.topic(), key.partition).is_none() {
+            // The partition may be newer than the topic's leaders.
+            self.leaders.forget(copy.partition.topic());
+        }
         copy.await_progress(&position);
         let is_reverse_due =
             (copy.core.reverse()).is_some_and(|reverse| reverse.due_request(now, &position).is_some());

@@ -64,6 +64,9 @@ impl<'a> TopicRoles<'a> {
             let offset = match self.followed(&key.topic, key.partition)? {
                 // The source has other records from there on.
                 MirrorPartitionState::Diverged(end, _) => offset.min(*end),
+                MirrorPartitionState::Promoted(end) if !self.mirror.settings.forwards_writes => {
+                    offset.min(*end)
+                }
                 _ => offset,
             };
             Some((key, offset))

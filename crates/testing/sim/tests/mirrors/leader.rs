@@ -11,8 +11,8 @@ use crate::mirrors::log::{Batch, Log};
 use crate::mirrors::producers::Write;
 use crate::mirrors::source::{Answer, Call, Request};
 
-/// Three writes without a producer id are merged.
-const MERGED_BYTES_MAX: usize = 3;
+/// Up to five writes without a producer id are merged.
+const MERGED_BYTES_MAX: usize = 5;
 
 /// The partition's state in the metadata.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
