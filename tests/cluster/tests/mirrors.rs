@@ -385,11 +385,7 @@ async fn an_address_that_leads_to_this_cluster_only_interrupts_the_copy() {
     assert_eq!(write(&target, batch(&["a"])).await, 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_partition_that_is_added_at_the_source_is_copied() {
-    let (source, folder) = (source().await, TempDir::new().unwrap());
-    let target = forwarding_target(&source, &folder).await;
-    let mut raw = RawClient::connect(&source.bootstrap()).await;
+async fn add_third_partition(raw: &mut RawClient) {
     let request = CreatePartitionsRequest {
         topics: vec![create_partitions_request::CreatePartitionsTopic {
             name: TOPIC.into(),
@@ -400,7 +396,15 @@ async fn a_partition_that_is_added_at_the_source_is_copied() {
         ..Default::default()
     };
     assert_eq!(raw.call(3, &request).await.results[0].error_code, NONE);
-    wait_served(&mut raw, TOPIC, 2).await;
+    wait_served(raw, TOPIC, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_that_is_added_at_the_source_is_copied() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    let mut raw = RawClient::connect(&source.bootstrap()).await;
+    add_third_partition(&mut raw).await;
     produce_values(&mut raw, TOPIC, 2, &["a"]).await;
     until("the new partition is copied", || async {
         (partitions(&target).await?.get(2)?.end_offset == 1).then_some(())

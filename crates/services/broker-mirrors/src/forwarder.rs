@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -22,6 +23,8 @@ use crate::produce_request::{
 
 /// Limit of requests in flight on a connection.
 const REQUESTS_MAX: usize = 5;
+/// For this long after a throttle, only one request is in flight. Near a quota, only some replies have a throttle.
+const THROTTLED_FOR: Duration = Duration::from_secs(60);
 
 /// Identifies a write in its outcome.
 pub(crate) trait ForwardTicket: Send + 'static {
@@ -88,7 +91,7 @@ struct Sender<T> {
     replies: FuturesOrdered<BoxFuture<'static, Result<ProduceResponse, KafkaError>>>,
     /// When the source began to work on the first request in flight, or will read the next one.
     ready_at: Instant,
-    is_throttled: bool,
+    throttled_until: Instant,
     outcomes: UnboundedSender<(T, WriteResult)>,
 }
 
@@ -102,7 +105,7 @@ impl<T: ForwardTicket> Sender<T> {
             sent: VecDeque::new(),
             replies: FuturesOrdered::new(),
             ready_at: Instant::now(),
-            is_throttled: false,
+            throttled_until: Instant::now(),
             outcomes,
         }
     }
@@ -134,7 +137,8 @@ impl<T: ForwardTicket> Sender<T> {
 
     /// A request that is sent during a throttle could reach the log at any later time.
     async fn send_waiting(&mut self) -> Result<(), KafkaError> {
-        let requests_max = if self.is_throttled { 1 } else { REQUESTS_MAX };
+        let is_throttled = Instant::now() < self.throttled_until;
+        let requests_max = if is_throttled { 1 } else { REQUESTS_MAX };
         while !self.waiting.is_empty() && self.sent.len() < requests_max && Instant::now() >= self.ready_at {
             let connection = match self.connection.clone() {
                 Some(open) if !open.is_broken() && !open.expires_soon() => open,
@@ -188,7 +192,9 @@ impl<T: ForwardTicket> Sender<T> {
             Err(error) => return self.fail_all(&error.to_string()),
         };
         self.ready_at = Instant::now() + throttle_time(response.throttle_time_ms);
-        self.is_throttled = response.throttle_time_ms > 0;
+        if response.throttle_time_ms > 0 {
+            self.throttled_until = self.ready_at + THROTTLED_FOR;
+        }
         let writes = self.sent.pop_front().unwrap_or_default();
         let results = write_results(&response, writes.iter().map(|write| &write.key));
         for (write, result) in writes.into_iter().zip(results) {

@@ -46,8 +46,8 @@ pub(crate) struct GroupCopier {
     broker: Broker,
     ends: EndOffsets,
     followed: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<FollowedGroup>>>>,
-    /// The last complete list of the source's groups.
-    listed: Mutex<Option<BTreeSet<String>>>,
+    /// The last complete list of the source's groups, and when it arrived.
+    listed: Mutex<Option<(Mono, BTreeSet<String>)>>,
     /// When the source last answered that it has no group configs, as Kafka does before 4.0.
     configs_unsupported_at: Mutex<Option<Mono>>,
 }

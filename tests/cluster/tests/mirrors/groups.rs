@@ -3,7 +3,7 @@
 use strom_cluster::codes::{COORDINATOR_LOAD_IN_PROGRESS, NONE};
 use strom_cluster::group::{Member, wait_coordinator};
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{alter_config, produce_values};
+use strom_cluster::requests::{alter_config, create_topic, delete_topic, produce_values};
 use strom_cluster::until;
 use strom_kafka_codec::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
@@ -17,7 +17,10 @@ use strom_kafka_codec::messages::{
 use strom_testkit::Cluster;
 use tempfile::TempDir;
 
-use super::{GROUP, MIRROR, TOPIC, committed, source, target, wait_copied};
+use super::{
+    FAILED, GROUP, MIRROR, PROMOTE, PROMOTED, TOPIC, add_third_partition, committed, forwarding_target,
+    source, switch, target, wait_copied, wait_state,
+};
 
 const SHARE_GROUP: &str = "workers";
 const GROUP_RESOURCE: i8 = 32;
@@ -156,4 +159,51 @@ async fn groups_wait_in_a_standby_and_then_move_and_go_back() {
         second.joined(&mut new).await.error_code,
         COORDINATOR_LOAD_IN_PROGRESS
     );
+}
+
+/// Commits at the end of the first partition, and waits until the target has that offset.
+async fn read_all(source: &Cluster, target: &Cluster) {
+    let mut old = connect(source).await;
+    produce_values(&mut old, TOPIC, 0, &["a", "b"]).await;
+    wait_coordinator(&mut old, GROUP).await;
+    wait_coordinator(&mut connect(target).await, GROUP).await;
+    assert_eq!(Member::new(GROUP).commit(&mut old, TOPIC, 2, "mark").await, NONE);
+    until("the offset is copied", || async {
+        (committed(target).await == 2).then_some(())
+    })
+    .await;
+}
+
+async fn assert_begins_at_the_end(target: &Cluster) {
+    let joined = Member::new(GROUP).join(&mut connect(target).await).await;
+    assert_eq!(joined.error_code, NONE);
+    assert_eq!(committed(target).await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_that_is_added_after_the_promotion_does_not_block_a_group() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    read_all(&source, &target).await;
+    switch(&target, PROMOTE, PROMOTED).await;
+    let mut old = connect(&source).await;
+    add_third_partition(&mut old).await;
+    assert_eq!(
+        Member::new(GROUP).commit_of(&mut old, (TOPIC, 2), 0, "").await,
+        NONE
+    );
+    assert_begins_at_the_end(&target).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offsets_in_a_recreated_topic_are_not_copied() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    read_all(&source, &target).await;
+    let mut old = connect(&source).await;
+    assert_eq!(delete_topic(&mut old, TOPIC).await, NONE);
+    create_topic(&mut old, TOPIC, 2, &[]).await;
+    wait_state(&target, FAILED).await;
+    assert_eq!(Member::new(GROUP).commit(&mut old, TOPIC, 0, "mark").await, NONE);
+    assert_begins_at_the_end(&target).await;
 }

@@ -9,6 +9,8 @@ use super::{GroupFacts, GroupMode, GroupScope, GroupTopics, GroupTracker, Presen
 
 /// Members at the source that have been gone for less than this may only be restarting.
 const RESTART_MAX: Duration = Duration::from_secs(30);
+/// A group may be newer than the source's last list. Only an outage of this length justifies that risk.
+const OUTAGE_MIN: Duration = Duration::from_secs(30);
 
 /// What the members of a group wait for.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -39,8 +41,8 @@ pub enum GroupWait {
 #[derive(Clone, Debug)]
 pub struct SourceSilence {
     pub reason: String,
-    /// The source does not answer at all, and its last complete list of groups did not contain this one.
-    pub is_unlisted: bool,
+    /// The age of the source's last complete list of groups, if it lacks this group and the source does not answer at all.
+    pub unlisted_for: Option<Duration>,
 }
 
 impl GroupMode {
@@ -66,9 +68,10 @@ impl GroupMode {
         }
         self.check_standby(side, scope)?;
         let has_copies = topics.here > Some(TopicRole::Outside);
+        let is_unlisted = silence.unlisted_for.is_some_and(|age| age >= OUTAGE_MIN);
         match side {
             GroupSide::Here => Ok(()),
-            GroupSide::Source if silence.is_unlisted && !has_copies => Ok(()),
+            GroupSide::Source if is_unlisted && !has_copies => Ok(()),
             GroupSide::Source | GroupSide::Returned => Err(GroupWait::Source(silence.reason)),
         }
     }

@@ -10,7 +10,7 @@ use super::{GroupFacts, GroupHere, GroupMode, GroupTracker};
 /// Copies are written again after this time, or they would expire here.
 const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
 
-/// Where a partition ends here.
+/// Where the records end that both clusters have at the same offsets.
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionEnd {
     pub offset: Offset,

@@ -129,23 +129,24 @@ fn a_new_coordinator_does_not_take_a_restart_for_the_end() {
 #[test]
 fn few_groups_begin_without_the_source() {
     let cases = [
-        // mode, side, its topics here, all topics, unlisted → begins
-        (ReadOnly, Source, None, Following, false, false),
-        (ReadOnly, Source, None, Following, true, true),
-        (ReadOnly, Source, Some(Following), Following, true, false),
-        (ReadOnly, Source, Some(FailedOver), Following, false, true),
-        (ReadOnly, Here, Some(Following), Following, false, true),
-        (Forwarding, Returned, Some(Promoted), Promoted, false, false),
-        (Standby, Source, None, Following, true, false),
-        (Standby, Source, None, FailedOver, false, true),
-        (Standby, Here, Some(Following), Following, false, false),
-        (Standby, Here, Some(Outside), Following, false, true),
+        // mode, side, its topics here, all topics, seconds since a list without it → begins
+        (ReadOnly, Source, None, Following, None, false),
+        (ReadOnly, Source, None, Following, Some(29), false),
+        (ReadOnly, Source, None, Following, Some(30), true),
+        (ReadOnly, Source, Some(Following), Following, Some(30), false),
+        (ReadOnly, Source, Some(FailedOver), Following, None, true),
+        (ReadOnly, Here, Some(Following), Following, None, true),
+        (Forwarding, Returned, Some(Promoted), Promoted, None, false),
+        (Standby, Source, None, Following, Some(30), false),
+        (Standby, Source, None, FailedOver, None, true),
+        (Standby, Here, Some(Following), Following, None, false),
+        (Standby, Here, Some(Outside), Following, None, true),
     ];
     for case in cases {
-        let (mode, side, here, mirror, is_unlisted, begins) = case;
+        let (mode, side, here, mirror, seconds, begins) = case;
         let silence = SourceSilence {
             reason: String::new(),
-            is_unlisted,
+            unlisted_for: seconds.map(Duration::from_secs),
         };
         let admitted = mode.admit_without_source(side, topics(here, None, mirror), silence);
         assert_eq!(admitted.is_ok(), begins, "{case:?}");
@@ -220,5 +221,6 @@ fn a_group_that_went_back_before_its_offset_did_is_not_set_back() {
     assert!(tracker.changed(&returned(1_005).here).is_empty());
     assert_eq!(copy(&mut Tracker::default(), &returned(1_005), 1_050, true), None);
     assert_eq!(copy(&mut tracker, &returned(1_020), 1_050, false), Some(1_020));
+    assert_eq!(copy(&mut tracker, &returned(1_020), 0, true), None, "diverged");
     assert_eq!(copy(&mut tracker, &returned(7), 1_050, false), Some(7), "a reset");
 }

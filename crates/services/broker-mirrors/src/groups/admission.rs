@@ -1,8 +1,11 @@
 //! Checks the groups whose members wait at the gate.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use strom_kafka_client::Client;
 use strom_mirror::{GroupStep, GroupWait, SourceSilence, TopicRole};
+use tracing::info;
 
 use super::local_groups::LocalGroup;
 use super::source_group::{SourceGroup, in_time};
@@ -42,16 +45,19 @@ impl GroupCopier {
             },
             Err(problem) => (problem, false),
         };
-        let is_unlisted = self
-            .listed
-            .lock()
-            .as_ref()
-            .is_some_and(|listed| !listed.contains(name));
         let silence = SourceSilence {
             reason,
-            is_unlisted: is_unreachable && is_unlisted,
+            unlisted_for: self.unlisted_for(name).filter(|_| is_unreachable),
         };
-        self.mode().admit_without_source(side, topics, silence)
+        self.mode().admit_without_source(side, topics, silence)?;
+        info!(mirror = %self.mirror.settings.name, group = name, "a group begins without an answer of the source");
+        Ok(())
+    }
+
+    fn unlisted_for(&self, name: &str) -> Option<Duration> {
+        let listed = self.listed.lock();
+        let (at, names) = listed.as_ref()?;
+        (!names.contains(name)).then(|| self.now().since(*at))
     }
 
     async fn check_with(

@@ -8,6 +8,7 @@ use strom_groups::{
 };
 use strom_kafka_client::TopicPartition;
 use strom_kafka_client::offsets::Offsets;
+use strom_metadata::MirrorPartitionState::{Diverged, Promoted};
 use strom_mirror::{GroupFacts, GroupTracker, OffsetCopy, PartitionEnd};
 use strom_types::{ErrorCode, LeaderEpoch, TopicId};
 
@@ -49,9 +50,16 @@ impl GroupCopier {
         let ends = ends.filter(|(_, end)| end.error == 0).filter_map(|(index, end)| {
             let key = keys.get(index)?;
             let topic = image.mirrors().topic(image.topic_by_name(&key.topic)?.id)?;
+            let state = topic.partition(key.partition);
+            let offset = match state {
+                // The source has other records from there on.
+                Diverged(equal_end, _) => end.offset.min(*equal_end),
+                Promoted(equal_end) if !self.mirror.settings.forwards_writes => end.offset.min(*equal_end),
+                _ => end.offset,
+            };
             let end = PartitionEnd {
-                offset: end.offset,
-                is_copying: !topic.partition(key.partition).is_promoted(),
+                offset,
+                is_copying: !state.is_promoted(),
             };
             Some((key.clone(), end))
         });

@@ -107,7 +107,7 @@ impl GroupCopier {
         // the same permission.
         let denied = in_time(client.coordinator(PROBED_GROUP)).await.err();
         if denied.is_none() {
-            *self.listed.lock() = Some(groups.keys().cloned().collect());
+            *self.listed.lock() = Some((self.now(), groups.keys().cloned().collect()));
         }
         Ok(SourceListing {
             client,

@@ -55,23 +55,21 @@ impl<'a> TopicRoles<'a> {
     /// The state of a partition in which groups continue where they were at the source.
     pub(super) fn followed(&self, topic: &str, partition: i32) -> Option<&MirrorPartitionState> {
         let topic = self.mirrored(topic).filter(|topic| !topic.is_failed_over)?;
-        Some(topic.partition(partition))
+        let count = self.image.topic(topic.id)?.partitions.len();
+        let is_missing = usize::try_from(partition).is_ok_and(|index| index >= count);
+        match topic.partition(partition) {
+            // The source has other records at these offsets.
+            MirrorPartitionState::Failed(_) => None,
+            // The source has added it after the promotion, so it is never copied.
+            _ if is_missing && topic.is_promoted(count) => None,
+            state => Some(state),
+        }
     }
 
     /// Those offsets of the source that have a meaning here.
-    pub(super) fn followed_offsets(&self, source: Offsets) -> Offsets {
-        let followed = source.into_iter().filter_map(|(key, offset)| {
-            let offset = match self.followed(&key.topic, key.partition)? {
-                // The source has other records from there on.
-                MirrorPartitionState::Diverged(end, _) => offset.min(*end),
-                MirrorPartitionState::Promoted(end) if !self.mirror.settings.forwards_writes => {
-                    offset.min(*end)
-                }
-                _ => offset,
-            };
-            Some((key, offset))
-        });
-        followed.collect()
+    pub(super) fn followed_offsets(&self, mut source: Offsets) -> Offsets {
+        source.retain(|key, _| self.followed(&key.topic, key.partition).is_some());
+        source
     }
 }
 

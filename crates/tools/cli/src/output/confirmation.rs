@@ -16,6 +16,12 @@ impl Output {
         )
     }
 
+    /// The same for a change that can be undone.
+    pub(crate) fn confirm_reversible(&mut self, plan: &str, yes: bool) -> Result<(), Error> {
+        self.show_plan(plan);
+        self.ask("Continue?", yes, "add --yes to confirm")
+    }
+
     /// Shows `plan` and asks for confirmation. Without a terminal it does not ask, because released versions made these
     /// changes without `--yes`.
     pub(crate) fn confirm_at_terminal(&mut self, plan: &str, yes: bool) -> Result<(), Error> {

@@ -28,7 +28,7 @@ async fn an_ordinary_plan_has_no_tasks() {
     assert_eq!(plan["group_types"][0]["type"], "classic");
     assert!(plan["topics"][0]["problem"].is_null());
     assert_eq!(plan["tasks"], serde_json::json!([]));
-    assert_eq!(plan["notes"].as_array().unwrap().len(), 1, "{}", ran.out);
+    assert_eq!(plan["notes"].as_array().unwrap().len(), 2, "{}", ran.out);
 }
 
 #[tokio::test]
@@ -113,4 +113,16 @@ async fn limits_of_the_source_are_named() {
     ];
     assert_named(source, empty(), &texts).await;
     assert_named(empty(), empty(), &["this same cluster"]).await;
+}
+
+#[tokio::test]
+async fn only_topics_outside_the_mirror_are_left_out() {
+    let with_clicks = |id| MirrorCluster {
+        topics: vec![("clicks", 1), ("orders", 1)],
+        ..MirrorCluster::new(id)
+    };
+    let ran = run("plan old -o json", with_clicks("old"), with_clicks("new")).await;
+    let plan: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
+    assert_eq!(plan["topics"][0]["problem"], "exists here, and is left out");
+    assert!(plan["topics"][1]["problem"].is_null(), "{}", ran.out);
 }

@@ -23,6 +23,9 @@ use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
 
+const UNSEEN_CONSUMERS: &str =
+    "note: consumers that do not join a group, such as those that use assign(), are not detected";
+
 /// Compare both clusters, and show whether the source cluster can be switched off
 ///
 /// This machine reads from both clusters. It compares samples of the records, committed offsets, topic configs and
@@ -86,6 +89,9 @@ impl View for Report {
                 "note: internal topics are not copied: {}",
                 named(&self.internal_topics)
             ));
+        }
+        if self.is_ready {
+            lines.push(UNSEEN_CONSUMERS.to_owned());
         }
         lines.push(self.verdict.clone());
         std::iter::once(table)

@@ -104,7 +104,7 @@ pub(super) async fn run(args: &PlanArgs, connect: &ConnectionArgs, output: &mut 
     });
     let layers = BrokerLayers::of_static(&defaults);
     protocol::advise(&source.client, &here, &views, &mut advice).await?;
-    let topics = topics::plan(&source.client, &here, &views, layers, &mut advice).await?;
+    let topics = topics::plan(&source.client, &here, &args.mirror, &views, layers, &mut advice).await?;
     let bytes = topics.iter().map(|topic| topic.bytes).sum();
     if free_bytes.is_some_and(|free| bytes > free) {
         advice

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use strom_kafka_codec::messages::describe_mirrors_response::{MirrorPartition, MirrorTopic};
+use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorPartition, MirrorTopic};
 use strom_types::quantity;
 
 use super::names::TopicChoice;
@@ -43,6 +43,7 @@ pub(super) struct SwitchArgs {
 pub(super) struct Switch<'a> {
     action: MirrorAction,
     topics: Vec<MirrorTopic>,
+    forwards_writes: bool,
     args: &'a SwitchArgs,
     client: &'a Client,
 }
@@ -64,10 +65,10 @@ impl View for SwitchedTopics {
     }
 }
 
-async fn topics_of(mirror: &str, client: &Client) -> Result<Vec<MirrorTopic>, KafkaError> {
+async fn describe(mirror: &str, client: &Client) -> Result<DescribedMirror, KafkaError> {
     let names = [mirror.to_owned()];
     let found = client.describe_mirrors(Some(&names)).await?.into_iter().next();
-    Ok(found.unwrap_or_default().mirror_topics)
+    Ok(found.unwrap_or_default())
 }
 
 impl<'a> Switch<'a> {
@@ -77,7 +78,8 @@ impl<'a> Switch<'a> {
         client: &'a Client,
     ) -> Result<Self, Error> {
         let (filter, mirror) = (args.topics.filter()?, &args.mirror);
-        let mut topics = topics_of(mirror, client).await?;
+        let described = describe(mirror, client).await?;
+        let mut topics = described.mirror_topics;
         topics.retain(|topic| filter.selects(&topic.topic));
         if topics.is_empty() {
             return Err(Error::failed(
@@ -88,6 +90,7 @@ impl<'a> Switch<'a> {
         Ok(Switch {
             action,
             topics,
+            forwards_writes: described.forward_writes,
             args,
             client,
         })
@@ -148,7 +151,11 @@ impl<'a> Switch<'a> {
         }
         output.show_as_note(&summary);
         let count = quantity(self.topics.len(), "topic");
-        output.confirm(&format!("to {verb}: {count}"), self.args.yes)?;
+        let plan = format!("to {verb}: {count}");
+        match self.forwards_writes {
+            true => output.confirm_reversible(&plan, self.args.yes)?,
+            false => output.confirm(&plan, self.args.yes)?,
+        }
         self.run(output).await
     }
 
@@ -194,7 +201,7 @@ impl<'a> Switch<'a> {
     }
 
     async fn open_partitions(&self) -> Result<Vec<OpenPartition>, KafkaError> {
-        let mut topics = topics_of(&self.args.mirror, self.client).await?;
+        let mut topics = describe(&self.args.mirror, self.client).await?.mirror_topics;
         topics.retain(|topic| self.topics.iter().any(|chosen| chosen.topic == topic.topic));
         let open = topics.iter().flat_map(|topic| {
             let open = topic.partitions.iter().filter(|one| !self.is_complete(one));

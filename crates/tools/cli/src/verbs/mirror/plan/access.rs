@@ -43,12 +43,15 @@ pub(super) async fn advise(source: &SourceCluster, here: &Client, mirror: &str, 
     }
     let texts = |quotas: Vec<Quota>| quotas.iter().map(quota_text).collect::<BTreeSet<String>>();
     let quotas = missing("the quotas", of_source.map(texts), of_here.map(texts), advice);
-    if !acls.is_empty() || !quotas.is_empty() {
-        advice.tasks.push(format!(
-            "copy {} and {}: strom apply --export --only acls,quotas",
-            quantity(acls.len(), "ACL"),
-            quantity(quotas.len(), "quota")
-        ));
+    for (count, noun, kind) in [(acls.len(), "ACL", "acls"), (quotas.len(), "quota", "quotas")] {
+        if count > 0 {
+            let export = format!("strom apply --export --only {kind}");
+            let text = format!(
+                "copy {}: run `{export}` against the source, and apply the file here",
+                quantity(count, noun)
+            );
+            advice.tasks.push(text);
+        }
     }
     match source.transactions().await {
         Ok(listed) => {

@@ -101,6 +101,10 @@ pub(super) async fn plan(
         "consumers that use assign() cannot be held back, so stop them at the source before you start them here",
         &assigning,
     );
+    if !groups.is_empty() {
+        let text = "if you delete a group or its offsets at the source, delete them here, too";
+        advice.notes.push(text.to_owned());
+    }
     let planned = by_type.into_iter().map(|(kind, groups)| PlannedGroups {
         moves_with: match kind == SHARE {
             true => "start offsets and group configs",

@@ -1,6 +1,6 @@
 //! The topics of a plan: their sizes, their configs here, and risks in the source cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use strom_config::{BrokerLayers, ConfigCopy, ConfigMap, Effective, Omission, SourceConfig, copy_configs};
@@ -54,12 +54,13 @@ impl ConfigDifference {
 pub(super) async fn plan(
     source: &Client,
     here: &Client,
+    mirror: &str,
     views: &[TopicView],
     layers: BrokerLayers<'_>,
     advice: &mut Advice,
 ) -> Result<Vec<PlannedTopic>, KafkaError> {
     let names: Vec<String> = views.iter().map(|topic| topic.name.clone()).collect();
-    let existing = here.existing_topics(&names).await?;
+    let existing = foreign_topics(here, mirror, &names).await?;
     let configs = source.topics_configs(&names, None).await?;
     let sizes = topic_bytes(source, advice).await?;
     let values = |key: &str| -> BTreeMap<String, String> {
@@ -72,7 +73,7 @@ pub(super) async fn plan(
     let policies = values("cleanup.policy");
     let plan = |topic: &TopicView| {
         let (differences, problem) = match configs.get(&topic.name) {
-            _ if existing.iter().any(|known| known.name == topic.name) => {
+            _ if existing.contains(&topic.name) => {
                 (Vec::new(), Some("exists here, and is left out".to_owned()))
             }
             Some(Ok(entries)) => (differences(entries, layers), None),
@@ -93,6 +94,26 @@ pub(super) async fn plan(
     advise_on_configs(&topics, advice);
     advise_on_risks(views, values, advice);
     Ok(topics)
+}
+
+/// Those of `names` that exist here, and do not belong to the mirror.
+async fn foreign_topics(
+    here: &Client,
+    mirror: &str,
+    names: &[String],
+) -> Result<BTreeSet<String>, KafkaError> {
+    let existing = here.existing_topics(names).await?.into_iter();
+    let mut foreign: BTreeSet<String> = existing.map(|topic| topic.name).collect();
+    // This fails if the mirror is not created yet.
+    let described = here.describe_mirrors(Some(&[mirror.to_owned()])).await;
+    for topic in described
+        .iter()
+        .flatten()
+        .flat_map(|mirror| &mirror.mirror_topics)
+    {
+        foreign.remove(&*topic.topic);
+    }
+    Ok(foreign)
 }
 
 fn differences(entries: &[ConfigEntry], layers: BrokerLayers<'_>) -> Vec<ConfigDifference> {
