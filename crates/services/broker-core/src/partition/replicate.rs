@@ -168,13 +168,19 @@ impl Partition {
     }
 
     fn unreadable(&self, error: &ReadError, watermarks: Watermarks) -> FollowerRead<FollowerRecords> {
-        if !matches!(error, ReadError::OffsetOutOfRange { .. }) {
-            warn!(topic = %self.topic, partition = self.key.partition, %error, "cannot read for a follower");
-        }
+        let log_start = match error {
+            // Records are deleted without the partition's lock, so the watermarks may have an older start. The follower
+            // would conclude that the logs differ, and stop.
+            ReadError::OffsetOutOfRange { log_start, .. } => *log_start,
+            ReadError::Log(_) => {
+                warn!(topic = %self.topic, partition = self.key.partition, %error, "cannot read for a follower");
+                watermarks.log_start
+            }
+        };
         self.stop_if_damaged();
         FollowerRead::Refused {
             error: error.code(),
-            log_start: watermarks.log_start,
+            log_start,
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_broker_core::replication::follower_partition::{FollowerPartition, StreamQueue};
+use strom_log::Mutation;
 use strom_replication::{Acks, FollowerRead, RoleKind};
 use strom_types::LeaderEpoch;
 
@@ -126,6 +127,21 @@ async fn records_are_not_sent_in_an_old_epoch() {
     cluster.elect(1, &[1, 2, 3]);
     eventually(|| "1 leads again".into(), || is_pushed(3) == (2, true)).await;
     assert_eq!(is_pushed(1), (0, false));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_learns_a_log_start_that_has_just_moved() {
+    let cluster = Cluster::start(Settings::default());
+    let (leader, mut writer) = (cluster.partition(1, 0), Writer::new());
+    for i in 0..3u8 {
+        writer.write(&leader, Acks::All, &[i]).unwrap();
+        writer.outcome().await.unwrap();
+    }
+    // The replica learns of this only with its next event.
+    leader.log().begin(Mutation::AdvanceStart(2));
+    assert_eq!(leader.log().wait_for_log_start().unwrap(), 2);
+    let found = leader.read_for_follower_from_disk(LeaderEpoch(1), 1, 1000);
+    assert!(matches!(found, FollowerRead::Refused { log_start: 2, .. }));
 }
 
 #[tokio::test(flavor = "multi_thread")]
