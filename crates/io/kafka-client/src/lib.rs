@@ -17,6 +17,7 @@ pub mod group_changes;
 pub mod group_lag;
 pub mod groups;
 pub mod isolation;
+pub mod leader_offsets;
 mod leaders;
 pub mod log_dirs;
 pub mod membership;

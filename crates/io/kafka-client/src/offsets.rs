@@ -15,7 +15,7 @@ use strom_types::Offset;
 
 use super::leaders::{LeaderRequest, LeaderResponse, by_leader, no_leader};
 use super::membership::Generation;
-use super::{Client, Connection, Deadline, KafkaError, Target, TopicPartition, TopicView};
+use super::{Client, Deadline, KafkaError, Target, TopicPartition, TopicView};
 
 /// ListOffsets' timestamp for the next offset to be written (with read_committed: the last stable offset).
 pub const LATEST: i64 = -1;
@@ -26,9 +26,8 @@ pub const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 const MAX_TIMESTAMP_SINCE: i16 = 7;
 
-/// Replica ids in ListOffsets. For the second one, the latest offset is the log end instead of the high watermark.
-const CONSUMER: i32 = -1;
-const DEBUGGING_REPLICA: i32 = -2;
+/// The replica id of a consumer in ListOffsets.
+pub(super) const CONSUMER: i32 = -1;
 
 /// What to look for, per partition: a timestamp in milliseconds, [`LATEST`] or [`EARLIEST`].
 pub type OffsetSpecs = BTreeMap<TopicPartition, i64>;
@@ -42,7 +41,7 @@ pub fn isolation_level(read_committed: bool) -> i8 {
     i8::from(read_committed)
 }
 
-fn list_request(
+pub(super) fn list_request(
     wanted: &OffsetSpecs,
     read_committed: bool,
     version: i16,
@@ -98,54 +97,6 @@ impl Client {
         self.request_from_leaders("listing offsets", wanted, request, take)
             .await?;
         Ok(found)
-    }
-
-    /// The log start offset, the high watermark and the log end offset of a partition, without retries.
-    pub async fn extent_at(&self, leader: i32, key: &TopicPartition) -> Result<[Offset; 3], KafkaError> {
-        let mut extents = self.extents_at(leader, std::slice::from_ref(key)).await?;
-        let missing = || no_leader("offsets", &OffsetSpecs::from([(key.clone(), LATEST)]));
-        extents.pop().ok_or_else(missing)?
-    }
-
-    /// The same for several partitions of a leader, in their order. The log end is the high watermark if the server never
-    /// returns it.
-    pub async fn extents_at(
-        &self,
-        leader: i32,
-        keys: &[TopicPartition],
-    ) -> Result<Vec<Result<[Offset; 3], KafkaError>>, KafkaError> {
-        let deadline = self.deadline();
-        let connection = self.broker(leader, deadline).await?;
-        let (starts, log_ends, ends) = tokio::try_join!(
-            list_on(&connection, keys, EARLIEST, CONSUMER, deadline),
-            list_on(&connection, keys, LATEST, DEBUGGING_REPLICA, deadline),
-            list_on(&connection, keys, LATEST, CONSUMER, deadline)
-        )?;
-        let extents = starts
-            .into_iter()
-            .zip(ends)
-            .zip(log_ends)
-            .map(|((start, end), log_end)| {
-                let end = end?;
-                let log_end =
-                    log_end.or_else(|error| if error.is_retriable() { Err(error) } else { Ok(end) })?;
-                Ok([start?, end, log_end.max(end)])
-            });
-        Ok(extents.collect())
-    }
-
-    /// Fails if the leader does not return the log end offset of a partition.
-    pub async fn check_log_end(&self, leader: i32, key: &TopicPartition) -> Result<(), KafkaError> {
-        let deadline = self.deadline();
-        let connection = self.broker(leader, deadline).await?;
-        let ends = list_on(
-            &connection,
-            std::slice::from_ref(key),
-            LATEST,
-            DEBUGGING_REPLICA,
-            deadline,
-        );
-        ends.await?.into_iter().try_for_each(|end| end.map(drop))
     }
 
     /// The end offsets of these topics' partitions, without retries. Partitions whose leader does not answer are left
@@ -289,30 +240,10 @@ impl Client {
     }
 }
 
-/// The offsets of these partitions at one server, in their order.
-async fn list_on(
-    connection: &Connection,
-    keys: &[TopicPartition],
-    timestamp: i64,
-    replica_id: i32,
-    deadline: Deadline,
-) -> Result<Vec<Result<Offset, KafkaError>>, KafkaError> {
-    let wanted = OffsetSpecs::from_iter(keys.iter().map(|key| (key.clone(), timestamp)));
-    let request = |version| ListOffsetsRequest {
-        replica_id,
-        ..list_request(&wanted, false, version, deadline)
-    };
-    let mut answers = BTreeMap::new();
-    for topic in connection.call(deadline, request).await?.topics {
-        for answer in topic.partitions {
-            answers.insert(TopicPartition::new(&topic.name, answer.partition_index), answer);
-        }
-    }
-    let answer = |key| answers.get(key).ok_or_else(|| no_leader("offsets", &wanted));
-    Ok(Vec::from_iter(keys.iter().map(|key| listed(key, answer(key)?))))
-}
-
-fn listed(key: &TopicPartition, answer: &ListOffsetsPartitionResponse) -> Result<Offset, KafkaError> {
+pub(super) fn listed(
+    key: &TopicPartition,
+    answer: &ListOffsetsPartitionResponse,
+) -> Result<Offset, KafkaError> {
     KafkaError::check(format!("offset of {key}"), answer.error_code, None)?;
     Ok(answer.offset)
 }

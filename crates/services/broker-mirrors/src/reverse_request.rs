@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use strom_broker_core::partition::{MirrorLog, Partition, batch_identity};
 use strom_kafka_client::TopicPartition;
+use strom_kafka_client::leader_offsets::LeaderOffsets;
 use strom_locks::Mutex;
 use strom_mirror::{
     MirrorFailure, ReversePipeline, ReverseReply, ReverseRequest, SourceExtent, SourceHistory, SourceOffsets,
@@ -96,7 +97,8 @@ impl ReversePartition {
     async fn locate(&self, known_end: Offset) -> Result<ReverseReply, ReverseReply> {
         let _permit = self.shared_requests.acquire().await;
         let (client, leader) = (self.writer.client(), self.source_leader);
-        let [start, end, log_end] = client.extent_at(leader, &self.source).await.map_err(failed)?;
+        let source = LeaderOffsets::connect(client, leader).await.map_err(failed)?;
+        let [start, end, log_end] = source.extent(&self.source).await.map_err(failed)?;
         let extent = SourceExtent { start, end };
         let offsets = SourceOffsets { extent, log_end };
         if end <= known_end.max(start) {

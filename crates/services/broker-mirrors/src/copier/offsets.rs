@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use strom_kafka_client::leader_offsets::LeaderOffsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_mirror::{SourceExtent, SourceLeader, SourceOffsets};
 use strom_types::{Offset, TopicIdPartition};
@@ -39,10 +40,16 @@ impl Copier {
             self.asked_for_offsets.insert(broker);
             let client = Arc::clone(client);
             self.in_flight.push(Box::pin(async move {
+                let extents = async {
+                    LeaderOffsets::connect(&client, broker)
+                        .await?
+                        .extents(&partitions)
+                        .await
+                };
                 Reply::Offsets(OffsetsReply {
                     broker,
                     requested,
-                    extents: client.extents_at(broker, &partitions).await,
+                    extents: extents.await,
                 })
             }));
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
 use crate::kafka::cluster::is_under_replicated;
+use crate::kafka::leader_offsets::LeaderOffsets;
 use crate::kafka::mirror_status::{TopicStatus, state_of};
 use crate::kafka::mirrors::CopyState;
 use crate::kafka::{KafkaError, TopicPartition, TopicView};
@@ -38,7 +39,8 @@ pub(super) async fn check_ends(scope: &CheckScope<'_>, obstacles: &mut Obstacles
         for (&index, partition) in &view.partitions {
             if partition.leader >= 0 && is_under_replicated(partition) {
                 let key = TopicPartition::new(&view.name, index);
-                let [_, _, end] = Box::pin(source.extent_at(partition.leader, &key)).await?;
+                let leader = LeaderOffsets::connect(source, partition.leader).await?;
+                let [_, _, end] = Box::pin(leader.extent(&key)).await?;
                 source_ends
                     .entry(key)
                     .and_modify(|known| *known = end.max(*known));

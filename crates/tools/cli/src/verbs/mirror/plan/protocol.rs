@@ -5,6 +5,7 @@ use strom_security::acl::Operation;
 
 use super::advice::Advice;
 use crate::kafka::cluster::describe_cluster;
+use crate::kafka::leader_offsets::LeaderOffsets;
 use crate::kafka::{Client, KafkaError, TopicView};
 use crate::verbs::mirror::source::{cluster_id, is_same_cluster};
 
@@ -82,8 +83,11 @@ async fn log_end_problem(source: &Client, topics: &[TopicView]) -> Option<String
         let leader = topic.partitions.get(&key.partition)?.leader;
         Some((key, leader))
     })?;
-    let error = Box::pin(source.check_log_end(leader, &key)).await.err()?;
-    Some(error.to_string())
+    let log_end = async { LeaderOffsets::connect(source, leader).await?.log_end(&key).await };
+    match Box::pin(log_end).await {
+        Ok(offset) => (offset < 0).then(|| format!("it returns offset {offset}")),
+        Err(error) => Some(error.to_string()),
+    }
 }
 
 /// False if the source does not report the user's rights.
