@@ -3,6 +3,7 @@
 
 mod admission;
 mod offsets;
+mod partition_role;
 mod scope;
 mod share_start;
 #[cfg(test)]
@@ -13,7 +14,8 @@ use std::collections::BTreeMap;
 use strom_types::{GroupSide, Mono, Offset};
 
 pub use admission::{GroupWait, SourceSilence};
-pub use offsets::{OffsetCopy, PartitionEnd};
+pub use offsets::OffsetCopy;
+pub use partition_role::{PartitionRole, SourceCommit};
 pub use scope::{GroupScope, GroupTopics, TopicRole};
 pub use share_start::ShareStart;
 
@@ -44,8 +46,7 @@ pub struct GroupAtSource<K> {
     pub has_had_members: bool,
     /// An open transaction may change further offsets.
     pub has_unstable: bool,
-    /// Only those of topics in which groups continue where they were at the source.
-    pub offsets: BTreeMap<K, Offset>,
+    pub offsets: BTreeMap<K, SourceCommit>,
 }
 
 /// What both clusters have returned for a group.
@@ -130,19 +131,38 @@ impl<K: Ord + Clone> GroupTracker<K> {
         }
         // Offsets that have expired at the source are sent again.
         self.sent.retain(|key, _| source.offsets.contains_key(key));
-        self.source = Some(source.offsets.clone());
+        self.record_source(&source.offsets);
         GroupStep::Keep
+    }
+
+    fn record_source(&mut self, source: &BTreeMap<K, SourceCommit>) {
+        let followed = source
+            .iter()
+            .filter(|(_, commit)| commit.position_here().is_some());
+        self.source = Some(
+            followed
+                .map(|(key, commit)| (key.clone(), commit.offset))
+                .collect(),
+        );
+    }
+
+    /// What the last handled offset at the source means now. A promotion or a divergence must not look like a commit.
+    fn known_position(&self, key: &K, role: PartitionRole) -> Option<Offset> {
+        role.position_here(*self.source.as_ref()?.get(key)?)
     }
 
     /// Whether the group has run at the source between two observations. A larger offset there does not prove that,
     /// because the group may have been reset here. Only a mirror that forwards writes would have sent such a reset.
-    fn has_read_on(&self, mode: GroupMode, here: &GroupHere<K>, source: &BTreeMap<K, Offset>) -> bool {
-        source.iter().any(|(key, offset)| {
-            let is_new = match &self.source {
-                Some(known) => known.get(key) != Some(offset),
+    fn has_read_on(&self, mode: GroupMode, here: &GroupHere<K>, source: &BTreeMap<K, SourceCommit>) -> bool {
+        source.iter().any(|(key, commit)| {
+            let Some(position) = commit.position_here() else {
+                return false;
+            };
+            let is_new = match self.source {
+                Some(_) => self.known_position(key, commit.role) != Some(position),
                 None => mode == GroupMode::Forwarding,
             };
-            is_new && here.offsets.get(key).is_none_or(|here| offset > here)
+            is_new && here.offsets.get(key).is_none_or(|here| position > *here)
         })
     }
 }

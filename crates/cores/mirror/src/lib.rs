@@ -18,7 +18,7 @@ pub use copy::{
 };
 pub use groups::{
     GroupAtSource, GroupFacts, GroupHere, GroupMode, GroupScope, GroupStep, GroupTopics, GroupTracker,
-    GroupWait, OffsetCopy, PartitionEnd, ShareStart, SourceSilence, TopicRole,
+    GroupWait, OffsetCopy, PartitionRole, ShareStart, SourceCommit, SourceSilence, TopicRole,
 };
 pub use identity::BatchIdentity;
 pub use partition::{MirroredPartition, PartitionGoal};

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::end_offsets::EndOffsets;
-use strom_kafka_client::TopicPartition;
+use strom_kafka_client::{KafkaError, TopicPartition};
 use strom_locks::Mutex;
 use strom_mirror::{GroupAtSource, GroupFacts, GroupMode, GroupTracker};
 use strom_types::{GroupSide, Mono};
@@ -25,7 +25,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::state::MirrorState;
 use configs::CopiedConfigs;
 use local_groups::LocalGroup;
-use source_group::SourceGroup;
+use source_group::{SourceGroup, in_time};
 use topic_roles::TopicRoles;
 
 /// Number of groups whose state is requested at the same time.
@@ -46,8 +46,10 @@ pub(crate) struct GroupCopier {
     broker: Broker,
     ends: EndOffsets,
     followed: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<FollowedGroup>>>>,
-    /// The last complete list of the source's groups, and when it arrived.
-    listed: Mutex<Option<(Mono, BTreeSet<String>)>>,
+    /// The last complete list of the source's groups.
+    listed: Mutex<Option<BTreeSet<String>>>,
+    /// When the source last answered a request about groups.
+    answered_at: Mutex<Mono>,
     /// When the source last answered that it has no group configs, as Kafka does before 4.0.
     configs_unsupported_at: Mutex<Option<Mono>>,
 }
@@ -55,6 +57,7 @@ pub(crate) struct GroupCopier {
 impl GroupCopier {
     pub(crate) fn new(mirror: Arc<MirrorState>, broker: Broker, ends: EndOffsets) -> Self {
         GroupCopier {
+            answered_at: Mutex::new(broker.clock().mono()),
             mirror,
             broker,
             ends,
@@ -71,6 +74,18 @@ impl GroupCopier {
 
     fn now(&self) -> Mono {
         self.broker.clock().mono()
+    }
+
+    /// Limits the time for a request, and records whether the source has answered.
+    async fn request<T>(
+        &self,
+        request: impl Future<Output = Result<T, KafkaError>>,
+    ) -> Result<T, KafkaError> {
+        let outcome = in_time(request).await;
+        if outcome.as_ref().err().is_none_or(|error| error.code().is_some()) {
+            *self.answered_at.lock() = self.now();
+        }
+        outcome
     }
 
     /// An operator can make a running mirror a standby.
@@ -100,7 +115,7 @@ impl GroupCopier {
         tracker: &GroupTracker<TopicPartition>,
     ) -> GroupFacts<TopicPartition> {
         let topics = roles.of_group(local, Some(source));
-        let mut offsets = roles.followed_offsets(source.offsets(tracker));
+        let mut offsets = roles.of_commits(source.offsets(tracker));
         if local.here.side != GroupSide::Source && local.is_share != source.is_share {
             // These are two different groups with the same name.
             offsets.clear();

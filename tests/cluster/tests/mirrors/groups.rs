@@ -18,8 +18,8 @@ use strom_testkit::Cluster;
 use tempfile::TempDir;
 
 use super::{
-    FAILED, GROUP, MIRROR, PROMOTE, PROMOTED, TOPIC, add_third_partition, committed, forwarding_target,
-    source, switch, target, wait_copied, wait_state,
+    FAIL_OVER, FAILED, GROUP, MIRROR, PROMOTE, PROMOTED, TOPIC, add_third_partition, committed,
+    forwarding_target, source, switch, target, wait_copied, wait_state,
 };
 
 const SHARE_GROUP: &str = "workers";
@@ -205,5 +205,16 @@ async fn offsets_in_a_recreated_topic_are_not_copied() {
     create_topic(&mut old, TOPIC, 2, &[]).await;
     wait_state(&target, FAILED).await;
     assert_eq!(Member::new(GROUP).commit(&mut old, TOPIC, 0, "mark").await, NONE);
+    let (mut new, mut member) = (connect(&target).await, Member::new(GROUP));
+    member.send_join(&mut new).await;
+    assert_eq!(
+        member.joined(&mut new).await.error_code,
+        COORDINATOR_LOAD_IN_PROGRESS
+    );
+    until("the group waits", || async {
+        waits_for(&target, GROUP, "failed topic").await.then_some(())
+    })
+    .await;
+    switch(&target, FAIL_OVER, PROMOTED).await;
     assert_begins_at_the_end(&target).await;
 }

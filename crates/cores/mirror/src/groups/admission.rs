@@ -5,7 +5,9 @@ use std::time::Duration;
 use strom_types::{GroupSide, Mono, quantity};
 use thiserror::Error;
 
-use super::{GroupFacts, GroupMode, GroupScope, GroupTopics, GroupTracker, Presence, TopicRole};
+use super::{
+    GroupFacts, GroupMode, GroupScope, GroupTopics, GroupTracker, PartitionRole, Presence, TopicRole,
+};
 
 /// Members at the source that have been gone for less than this may only be restarting.
 const RESTART_MAX: Duration = Duration::from_secs(30);
@@ -29,6 +31,8 @@ pub enum GroupWait {
     Failover,
     #[error("the copies of its topics")]
     Topics,
+    #[error("the failover or deletion of a failed topic that it reads")]
+    FailedTopic,
     #[error("its offsets ({0})")]
     Offsets(String),
     #[error("its configs ({0})")]
@@ -41,8 +45,10 @@ pub enum GroupWait {
 #[derive(Clone, Debug)]
 pub struct SourceSilence {
     pub reason: String,
-    /// The age of the source's last complete list of groups, if it lacks this group and the source does not answer at all.
-    pub unlisted_for: Option<Duration>,
+    /// The source's last complete list of groups lacks this group.
+    pub is_unlisted: bool,
+    /// Time since the source last answered any request about groups, also with an error.
+    pub outage: Duration,
 }
 
 impl GroupMode {
@@ -68,7 +74,7 @@ impl GroupMode {
         }
         self.check_standby(side, scope)?;
         let has_copies = topics.here > Some(TopicRole::Outside);
-        let is_unlisted = silence.unlisted_for.is_some_and(|age| age >= OUTAGE_MIN);
+        let is_unlisted = silence.is_unlisted && silence.outage >= OUTAGE_MIN;
         match side {
             GroupSide::Here => Ok(()),
             GroupSide::Source if is_unlisted && !has_copies => Ok(()),
@@ -95,12 +101,16 @@ impl<K> GroupTracker<K> {
         facts.mode.check_standby(side, facts.scope)?;
         let count = facts.source.members;
         let is_recent = matches!(self.presence, Some(Presence::GoneSince(at)) if now.since(at) < RESTART_MAX);
+        let mut commits = facts.source.offsets.values();
         if count > 0 {
             Err(GroupWait::Members { count })
         } else if side == GroupSide::Here {
             Ok(())
         } else if facts.source.has_unstable {
             Err(GroupWait::Transaction)
+        } else if commits.any(|commit| commit.role == PartitionRole::Failed) {
+            // It would begin at an old offset, or at none.
+            Err(GroupWait::FailedTopic)
         } else if role == TopicRole::Missing {
             Err(GroupWait::Topics)
         } else if is_recent && role == TopicRole::Following && facts.mode != GroupMode::Forwarding {

@@ -5,18 +5,10 @@ use std::time::Duration;
 
 use strom_types::{GroupSide, Mono, Offset};
 
-use super::{GroupFacts, GroupHere, GroupMode, GroupTracker};
+use super::{GroupFacts, GroupHere, GroupMode, GroupTracker, PartitionRole, SourceCommit};
 
 /// Copies are written again after this time, or they would expire here.
 const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
-
-/// Where the records end that both clusters have at the same offsets.
-#[derive(Clone, Copy, Debug)]
-pub struct PartitionEnd {
-    pub offset: Offset,
-    /// The partition still follows the source.
-    pub is_copying: bool,
-}
 
 /// The offsets to commit here.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,10 +27,21 @@ impl<K: Ord + Clone> GroupTracker<K> {
 
     /// The partitions whose ends [`copy`](Self::copy) needs.
     pub fn differing(&self, now: Mono, facts: &GroupFacts<K>) -> Vec<K> {
-        let offsets = facts.source.offsets.iter();
-        let differing = offsets
-            .filter(|(key, offset)| self.is_stale(now) || facts.here.offsets.get(*key) != Some(*offset));
-        differing.map(|(key, _)| key.clone()).collect()
+        self.differing_positions(now, facts)
+            .map(|(key, ..)| key.clone())
+            .collect()
+    }
+
+    fn differing_positions<'a>(
+        &self,
+        now: Mono,
+        facts: &'a GroupFacts<K>,
+    ) -> impl Iterator<Item = (&'a K, SourceCommit, Offset)> {
+        let is_stale = self.is_stale(now);
+        facts.source.offsets.iter().filter_map(move |(key, commit)| {
+            let position = commit.position_here()?;
+            (is_stale || facts.here.offsets.get(key) != Some(&position)).then_some((key, *commit, position))
+        })
     }
 
     /// No offset lies after the end of its partition, since a consumer could not begin there. `is_last` is for the copy
@@ -47,7 +50,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
         &self,
         now: Mono,
         facts: &GroupFacts<K>,
-        ends: &BTreeMap<K, PartitionEnd>,
+        ends: &BTreeMap<K, Offset>,
         is_last: bool,
     ) -> OffsetCopy<K> {
         let mut copy = OffsetCopy {
@@ -55,18 +58,18 @@ impl<K: Ord + Clone> GroupTracker<K> {
             lacks_ends: false,
             lacks_records: false,
         };
-        for key in self.differing(now, facts) {
-            let (Some(&source), Some(end)) = (facts.source.offsets.get(&key), ends.get(&key)) else {
+        for (key, commit, source) in self.differing_positions(now, facts) {
+            let Some(&end) = ends.get(key) else {
                 copy.lacks_ends = true;
                 continue;
             };
-            copy.lacks_records |= end.is_copying && source > end.offset;
-            let wanted = source.min(end.offset);
-            let before = self.source.as_ref().and_then(|known| known.get(&key)).copied();
-            let is_due = match facts.here.offsets.get(&key) {
+            copy.lacks_records |= commit.role == PartitionRole::Following && source > end;
+            let (wanted, before) = (source.min(end), self.known_position(key, commit.role));
+            let is_due = match facts.here.offsets.get(key) {
                 None => true,
                 Some(&here) if wanted > here => true,
                 Some(&here) if wanted == here => self.is_stale(now),
+                Some(&here) if is_last && commit.may_have_misled(here) => true,
                 // The group has read the records in between here. Only a reset at the source sets it back.
                 Some(_) if facts.here.side == GroupSide::Returned => {
                     before.is_some_and(|before| source < before)
@@ -75,7 +78,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
                 Some(_) => is_last || before.is_some_and(|before| source != before),
             };
             if is_due {
-                copy.commits.insert(key, wanted);
+                copy.commits.insert(key.clone(), wanted);
             }
         }
         copy
@@ -85,7 +88,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     pub fn record_copy(&mut self, now: Mono, facts: &GroupFacts<K>, copy: &OffsetCopy<K>) {
         // Otherwise a reset in a partition that was left out would be forgotten.
         if !copy.lacks_ends {
-            self.source = Some(facts.source.offsets.clone());
+            self.record_source(&facts.source.offsets);
             if self.is_stale(now) {
                 self.refreshed_at = Some(now);
             }
@@ -115,16 +118,16 @@ impl<K: Ord + Clone> GroupTracker<K> {
         &self,
         here: &GroupHere<K>,
         unsent: &BTreeMap<K, Offset>,
-        source: &BTreeMap<K, Offset>,
+        source: &BTreeMap<K, SourceCommit>,
     ) -> Option<BTreeMap<K, Offset>> {
         if !here.has_members && self.has_read_on(GroupMode::Forwarding, here, source) {
             return None;
         }
         let commits = unsent.iter().filter(|(key, wanted)| match source.get(*key) {
             None => true,
-            Some(source) if self.sent.contains_key(*key) => *wanted != source,
+            Some(source) if self.sent.contains_key(*key) => **wanted != source.offset,
             // It is unknown which side has changed the offset, so the larger one counts.
-            Some(source) => *wanted > source,
+            Some(source) => **wanted > source.offset,
         });
         Some(commits.map(|(key, offset)| (key.clone(), *offset)).collect())
     }
@@ -134,9 +137,15 @@ impl<K: Ord + Clone> GroupTracker<K> {
         !self.sent.is_empty()
     }
 
-    /// Call this when the reverse commits have succeeded. `source` are the source's offsets after them.
-    pub fn record_sent(&mut self, unsent: BTreeMap<K, Offset>, source: BTreeMap<K, Offset>) {
+    /// Call this when `commits` have succeeded. `source` are the source's offsets before them.
+    pub fn record_sent(
+        &mut self,
+        unsent: BTreeMap<K, Offset>,
+        commits: BTreeMap<K, Offset>,
+        source: &BTreeMap<K, SourceCommit>,
+    ) {
         self.sent.extend(unsent);
-        self.source = Some(source);
+        self.record_source(source);
+        self.source.get_or_insert_default().extend(commits);
     }
 }

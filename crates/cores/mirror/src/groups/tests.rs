@@ -19,6 +19,10 @@ fn offsets(offset: Option<Offset>) -> BTreeMap<u8, Offset> {
 
 /// A group without members.
 fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset) -> GroupFacts<u8> {
+    let commit = SourceCommit {
+        offset: source,
+        role: PartitionRole::Following,
+    };
     GroupFacts {
         mode,
         scope: topics(None, Some(Following), Following).scope(0, false),
@@ -31,9 +35,18 @@ fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset)
             members: 0,
             has_had_members: true,
             has_unstable: false,
-            offsets: offsets(Some(source)),
+            offsets: BTreeMap::from([(0, commit)]),
         },
     }
+}
+
+fn with_role(role: PartitionRole, mut facts: GroupFacts<u8>) -> GroupFacts<u8> {
+    facts
+        .source
+        .offsets
+        .values_mut()
+        .for_each(|commit| commit.role = role);
+    facts
 }
 
 fn topics(here: Option<TopicRole>, source: Option<TopicRole>, mirror: TopicRole) -> GroupTopics {
@@ -48,12 +61,12 @@ fn check(tracker: &mut Tracker, seconds: u64, facts: &GroupFacts<u8>) -> Result<
 /// Returns what is committed here.
 fn copy(tracker: &mut Tracker, facts: &GroupFacts<u8>, end: Offset, is_last: bool) -> Option<Offset> {
     assert_eq!(tracker.observe(at(0), facts), GroupStep::Copy);
-    let end = PartitionEnd {
-        offset: end,
-        is_copying: true,
-    };
     let copy = tracker.copy(at(0), facts, &BTreeMap::from([(0, end)]), is_last);
-    assert_eq!(copy.lacks_records, facts.source.offsets[&0] > end.offset);
+    let SourceCommit { offset, role } = facts.source.offsets[&0];
+    assert_eq!(
+        copy.lacks_records,
+        role == PartitionRole::Following && offset > end
+    );
     tracker.record_copy(at(0), facts, &copy);
     copy.commits.get(&0).copied()
 }
@@ -64,7 +77,7 @@ fn send(tracker: &mut Tracker, here: Offset, source: Offset, source_end: Offset)
     let unsent = tracker.unsent(&facts.here, &offsets(Some(source_end)));
     let commits = tracker.reverse_commits(&facts.here, &unsent, &facts.source.offsets)?;
     let committed = commits.get(&0).copied();
-    tracker.record_sent(unsent, offsets(committed.or(Some(source))));
+    tracker.record_sent(unsent, commits, &facts.source.offsets);
     committed
 }
 
@@ -129,7 +142,7 @@ fn a_new_coordinator_does_not_take_a_restart_for_the_end() {
 #[test]
 fn few_groups_begin_without_the_source() {
     let cases = [
-        // mode, side, its topics here, all topics, seconds since a list without it → begins
+        // mode, side, its topics here, all topics, seconds of silence after a list without it → begins
         (ReadOnly, Source, None, Following, None, false),
         (ReadOnly, Source, None, Following, Some(29), false),
         (ReadOnly, Source, None, Following, Some(30), true),
@@ -146,7 +159,8 @@ fn few_groups_begin_without_the_source() {
         let (mode, side, here, mirror, seconds, begins) = case;
         let silence = SourceSilence {
             reason: String::new(),
-            unlisted_for: seconds.map(Duration::from_secs),
+            is_unlisted: seconds.is_some(),
+            outage: Duration::from_secs(seconds.unwrap_or(3_600)),
         };
         let admitted = mode.admit_without_source(side, topics(here, None, mirror), silence);
         assert_eq!(admitted.is_ok(), begins, "{case:?}");
@@ -223,4 +237,55 @@ fn a_group_that_went_back_before_its_offset_did_is_not_set_back() {
     assert_eq!(copy(&mut tracker, &returned(1_020), 1_050, false), Some(1_020));
     assert_eq!(copy(&mut tracker, &returned(1_020), 0, true), None, "diverged");
     assert_eq!(copy(&mut tracker, &returned(7), 1_050, false), Some(7), "a reset");
+}
+
+#[test]
+fn a_group_waits_while_a_partition_that_it_reads_has_failed() {
+    let failed = |side| with_role(PartitionRole::Failed, group(Forwarding, side, Some(100), 3));
+    let mut tracker = Tracker::default();
+    assert_eq!(copy(&mut tracker, &failed(Source), 100, true), None);
+    assert_eq!(
+        check(&mut tracker, 0, &failed(Source)),
+        Err(GroupWait::FailedTopic)
+    );
+    assert_eq!(check(&mut tracker, 0, &failed(Here)), Ok(()));
+    assert_eq!(
+        check(
+            &mut tracker,
+            0,
+            &with_role(PartitionRole::Outside, failed(Source))
+        ),
+        Ok(())
+    );
+}
+
+#[test]
+fn records_that_only_the_source_has_do_not_move_a_group() {
+    for role in [PartitionRole::Promoted(100), PartitionRole::Diverged(100)] {
+        let facts = |side, here, source| with_role(role, group(Forwarding, side, Some(here), source));
+        let mut tracker = Tracker::default();
+        assert_eq!(copy(&mut tracker, &facts(Source, 90, 105), 500, false), Some(100));
+        let assigned = facts(Source, 300, 110);
+        assert_eq!(
+            copy(&mut tracker, &assigned, 500, false),
+            None,
+            "a client here is ahead"
+        );
+        assert_eq!(copy(&mut tracker, &facts(Returned, 300, 120), 500, true), None);
+        let step = |here| Tracker::default().observe(at(0), &facts(Here, here, 400));
+        assert_eq!([step(100), step(99)], [GroupStep::Keep, GroupStep::HandBack]);
+    }
+}
+
+#[test]
+fn an_offset_that_was_copied_before_a_divergence_was_found_is_set_back() {
+    for side in [Source, Returned] {
+        let (mut tracker, facts) = (Tracker::default(), group(Forwarding, side, Some(100), 103));
+        assert_eq!(copy(&mut tracker, &facts, 500, false), Some(103));
+        let diverged = with_role(
+            PartitionRole::Diverged(100),
+            group(Forwarding, side, Some(103), 103),
+        );
+        assert_eq!(copy(&mut tracker, &diverged, 500, true), Some(100));
+    }
 }

@@ -1,14 +1,12 @@
 //! Checks the groups whose members wait at the gate.
 
-use std::time::Duration;
-
 use futures::future::join_all;
 use strom_kafka_client::Client;
 use strom_mirror::{GroupStep, GroupWait, SourceSilence, TopicRole};
 use tracing::info;
 
 use super::local_groups::LocalGroup;
-use super::source_group::{SourceGroup, in_time};
+use super::source_group::SourceGroup;
 use super::{FollowedGroup, GroupCopier};
 
 /// Number of groups that are checked at the same time. If the source hangs, each such round takes seconds.
@@ -38,26 +36,26 @@ impl GroupCopier {
         if local.here.has_members || topics.has_lost_source(side) {
             return Ok(());
         }
-        let (reason, is_unreachable) = match self.mirror.source.client() {
-            Ok(client) => match in_time(Box::pin(SourceGroup::request(&client, name))).await {
+        let (reason, is_asked) = match self.mirror.source.client() {
+            Ok(client) => match self.request(Box::pin(SourceGroup::request(&client, name))).await {
                 Ok(source) => return self.check_with(&client, name, followed, &local, &source).await,
-                Err(error) => (error.to_string(), error.code().is_none()),
+                Err(error) => (error.to_string(), true),
             },
             Err(problem) => (problem, false),
         };
         let silence = SourceSilence {
             reason,
-            unlisted_for: self.unlisted_for(name).filter(|_| is_unreachable),
+            is_unlisted: is_asked
+                && self
+                    .listed
+                    .lock()
+                    .as_ref()
+                    .is_some_and(|names| !names.contains(name)),
+            outage: self.now().since(*self.answered_at.lock()),
         };
         self.mode().admit_without_source(side, topics, silence)?;
         info!(mirror = %self.mirror.settings.name, group = name, "a group begins without an answer of the source");
         Ok(())
-    }
-
-    fn unlisted_for(&self, name: &str) -> Option<Duration> {
-        let listed = self.listed.lock();
-        let (at, names) = listed.as_ref()?;
-        (!names.contains(name)).then(|| self.now().since(*at))
     }
 
     async fn check_with(

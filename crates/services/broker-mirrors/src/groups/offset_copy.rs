@@ -1,15 +1,12 @@
 //! Writes the source's offsets of a group to its coordinator here.
 
-use std::collections::BTreeMap;
-
 use strom_broker_core::end_offsets::EndRequest;
 use strom_groups::{
     Event, OffsetCommit, OffsetCommitPartition, Reply, RequestId, ShareGroupRequest, ShareOffset,
 };
 use strom_kafka_client::TopicPartition;
 use strom_kafka_client::offsets::Offsets;
-use strom_metadata::MirrorPartitionState::{Diverged, Promoted};
-use strom_mirror::{GroupFacts, GroupTracker, OffsetCopy, PartitionEnd};
+use strom_mirror::{GroupFacts, GroupTracker, OffsetCopy};
 use strom_types::{ErrorCode, LeaderEpoch, TopicId};
 
 use super::GroupCopier;
@@ -36,10 +33,9 @@ impl GroupCopier {
         Ok(copy)
     }
 
-    /// Leaves out partitions whose leaders do not answer.
-    async fn local_ends(&self, keys: &[TopicPartition]) -> BTreeMap<TopicPartition, PartitionEnd> {
-        // The ends must be at least as new as the states, or a promotion could hide missing records.
-        let image = self.broker.metadata().image();
+    /// Leaves out partitions whose leaders do not answer. The ends must be newer than the roles of the partitions, or a
+    /// promotion could hide missing records.
+    async fn local_ends(&self, keys: &[TopicPartition]) -> Offsets {
         let requests = keys.iter().map(|key| EndRequest {
             topic: &key.topic,
             partition: key.partition,
@@ -47,23 +43,9 @@ impl GroupCopier {
         });
         let requests = Vec::from_iter(requests);
         let ends = self.ends.fetch(&requests).await.into_iter();
-        let ends = ends.filter(|(_, end)| end.error == 0).filter_map(|(index, end)| {
-            let key = keys.get(index)?;
-            let topic = image.mirrors().topic(image.topic_by_name(&key.topic)?.id)?;
-            let state = topic.partition(key.partition);
-            let offset = match state {
-                // The source has other records from there on.
-                Diverged(equal_end, _) => end.offset.min(*equal_end),
-                Promoted(equal_end) if !self.mirror.settings.forwards_writes => end.offset.min(*equal_end),
-                _ => end.offset,
-            };
-            let end = PartitionEnd {
-                offset,
-                is_copying: !state.is_promoted(),
-            };
-            Some((key.clone(), end))
-        });
-        ends.collect()
+        let ends = ends.filter(|(_, end)| end.error == 0);
+        ends.filter_map(|(index, end)| Some((keys.get(index)?.clone(), end.offset)))
+            .collect()
     }
 
     async fn write(&self, group: &str, offsets: &Offsets, source: &SourceGroup) -> Result<(), ErrorCode> {

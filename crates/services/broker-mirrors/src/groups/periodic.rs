@@ -13,7 +13,7 @@ use strom_types::{GROUP_METADATA_TOPIC, GroupSide};
 use tokio::time::{sleep, timeout};
 
 use super::local_groups::LocalGroup;
-use super::source_group::{SourceGroup, in_time};
+use super::source_group::SourceGroup;
 use super::topic_roles::TopicRoles;
 use super::{CONCURRENT_MAX, GroupCopier};
 use crate::problems::Reporter;
@@ -96,6 +96,9 @@ impl GroupCopier {
         if image.topic_by_name(GROUP_METADATA_TOPIC).is_none() {
             return Err(format!("there is no topic {GROUP_METADATA_TOPIC} yet"));
         }
+        // Kafka leaves out groups that the mirror's user may not describe. Finding the coordinator of any group needs
+        // the same permission. Any broker can answer this, while the list needs all of them.
+        let denied = self.request(client.coordinator(PROBED_GROUP)).await.err();
         let listed = timeout(LIST_MAX, list_groups(&client)).await;
         let listed = listed.map_err(|_| "the source does not list its groups in time".to_owned())?;
         let listed = listed.map_err(|error| error.to_string())?;
@@ -103,11 +106,8 @@ impl GroupCopier {
             .into_iter()
             .map(|group| (group.group.clone(), group))
             .collect();
-        // Kafka leaves out groups that the mirror's user may not describe. Finding the coordinator of any group needs
-        // the same permission.
-        let denied = in_time(client.coordinator(PROBED_GROUP)).await.err();
         if denied.is_none() {
-            *self.listed.lock() = Some((self.now(), groups.keys().cloned().collect()));
+            *self.listed.lock() = Some(groups.keys().cloned().collect());
         }
         Ok(SourceListing {
             client,
@@ -140,10 +140,14 @@ impl GroupCopier {
             return report;
         };
         let source = match listing.groups.get(name) {
-            Some(listed) => in_time(Box::pin(request(&listing.client, listed, &local))).await,
+            Some(listed) => {
+                self.request(Box::pin(request(&listing.client, listed, &local)))
+                    .await
+            }
             // The reverse copy may have created the group since it was listed.
             None if followed.tracker.has_sent() => {
-                in_time(Box::pin(SourceGroup::request(&listing.client, name))).await
+                self.request(Box::pin(SourceGroup::request(&listing.client, name)))
+                    .await
             }
             None if listing.incomplete.is_none() => Ok(SourceGroup::default()),
             None => return report,

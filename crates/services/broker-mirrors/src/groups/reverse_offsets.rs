@@ -8,7 +8,6 @@ use strom_kafka_client::groups::SHARE;
 use strom_kafka_client::offsets::Offsets;
 use strom_kafka_client::share_groups::store_offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
-use strom_metadata::MirrorPartitionState::Diverged;
 use strom_mirror::GroupHere;
 use strom_types::{ErrorCode, Mono};
 use tokio::time::sleep;
@@ -119,7 +118,7 @@ impl GroupCopier {
             Err(error) if is_missing(&error) => Offsets::new(),
             source => source?,
         };
-        let mut source = roles.followed_offsets(source);
+        let source = roles.of_commits(source);
         let Some(commits) = followed.tracker.reverse_commits(&local.here, &unsent, &source) else {
             self.broker.coordinators().hand_back(name);
             return Ok(());
@@ -127,8 +126,7 @@ impl GroupCopier {
         if !commits.is_empty() {
             in_time(Box::pin(store_offsets(client, name, kind, &commits))).await?;
         }
-        source.extend(commits);
-        followed.tracker.record_sent(unsent, source);
+        followed.tracker.record_sent(unsent, commits, &source);
         Ok(())
     }
 }
@@ -136,10 +134,8 @@ impl GroupCopier {
 /// The group with only those offsets that have a meaning at the source.
 fn copied_back(roles: &TopicRoles<'_>, group: &LocalGroup) -> GroupHere<TopicPartition> {
     let mut here = group.here.clone();
-    here.offsets.retain(|key, _| {
-        let state = roles.followed(&key.topic, key.partition);
-        state.is_some_and(|state| !matches!(state, Diverged(..)))
-    });
+    here.offsets
+        .retain(|key, _| roles.of_partition(key).shares_offsets());
     here
 }
 

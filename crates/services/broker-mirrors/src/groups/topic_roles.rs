@@ -1,10 +1,12 @@
 //! What the topics of groups are to a mirror, at one version of the metadata.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use strom_kafka_client::TopicPartition;
 use strom_kafka_client::offsets::Offsets;
 use strom_metadata::{Image, MirrorPartitionState, MirrorTopicImage};
-use strom_mirror::{GroupTopics, TopicRole};
+use strom_mirror::{GroupTopics, PartitionRole, SourceCommit, TopicRole};
 
 use super::local_groups::LocalGroup;
 use super::source_group::SourceGroup;
@@ -52,24 +54,34 @@ impl<'a> TopicRoles<'a> {
         (mirrored.mirror == self.mirror.settings.name).then_some(&**mirrored)
     }
 
-    /// The state of a partition in which groups continue where they were at the source.
-    pub(super) fn followed(&self, topic: &str, partition: i32) -> Option<&MirrorPartitionState> {
-        let topic = self.mirrored(topic).filter(|topic| !topic.is_failed_over)?;
-        let count = self.image.topic(topic.id)?.partitions.len();
-        let is_missing = usize::try_from(partition).is_ok_and(|index| index >= count);
-        match topic.partition(partition) {
-            // The source has other records at these offsets.
-            MirrorPartitionState::Failed(_) => None,
+    pub(super) fn of_partition(&self, key: &TopicPartition) -> PartitionRole {
+        use MirrorPartitionState::{Copying, Diverged, Failed, FailingOver, Promoted, Promoting, Reverting};
+        let Some(topic) = self.mirrored(&key.topic).filter(|topic| !topic.is_failed_over) else {
+            return PartitionRole::Outside;
+        };
+        let count = self
+            .image
+            .topic(topic.id)
+            .map_or(0, |topic| topic.partitions.len());
+        if usize::try_from(key.partition).is_ok_and(|index| index >= count) && topic.is_promoted(count) {
             // The source has added it after the promotion, so it is never copied.
-            _ if is_missing && topic.is_promoted(count) => None,
-            state => Some(state),
+            return PartitionRole::Outside;
+        }
+        match topic.partition(key.partition) {
+            Copying | Promoting | FailingOver => PartitionRole::Following,
+            Failed(_) => PartitionRole::Failed,
+            Promoted(offset) if !self.mirror.settings.forwards_writes => PartitionRole::Promoted(*offset),
+            Promoted(_) | Reverting(_) => PartitionRole::CopiedBack,
+            Diverged(offset, _) => PartitionRole::Diverged(*offset),
         }
     }
 
-    /// Those offsets of the source that have a meaning here.
-    pub(super) fn followed_offsets(&self, mut source: Offsets) -> Offsets {
-        source.retain(|key, _| self.followed(&key.topic, key.partition).is_some());
-        source
+    pub(super) fn of_commits(&self, source: Offsets) -> BTreeMap<TopicPartition, SourceCommit> {
+        let commits = source.into_iter().map(|(key, offset)| {
+            let role = self.of_partition(&key);
+            (key, SourceCommit { offset, role })
+        });
+        commits.collect()
     }
 }
 
