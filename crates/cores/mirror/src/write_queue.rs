@@ -9,8 +9,7 @@ use strom_types::{
 use crate::MirrorRules;
 use crate::source_write::{SourceWriteError, TRY_AGAIN};
 
-/// Limit of batches in flight for each idempotent producer, and for all others together. Kafka recognizes the last five
-/// batches of a producer.
+/// Limit of batches in flight for each idempotent producer. Kafka recognizes the last five batches of a producer.
 const IN_FLIGHT_MAX: usize = 5;
 /// Limit of producers that are remembered. One that never returns leaves its entry behind.
 const PRODUCERS_MAX: usize = 10_000;
@@ -102,24 +101,19 @@ impl<W> WriteQueue<W> {
     pub(crate) fn forward(&mut self, last_id: &mut ForwardId, merged_bytes_max: usize) {
         let mut in_flight: BTreeMap<Option<ProducerId>, usize> = BTreeMap::new();
         for batch in self.in_flight.values() {
-            let count = in_flight.entry(batch.producer.map(|batch| batch.id)).or_default();
-            *count += if batch.writes.len() > 1 { IN_FLIGHT_MAX } else { 1 };
+            *in_flight.entry(batch.producer.map(|batch| batch.id)).or_default() += 1;
         }
         // The batch that further writes without a producer id can join, and its size.
         let mut merged: Option<(ForwardId, usize)> = None;
         for write in std::mem::take(&mut self.waiting) {
             let WriteHeader { producer, bytes, .. } = write.header;
-            // Larger writes fill the source's time well enough one by one.
-            let is_small = bytes <= merged_bytes_max / IN_FLIGHT_MAX;
             if producer.is_none()
-                && let Some((id, size)) = merged.take().filter(|_| is_small)
+                && let Some((id, size)) = merged.take()
                 && let Some(batch) = self.in_flight.get_mut(&id).filter(|batch| batch.may_take(&write))
                 && size + bytes <= merged_bytes_max
             {
                 batch.writes.push(write);
                 merged = Some((id, size + bytes));
-                // If the source refuses the batch, its writes are sent again. No later one may be in flight then.
-                in_flight.insert(None, IN_FLIGHT_MAX);
                 continue;
             }
             let count = in_flight.entry(producer.map(|batch| batch.id)).or_default();
@@ -131,7 +125,7 @@ impl<W> WriteQueue<W> {
                 self.refused.push((write.write, TRY_AGAIN));
             } else {
                 last_id.0 += 1;
-                merged = merged.or((producer.is_none() && is_small).then_some((*last_id, bytes)));
+                merged = merged.or(producer.is_none().then_some((*last_id, bytes)));
                 let batch = ForwardedBatch {
                     producer,
                     writes: vec![write],
@@ -143,11 +137,15 @@ impl<W> WriteQueue<W> {
         }
     }
 
+    /// A batch without a producer id never waits behind another one at the source. A throttle could keep it there until
+    /// its client repeats it.
     fn window(&self, producer: Option<ProducerBatch>) -> usize {
-        let is_new = producer.is_some_and(|batch| self.accepted.get(&batch.id) != Some(&batch.epoch));
-        match is_new && self.rules.send_first_batch_alone {
-            true => 1,
-            false => IN_FLIGHT_MAX,
+        let is_known = |batch: ProducerBatch| {
+            self.accepted.get(&batch.id) == Some(&batch.epoch) || !self.rules.send_first_batch_alone
+        };
+        match producer.is_some_and(is_known) {
+            true => IN_FLIGHT_MAX,
+            false => 1,
         }
     }
 

@@ -21,7 +21,7 @@ use crate::produce_request::{
     throttle_time, unavailable, write_results,
 };
 
-/// Limit of requests in flight on a connection.
+/// Limit of requests in flight on a connection for idempotent producers.
 const REQUESTS_MAX: usize = 5;
 /// For this long after a throttle, only one request is in flight. Near a quota, only some replies have a throttle.
 const THROTTLED_FOR: Duration = Duration::from_secs(60);
@@ -42,8 +42,8 @@ pub(crate) struct SourceWrite<T> {
 /// The channels hold only writes that have memory in a partition's write gate.
 pub(crate) struct Forwarder<T> {
     client: Arc<Client>,
-    /// By broker and number. A connection ends when it is removed here.
-    connections: BTreeMap<(i32, u64), UnboundedSender<SourceWrite<T>>>,
+    /// By broker, whether the producers are idempotent, and number. A connection ends when it is removed here.
+    connections: BTreeMap<(i32, bool, u64), UnboundedSender<SourceWrite<T>>>,
     hasher: RandomState,
     outcomes: UnboundedSender<(T, WriteResult)>,
 }
@@ -61,12 +61,23 @@ impl<T: ForwardTicket> Forwarder<T> {
     /// The batches of a producer for one partition use one connection, which keeps their order.
     pub(crate) fn send(&mut self, broker: i32, write: SourceWrite<T>) {
         let number = self.hasher.hash_one((&write.key, write.producer)) % CONNECTIONS_MAX as u64;
-        let writes = self.connections.entry((broker, number)).or_insert_with(|| {
-            let (writes, receiver) = unbounded_channel();
-            let sender = Sender::new(Arc::clone(&self.client), broker, self.outcomes.clone());
-            tokio::spawn(sender.run(receiver));
-            writes
-        });
+        let is_idempotent = write.producer.is_some();
+        let writes = self
+            .connections
+            .entry((broker, is_idempotent, number))
+            .or_insert_with(|| {
+                let (writes, receiver) = unbounded_channel();
+                // A request behind a throttled one is written late, when its client may have repeated it.
+                let requests_max = if is_idempotent { REQUESTS_MAX } else { 1 };
+                let sender = Sender::new(
+                    Arc::clone(&self.client),
+                    broker,
+                    requests_max,
+                    self.outcomes.clone(),
+                );
+                tokio::spawn(sender.run(receiver));
+                writes
+            });
         if let Err(unsent) = writes.send(write) {
             let _ = self
                 .outcomes
@@ -76,7 +87,8 @@ impl<T: ForwardTicket> Forwarder<T> {
 
     /// Gives up the writes to all other brokers. The source has fenced them, and they may never answer.
     pub(crate) fn retain_brokers(&mut self, brokers: &BTreeSet<i32>) {
-        self.connections.retain(|(broker, _), _| brokers.contains(broker));
+        self.connections
+            .retain(|(broker, ..), _| brokers.contains(broker));
     }
 }
 
@@ -84,6 +96,7 @@ impl<T: ForwardTicket> Forwarder<T> {
 struct Sender<T> {
     client: Arc<Client>,
     broker: i32,
+    requests_max: usize,
     connection: Option<Arc<Connection>>,
     waiting: VecDeque<SourceWrite<T>>,
     /// The writes of each request in flight, and the replies in the same order.
@@ -96,10 +109,16 @@ struct Sender<T> {
 }
 
 impl<T: ForwardTicket> Sender<T> {
-    fn new(client: Arc<Client>, broker: i32, outcomes: UnboundedSender<(T, WriteResult)>) -> Self {
+    fn new(
+        client: Arc<Client>,
+        broker: i32,
+        requests_max: usize,
+        outcomes: UnboundedSender<(T, WriteResult)>,
+    ) -> Self {
         Sender {
             client,
             broker,
+            requests_max,
             connection: None,
             waiting: VecDeque::new(),
             sent: VecDeque::new(),
@@ -138,7 +157,7 @@ impl<T: ForwardTicket> Sender<T> {
     /// A request that is sent during a throttle could reach the log at any later time.
     async fn send_waiting(&mut self) -> Result<(), KafkaError> {
         let is_throttled = Instant::now() < self.throttled_until;
-        let requests_max = if is_throttled { 1 } else { REQUESTS_MAX };
+        let requests_max = if is_throttled { 1 } else { self.requests_max };
         while !self.waiting.is_empty() && self.sent.len() < requests_max && Instant::now() >= self.ready_at {
             let connection = match self.connection.clone() {
                 Some(open) if !open.is_broken() && !open.expires_soon() => open,

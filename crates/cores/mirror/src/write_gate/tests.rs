@@ -81,11 +81,22 @@ fn an_invalid_write_does_not_fail_those_that_it_was_merged_with() {
     bench.gate.push(header(None), "c");
     assert_eq!(bench.forward(), [""; 0], "it could overtake them");
     assert_eq!(bench.answer(0, Err(ErrorCode::InvalidRecord)), []);
-    assert_eq!(bench.forward(), ["a", "b", "c"]);
+    assert_eq!(bench.forward(), ["a"]);
     assert_eq!(
         bench.answer(1, Err(ErrorCode::InvalidRecord)),
         [("a", ErrorCode::InvalidRecord)]
     );
+    assert_eq!(bench.forward(), ["b"]);
+}
+
+#[test]
+fn batches_that_the_source_cannot_recognize_are_not_pipelined() {
+    let mut bench = Bench::forwarding(&[(None, "a")]);
+    assert_eq!(bench.forward(), ["a"]);
+    bench.gate.push(header(None), "b");
+    assert_eq!(bench.forward(), [""; 0]);
+    bench.answer(0, Ok(0));
+    assert_eq!(bench.forward(), ["b"]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use super::{Ack, Inner, MirrorLog, Partition, ValidatedBatch, Wake};
 /// A larger batch counts as this size, so that it fits into the memory for waiting writes.
 const COUNTED_BYTES_MAX: u32 = 16 << 20;
 /// Limit of a batch that is merged from several writes.
-const MERGED_BYTES_MAX: usize = 256 << 10;
+const MERGED_BYTES_MAX: usize = 512 << 10;
 
 #[derive(Default)]
 pub(super) struct MirrorWrites {
