@@ -91,7 +91,8 @@ class Clients:
             self.loads.append(load.start())
         if self.all_libraries:
             commands = {"java": java.command("IdempotentLoad"), "franz-go": [java.COMPAT / "go" / "target" / "compat", "load"]}
-            self.processes = [ProducerProcess(self.loads[0], proc, command, self.rate) for proc, command in commands.items()]
+            for proc, command in commands.items():
+                self.processes.append(ProducerProcess(self.loads[0], proc, command, self.rate))
         self.wait_for_producers()
 
     def stop_producers(self):

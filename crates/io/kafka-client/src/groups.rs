@@ -117,6 +117,11 @@ impl ListedGroup {
         }
     }
 
+    /// Whether the group has never had members. Consumers that use `assign()` only commit offsets.
+    pub fn is_simple(&self) -> bool {
+        self.group_type() == "classic" && self.protocol_type.is_empty()
+    }
+
     /// Whether the group has members. `None` if the server returns no states.
     pub fn has_members(&self) -> Option<bool> {
         match self.state.as_str() {

@@ -108,3 +108,12 @@ async fn a_check_of_some_topics_has_no_verdict_for_the_whole_source() {
         ran.out
     );
 }
+
+#[tokio::test]
+async fn groups_whose_consumers_do_not_join_are_named() {
+    let (mut source, mut here) = (MirrorCluster::new("old"), MirrorCluster::new("new"));
+    source.groups = vec![("flink", "classic", ""), ("billing", "classic", "")];
+    here.groups.push(("flink", "classic", ""));
+    let ran = run("check old", source, here).await;
+    assert!(ran.out.contains("they do not join: flink\n"), "{}", ran.out);
+}

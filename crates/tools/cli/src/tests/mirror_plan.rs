@@ -126,3 +126,19 @@ async fn only_topics_outside_the_mirror_are_left_out() {
     assert_eq!(plan["topics"][0]["problem"], "exists here, and is left out");
     assert!(plan["topics"][1]["problem"].is_null(), "{}", ran.out);
 }
+
+#[tokio::test]
+async fn misspelled_patterns_and_a_missing_authorizer_are_tasks() {
+    let source = MirrorCluster {
+        has_acls: true,
+        ..MirrorCluster::new("old")
+    };
+    let ran = run("plan old --topics ord.*,klicks --groups biling", source, empty()).await;
+    for text in [
+        "no topic of the source: klicks\n",
+        "no group of the source: biling\n",
+        "set authorizer.class.name",
+    ] {
+        assert!(ran.out.contains(text), "{text}:\n{}", ran.out);
+    }
+}

@@ -55,13 +55,22 @@ struct Report {
     problems: Vec<String>,
     /// Other reasons why the source cluster is still needed.
     obstacles: Vec<Obstacle>,
+    #[serde(flatten)]
+    unchecked: CheckLimits,
+    /// Whether nothing that was checked needs the source cluster.
+    is_ready: bool,
+    verdict: String,
+}
+
+/// What the verdict does not cover.
+#[derive(Default, Serialize)]
+struct CheckLimits {
     /// Internal topics of other products, which no mirror copies.
     internal_topics: Vec<String>,
     /// Number of topics of the source that --topics leaves out.
     unchecked_topics: usize,
-    /// Whether nothing that was checked needs the source cluster.
-    is_ready: bool,
-    verdict: String,
+    /// Groups of the source whose consumers only commit offsets.
+    simple_groups: Vec<String>,
 }
 
 impl View for Report {
@@ -84,11 +93,15 @@ impl View for Report {
                 .iter()
                 .map(|one| format!("- {}: {}", one.message, named(&one.names))),
         );
-        if !self.internal_topics.is_empty() {
+        if !self.unchecked.internal_topics.is_empty() {
             lines.push(format!(
                 "note: internal topics are not copied: {}",
-                named(&self.internal_topics)
+                named(&self.unchecked.internal_topics)
             ));
+        }
+        if !self.unchecked.simple_groups.is_empty() {
+            let groups = named(&self.unchecked.simple_groups);
+            lines.push(format!("note: check by hand where the consumers of these groups run, because they do not join: {groups}"));
         }
         if self.is_ready {
             lines.push(UNSEEN_CONSUMERS.to_owned());
@@ -118,17 +131,16 @@ pub(super) async fn run(
         compare_topics(&mirror.mirror_topics, args.full, &source.client, &here, output).await?;
     let mut obstacles = Obstacles::default();
     let examined = Box::pin(examine(&mirror, &filter, &source, &here, &mut obstacles)).await;
-    let (internal_topics, unchecked_topics) = obstacles.checked("topics", examined).unwrap_or_default();
+    let unchecked = obstacles.checked("topics", examined).unwrap_or_default();
     let obstacles = obstacles.into_list();
     let is_ready = problems.is_empty() && obstacles.is_empty();
     let report = Report {
         topics,
         problems,
         obstacles,
-        internal_topics,
-        unchecked_topics,
         is_ready,
-        verdict: verdict(is_ready, unchecked_topics),
+        verdict: verdict(is_ready, unchecked.unchecked_topics),
+        unchecked,
     };
     output.show(&report)?;
     match report.problems.len() {
@@ -146,21 +158,20 @@ pub(super) async fn run(
     }
 }
 
-/// Compares everything but the records. Returns the internal topics of other products, and the number of topics that
-/// the filter leaves out.
+/// Compares everything but the records.
 async fn examine(
     mirror: &DescribedMirror,
     filter: &NameFilter,
     source: &SourceCluster,
     here: &Client,
     obstacles: &mut Obstacles,
-) -> Result<(Vec<String>, usize), KafkaError> {
+) -> Result<CheckLimits, KafkaError> {
     if is_same_cluster(&source.client, here).await? {
         let name = "the source, because its address leads to this same cluster";
         obstacles.add(ObstacleKind::NotChecked, name.to_owned());
     }
     let mut views = source.client.all_topics().await?;
-    let internal = foreign_internal_topics(&views);
+    let internal_topics = foreign_internal_topics(&views);
     views.retain(|topic| !is_internal(topic));
     let count = views.len();
     views.retain(|topic| filter.selects(&topic.name));
@@ -177,12 +188,16 @@ async fn examine(
     let outcome = producers::check(&scope, obstacles).await;
     obstacles.checked("producers", outcome);
     let outcome = groups::check(&scope, obstacles).await;
-    obstacles.checked("groups", outcome);
+    let simple_groups = obstacles.checked("groups", outcome).unwrap_or_default();
     let outcome = settings::check_configs(&scope, obstacles).await;
     obstacles.checked("topic configs", outcome);
     let outcome = settings::check_acls(&scope, obstacles).await;
     obstacles.checked("ACLs", outcome);
-    Ok((internal, count - views.len()))
+    Ok(CheckLimits {
+        internal_topics,
+        unchecked_topics: count - views.len(),
+        simple_groups,
+    })
 }
 
 fn verdict(is_ready: bool, unchecked_topics: usize) -> String {

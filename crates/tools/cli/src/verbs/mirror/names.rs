@@ -1,5 +1,7 @@
 //! Regular expressions for topics and groups on the command line.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use regex::RegexSet;
 
@@ -78,6 +80,7 @@ impl TopicChoice {
 
 /// Selects names like the cluster does.
 pub(super) struct NameFilter {
+    patterns: Vec<String>,
     included: RegexSet,
     excluded: RegexSet,
 }
@@ -89,6 +92,7 @@ impl NameFilter {
             RegexSet::new(whole).map_err(|error| Error::Usage(error.to_string()))
         };
         Ok(NameFilter {
+            patterns: included.to_vec(),
             included: compile(included)?,
             excluded: compile(excluded)?,
         })
@@ -96,5 +100,13 @@ impl NameFilter {
 
     pub(super) fn selects(&self, name: &str) -> bool {
         self.included.is_match(name) && !self.excluded.is_match(name)
+    }
+
+    /// The included patterns that match none of the names. They may be misspelled.
+    pub(super) fn unmatched<'a>(&self, names: impl Iterator<Item = &'a str>) -> Vec<String> {
+        let matched = BTreeSet::from_iter(names.flat_map(|name| self.included.matches(name)));
+        let patterns = self.patterns.iter().enumerate();
+        let unmatched = patterns.filter(|(index, pattern)| !matched.contains(index) && *pattern != ".*");
+        unmatched.map(|(_, pattern)| pattern.clone()).collect()
     }
 }

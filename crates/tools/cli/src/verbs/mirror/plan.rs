@@ -92,10 +92,14 @@ pub(super) async fn run(args: &PlanArgs, connect: &ConnectionArgs, output: &mut 
     let (topic_filter, group_filter) = (args.copied.topic_filter()?, args.copied.group_filter()?);
     let mut advice = Advice::default();
     let mut views = source.client.all_topics().await?;
+    let unmatched = topic_filter.unmatched(views.iter().map(|topic| topic.name.as_str()));
+    advice.task("these patterns match no topic of the source", &unmatched);
     views.retain(|topic| topic_filter.selects(&topic.name));
     advice.note("internal topics are not copied", &foreign_internal_topics(&views));
     views.retain(|topic| !is_internal(topic));
     let mut listed = list_groups(&source.client).await?;
+    let unmatched = group_filter.unmatched(listed.iter().map(|group| group.group.as_str()));
+    advice.task("these patterns match no group of the source", &unmatched);
     listed.retain(|group| group_filter.selects(&group.group));
     let free_bytes = free_bytes(&here).await?;
     let defaults = broker_configs(&here).await.unwrap_or_else(|error| {

@@ -44,6 +44,8 @@ pub(super) struct Switch<'a> {
     action: MirrorAction,
     topics: Vec<MirrorTopic>,
     forwards_writes: bool,
+    /// Patterns that match no topic.
+    unmatched: Vec<String>,
     args: &'a SwitchArgs,
     client: &'a Client,
 }
@@ -80,6 +82,7 @@ impl<'a> Switch<'a> {
         let (filter, mirror) = (args.topics.filter()?, &args.mirror);
         let described = describe(mirror, client).await?;
         let mut topics = described.mirror_topics;
+        let unmatched = filter.unmatched(topics.iter().map(|topic| topic.topic.as_str()));
         topics.retain(|topic| filter.selects(&topic.topic));
         if topics.is_empty() {
             return Err(Error::failed(
@@ -91,6 +94,7 @@ impl<'a> Switch<'a> {
             action,
             topics,
             forwards_writes: described.forward_writes,
+            unmatched,
             args,
             client,
         })
@@ -139,9 +143,18 @@ impl<'a> Switch<'a> {
 
     /// Shows the topics, and switches them unless this is a dry run.
     pub(super) async fn confirm_and_run(&self, output: &mut Output) -> Result<(), Error> {
-        let [verb, _, done] = self.verb();
+        let [verb, ..] = self.verb();
+        if !self.unmatched.is_empty() {
+            output.note(&format!(
+                "no topic of the mirror matches {}",
+                self.unmatched.join(", ")
+            ));
+        }
         if self.topics.is_empty() {
-            output.note(&format!("all chosen topics are {done} already"));
+            output.note(match self.action {
+                MirrorAction::Revert => "none of the chosen topics is promoted",
+                _ => "all chosen topics are promoted already",
+            });
             return Ok(());
         }
         self.send(self.action, true).await?;

@@ -1,5 +1,7 @@
 //! Finds groups that still use the source cluster, or whose offsets have not arrived here.
 
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
 use strom_types::ErrorCode;
 
@@ -10,7 +12,11 @@ use crate::kafka::share_groups::stored_offsets;
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::verbs::mirror::source::CONCURRENT_MAX;
 
-pub(super) async fn check(scope: &CheckScope<'_>, obstacles: &mut Obstacles) -> Result<(), KafkaError> {
+/// Returns the groups that have never had members in either cluster. Nothing shows where their consumers run.
+pub(super) async fn check(
+    scope: &CheckScope<'_>,
+    obstacles: &mut Obstacles,
+) -> Result<Vec<String>, KafkaError> {
     if scope.source.hides_groups().await {
         let hidden = "groups that the user may not describe at the source";
         obstacles.add(ObstacleKind::NotChecked, hidden.to_owned());
@@ -27,7 +33,15 @@ pub(super) async fn check(scope: &CheckScope<'_>, obstacles: &mut Obstacles) -> 
             }
         }
     }
-    Ok(())
+    let joined = list_groups(scope.here)
+        .await?
+        .into_iter()
+        .filter(|group| !group.is_simple());
+    let joined = BTreeSet::from_iter(joined.map(|group| group.group));
+    let simple = groups
+        .into_iter()
+        .filter(|group| group.is_simple() && !joined.contains(&group.group));
+    Ok(simple.map(|group| group.group).collect())
 }
 
 async fn check_group(

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_types::quantity;
+use strom_types::{ErrorCode, quantity};
 
 use super::advice::Advice;
 use crate::kafka::quotas::{CLIENT_ID, QuotaEntity, USER, entity_name};
 use crate::kafka::{Client, KafkaError};
 use crate::verbs::mirror::source::{SourceCluster, acls};
+use strom_security::acl::AclFilter;
 
 /// An entity, the key of its quota, and the limit.
 type Quota = (QuotaEntity, String, f64);
@@ -29,6 +30,12 @@ pub(super) async fn advise(source: &SourceCluster, here: &Client, mirror: &str, 
         &users,
     );
     let acls = missing("the ACLs", acls(&source.client).await, acls(here).await, advice);
+    let described = here.describe_acls(&AclFilter::default()).await;
+    if !acls.is_empty() && described.is_err_and(|error| error.code() == Some(ErrorCode::SecurityDisabled)) {
+        let text =
+            "set authorizer.class.name here, because the source has ACLs and this cluster allows everything";
+        advice.tasks.push(text.to_owned());
+    }
     let all = QuotaEntity::new();
     let (of_source, of_here) = (
         source.client.describe_quotas(&all).await,

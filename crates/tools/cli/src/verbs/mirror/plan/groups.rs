@@ -16,7 +16,6 @@ use crate::kafka::{Client, KafkaError};
 use crate::verbs::features;
 use crate::verbs::mirror::source::{CONCURRENT_MAX, SourceCluster};
 
-const CLASSIC: &str = "classic";
 /// The types that have group configs, and the features that they need here.
 const NEWER_TYPES: [(&str, &str); 3] = [
     ("consumer", "group.version"),
@@ -93,9 +92,7 @@ pub(super) async fn plan(
         }
     };
     advice.note(text, by_type.get(SHARE).map(Vec::as_slice).unwrap_or_default());
-    let assigning = groups
-        .iter()
-        .filter(|group| group.group_type() == CLASSIC && group.protocol_type.is_empty());
+    let assigning = groups.iter().filter(|group| group.is_simple());
     let assigning: Vec<String> = assigning.map(|group| group.group.clone()).collect();
     advice.task(
         "consumers that use assign() cannot be held back, so stop them at the source before you start them here",
