@@ -4,6 +4,7 @@
 //! still lose in a clean election. It is pure: the caller sends its requests, reports the replies and carries out the
 //! effects.
 
+mod divergence;
 mod forwarding;
 mod promotion;
 mod reverse;

@@ -34,13 +34,13 @@ impl BatchIdentity {
     /// Whether a reverse copy has written this batch of the source at the right offset. `here` is the batch that this
     /// cluster has there, if it still has one.
     pub fn is_copied_back(&self, here: Option<&BatchIdentity>) -> bool {
-        match here {
-            _ if self.is_of_reverse_copy() => true,
-            Some(here) => self.is_same_write(here),
-            None => self
-                .producer
-                .is_some_and(|batch| !batch.id.may_collide() && !batch.id.is_of_reverse_copy()),
-        }
+        self.is_of_reverse_copy() || here.is_some_and(|here| self.is_same_write(here))
+    }
+
+    /// The same if it can no longer be disproven.
+    pub fn may_be_copied_back(&self, here: Option<&BatchIdentity>) -> bool {
+        let is_unique = |batch: ProducerBatch| !batch.id.may_collide() && !batch.id.is_of_reverse_copy();
+        self.is_copied_back(here) || (here.is_none() && self.producer.is_some_and(is_unique))
     }
 
     /// Markers have no sequence.

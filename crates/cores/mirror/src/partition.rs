@@ -176,7 +176,10 @@ impl MirroredPartition {
             Phase::Copying(copy) => copy.status(now, log),
             Phase::Watching(watch) => watch.status(),
             Phase::CopyingBack(reverse) => reverse.status(now, log),
-            Phase::Beginning(_) => MirrorStatus::default(),
+            Phase::Beginning(_) => MirrorStatus {
+                is_lag_unknown: true,
+                ..MirrorStatus::default()
+            },
         };
         status.plus_counts(&self.earlier)
     }

@@ -17,6 +17,8 @@ strom_types::switchable_rules! {
     send_first_batch_alone,
     /// A reverse copy checks which producer wrote the batches at the source.
     check_source_writer,
+    /// It then searches the first batch of another producer, where groups continue.
+    search_divergence,
     /// A revert holds new writes until the source has all records.
     revert_holds_writes,
 }

@@ -9,7 +9,8 @@ use strom_kafka_client::TopicPartition;
 use strom_kafka_client::leader_offsets::LeaderOffsets;
 use strom_locks::Mutex;
 use strom_mirror::{
-    MirrorFailure, ReversePipeline, ReverseReply, ReverseRequest, SourceExtent, SourceHistory, SourceOffsets,
+    BatchIdentity, MirrorFailure, ReversePipeline, ReverseReply, ReverseRequest, SourceExtent, SourceHistory,
+    SourceOffsets,
 };
 use strom_records::{Batch, BatchHeader, MAX_DECOMPRESSED_BYTES, RecordError, Resend, resend_at};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
@@ -45,6 +46,7 @@ impl ReversePartition {
     pub(crate) async fn carry_out(&self, request: ReverseRequest) -> ReverseReply {
         let reply = match request {
             ReverseRequest::Locate { known_end } => self.locate(known_end).await,
+            ReverseRequest::Compare { offset } => self.compare(offset).await,
             ReverseRequest::Write {
                 offset,
                 steps_max,
@@ -110,8 +112,32 @@ impl ReversePartition {
         let batches = client.stored_batches(&self.source, leader, end - 1).await;
         let last = batches.map_err(failed)?.into_iter().next();
         let last = last.ok_or_else(|| failed("the source does not return its last batch"))?;
-        let is_own = self.read(move |log| is_copied_back(log, &last)).await?;
+        let is_own = self
+            .read(move |log| is_own(log, &last, BatchIdentity::may_be_copied_back))
+            .await?;
         Ok(ReverseReply::Located { offsets, is_own })
+    }
+
+    async fn compare(&self, offset: Offset) -> Result<ReverseReply, ReverseReply> {
+        let _permit = self.shared_requests.acquire().await;
+        let batches = self
+            .writer
+            .client()
+            .stored_batches(&self.source, self.source_leader, offset);
+        let first = match batches.await {
+            Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => None,
+            batches => batches.map_err(failed)?.into_iter().next(),
+        };
+        let Some(first) = first else {
+            return Ok(ReverseReply::Compared { own_end: None });
+        };
+        let end = first.header.next_offset();
+        let is_own = self
+            .read(move |log| is_own(log, &first, BatchIdentity::is_copied_back))
+            .await?;
+        Ok(ReverseReply::Compared {
+            own_end: is_own.then_some(end),
+        })
     }
 }
 
@@ -119,9 +145,13 @@ fn unreadable(cause: impl Display) -> ReverseReply {
     failed(format!("cannot read the log here: {cause}"))
 }
 
-/// Whether the source's last batch is a copy of this log. May read from the disk.
-fn is_copied_back(log: MirrorLog<'_>, last: &Batch) -> Result<bool, ReverseReply> {
-    let offset = last.header.last_offset();
+/// Whether a batch of the source is a copy of this log. May read from the disk.
+fn is_own(
+    log: MirrorLog<'_>,
+    batch: &Batch,
+    matches: fn(&BatchIdentity, Option<&BatchIdentity>) -> bool,
+) -> Result<bool, ReverseReply> {
+    let offset = batch.header.last_offset();
     let here = match log.committed_batches(offset, 1, 1) {
         Ok(here) => here
             .into_iter()
@@ -132,12 +162,12 @@ fn is_copied_back(log: MirrorLog<'_>, last: &Batch) -> Result<bool, ReverseReply
     // After an unclean leader election here, an earlier leader may have copied other records.
     if let Some((here, true)) = &here
         && let Some(record) = record_at(here, offset).map_err(unreadable)?
-        && record_at(last, offset).map_err(failed)? != Some(record)
+        && record_at(batch, offset).map_err(failed)? != Some(record)
     {
         return Ok(false);
     }
     let here = here.map(|(batch, _)| batch_identity(&batch.header));
-    Ok(batch_identity(&last.header).is_copied_back(here.as_ref()))
+    Ok(matches(&batch_identity(&batch.header), here.as_ref()))
 }
 
 /// The key and the value of a record.

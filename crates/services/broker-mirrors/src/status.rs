@@ -28,6 +28,7 @@ impl PartitionStatus {
         let MirrorStatus {
             extent,
             lag,
+            is_lag_unknown,
             written,
             missed,
             late,
@@ -47,7 +48,7 @@ impl PartitionStatus {
             source_start_offset: extent.map_or(-1, |extent| extent.start),
             source_end_offset: extent.map_or(-1, |extent| extent.end),
             end_offset: self.end,
-            lag_ms: millis(*lag),
+            lag_ms: if *is_lag_unknown { -1 } else { millis(*lag) },
             missed_records: *missed,
             written_ms: written.map_or(-1, millis),
             late_records: *late,

@@ -14,7 +14,7 @@ use strom_mirror::MirrorRules;
 use strom_types::Mono;
 
 use leader::{Leader, Replicas, State};
-use log::Batch;
+use log::{Batch, Log};
 use producers::Producers;
 use source::{Call, Source};
 
@@ -119,8 +119,18 @@ impl World {
         self.metadata.0 = state;
         let end = self.here.log.end();
         match state {
-            State::Ended if !self.has_direct_write => {
+            State::Ended(_) if !self.has_direct_write => {
                 return Err("the mirror has ended without a cause".into());
+            }
+            State::Ended(Some(offset)) => {
+                let (here, source) = (self.here.log.visible(offset), self.source.log.visible(offset));
+                let next = |log: &Log| log.visible(end).get(here.len()).copied();
+                if here != source {
+                    return Err(format!("the logs differ before offset {offset}"));
+                }
+                if next(&self.here.log).is_some_and(|record| next(&self.source.log) == Some(record)) {
+                    return Err(format!("groups would repeat the records from offset {offset} on"));
+                }
             }
             State::Copying if self.here.log.visible(end) != self.source.log.visible(end) => {
                 return Err("the logs differ after a revert".into());
@@ -139,7 +149,7 @@ impl World {
             State::Promoting => State::Copying,
             State::Promoted(offset) => State::Reverting(offset),
             State::Reverting(offset) => State::Promoted(offset),
-            State::Ended => return,
+            State::Ended(_) => return,
         };
         self.metadata = (next, epoch + 1);
     }
@@ -250,7 +260,7 @@ fn run(seed: u64, rules: MirrorRules) -> Result<u32, String> {
         }
         world.disturb(writes_directly);
         world.step(true)?;
-        if world.metadata.0 == State::Ended {
+        if matches!(world.metadata.0, State::Ended(_)) {
             return world.check_records().map(|()| world.reverts);
         }
     }
@@ -262,7 +272,7 @@ fn run(seed: u64, rules: MirrorRules) -> Result<u32, String> {
         world.step(false)?;
         let is_equal = || world.here.log.visible(i64::MAX) == world.source.log.visible(i64::MAX);
         let is_settled = world.applied.0 == State::Copying && world.producers.are_idle() && is_equal();
-        if is_settled || world.metadata.0 == State::Ended {
+        if is_settled || matches!(world.metadata.0, State::Ended(_)) {
             return world.check_records().map(|()| world.reverts);
         }
     }
@@ -287,6 +297,7 @@ fn broken_rules_are_noticed() {
         "keep_producer_order",
         "send_first_batch_alone",
         "check_source_writer",
+        "search_divergence",
         "revert_holds_writes",
     ];
     for mutant in mutants {

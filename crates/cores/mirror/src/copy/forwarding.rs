@@ -11,7 +11,7 @@ use super::{MirrorCopy, MirrorGoal};
 use crate::SourceWriteError;
 
 /// Writes are forwarded only if the copy had all records this recently. They are acknowledged when they are copied.
-const LAG_MAX: Duration = Duration::from_secs(10);
+pub(super) const LAG_MAX: Duration = Duration::from_secs(10);
 /// Writes wait this long for a new copy to reach the source's end.
 const BEGIN_MAX: Duration = Duration::from_secs(2);
 

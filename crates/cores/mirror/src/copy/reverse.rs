@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use strom_types::{Mono, Offset};
 
+use super::divergence::DivergenceSearch;
 use super::switch::{LATE_WRITE_MAX, Switch};
 use super::{
     CONFIRM_AFTER, CopyPosition, MirrorFailure, MirrorRules, MirrorStatus, MirrorWait, PAUSE_MAX, PAUSE_MIN,
@@ -28,6 +29,8 @@ const REVERT_LAG_MAX: Duration = Duration::from_millis(400);
 pub enum ReverseRequest {
     /// Find the source's end. If it is after `known_end`, also check which producer wrote the last batch.
     Locate { known_end: Offset },
+    /// Check whether the source's first batch that ends after this offset is proven to be one of this log.
+    Compare { offset: Offset },
     /// Write what the log has from this offset on, with a [`ReversePipeline`](crate::ReversePipeline).
     Write {
         offset: Offset,
@@ -44,6 +47,8 @@ pub enum ReverseReply {
         /// The last batch is one of this log, or there is none to check.
         is_own: bool,
     },
+    /// `own_end` is the offset after the batch, if it is one of this log.
+    Compared { own_end: Option<Offset> },
     /// The source has the batches up to `end`.
     Appended { end: Offset },
     /// The source has put a batch at another offset.
@@ -84,6 +89,8 @@ pub struct ReverseCopy {
     end: Offset,
     /// The same without markers whose offsets are not confirmed yet.
     confirmed_end: Offset,
+    /// The source has a batch of another producer.
+    divergence: Option<DivergenceSearch>,
     source_start: Offset,
     /// The source may have more. `end` is asked for before the next write.
     needs_location: bool,
@@ -117,6 +124,7 @@ impl ReverseCopy {
         ReverseCopy {
             end: promoted,
             confirmed_end: promoted,
+            divergence: None,
             source_start: 0,
             needs_location: true,
             confirmed_at: None,
@@ -163,9 +171,15 @@ impl ReverseCopy {
     }
 
     pub fn due_request(&self, now: Mono, log: &CopyPosition) -> Option<ReverseRequest> {
-        let waits =
-            now < self.resume_after || (now < self.late_writes_until && self.rules.wait_for_late_writes);
-        if self.is_requesting || self.has_ended || waits {
+        if self.is_requesting || self.has_ended || now < self.resume_after {
+            return None;
+        }
+        if let Some(search) = &self.divergence {
+            return search
+                .next_offset()
+                .map(|offset| ReverseRequest::Compare { offset });
+        }
+        if now < self.late_writes_until && self.rules.wait_for_late_writes {
             return None;
         }
         let is_behind = self.end < log.stable_end;
@@ -194,18 +208,23 @@ impl ReverseCopy {
             _ => self.accepted_at = None,
         }
         match reply {
+            ReverseReply::Located { offsets, is_own }
+                if offsets.extent.end > log.end || (!is_own && self.rules.check_source_writer) =>
+            {
+                self.search_divergence(offsets.extent.end.min(log.end));
+            }
             // The last records may be those of an earlier request, and must not be sent again.
             ReverseReply::Located { offsets, .. } if offsets.log_end > offsets.extent.end => {
                 self.accepted_at = None;
                 self.retry(now, "the source has not replicated its last records yet".into());
             }
-            ReverseReply::Located { offsets, is_own } => {
-                return self.on_located(now, log, offsets.extent, is_own);
-            }
-            ReverseReply::Misplaced => {
-                return self.on_unusable(MirrorFailure::DirectWrite {
-                    offset: self.confirmed_end,
-                });
+            ReverseReply::Located { offsets, .. } => return self.on_located(now, log, offsets.extent),
+            ReverseReply::Misplaced => self.search_divergence(log.end),
+            ReverseReply::Compared { own_end } => {
+                if let Some(search) = &mut self.divergence {
+                    search.on_compared(own_end);
+                    self.confirmed_end = search.equal_end();
+                }
             }
             ReverseReply::Appended { end } => self.advance(end, Some(now)),
             ReverseReply::Filled { end } => self.advance(end, None),
@@ -222,16 +241,29 @@ impl ReverseCopy {
             }
             ReverseReply::Unusable(failure) => return self.on_unusable(failure),
         }
-        None
+        self.found_divergence()
     }
 
-    fn on_located(
-        &mut self,
-        now: Mono,
-        log: &CopyPosition,
-        source: SourceExtent,
-        is_own: bool,
-    ) -> Option<ReverseEnd> {
+    fn search_divergence(&mut self, end: Offset) {
+        let end = if self.rules.search_divergence {
+            end
+        } else {
+            self.confirmed_end
+        };
+        self.divergence = Some(DivergenceSearch::new(self.confirmed_end..end));
+        (self.needs_location, self.switch) = (true, Switch::default());
+    }
+
+    fn found_divergence(&mut self) -> Option<ReverseEnd> {
+        self.divergence
+            .as_ref()
+            .filter(|search| search.next_offset().is_none())?;
+        self.on_unusable(MirrorFailure::DirectWrite {
+            offset: self.confirmed_end,
+        })
+    }
+
+    fn on_located(&mut self, now: Mono, log: &CopyPosition, source: SourceExtent) -> Option<ReverseEnd> {
         self.source_start = source.start;
         if source.end < self.end {
             let since = *self.shorter_since.get_or_insert(now);
@@ -243,11 +275,6 @@ impl ReverseCopy {
             return None;
         }
         self.shorter_since = None;
-        if source.end > log.end || (!is_own && self.rules.check_source_writer) {
-            return self.on_unusable(MirrorFailure::DirectWrite {
-                offset: self.confirmed_end,
-            });
-        }
         self.needs_location = false;
         if source.end > self.end || source.end >= log.stable_end {
             self.advance(source.end, Some(now));
@@ -291,8 +318,8 @@ impl ReverseCopy {
         } else if self.end >= self.pursued.0 {
             (self.complete_at, self.pursued) = (self.pursued.1, (log.stable_end, now));
         }
-        if !self.reverts || self.has_ended {
-            return None;
+        if !self.reverts || self.has_ended || self.divergence.is_some() {
+            return self.found_divergence();
         }
         let may_begin = now.since(self.complete_at) < REVERT_LAG_MAX && !self.needs_location;
         let is_held = self.switch.advance(now, may_begin, !log.has_open_transaction);

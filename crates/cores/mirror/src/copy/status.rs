@@ -5,6 +5,7 @@ use std::time::Duration;
 use strom_types::{Mono, Offset};
 use thiserror::Error;
 
+use super::forwarding::LAG_MAX;
 use super::{CopyPosition, MirrorCopy, MirrorGoal, SourceExtent};
 
 /// Why a copy cannot continue.
@@ -62,6 +63,8 @@ pub struct MirrorStatus {
     /// Time since the copy last had everything that the source had. For a copy that never had, since its leadership
     /// began.
     pub lag: Duration,
+    /// The leadership is so new that its lag would look like that of a current copy.
+    pub is_lag_unknown: bool,
     /// Records that the source lacks. `None` = there is no reverse copy.
     pub reverse_lag: Option<i64>,
     /// Time since a producer last wrote to the source directly. `None` = none has since the leadership began.
@@ -106,6 +109,7 @@ impl MirrorCopy {
         MirrorStatus {
             extent: self.extent,
             lag: now.since(self.complete_at.unwrap_or(self.began)),
+            is_lag_unknown: self.complete_at.is_none() && now.since(self.began) <= LAG_MAX,
             written: self.written_at.map(|at| now.since(at)),
             waits_for: self.waits_for(now, log),
             problem: self.problem.clone(),
@@ -140,5 +144,26 @@ impl MirrorCopy {
             Some(_) if !is_replicated => MirrorWait::Followers,
             Some(_) => MirrorWait::Controllers,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::MirrorRules;
+
+    #[test]
+    fn a_new_copy_does_not_look_current() {
+        let copy = MirrorCopy::new(Mono(0), MirrorGoal::Copy, None, MirrorRules::default());
+        let log = CopyPosition {
+            start: 0,
+            end: 0,
+            high_watermark: 0,
+            stable_end: 0,
+            has_open_transaction: false,
+        };
+        let status = |seconds| copy.status(Mono(0) + Duration::from_secs(seconds), &log);
+        assert!(status(10).is_lag_unknown && !status(11).is_lag_unknown);
+        assert_eq!(status(11).lag, Duration::from_secs(11));
     }
 }

@@ -21,8 +21,8 @@ pub(crate) enum State {
     Promoting,
     Promoted(Offset),
     Reverting(Offset),
-    /// Failed or diverged.
-    Ended,
+    /// The partition has failed, or has diverged at this offset.
+    Ended(Option<Offset>),
 }
 
 /// The replicas of the partition.
@@ -102,7 +102,7 @@ impl Leader {
             State::Promoting => (MirrorRole::Forwarding, PartitionGoal::Follow(MirrorGoal::Promote)),
             State::Promoted(offset) => back(offset, false),
             State::Reverting(offset) => back(offset, true),
-            State::Ended => return,
+            State::Ended(_) => return,
         };
         let released = self.gate.set_role(role, self.epoch);
         self.append_released(released, here);
@@ -221,7 +221,7 @@ impl Leader {
                     continue;
                 }
                 MirrorEffect::Promote { offset } => State::Promoted(offset),
-                MirrorEffect::Fail(_) => State::Ended,
+                MirrorEffect::Fail(_) => State::Ended(None),
                 other => panic!("{other:?} without retention and transactions at the source"),
             };
             self.gate.fail_uncopied(self.epoch);
@@ -236,6 +236,7 @@ impl Leader {
         let end = reverse.on_progress(now, &position);
         let request = reverse.next_request(now, &position).map(|request| match request {
             ReverseRequest::Locate { known_end } => Request::Locate { known_end },
+            ReverseRequest::Compare { offset } => Request::Compare(offset),
             ReverseRequest::Write {
                 offset,
                 steps_max,
@@ -269,7 +270,7 @@ impl Leader {
     fn report(&mut self, end: Option<ReverseEnd>) {
         self.out.reports.extend(end.map(|end| match end {
             ReverseEnd::Reverted => State::Copying,
-            ReverseEnd::Diverged(..) => State::Ended,
+            ReverseEnd::Diverged(offset, _) => State::Ended(Some(offset)),
         }));
     }
 
@@ -310,6 +311,7 @@ impl Leader {
             (Request::Locate { known_end }, answer, _) => {
                 self.on_reverse_reply(now, located(known_end, answer, &here.log), here);
             }
+            (Request::Compare(_), answer, _) => self.on_reverse_reply(now, compared(answer, &here.log), here),
             (Request::Reverse(steps), ..) => {
                 let reply = self.history.on_written(&steps, written);
                 self.on_reverse_reply(now, reply, here);
@@ -332,6 +334,19 @@ fn located(known_end: Offset, answer: Option<Answer>, log: &Log) -> ReverseReply
     let here = |last: &Batch| log.since(last.base).first().map(Batch::identity);
     ReverseReply::Located {
         offsets,
-        is_own: last.is_none_or(|last| last.identity().is_copied_back(here(last).as_ref())),
+        is_own: last.is_none_or(|last| last.identity().may_be_copied_back(here(last).as_ref())),
+    }
+}
+
+fn compared(answer: Option<Answer>, log: &Log) -> ReverseReply {
+    let Some(Answer { batches, .. }) = answer else {
+        return ReverseReply::failed("lost");
+    };
+    let here = |batch: &Batch| log.since(batch.base).first().map(Batch::identity);
+    let own = batches
+        .first()
+        .filter(|batch| batch.identity().is_copied_back(here(batch).as_ref()));
+    ReverseReply::Compared {
+        own_end: own.map(Batch::end),
     }
 }

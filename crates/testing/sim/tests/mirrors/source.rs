@@ -23,6 +23,7 @@ pub(crate) enum Request {
     Locate {
         known_end: Offset,
     },
+    Compare(Offset),
     Reverse(Vec<ReverseStep<Batch>>),
 }
 
@@ -146,7 +147,7 @@ impl Source {
             Vec::from_iter(batches.take_while(|batch| batch.base < high_watermark))
         };
         match request {
-            Request::Fetch(offset) => batches = committed(*offset),
+            Request::Fetch(offset) | Request::Compare(offset) => batches = committed(*offset),
             Request::Offsets => {}
             Request::Locate { .. } => batches = committed(high_watermark - 1),
             Request::Forward(_, _, parts) => written.push(self.write(parts, true)),
