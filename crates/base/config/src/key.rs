@@ -112,7 +112,9 @@ impl Key {
             | "principal.builder.class" => Granularity::Listener,
             "connections.max.reauth.ms" => Granularity::Mechanism,
             name if name.starts_with("ssl.") => Granularity::Listener,
-            name if name.starts_with("sasl.") => Granularity::Mechanism,
+            name if name.starts_with("sasl.") || name.starts_with("strom.oauthbearer.") => {
+                Granularity::Mechanism
+            }
             _ => Granularity::Process,
         }
     }

@@ -121,7 +121,7 @@ impl Registry {
 
 /// Whether a listener can have a value for each SASL mechanism.
 fn is_for_mechanisms(key: &str) -> bool {
-    key.starts_with("sasl.") || key == "connections.max.reauth.ms"
+    key.starts_with("sasl.") || key.starts_with("strom.oauthbearer.") || key == "connections.max.reauth.ms"
 }
 
 /// The part of the name after `listener.name.<listener>.`.

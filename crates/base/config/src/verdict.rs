@@ -62,7 +62,7 @@ fn misplaced(name: &str, key: &Key) -> Option<&'static str> {
             Some("unknown mechanism; expected plain, scram-sha-256, scram-sha-512 or oauthbearer")
         }
         (Granularity::Mechanism, Some(mechanism))
-            if key.name.starts_with("sasl.oauthbearer.") && mechanism != "oauthbearer" =>
+            if key.name.contains(".oauthbearer.") && mechanism != "oauthbearer" =>
         {
             Some("it only applies to the mechanism oauthbearer")
         }

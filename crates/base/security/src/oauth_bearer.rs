@@ -36,4 +36,6 @@ pub enum TokenError {
     Issuer,
     #[error("the token is for another audience")]
     Audience,
+    #[error("the claim {0} does not have a required value")]
+    RequiredClaim(String),
 }

@@ -106,6 +106,40 @@ fn valid_tokens_are_accepted() {
 }
 
 #[test]
+fn every_required_claim_needs_one_of_its_values() {
+    let required = [
+        ("email_verified", vec!["true"]),
+        ("hd", vec!["example.com", "example.org"]),
+        ("tenant", vec!["7"]),
+    ];
+    let required = required.map(|(name, values)| {
+        (
+            name.to_owned(),
+            values.into_iter().map(str::to_owned).collect::<Vec<_>>(),
+        )
+    });
+    let verifier = TokenVerifier {
+        required_claims: required.into(),
+        ..verifier()
+    };
+    let check = |claims: Value| verifier.check(claims.as_object().unwrap(), NOW_MS).map(drop);
+    let valid = with(claims(), "email_verified", json!(true));
+    let valid = with(with(valid, "hd", json!("example.org")), "tenant", json!([3, 7]));
+    assert_eq!(check(valid.clone()), Ok(()));
+    for (name, value) in [
+        ("hd", json!("example.com.other")),
+        ("hd", json!({"example.com": true})),
+        ("hd", Value::Null),
+        ("email_verified", json!(false)),
+        ("tenant", json!([70])),
+    ] {
+        let refused = Err(TokenError::RequiredClaim(name.to_owned()));
+        assert_eq!(check(with(valid.clone(), name, value)), refused);
+        assert_eq!(check(without(valid.clone(), name)), refused);
+    }
+}
+
+#[test]
 fn tokens_with_invalid_claims_are_refused() {
     let issuer = Issuer::new(&ECDSA_P256_SHA256_FIXED_SIGNING);
     let claim = |name: &str| TokenError::Claim(name.to_owned());

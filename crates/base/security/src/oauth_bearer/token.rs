@@ -1,8 +1,10 @@
 //! Verifies JSON Web Tokens (RFC 7519).
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use serde_json::{Map, Value};
+use serde_json::{Map, Number, Value};
 
 use super::keys::Algorithm;
 use super::{KeySet, TokenError};
@@ -24,6 +26,8 @@ pub struct TokenVerifier {
     pub subject_claim: String,
     /// `sasl.oauthbearer.scope.claim.name`
     pub scope_claim: String,
+    /// The token must have each of these claims, with one of its values (`strom.oauthbearer.required.claims`).
+    pub required_claims: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -43,6 +47,7 @@ impl Default for TokenVerifier {
             skew_ms: 30_000,
             subject_claim: "sub".to_owned(),
             scope_claim: "scope".to_owned(),
+            required_claims: BTreeMap::new(),
         }
     }
 }
@@ -107,6 +112,12 @@ impl TokenVerifier {
         if !is_addressed {
             return Err(TokenError::Audience);
         }
+        for (name, values) in &self.required_claims {
+            let has = |claim: &Value| values.iter().any(|value| has_value(claim, value));
+            if !claims.get(name).is_some_and(has) {
+                return Err(TokenError::RequiredClaim(name.clone()));
+            }
+        }
         let subject = claims
             .get(&self.subject_claim)
             .and_then(Value::as_str)
@@ -138,6 +149,17 @@ fn time(claims: &Claims, name: &str) -> Result<Option<i64>, TokenError> {
     let seconds = claim.as_f64().ok_or_else(|| TokenError::Claim(name.to_owned()))?;
     // The conversion saturates, which is late enough.
     Ok(Some((seconds * 1000.0) as i64))
+}
+
+/// Whether a claim is `value`, or is a list that contains it.
+fn has_value(claim: &Value, value: &str) -> bool {
+    match claim {
+        Value::String(text) => text == value,
+        Value::Bool(flag) => value.parse::<bool>() == Ok(*flag),
+        Value::Number(number) => value.parse::<Number>().is_ok_and(|value| value == *number),
+        Value::Array(items) => items.iter().any(|item| has_value(item, value)),
+        Value::Null | Value::Object(_) => false,
+    }
 }
 
 /// A claim that is a string or a list of strings.

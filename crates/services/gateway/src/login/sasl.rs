@@ -49,6 +49,8 @@ pub enum SaslError {
     NoTokenKeys { listener: String },
     #[error("sasl.oauthbearer.jwks.endpoint.url: {url}: {problem}")]
     TokenKeys { url: String, problem: String },
+    #[error("strom.oauthbearer.required.claims: expected NAME=VALUE, such as hd=example.com, but got {0:?}")]
+    RequiredClaim(String),
 }
 
 /// The mechanisms of one listener, with their users and keys.

@@ -19,6 +19,8 @@ use strom_types::MetadataOffset;
 use super::*;
 use crate::listener_settings::ListenerSettings;
 
+mod tokens;
+
 const HOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 const NOW_MS: i64 = 1_700_000_000_000;
 const SCRAM: &str = "SCRAM-SHA-256";
