@@ -33,6 +33,9 @@ struct SessionEntry {
     /// The epoch of the next request.
     epoch: i32,
     partitions: BTreeSet<TopicIdPartition>,
+    /// Selects the first partition of a fetch, and grows with each one. The epoch cannot do that, because
+    /// acknowledgements change it too.
+    rotation: u64,
     session: Arc<ShareSession>,
 }
 
@@ -42,6 +45,8 @@ pub(crate) struct SessionChange {
     pub(crate) epoch: i32,
     /// ShareFetch begins sessions. ShareAcknowledge needs one.
     pub(crate) is_fetch: bool,
+    /// A ShareFetch may also be sent only to acknowledge records or to renew their locks.
+    pub(crate) wants_records: bool,
     pub(crate) has_acknowledgements: bool,
     pub(crate) added: Vec<TopicIdPartition>,
     pub(crate) forgotten: Vec<TopicIdPartition>,
@@ -51,7 +56,7 @@ pub(crate) struct SessionChange {
 pub(crate) struct SessionTurn {
     pub(crate) session: Arc<ShareSession>,
     pub(crate) is_first: bool,
-    /// The partitions to fetch. Each request begins with another one, so that none starves.
+    /// The partitions to fetch. Each fetch begins with another one, so that none starves.
     pub(crate) partitions: Vec<TopicIdPartition>,
 }
 
@@ -77,16 +82,21 @@ impl ShareSessions {
             INITIAL_EPOCH if change.has_acknowledgements => Err(ErrorCode::InvalidRequest),
             INITIAL_EPOCH => {
                 // As in Kafka, the consumer keeps its records if it begins a new session on the same connection.
-                let session = match open.remove(consumer) {
-                    Some(entry) => entry.session,
+                let (rotation, session) = match open.remove(consumer) {
+                    Some(entry) => (entry.rotation, entry.session),
                     None if open.len() >= SESSIONS_PER_CONNECTION_MAX => {
                         return Err(ErrorCode::ShareSessionLimitReached);
                     }
-                    None => Arc::new(ShareSession::new(number())),
+                    None => {
+                        // Consumers that fetch only once must not all begin with the same partition.
+                        let number = number();
+                        (number, Arc::new(ShareSession::new(number)))
+                    }
                 };
                 let mut entry = SessionEntry {
                     epoch: INITIAL_EPOCH,
                     partitions: BTreeSet::new(),
+                    rotation,
                     session,
                 };
                 entry.update(change);
@@ -145,12 +155,13 @@ impl SessionEntry {
                 self.partitions.remove(partition);
             }
         }
+        self.rotation = self.rotation.wrapping_add(u64::from(change.wants_records));
         self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
     }
 
     fn turn(&self, is_first: bool) -> SessionTurn {
         let mut partitions: Vec<_> = self.partitions.iter().copied().collect();
-        if let Some(first) = usize::try_from(self.epoch)
+        if let Some(first) = usize::try_from(self.rotation)
             .unwrap_or(0)
             .checked_rem(partitions.len())
         {
@@ -219,6 +230,7 @@ mod tests {
         SessionChange {
             epoch,
             is_fetch: true,
+            wants_records: true,
             added: keys(added),
             forgotten: keys(forgotten),
             ..Default::default()
@@ -230,7 +242,7 @@ mod tests {
         member: &'static str,
         change: SessionChange,
     ) -> Result<SessionTurn, ErrorCode> {
-        sessions.begin(&consumer(member), change, || 5)
+        sessions.begin(&consumer(member), change, || 0)
     }
 
     #[test]
@@ -247,6 +259,39 @@ mod tests {
         );
         assert_eq!(partitions(fetch(0, &[], &[])), [], "a new session");
         assert_eq!(partitions(fetch(1, &[], &[1])), []);
+    }
+
+    #[test]
+    fn other_requests_do_not_change_the_first_partition_of_the_next_fetch() {
+        for (count, is_fetch) in [(2, false), (4, false), (2, true), (4, true)] {
+            let sessions = ShareSessions::default();
+            let all: Vec<i32> = (0..count).collect();
+            let mut firsts = BTreeSet::new();
+            for round in 0..count {
+                let turn = begin(&sessions, "m", fetch(2 * round, &all, &[])).ok().unwrap();
+                firsts.insert(turn.partitions[0]);
+                let acknowledge = SessionChange {
+                    epoch: 2 * round + 1,
+                    is_fetch,
+                    has_acknowledgements: true,
+                    ..Default::default()
+                };
+                assert!(begin(&sessions, "m", acknowledge).is_ok());
+            }
+            assert_eq!(Vec::from_iter(firsts), keys(&all));
+        }
+    }
+
+    #[test]
+    fn a_new_session_continues_with_the_next_partition() {
+        let sessions = ShareSessions::default();
+        let first = || {
+            begin(&sessions, "m", fetch(0, &[0, 1], &[]))
+                .ok()
+                .unwrap()
+                .partitions[0]
+        };
+        assert_ne!(first(), first());
     }
 
     #[test]

@@ -98,6 +98,7 @@ fn begin(call: &Call, request: &ShareFetchRequest) -> Result<BegunFetch, ErrorCo
     let mut change = SessionChange {
         epoch: request.share_session_epoch,
         is_fetch: true,
+        wants_records: query(call, request).is_some(),
         ..Default::default()
     };
     for (key, partition) in partitions {
