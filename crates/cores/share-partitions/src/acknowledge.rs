@@ -105,8 +105,7 @@ impl SharePartition {
                 continue;
             };
             let outcome = match kind {
-                AcknowledgeType::Gap => Outcome::Absent,
-                AcknowledgeType::Accept => Outcome::Accepted,
+                AcknowledgeType::Gap | AcknowledgeType::Accept => Outcome::Accepted,
                 AcknowledgeType::Release => self.released(piece.record.deliveries),
                 AcknowledgeType::Reject => self.archived(DeadLetterReason::Rejected),
                 AcknowledgeType::Renew => {

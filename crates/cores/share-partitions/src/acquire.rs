@@ -12,11 +12,7 @@ use crate::request::{
     AcquireMode, AcquireRequest, AcquiredRecords, BatchContent, FetchPlan, FetchedBatch, RecordKey,
 };
 use crate::share_partition::SharePartition;
-use crate::window::{RecordRange, count};
-
-/// In batch-optimized mode, the last batch may exceed `share.partition.max.record.locks`, but not this. It limits the
-/// memory for records whose states differ, and the size of the stored state.
-const IN_FLIGHT_MAX: u64 = 10_000;
+use crate::window::{RecordRange, UNFINISHED_MAX, count};
 
 /// The response to one fetch while it is put together.
 struct Delivery {
@@ -92,7 +88,7 @@ impl SharePartition {
             },
             quota: Quota::new(
                 request.mode,
-                request.records_max,
+                request.records_max.min(self.free_locks()),
                 self.config.delivery_count_limit,
             ),
             next: offset,
@@ -111,8 +107,12 @@ impl SharePartition {
         delivery.acquired
     }
 
-    fn next_offset(&mut self) -> Option<Offset> {
-        let new = (self.room() > 0).then_some(self.window.end());
+    /// Where the next fetch reads. `None`: there is no room for a delivery.
+    pub(crate) fn next_offset(&mut self) -> Option<Offset> {
+        if self.free_locks() == 0 {
+            return None;
+        }
+        let new = (self.window.room() > 0).then_some(self.window.end());
         if self.config.key_order {
             if self.has_old_locks() {
                 return None;
@@ -149,7 +149,7 @@ impl SharePartition {
     /// Limits the memory for keys.
     fn can_learn_keys(&self) -> bool {
         let known = self.window.keys.as_ref().map_or(0, |keys| keys.len());
-        u64::try_from(known).is_ok_and(|known| known < u64::from(self.config.record_locks_max))
+        u64::try_from(known).is_ok_and(|known| known < UNFINISHED_MAX)
     }
 
     /// Returns false if nothing after the batch can be delivered.
@@ -180,17 +180,17 @@ impl SharePartition {
         true
     }
 
-    /// Marks offsets as absent for which there is nothing to deliver. Otherwise the start offset could not pass them.
+    /// Marks offsets as finished for which there is nothing to deliver. Otherwise the start offset could not pass them.
     fn skip_to(&mut self, next: Offset, delivery: &mut Delivery) {
         if next <= delivery.next {
             return;
         }
         let waits = |record: &Record| matches!(record.phase(), Phase::Waiting { .. });
         let skipped = self.window.update(delivery.next, next - 1, |record| {
-            waits(record).then_some(Record::ABSENT)
+            waits(record).then_some(Record::FINISHED)
         });
         if skipped > 0 || next > self.window.end() {
-            self.window.extend(next - 1, Record::ABSENT);
+            self.window.extend(next - 1, Record::FINISHED);
             self.writes.changed();
         }
         delivery.next = next;
@@ -223,13 +223,7 @@ impl SharePartition {
         if records == 0 {
             return true;
         }
-        let room = match (self.room(), delivery.request.mode) {
-            (room, AcquireMode::RecordLimit) | (room @ 0, _) => room,
-            (room, AcquireMode::BatchOptimized) => {
-                room.max(IN_FLIGHT_MAX.saturating_sub(self.window.in_flight()))
-            }
-        };
-        let wanted = records.min(room);
+        let wanted = records.min(self.window.room());
         if wanted == 0 {
             return false;
         }
@@ -251,7 +245,7 @@ impl SharePartition {
     fn deliver_keyed(&mut self, record: RecordKey, batch: &FetchedBatch, delivery: &mut Delivery) -> bool {
         let offset = record.offset;
         if offset >= self.window.end() {
-            if self.room() == 0 || delivery.quota.is_exhausted() {
+            if self.window.room() == 0 || delivery.quota.is_exhausted() {
                 return false;
             }
             self.window.extend(offset, Record::NEW);

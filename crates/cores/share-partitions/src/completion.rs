@@ -125,9 +125,7 @@ impl SharePartition {
                 state: RecordState::Archiving(reason),
                 deliveries,
             },
-            Outcome::Accepted => Record::ACKNOWLEDGED,
-            Outcome::Archived(_) => Record::ARCHIVED,
-            Outcome::Absent => Record::ABSENT,
+            Outcome::Accepted | Outcome::Archived(_) => Record::FINISHED,
         };
         self.window.set(piece, record);
         // A finished record may have been the one that others with its key waited for.

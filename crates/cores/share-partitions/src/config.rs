@@ -9,7 +9,7 @@ pub struct Config {
     pub lock_duration: Duration,
     /// `share.delivery.count.limit`: a record that was delivered this often without success is archived.
     pub delivery_count_limit: u16,
-    /// `share.partition.max.record.locks`: no further records are delivered while this many offsets are in flight.
+    /// `share.partition.max.record.locks`: no further records are delivered while members hold this many.
     pub record_locks_max: u32,
     /// `share.renew.acknowledge.enable`.
     pub renew_enabled: bool,

@@ -18,7 +18,7 @@ pub(crate) struct FetchSlot {
 pub(crate) enum WaitReason {
     /// Another request fetches.
     Busy,
-    /// All records are held, and there are too many for further ones.
+    /// Members hold too many records, or too many are unfinished.
     NoRoom,
     /// Further records are not in the log yet, or the partition is not ready.
     NoRecords,

@@ -10,8 +10,8 @@ use crate::state::DeliveryState;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Record {
     pub(crate) state: RecordState,
-    /// Number of deliveries, including the current one. Finished records only distinguish 0 from 1, so that neighbours
-    /// can be merged.
+    /// Number of deliveries, including the current one. It is 1 for all finished records, so that neighbours can be
+    /// merged.
     pub(crate) deliveries: u16,
 }
 
@@ -25,8 +25,8 @@ pub(crate) enum RecordState {
     Acknowledging(Lock, Outcome),
     /// To be copied to the dead-letter topic.
     Archiving(DeadLetterReason),
-    Acknowledged,
-    Archived,
+    /// Accepted, given up, or an offset without a record to deliver.
+    Finished,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,8 +42,6 @@ pub(crate) enum Outcome {
     Accepted,
     Archived(DeadLetterReason),
     DeadLetter(DeadLetterReason),
-    /// The offset has no record.
-    Absent,
 }
 
 /// What the order of keys needs to know about a record.
@@ -60,18 +58,9 @@ impl Record {
         state: RecordState::Available,
         deliveries: 0,
     };
-    pub(crate) const ACKNOWLEDGED: Record = Record {
-        state: RecordState::Acknowledged,
+    pub(crate) const FINISHED: Record = Record {
+        state: RecordState::Finished,
         deliveries: 1,
-    };
-    pub(crate) const ARCHIVED: Record = Record {
-        state: RecordState::Archived,
-        deliveries: 1,
-    };
-    /// An offset without a record, or with a record that is never delivered.
-    pub(crate) const ABSENT: Record = Record {
-        state: RecordState::Archived,
-        deliveries: 0,
     };
 
     pub(crate) fn phase(&self) -> Phase {
@@ -80,13 +69,13 @@ impl Record {
             RecordState::Delayed(_) => Phase::Waiting { available: false },
             RecordState::Acquired(_) | RecordState::Acknowledging(..) => Phase::Held,
             // A record that is being copied is not delivered again.
-            RecordState::Archiving(_) | RecordState::Acknowledged | RecordState::Archived => Phase::Finished,
+            RecordState::Archiving(_) | RecordState::Finished => Phase::Finished,
         }
     }
 
     /// Whether the start offset can move past the record.
     pub(crate) fn is_finished(&self) -> bool {
-        matches!(self.state, RecordState::Acknowledged | RecordState::Archived)
+        self.state == RecordState::Finished
     }
 
     /// When the state changes by itself.
@@ -104,14 +93,11 @@ impl Record {
             RecordState::Available | RecordState::Delayed(_) => (DeliveryState::Available, self.deliveries),
             RecordState::Acquired(_) => (DeliveryState::Available, self.deliveries.saturating_sub(1)),
             RecordState::Archiving(_) => (DeliveryState::Archiving, self.deliveries),
-            RecordState::Acknowledged => (DeliveryState::Acknowledged, self.deliveries),
-            RecordState::Archived => (DeliveryState::Archived, self.deliveries),
+            RecordState::Finished => (DeliveryState::Acknowledged, self.deliveries),
             RecordState::Acknowledging(_, outcome) => match outcome {
                 Outcome::Released => (DeliveryState::Available, self.deliveries),
                 Outcome::DeadLetter(_) => (DeliveryState::Archiving, self.deliveries),
-                Outcome::Accepted => Record::ACKNOWLEDGED.stored(),
-                Outcome::Archived(_) => Record::ARCHIVED.stored(),
-                Outcome::Absent => Record::ABSENT.stored(),
+                Outcome::Accepted | Outcome::Archived(_) => Record::FINISHED.stored(),
             },
         }
     }
@@ -120,9 +106,7 @@ impl Record {
     pub(crate) fn loaded(state: DeliveryState, deliveries: u16, delivery_count_limit: u16) -> Record {
         let state = match state {
             DeliveryState::Available => RecordState::Available,
-            DeliveryState::Acknowledged => return Record::ACKNOWLEDGED,
-            DeliveryState::Archived if deliveries == 0 => return Record::ABSENT,
-            DeliveryState::Archived => return Record::ARCHIVED,
+            DeliveryState::Acknowledged | DeliveryState::Archived => return Record::FINISHED,
             // The reason is not stored. Only a record that was rejected in its last delivery gets the wrong one.
             DeliveryState::Archiving if deliveries >= delivery_count_limit => {
                 RecordState::Archiving(DeadLetterReason::DeliveryCountLimit)

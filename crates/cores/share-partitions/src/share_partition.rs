@@ -125,7 +125,7 @@ impl SharePartition {
     /// The copies of these records are in the dead-letter topic, or have finally failed.
     pub fn dead_letters_done(&mut self, now: Mono, first: Offset, last: Offset, effects: &mut Vec<Effect>) {
         let archived = self.window.update(first, last, |record| {
-            matches!(record.state, RecordState::Archiving(_)).then_some(Record::ARCHIVED)
+            matches!(record.state, RecordState::Archiving(_)).then_some(Record::FINISHED)
         });
         if archived > 0 {
             self.writes.changed();
@@ -207,14 +207,15 @@ impl SharePartition {
         if self.writes.announce(now) {
             effects.push(Effect::WriteNeeded);
         }
-        let has_room = self.room() > 0;
+        let has_room = self.next_offset().is_some();
         if self.fetches.take_wake(has_room) {
             effects.push(Effect::Wake);
         }
     }
 
-    /// How many further offsets may be in flight.
-    pub(crate) fn room(&self) -> u64 {
-        u64::from(self.config.record_locks_max).saturating_sub(self.window.in_flight())
+    /// How many further records members may hold.
+    pub(crate) fn free_locks(&self) -> u32 {
+        let held = u32::try_from(self.window.counts().acquired).unwrap_or(u32::MAX);
+        self.config.record_locks_max.saturating_sub(held)
     }
 }

@@ -66,6 +66,7 @@ impl StateBatch {
 #[repr(i32)]
 pub enum DeliveryState {
     Available = 0,
+    /// Leaders store all finished records with this state, so that they merge into one batch.
     Acknowledged = 2,
     /// To be copied to the dead-letter topic (KIP-1191).
     Archiving = 3,

@@ -7,6 +7,10 @@ use strom_types::{Mono, Offset};
 use crate::key_order::KeyOrder;
 use crate::record::{Record, RecordState};
 
+/// Limits the records that are held, delayed, or wait for their key or their dead letter. At most one run of finished
+/// records follows each of them. So the stored state has at most 20,000 batches, which is the coordinator's limit.
+pub(crate) const UNFINISHED_MAX: u64 = 10_000;
+
 /// All offsets from `start` to `end`. Neighbouring runs are different, so the number of runs is bounded by the number
 /// of changes and not by the number of records.
 #[derive(Default)]
@@ -33,7 +37,6 @@ struct Run {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) finished: u64,
-    pub(crate) absent: u64,
     pub(crate) acquired: u64,
 }
 
@@ -86,9 +89,9 @@ impl Window {
         self.counts
     }
 
-    /// What counts against the limit of record locks.
-    pub(crate) fn in_flight(&self) -> u64 {
-        count(self.start, self.end - 1) - self.counts.absent
+    /// How many further records may enter the window.
+    pub(crate) fn room(&self) -> u64 {
+        UNFINISHED_MAX.saturating_sub(count(self.start, self.end - 1) - self.counts.finished)
     }
 
     pub(crate) fn first_available(&self) -> Option<Offset> {
@@ -264,7 +267,6 @@ impl Counts {
         );
         let counters = [
             (&mut self.finished, record.is_finished()),
-            (&mut self.absent, *record == Record::ABSENT),
             (&mut self.acquired, held),
         ];
         counters

@@ -363,7 +363,7 @@ fn renewed_locks_last_longer() {
 }
 
 #[test]
-fn a_full_partition_delivers_only_released_records() {
+fn only_held_records_count_against_the_record_locks() {
     let config = Config {
         record_locks_max: 20,
         ..Config::default()
@@ -372,18 +372,91 @@ fn a_full_partition_delivers_only_released_records() {
     assert_eq!(group.fetch(ALICE, 100), [acquired(0, 19, 1)]);
     assert_eq!(group.fetch(BOB, 100), []);
     group.effects.clear();
-    // Finished records above the start offset count too.
     group.finish(ALICE, 10, 19, &[ACCEPT]);
+    assert!(group.effects.contains(&Effect::Wake));
+    assert_eq!(group.fetch(BOB, 100), [acquired(20, 29, 1)]);
     assert_eq!(group.fetch(BOB, 100), []);
-    assert!(!group.effects.contains(&Effect::Wake));
+    group.effects.clear();
     group.finish(ALICE, 5, 6, &[RELEASE]);
     assert!(group.effects.contains(&Effect::Wake));
     assert_eq!(group.fetch(BOB, 100), [acquired(5, 6, 2)]);
-    assert_eq!(group.fetch(BOB, 100), []);
-    group.effects.clear();
-    group.finish(ALICE, 0, 0, &[ACCEPT]);
-    assert!(group.effects.contains(&Effect::Wake));
-    assert_eq!(group.fetch(BOB, 100), [acquired(20, 20, 1)]);
+}
+
+/// A long log, and a backoff for released records.
+fn with_backoff(config: Config) -> Fixture {
+    Fixture {
+        log_end: 30_000,
+        ..Fixture::new(Config {
+            redelivery_backoff: Duration::from_secs(60),
+            ..config
+        })
+    }
+}
+
+/// Acknowledges records until there are no more. Returns the last stored state.
+fn consume(group: &mut Fixture, acknowledge_type: impl Fn(Offset) -> i8) -> PartitionState {
+    let mut state = PartitionState::default();
+    loop {
+        let delivered = group.fetch(ALICE, 1_000);
+        if delivered.is_empty() {
+            return state;
+        }
+        for range in delivered {
+            let (first, last) = (range.first_offset, range.last_offset);
+            let types: Vec<i8> = (first..=last).map(&acknowledge_type).collect();
+            group.acknowledge(ALICE, first, last, &types);
+        }
+        state = group.write(ErrorCode::None);
+    }
+}
+
+#[test]
+fn a_delayed_record_does_not_stop_the_others() {
+    for key_order in [false, true] {
+        let mut group = with_backoff(Config {
+            key_order,
+            ..Config::default()
+        });
+        group.log_end = 15_000;
+        // With the order of keys, all even offsets from 1,000 on wait for the first record.
+        let state = consume(&mut group, |offset| match offset {
+            0 => RELEASE,
+            _ if offset % 3 == 0 => REJECT,
+            _ => ACCEPT,
+        });
+        let finished = if key_order { 7_999 } else { 14_999 };
+        assert_eq!(group.partition.progress().finished, finished);
+        assert!(key_order || state.batches.len() == 2, "finished records merge");
+    }
+}
+
+#[test]
+fn records_that_wait_for_their_dead_letters_do_not_stop_the_others() {
+    let mut group = with_backoff(Config {
+        dead_letters_enabled: true,
+        ..Config::default()
+    });
+    consume(
+        &mut group,
+        |offset| if offset % 10 == 0 { REJECT } else { ACCEPT },
+    );
+    assert_eq!(group.partition.progress().finished, 27_000);
+}
+
+#[test]
+fn the_stored_state_stays_within_the_limit_of_the_coordinator() {
+    let mut group = with_backoff(Config::default());
+    let state = consume(
+        &mut group,
+        |offset| if offset % 2 == 0 { RELEASE } else { ACCEPT },
+    );
+    assert_eq!(state.batches.len(), 19_999);
+    // Records whose delay has ended need locks again.
+    group.pass(Duration::from_secs(60));
+    for _ in 0..5 {
+        group.fetch(BOB, 500);
+    }
+    assert_eq!(group.partition.progress().acquired, 2_000);
 }
 
 #[test]

@@ -201,7 +201,30 @@ impl World {
                 assert!(self.fetch.is_none(), "one fetch at a time");
                 self.fetch = Some((index, session, plan));
             }
-            None => self.members[index].is_waiting = true,
+            None => {
+                self.check_refusal();
+                self.members[index].is_waiting = true;
+            }
+        }
+    }
+
+    /// Only record locks and the order of keys may hold an available record back.
+    fn check_refusal(&self) {
+        // Before the first delivery, the start offset may not be stored yet.
+        let is_ready = !self.deliveries.is_empty() && self.fetch.is_none();
+        if !is_ready || self.config.key_order || self.model.locks() >= self.config.record_locks_max {
+            return;
+        }
+        for (offset, _) in self
+            .log
+            .records()
+            .filter(|(offset, _)| *offset >= self.model.start)
+        {
+            let entry = self.model.get(offset).entry;
+            assert!(
+                !matches!(entry, Entry::Waiting(from) if from <= self.now),
+                "{offset} is available, and no fetch begins"
+            );
         }
     }
 
@@ -239,6 +262,8 @@ impl World {
         let records = acquired.iter().map(|a| a.last_offset - a.first_offset + 1).sum();
         if request.mode == AcquireMode::RecordLimit {
             assert!(i64::from(request.records_max) >= records, "{acquired:?}");
+            let free_locks = self.config.record_locks_max.saturating_sub(self.model.locks());
+            assert!(i64::from(free_locks) >= records, "{acquired:?}");
         }
         self.check_delivery(&acquired, plan.with_keys && self.config.key_order);
         self.model

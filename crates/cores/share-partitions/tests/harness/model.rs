@@ -65,6 +65,13 @@ impl Model {
         held.map(|(offset, _)| *offset).collect()
     }
 
+    /// What counts against the limit of record locks.
+    pub(crate) fn locks(&self) -> u32 {
+        let records = self.records.values();
+        let held = records.filter(|record| matches!(record.entry, Entry::Held(..) | Entry::Pending(..)));
+        u32::try_from(held.count()).expect("small")
+    }
+
     /// Checks that the member may get these records.
     pub(crate) fn acquire(
         &mut self,
@@ -231,6 +238,10 @@ impl Model {
             let state = match found.entry {
                 Entry::Ended(state) => state,
                 _ => DeliveryState::Available,
+            };
+            let expected = match is_finished {
+                true => DeliveryState::Acknowledged,
+                false => expected,
             };
             assert_eq!(state, expected, "state of {offset}");
             assert!(
