@@ -13,6 +13,7 @@ gateway:
     sasl.oauthbearer.expected.issuer: https://login.example.com/realms/company
     sasl.oauthbearer.expected.audience: kafka
     sasl.oauthbearer.sub.claim.name: preferred_username
+    strom.oauthbearer.reserved.users: password_users
 console:
   historyUser: console
   hostNames: [kafka.example.com]

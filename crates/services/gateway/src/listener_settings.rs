@@ -40,6 +40,11 @@ impl<'a> ListenerSettings<'a> {
         }
     }
 
+    /// Returns the settings of another listener. The protocol stays that of this one.
+    pub(crate) fn of_listener<'b>(&'b self, listener: &'b str) -> ListenerSettings<'b> {
+        ListenerSettings::new(self.settings, listener, self.protocol)
+    }
+
     pub(crate) fn listener(&self) -> &str {
         self.listener
     }

@@ -7,6 +7,7 @@ mod jaas_users;
 mod proxies;
 mod sasl;
 mod token_keys;
+mod token_principals;
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};

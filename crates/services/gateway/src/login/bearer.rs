@@ -6,6 +6,7 @@ use strom_security::oauth_bearer::{Token, TokenError, TokenVerifier};
 use tracing::warn;
 
 use super::token_keys::TokenKeys;
+use super::token_principals::TokenPrincipals;
 use super::{SaslError, jaas_users};
 use crate::listener_settings::ListenerSettings;
 
@@ -23,6 +24,7 @@ const PUBLIC_ISSUERS: [&str; 4] = [
 pub(super) struct Bearer {
     verifier: TokenVerifier,
     keys: TokenKeys,
+    pub(super) principals: TokenPrincipals,
 }
 
 impl Bearer {
@@ -46,6 +48,7 @@ impl Bearer {
                 required_claims,
             },
             keys: TokenKeys::from_settings(settings, jaas_users::options(settings, MODULE))?,
+            principals: TokenPrincipals::from_settings(settings),
         })
     }
 

@@ -9,6 +9,7 @@ use strom_security::scram::{ClientFirst, ScramCredential, ScramError, ScramMecha
 use strom_types::WallMs;
 
 use super::Sasl;
+use super::token_principals::RESERVED_USERS;
 
 /// The data for checking credentials.
 pub(super) struct LoginContext<'a> {
@@ -131,8 +132,13 @@ fn bearer(message: &[u8], context: &LoginContext<'_>) -> Result<AuthenticatedCli
             Some(&token.principal),
         ));
     }
+    let principal = context.sasl.bearer_principal(&token.principal, context.image);
+    let principal = principal.ok_or_else(|| {
+        let reason = format!("{RESERVED_USERS} does not allow tokens for this user");
+        LoginFailure::confidential(INVALID_TOKEN, &reason, Some(&token.principal))
+    })?;
     Ok(AuthenticatedClient {
-        principal: Principal::user(&token.principal),
+        principal,
         by_token: false,
         expires_ms: Some(token.expires_ms),
         message: Vec::new(),

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_locks::Mutex;
+use strom_metadata::Image;
 use strom_runtime::Shutdown;
-use strom_security::SASL_MESSAGE_BYTES_MAX;
 use strom_security::delegation_token::TokenSecret;
 use strom_security::jaas::JaasError;
 use strom_security::oauth_bearer::{Token, TokenError};
 use strom_security::plain::PlainUsers;
 use strom_security::scram::{ScramCredential, ScramMechanism};
+use strom_security::{Principal, SASL_MESSAGE_BYTES_MAX};
 use thiserror::Error;
 
 use super::bearer::Bearer;
@@ -169,6 +170,11 @@ impl Sasl {
     pub(super) fn verify_bearer(&self, token: &str, now_ms: i64) -> Result<Token, TokenError> {
         let bearer = self.bearer.as_ref().ok_or(TokenError::UnknownKey)?;
         bearer.verify(token, now_ms)
+    }
+
+    /// Returns the principal for the name in a bearer token, unless it is reserved.
+    pub(super) fn bearer_principal(&self, name: &str, image: &Image) -> Option<Principal> {
+        self.bearer.as_ref()?.principals.of(name, image)
     }
 
     /// Returns the SCRAM credential of a delegation token. It is cached, because it takes milliseconds to compute and

@@ -45,3 +45,60 @@ async fn a_token_without_a_required_claim_is_refused() {
         assert!(matches!(started, Err(SaslError::RequiredClaim(_))), "{invalid}");
     }
 }
+
+/// Like the Helm chart's settings. `bob` is a super user too, and his password is in the cluster.
+const WITH_ADMIN: [(&str, &str); 3] = [
+    (
+        "sasl.jaas.config",
+        r#"module required user_admin="secret" user_alice="wonderland";"#,
+    ),
+    ("authorizer.class.name", "StandardAuthorizer"),
+    ("super.users", "User:admin;User:bob;User:ANONYMOUS"),
+];
+
+/// The principals that tokens get for the names of different kinds of users.
+async fn principals(settings: &[(&str, &str)]) -> Vec<String> {
+    let settings: Vec<(&str, &str)> = WITH_ADMIN.into_iter().chain(settings.iter().copied()).collect();
+    let mut principals = Vec::new();
+    for user in ["admin", "ANONYMOUS", "alice", "bob", "cat"] {
+        let bob = Record::ScramCredential(v1::ScramCredentialRecord {
+            user: "bob".into(),
+            mechanism: ScramMechanism::Sha256.code().into(),
+            salt: vec![7_u8; 20].into(),
+            stored_key: vec![1_u8; 32].into(),
+            server_key: vec![2_u8; 32].into(),
+            iterations: 4096,
+        });
+        match log_in(&settings, vec![bob], &format!(r#""sub":"{user}""#)).await {
+            Ok(principal) => principals.push(principal),
+            Err(reason) => assert!(reason.starts_with("strom.oauthbearer.reserved.users"), "{reason}"),
+        }
+    }
+    principals
+}
+
+#[tokio::test]
+async fn by_default_only_super_users_of_the_configuration_are_reserved() {
+    let others = ["User:alice", "User:bob", "User:cat"];
+    assert_eq!(principals(&[]).await, others);
+    let passwords_on_another_listener = [
+        ("listeners", "INSIDE://:9093,CLIENTS://:9092"),
+        (
+            "listener.security.protocol.map",
+            "INSIDE:SASL_PLAINTEXT,CLIENTS:SASL_PLAINTEXT",
+        ),
+        ("listener.name.clients.sasl.enabled.mechanisms", "OAUTHBEARER"),
+    ];
+    assert_eq!(principals(&passwords_on_another_listener).await, others);
+    let without_password = log_in(&WITH_ADMIN[1..], Vec::new(), r#""sub":"admin""#).await;
+    assert_eq!(without_password.unwrap(), "User:admin");
+}
+
+#[tokio::test]
+async fn tokens_can_be_kept_apart_from_all_other_users() {
+    let reserved = "strom.oauthbearer.reserved.users";
+    assert_eq!(principals(&[(reserved, "password_users")]).await, ["User:cat"]);
+    assert_eq!(principals(&[(reserved, "none")]).await.len(), 5);
+    let prefixed = principals(&[("strom.oauthbearer.principal.prefix", "sso/")]).await;
+    assert_eq!((prefixed.len(), prefixed[0].as_str()), (5, "User:sso/admin"));
+}
