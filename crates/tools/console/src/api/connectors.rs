@@ -55,6 +55,7 @@ async fn summary(State(app): State<Arc<App>>, user: User, query: Query) -> Resul
     if !may(&app, &overview, "describe") {
         return Ok(Json(Summary { clusters: Vec::new() }));
     }
+    let may_alter = may(&app, &overview, "alter");
     let topic = query.get("topic");
     let is_wanted = |one: &&ConnectorSummary| {
         one.has_failed && topic.is_none_or(|topic| one.topics.iter().any(|used| used == topic))
@@ -72,13 +73,24 @@ async fn summary(State(app): State<Arc<App>>, user: User, query: Query) -> Resul
             connect: service.cluster.name.clone(),
             connectors: connectors.map(<[_]>::len),
             failed: failed.clone().count(),
-            failures: failed.take(FAILURES_MAX).cloned().collect(),
+            failures: failed
+                .take(FAILURES_MAX)
+                .map(|one| shown(one, may_alter))
+                .collect(),
             error,
         }
     });
     Ok(Json(Summary {
         clusters: join_all(clusters).await,
     }))
+}
+
+/// Errors can quote settings. Users who may change connectors could also make them reveal their secrets.
+fn shown(connector: &ConnectorSummary, may_alter: bool) -> ConnectorSummary {
+    match may_alter {
+        true => connector.clone(),
+        false => connector.to_public(),
+    }
 }
 
 #[derive(Serialize)]
@@ -118,6 +130,7 @@ async fn list(
     let now = app.clock.wall().0;
     require(&app, &user, "describe").await?;
     let kafka = user.session.overview(now, false).await?;
+    let may_alter = may(&app, &kafka, "alter");
     let fresh = query.is_true("fresh");
     let found = app.connect.iter().map(|service| service.overview(fresh));
     let mut connectors = Vec::new();
@@ -126,7 +139,7 @@ async fn list(
         let connect = service.cluster.name.clone();
         clusters.push(match found {
             Ok(known) => {
-                connectors.extend(known.connectors.iter().cloned());
+                connectors.extend(known.connectors.iter().map(|one| shown(one, may_alter)));
                 ListedCluster {
                     connect,
                     version: Some(known.version.clone()),
@@ -147,7 +160,7 @@ async fn list(
     Ok(Json(ConnectorList {
         page: listing.page(connectors, order, now),
         clusters,
-        may_alter: may(&app, &kafka, "alter"),
+        may_alter,
     }))
 }
 
@@ -181,7 +194,11 @@ async fn describe(
     let now = app.clock.wall().0;
     require(&app, &user, "describe").await?;
     let kafka = user.session.overview(now, false).await?;
-    let details = service.cluster.describe(name).await;
+    let may_alter = may(&app, &kafka, "alter");
+    let details = match may_alter {
+        true => service.cluster.describe(name).await,
+        false => service.cluster.describe_public(name).await,
+    };
     let details = details.map_err(|error| service.error(&error))?;
     let known = service.overview_soon().await.and_then(Result::ok);
     let workers_use = known.and_then(|known| known.kafka_cluster_id.clone());
@@ -189,7 +206,7 @@ async fn describe(
         connect: service.cluster.name.clone(),
         details,
         foreign: is_foreign(&workers_use, &kafka.health.cluster_id),
-        may_alter: may(&app, &kafka, "alter"),
+        may_alter,
     }))
 }
 

@@ -3,9 +3,13 @@
 use axum::http::StatusCode;
 use serde_json::json;
 use strom_kafka_client::Properties;
+use strom_kafka_codec::ApiKey;
+use strom_kafka_codec::messages::DescribeClusterResponse;
+use strom_security::acl::Operation;
 use tokio::net::TcpListener;
 
-use super::fake_cluster::{Records, start};
+use super::fake_broker::FakeBroker;
+use super::fake_cluster::{Records, answer, cluster, start};
 use super::fake_connect::FakeConnect;
 use super::{Browser, config};
 use crate::{Config, ConnectCluster};
@@ -55,6 +59,43 @@ async fn connectors_are_listed_with_their_errors() {
     );
     let (status, _) = browser.get("/api/connector?connect=main&name=gone").await;
     assert_eq!(status, StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn only_users_who_may_alter_see_settings_that_could_be_secrets() {
+    let (describe, alter): (i32, i32) = (1 << Operation::Describe.code(), 1 << Operation::Alter.code());
+    for (rights, is_shown) in [(describe, false), (describe | alter, true)] {
+        let broker = FakeBroker::start(move |call| match call.key {
+            ApiKey::DescribeCluster => call.reply(&DescribeClusterResponse {
+                cluster_authorized_operations: rights,
+                ..cluster(call.port)
+            }),
+            _ => answer(&Records::new(), call),
+        });
+        let broker = broker.await;
+        let connect = FakeConnect::default();
+        let url = connect.start().await;
+        // The connector's error quotes this value, and nothing marks it as a secret.
+        connect
+            .connectors
+            .lock()
+            .unwrap()
+            .entry("orders-sink".to_owned())
+            .and_modify(|settings| {
+                settings.remove("db.password");
+                settings.insert("pin".to_owned(), "hunter2".to_owned());
+            });
+        let mut browser = Browser::open(config_with(&broker.address, &url));
+        for path in [
+            "/api/connectors",
+            "/api/connect",
+            "/api/connector?connect=main&name=orders-sink",
+        ] {
+            let text = browser.get(path).await.1.to_string();
+            assert!(text.contains("login with"), "{text}");
+            assert_eq!(text.contains("hunter2"), is_shown, "{text}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -83,7 +83,7 @@ pub(super) fn answer(records: &Records, call: &Call) -> Answer {
     }
 }
 
-fn cluster(port: u16) -> DescribeClusterResponse {
+pub(super) fn cluster(port: u16) -> DescribeClusterResponse {
     let broker = |broker_id, is_fenced| DescribeClusterBroker {
         broker_id,
         host: "127.0.0.1".into(),

@@ -39,7 +39,17 @@ pub struct Setting {
 }
 
 impl ConnectCluster {
+    /// Hides the secrets that can be recognized. Only for users who may change the connector.
     pub async fn describe(&self, name: &str) -> Result<ConnectorDetails, RestError> {
+        self.details(name, false).await
+    }
+
+    /// Hides all values that could contain a secret.
+    pub async fn describe_public(&self, name: &str) -> Result<ConnectorDetails, RestError> {
+        self.details(name, true).await
+    }
+
+    async fn details(&self, name: &str, is_public: bool) -> Result<ConnectorDetails, RestError> {
         let path = format!("/connectors/{}", segment(name));
         let status_path = format!("{path}/status");
         let (info, status, topics) = tokio::join!(
@@ -52,7 +62,10 @@ impl ConnectCluster {
             status: status?,
         };
         let config = response.info.config.clone();
-        let passwords = self.passwords_of(&config).await;
+        let passwords = match is_public {
+            true => None,
+            false => self.passwords_of(&config).await,
+        };
         let secrets = Secrets::of(&config, passwords.as_deref());
         let settings = config.iter().map(|(key, value)| Setting {
             key: key.clone(),

@@ -43,6 +43,9 @@ pub struct ConnectorSummary {
     pub failed_tasks: usize,
     /// The most useful line of the first error.
     pub error: Option<String>,
+    /// The same line without the values of settings that could contain a secret.
+    #[serde(skip)]
+    public_error: Option<String>,
     pub group: Option<String>,
     #[serde(skip)]
     pub has_failed: bool,
@@ -83,7 +86,8 @@ impl ConnectCluster {
         let connectors = connectors.into_values().map(|response| {
             let passwords = self.known_passwords(&response.info.config);
             let secrets = Secrets::of(&response.info.config, passwords.as_deref());
-            ConnectorSummary::of(&self.name, Connector::of(response, &secrets))
+            let public = Connector::of(response.clone(), &Secrets::of(&response.info.config, None));
+            ConnectorSummary::of(&self.name, Connector::of(response, &secrets), error_line(&public))
         });
         let mut connectors: Vec<ConnectorSummary> = connectors.collect();
         let failed = connectors.iter_mut().filter(|one| one.has_failed);
@@ -101,15 +105,22 @@ impl ConnectCluster {
 }
 
 impl ConnectorSummary {
-    fn of(connect: &str, connector: Connector) -> Self {
-        let error = connector.first_error();
-        let error = error.map(|error| error.cause.clone().unwrap_or_else(|| error.summary.clone()));
+    /// For users who may not change the connector.
+    pub fn to_public(&self) -> Self {
+        ConnectorSummary {
+            error: self.public_error.clone(),
+            ..self.clone()
+        }
+    }
+
+    fn of(connect: &str, connector: Connector, public_error: Option<String>) -> Self {
         ConnectorSummary {
             connect: connect.to_owned(),
             tasks: connector.tasks.len(),
             failed_tasks: connector.failed_tasks(),
             has_failed: connector.has_failed(),
-            error,
+            error: error_line(&connector),
+            public_error,
             connector: connector.connector,
             kind: connector.kind,
             class: connector.class,
@@ -118,4 +129,9 @@ impl ConnectorSummary {
             topics: Vec::new(),
         }
     }
+}
+
+fn error_line(connector: &Connector) -> Option<String> {
+    let error = connector.first_error()?;
+    Some(error.cause.clone().unwrap_or_else(|| error.summary.clone()))
 }

@@ -1,35 +1,46 @@
 //! Finds passwords in the settings of connectors, and hides them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// Shown instead of a secret.
 pub const HIDDEN: &str = "***";
 /// Shorter values would also replace ordinary words in error messages.
 const SEARCHED_CHARS_MIN: usize = 4;
-/// Parts of the names of settings with secrets, in lower case. Plugins can also declare settings as passwords.
+/// Parts of the names of secrets, in lower case and without separators. Plugins can also declare settings as passwords.
 const SECRET_NAMES: &[&str] = &[
     "password",
     "passwd",
+    "pwd",
     "passphrase",
     "secret",
     "token",
     "credential",
-    "private.key",
+    "signature",
+    "cookie",
     "privatekey",
-    "api.key",
     "apikey",
-    "access.key",
     "accesskey",
-    "account.key",
     "accountkey",
+    "sharedkey",
+    "subscriptionkey",
+    "datakey",
+    "encryptionkey",
+    "masterkey",
+    "signingkey",
+    "keyfile",
+    "keystorekey",
     "authorization",
-    "connection.string",
-    "sasl.jaas.config",
-    "auth.user.info",
-    "keystore.key",
+    "connectionstring",
+    "sasljaasconfig",
+    "authuserinfo",
 ];
+/// Names of secrets only as whole words, because "assignment" contains "sig".
+const SECRET_WORDS: [&str; 3] = ["pass", "sig", "sas"];
+/// Names of secrets only as parameters of URLs.
+const SECRET_PARAMETERS: [&str; 3] = ["key", "code", "auth"];
 
-/// The only settings that are shown if it is unknown which ones the plugin declares as passwords.
+/// Settings that never contain secrets. All others may, because each plugin has its own names and formats.
 const PUBLIC_NAMES: &[&str] = &[
     "name",
     "connector.class",
@@ -51,10 +62,11 @@ pub(super) struct Secrets {
 }
 
 impl Secrets {
-    /// `declared` are the settings that the plugin declares as passwords. `None` if they are unknown.
+    /// `declared` are the settings that the plugin declares as passwords. With `None`, only [`PUBLIC_NAMES`]
+    /// are shown.
     pub(super) fn of(config: &BTreeMap<String, String>, declared: Option<&BTreeSet<String>>) -> Self {
         let is_secret = |key: &String, value: &str| match declared {
-            Some(declared) => declared.contains(key) || is_secret_name(key) || has_authorization(value),
+            Some(declared) => declared.contains(key) || is_secret_name(key) || has_secret_field(value),
             None => !PUBLIC_NAMES.contains(&key.as_str()),
         };
         let mut secrets = Secrets::default();
@@ -68,9 +80,11 @@ impl Secrets {
                 secrets.values.push(value.clone());
             } else {
                 public.insert(value);
-                let passwords = passwords_in(value).into_iter();
-                secrets.values.extend(passwords.map(str::to_owned));
             }
+            let passwords = passwords_in(value)
+                .into_iter()
+                .filter_map(|range| value.get(range));
+            secrets.values.extend(passwords.map(str::to_owned));
         }
         // If the password is the same as the user's name, errors still show the name.
         secrets
@@ -89,12 +103,17 @@ impl Secrets {
         if self.contains(key) {
             return HIDDEN.to_owned();
         }
-        let mut shown = value.to_owned();
-        for password in passwords_in(value) {
-            for (before, after) in [(":", "@"), ("=", "")] {
-                let replaced = format!("{before}{HIDDEN}{after}");
-                shown = shown.replace(&format!("{before}{password}{after}"), &replaced);
+        let passwords = passwords_in(value);
+        let mut shown = String::new();
+        let mut was_hidden = false;
+        for (at, character) in value.char_indices() {
+            let is_hidden = passwords.iter().any(|password| password.contains(&at));
+            match (is_hidden, was_hidden) {
+                (false, _) => shown.push(character),
+                (true, false) => shown.push_str(HIDDEN),
+                (true, true) => {}
             }
+            was_hidden = is_hidden;
         }
         shown
     }
@@ -113,41 +132,74 @@ impl Secrets {
 
 pub(super) fn is_secret_name(key: &str) -> bool {
     let key = key.to_lowercase();
-    SECRET_NAMES.iter().any(|name| key.contains(name))
+    let words: Vec<&str> = key
+        .split(|character: char| !character.is_alphanumeric())
+        .collect();
+    let joined = words.concat();
+    SECRET_NAMES.iter().any(|name| joined.contains(name))
+        || words.iter().any(|word| SECRET_WORDS.contains(word))
 }
 
-/// Whether the value contains the HTTP header `Authorization`.
-fn has_authorization(value: &str) -> bool {
-    let value = value.to_lowercase();
-    let rest = value.split_once("authorization").map(|(_, rest)| rest);
-    rest.is_some_and(|rest| rest.trim_start_matches(['"', '\'', ' ']).starts_with([':', '=']))
+/// Splits a text before the name at its end. Quotes and spaces after the name are dropped.
+fn split_last_name(text: &str) -> (&str, &str) {
+    let text = text.trim_end_matches(['"', '\'', '\\', ' ']);
+    let before =
+        text.trim_end_matches(|character: char| character.is_alphanumeric() || "_-.".contains(character));
+    (before, text.strip_prefix(before).unwrap_or_default())
 }
 
-/// Whether Connect reads the value from elsewhere: `${file:/etc/secrets:password}`.
+/// Whether the value contains a PEM key, or a secret as an HTTP header or JSON field: `X-API-Key: secret`.
+fn has_secret_field(value: &str) -> bool {
+    let mut before_colons = value.split(':').rev().skip(1);
+    value.contains("PRIVATE KEY") || before_colons.any(|text| is_secret_name(split_last_name(text).1))
+}
+
+/// Whether Connect reads the whole value from elsewhere: `${file:/etc/secrets:password}`.
 fn is_reference(value: &str) -> bool {
-    value.is_empty() || (value.starts_with("${") && value.ends_with('}'))
+    let inner = value.strip_prefix("${").and_then(|rest| rest.strip_suffix('}'));
+    value.is_empty() || inner.is_some_and(|inner| !inner.contains('}'))
 }
 
-/// Passwords in URLs: `mongodb://ann:secret@host` and `jdbc:mysql://host/db?user=ann&password=secret`.
-fn passwords_in(value: &str) -> Vec<&str> {
-    let mut found = Vec::new();
-    for (_, rest) in value
-        .match_indices("://")
-        .filter_map(|(at, mark)| value.split_at_checked(at + mark.len()))
-    {
-        let authority = rest.split(['/', '?', '#', ' ', ',']).next().unwrap_or_default();
-        let user = authority.rsplit_once('@').map(|(user, _)| user);
-        found.extend(
-            user.and_then(|user| user.split_once(':'))
-                .map(|(_, password)| password),
-        );
+/// The positions of passwords in URLs and connection strings. They can overlap.
+fn passwords_in(value: &str) -> Vec<Range<usize>> {
+    // `mongodb://ann:secret@host` and `jdbc:oracle:thin:ann/secret@host`
+    let logins = [("://", ':'), ("jdbc:oracle:", '/')]
+        .into_iter()
+        .flat_map(|(mark, separator)| {
+            let starts = value.match_indices(mark).map(move |(at, _)| at + mark.len());
+            starts.filter_map(move |start| password_of_login(value, start, separator))
+        });
+    let parameters = value
+        .match_indices('=')
+        .filter_map(|(at, _)| secret_parameter(value, at));
+    let is_literal = |range: &Range<usize>| value.get(range.clone()).is_some_and(|text| !is_reference(text));
+    logins.chain(parameters).filter(is_literal).collect()
+}
+
+/// The password in `user:password@host`, which begins at `start`. Some drivers accept any character in it.
+fn password_of_login(value: &str, start: usize, separator: char) -> Option<Range<usize>> {
+    let url = value.get(start..)?.split("://").next()?;
+    let (login, _) = url.rsplit_once('@')?;
+    let (user, _) = login.split_once(separator)?;
+    Some(start + user.len() + 1..start + login.len())
+}
+
+/// The value after the `=` at this position, if its name is that of a secret. If its end is uncertain, this is the rest
+/// of the text.
+fn secret_parameter(value: &str, equals_at: usize) -> Option<Range<usize>> {
+    let (before, name) = split_last_name(value.get(..equals_at)?);
+    if !is_secret_name(name) && !SECRET_PARAMETERS.contains(&name.to_lowercase().as_str()) {
+        return None;
     }
-    for parameter in value.split(['?', '&', ';']) {
-        let pair = parameter.split_once('=').filter(|(key, _)| is_secret_name(key));
-        found.extend(pair.map(|(_, password)| password));
-    }
-    found.retain(|password| !is_reference(password));
-    found
+    let start = equals_at + 1;
+    let rest = value.get(start..)?;
+    let len = match before.chars().next_back() {
+        _ if rest.trim_start().starts_with(['{', '"', '\'']) => None,
+        Some('?' | '&') => rest.find('&'),
+        Some(';') => rest.find(';'),
+        _ => None,
+    };
+    Some(start..start + len.unwrap_or(rest.len()))
 }
 
 #[cfg(test)]
@@ -204,6 +256,58 @@ mod tests {
             secrets.hide_in("login of admin failed: hunter2 at mongodb://ann:wonder@db, abc"),
             "login of admin failed: *** at mongodb://ann:***@db, abc"
         );
+    }
+
+    #[test]
+    fn the_formats_of_drivers_and_services_are_recognized() {
+        for (key, value, shown) in [
+            (
+                "url",
+                "jdbc:oracle:thin:scott/tiger@db:1521/shop",
+                "jdbc:oracle:thin:scott/***@db:1521/shop",
+            ),
+            (
+                "url",
+                "jdbc:oracle:thin:@//db:1521/shop",
+                "jdbc:oracle:thin:@//db:1521/shop",
+            ),
+            (
+                "url",
+                "jdbc:databricks://db;UID=token;PWD=dapi1;ssl=1",
+                "jdbc:databricks://db;UID=token;PWD=***;ssl=1",
+            ),
+            (
+                "url",
+                "jdbc:sqlserver://db;password={a;b}",
+                "jdbc:sqlserver://db;password=***",
+            ),
+            (
+                "url",
+                "jdbc:db2://db/shop:password=a&b;",
+                "jdbc:db2://db/shop:password=***",
+            ),
+            (
+                "url",
+                "https://api/?api_key=ab&sig=abcd&v=1",
+                "https://api/?api_key=***&sig=***&v=1",
+            ),
+            ("url", "https://api/?key=ab", "https://api/?key=***"),
+            (
+                "url",
+                "amqp://ann:a/b#ü@c@mq,amqp://mq2:5672",
+                "amqp://ann:***@mq,amqp://mq2:5672",
+            ),
+            ("options", "host=db password=a b", "host=db password=***"),
+            ("headers", "Accept: text/plain|X-API-Key: ab", "***"),
+            ("body", r#"{"client_secret" : "ab"}"#, "***"),
+            ("pem", "-----BEGIN PRIVATE KEY-----", "***"),
+            ("transforms.hide.cipher_data_keys", "[]", "***"),
+            ("db.pass", "${a}literal${b}", "***"),
+            ("partition.assignment.strategy", "range", "range"),
+        ] {
+            let secrets = Secrets::of(&config(&[(key, value)]), Some(&BTreeSet::new()));
+            assert_eq!(secrets.hide_value(key, value), shown);
+        }
     }
 
     #[test]
