@@ -23,6 +23,10 @@ pub(crate) enum SchemaError {
     TooLarge,
     #[error("invalid schema: {0}")]
     Invalid(String),
+    #[error(
+        "the console cannot run the rules of this schema ({0}); use a producer with Confluent's serializer"
+    )]
+    HasWriteRules(String),
 }
 
 impl From<RestError> for SchemaError {
@@ -81,13 +85,18 @@ pub(super) async fn definition(registry: &SchemaRegistry, id: u32) -> Result<Def
     with_references(registry, registry.schema(id).await?).await
 }
 
-/// The latest schema of a subject, unless `version` selects another one.
+/// The schema for new messages: the latest one of a subject, unless `version` selects another one.
 pub(super) async fn registered(
     registry: &SchemaRegistry,
     subject: &str,
     version: Option<u32>,
 ) -> Result<RegisteredSchema, SchemaError> {
     let found = registry.version(subject, version, false).await?;
+    // Without its rules, a message would contain fields in clear text that should be encrypted, or invalid values.
+    let rules = found.text.write_rules();
+    if !rules.is_empty() {
+        return Err(SchemaError::HasWriteRules(rules.join(", ")));
+    }
     Ok(RegisteredSchema {
         id: found.id,
         definition: with_references(registry, found.text).await?,

@@ -27,6 +27,8 @@ pub(super) struct FakeRegistry {
     pub(super) level: Option<&'static str>,
     /// The level that is returned for each subject.
     pub(super) own_level: Option<&'static str>,
+    /// The `ruleSet` of each schema.
+    pub(super) rule_set: Value,
 }
 
 impl FakeRegistry {
@@ -47,7 +49,9 @@ impl FakeRegistry {
         let schemas = subjects.get(subject)?;
         let version = version.parse().unwrap_or(schemas.len());
         let schema = schemas.get(version.checked_sub(1)?)?;
-        Some(json!({"subject": subject, "version": version, "id": 99 + version, "schema": schema}))
+        Some(json!({
+            "subject": subject, "version": version, "id": 99 + version, "schema": schema, "ruleSet": self.rule_set,
+        }))
     }
 
     /// Only a schema with a field `vat` without a default is incompatible.

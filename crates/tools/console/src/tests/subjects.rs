@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use strom_kafka_client::Properties;
+use strom_kafka_codec::ApiKey;
 
 use super::fake_cluster::{Records, start};
 use super::fake_registry::{FakeRegistry, ORDER};
@@ -179,4 +180,33 @@ async fn levels_are_set_and_subjects_deleted() {
         );
     }
     assert_eq!(registry.changes.lock().unwrap().len(), expected.len());
+}
+
+#[tokio::test]
+async fn nothing_is_produced_with_a_schema_that_has_rules_for_writing() {
+    let rule = |mode: Value, disabled: bool| json!([{"name": "hideId", "mode": mode, "disabled": disabled}]);
+    for (rule_set, is_produced) in [
+        (json!({"domainRules": rule(json!("WRITEREAD"), false)}), false),
+        (json!({"domainRules": rule(json!("WRITE"), false)}), false),
+        (json!({"encodingRules": rule(Value::Null, false)}), false),
+        (json!({"domainRules": rule(json!("WRITE"), true)}), true),
+        (json!({"domainRules": rule(json!("READ"), false)}), true),
+        (json!({"migrationRules": rule(json!("UPGRADE"), false)}), true),
+    ] {
+        let broker = start(Records::new()).await;
+        let registry = FakeRegistry {
+            rule_set,
+            ..FakeRegistry::default()
+        };
+        let mut browser = Browser::open(config_with(&broker.address, &registry.start().await));
+        let value = json!({"registered": {"json": r#"{"id": 1}"#, "subject": "orders-value"}});
+        let message = json!({"partition": 0, "value": value});
+        let (_, result) = browser.post("/api/topics/orders/messages", message).await;
+        assert_eq!(
+            broker.count(ApiKey::Produce),
+            usize::from(is_produced),
+            "{result}"
+        );
+        assert_eq!(result.to_string().contains("(hideId)"), !is_produced, "{result}");
+    }
 }

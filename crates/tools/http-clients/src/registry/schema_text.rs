@@ -31,6 +31,23 @@ pub struct SchemaText {
     /// `None` stands for Avro.
     pub schema_type: Option<String>,
     pub references: Option<Vec<Reference>>,
+    rule_set: Option<RuleSet>,
+}
+
+/// The rules of a data contract, which Confluent's serializers run. Migration rules only apply to consumers.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RuleSet {
+    domain_rules: Option<Vec<SchemaRule>>,
+    encoding_rules: Option<Vec<SchemaRule>>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct SchemaRule {
+    name: Option<String>,
+    /// `None` stands for `WRITEREAD`.
+    mode: Option<String>,
+    disabled: Option<bool>,
 }
 
 /// A version of another subject that a schema uses.
@@ -42,6 +59,20 @@ pub struct Reference {
 }
 
 impl SchemaText {
+    /// The names of the rules that a producer must run, such as the encryption of a field.
+    pub fn write_rules(&self) -> Vec<&str> {
+        let lists = self
+            .rule_set
+            .iter()
+            .flat_map(|set| [&set.domain_rules, &set.encoding_rules]);
+        lists
+            .flatten()
+            .flatten()
+            .filter(|rule| rule.mode.as_deref() != Some("READ") && rule.disabled != Some(true))
+            .map(|rule| rule.name.as_deref().unwrap_or("unnamed"))
+            .collect()
+    }
+
     /// # Errors
     /// If the type is unknown.
     pub fn kind(&self) -> Result<SchemaKind, String> {
