@@ -149,6 +149,9 @@ pub(super) async fn set_compatibility(
         let changed = registry.set_compatibility(subject, change.level.as_deref());
         changed.await.map_err(|error| registry_error(&error))?;
         tracing::info!(?subject, level = ?change.level, user = ?user.session.user, "a compatibility level was set in the console");
+    } else if let (Some(subject), None) = (subject, &change.level) {
+        let checked = registry.check_level_removal(subject).await;
+        checked.map_err(|error| registry_error(&error))?;
     }
     Ok(Json(ChangeResult {
         executed: change.execute,

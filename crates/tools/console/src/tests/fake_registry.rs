@@ -27,7 +27,7 @@ pub(super) struct FakeRegistry {
     pub(super) level: Option<&'static str>,
     /// The level that is returned for each subject.
     pub(super) own_level: Option<&'static str>,
-    /// The `ruleSet` of each schema.
+    /// The `ruleSet` of each schema, and the `overrideRuleSet` of each subject with its own level.
     pub(super) rule_set: Value,
 }
 
@@ -112,7 +112,9 @@ async fn answer(State(registry): State<FakeRegistry>, request: Request) -> Respo
             json!({"compatibilityLevel": registry.level.unwrap_or("BACKWARD")}),
         )),
         ("GET", ["config", _]) => match registry.own_level {
-            Some(level) => found(Some(json!({"compatibilityLevel": level}))),
+            Some(level) => found(Some(
+                json!({"compatibilityLevel": level, "overrideRuleSet": registry.rule_set}),
+            )),
             None => missing(40408, "no subject-level compatibility configured"),
         },
         ("POST", ["subjects", subject]) => {

@@ -210,3 +210,28 @@ async fn nothing_is_produced_with_a_schema_that_has_rules_for_writing() {
         assert_eq!(result.to_string().contains("(hideId)"), !is_produced, "{result}");
     }
 }
+
+#[tokio::test]
+async fn a_level_is_only_removed_if_the_subject_has_no_other_settings() {
+    let broker = start(Records::new()).await;
+    let rules = json!({"domainRules": [{"name": "hideId"}]});
+    for (rule_set, is_removed) in [(rules, false), (Value::Null, true)] {
+        let registry = FakeRegistry {
+            own_level: Some("FULL"),
+            rule_set,
+            ..FakeRegistry::default()
+        };
+        let mut browser = Browser::open(config_with(&broker.address, &registry.start().await));
+        for execute in [false, true] {
+            let removal = json!({"subject": "orders-value", "level": null, "execute": execute});
+            let (status, result) = browser.post("/api/subject/compatibility", removal).await;
+            assert_eq!(status.is_success(), is_removed, "{result}");
+            assert_eq!(
+                result.to_string().contains("(overrideRuleSet)"),
+                !is_removed,
+                "{result}"
+            );
+        }
+        assert_eq!(registry.changes.lock().unwrap().len(), usize::from(is_removed));
+    }
+}

@@ -5,13 +5,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::incompatibility::{Incompatibility, explain};
 use super::schema_text::{Reference, SCHEMA_LIMITS, SchemaKind};
 use super::settings::SchemaRegistry;
 use super::subjects::SubjectVersion;
 use crate::client::segment;
+use crate::error::ErrorBody;
 use crate::{Limits, RestError};
 
 /// Registries write changes to a topic, which can take some seconds.
@@ -159,6 +160,27 @@ impl SchemaRegistry {
             .map(drop)
     }
 
+    /// Fails if the subject has other settings than its level, because registries can only delete all of them at once.
+    pub async fn check_level_removal(&self, subject: &str) -> Result<(), RestError> {
+        let path = format!("/config/{}", segment(subject));
+        let config = match self.client.get::<Map<String, Value>>(&path, SCHEMA_LIMITS).await {
+            Err(error) if error.status() == Some(StatusCode::NOT_FOUND) => return Ok(()),
+            config => config?,
+        };
+        let others = config
+            .iter()
+            .filter(|(name, value)| name.as_str() != "compatibilityLevel" && !value.is_null());
+        let others: Vec<&str> = others.map(|(name, _)| name.as_str()).collect();
+        if others.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "removing the level of {subject} would also delete its other settings ({}); set a level instead",
+            others.join(", ")
+        );
+        Err(RestError::Refused(StatusCode::CONFLICT, ErrorBody { message }))
+    }
+
     /// Sets the level of a subject, or of the registry if `subject` is `None`. Without a `level`, the level of the
     /// registry applies to the subject again.
     pub async fn set_compatibility(
@@ -166,6 +188,9 @@ impl SchemaRegistry {
         subject: Option<&str>,
         level: Option<&str>,
     ) -> Result<(), RestError> {
+        if let (Some(subject), None) = (subject, level) {
+            self.check_level_removal(subject).await?;
+        }
         let subject = subject.map_or_else(String::new, |subject| format!("/{}", segment(subject)));
         let (method, body) = match level {
             Some(level) => (Method::PUT, Some(json!({"compatibility": level}))),
