@@ -107,9 +107,7 @@ impl Session {
 
     /// Fails if the login has expired.
     fn check_login(&self) -> Result<(), ApiError> {
-        self.account
-            .as_ref()
-            .map_or(Ok(()), |account| account.check(self.needs_token))
+        self.account.as_ref().map_or(Ok(()), |account| account.check())
     }
 
     /// Fails if the cluster is unreachable, or the user is no longer logged in. While a connection is open, this costs

@@ -47,18 +47,14 @@ impl Account {
         }
     }
 
-    /// Fails if the user has to log in again. If the provider does not respond, the login remains valid. Only clusters
-    /// that check the token do not accept it until it has been renewed.
-    pub(crate) fn check(&self, needs_token: bool) -> Result<(), ApiError> {
+    /// Fails if the token has expired. If the provider does not respond, the login works again after its renewal.
+    pub(crate) fn check(&self) -> Result<(), ApiError> {
         let state = self.state.lock();
         if self.clock.wall().0 < state.tokens.expires_ms {
             return Ok(());
         }
         if state.tokens.refresh_token.is_none() {
             return Err(ApiError::new(ErrorKind::LoginRequired, "the login has expired"));
-        }
-        if !needs_token {
-            return Ok(());
         }
         let failure = state
             .failure
@@ -70,7 +66,8 @@ impl Account {
 
     /// Whether the token has expired and cannot be renewed.
     pub(super) fn is_over(&self) -> bool {
-        self.check(false).is_err()
+        self.check()
+            .is_err_and(|error| error.kind == ErrorKind::LoginRequired)
     }
 
     /// For the provider's logout page.

@@ -204,7 +204,8 @@ async fn logins_outlast_a_failure_of_the_provider() {
         (StatusCode::BAD_GATEWAY, &json!("login_unavailable"))
     );
     assert!(error["message"].as_str().unwrap().contains("503"), "{error}");
-    assert_eq!(browser.get("/clusters/open/api/topics").await.0, StatusCode::OK);
+    let (_, error) = browser.get("/clusters/open/api/topics").await;
+    assert_eq!(error["error"], "login_unavailable");
     let (status, error) = browser.post("/api/single-sign-on", json!({})).await;
     assert_eq!(
         (status, &error["error"]),
@@ -214,7 +215,9 @@ async fn logins_outlast_a_failure_of_the_provider() {
     provider.set_mode(Mode::Healthy);
     hand.advance(Duration::from_millis(1));
     single_sign_on.renew_tokens().await;
-    assert_eq!(browser.get("/api/topics").await.0, StatusCode::OK);
+    for path in ["/api/topics", "/clusters/open/api/topics"] {
+        assert_eq!(browser.get(path).await.0, StatusCode::OK, "{path}");
+    }
 
     provider.set_mode(Mode::Refusing);
     hand.advance(Duration::from_secs(TOKEN_SECONDS.unsigned_abs()));
