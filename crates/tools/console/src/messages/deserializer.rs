@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::Serialize;
+use strom_records::Headers;
 
 use super::fixed_size;
 use super::format::{Format, SelectedFormat, SelectedFormats};
 use super::masks::MaskedFields;
 use crate::format_bytes::printable;
 use crate::schemas::{
-    DecodeError, DecodedMessage, REGISTRY_HEADER_LEN, SchemaKind, Schemas, WaitBudget, decode_cbor,
+    DecodeError, DecodedMessage, REGISTRY_HEADER_LEN, SchemaId, SchemaKind, Schemas, WaitBudget, decode_cbor,
     decode_message_pack,
 };
 
@@ -19,6 +20,17 @@ use crate::schemas::{
 pub(crate) enum RecordPart {
     Key,
     Value,
+}
+
+impl RecordPart {
+    /// The value of the record's header with the schema id of this part.
+    fn schema_header(self, headers: &Headers) -> Option<Bytes> {
+        let name = match self {
+            RecordPart::Key => "__key_schema_id",
+            RecordPart::Value => "__value_schema_id",
+        };
+        headers.iter().filter(|header| header.key == name).last()?.value
+    }
 }
 
 pub(crate) struct Deserializer {
@@ -45,6 +57,7 @@ pub(crate) struct Payload {
     /// The format of the payload if it was decoded to the text in `shown`.
     pub(crate) format: Option<Format>,
     pub(crate) masked: bool,
+    /// The id at the start of the data.
     pub(crate) schema_id: Option<u32>,
     pub(crate) schema: Option<SchemaInfo>,
     /// Why the payload could not be decoded.
@@ -80,10 +93,11 @@ impl Deserializer {
     }
 
     /// Whether the decoded text may differ from the bytes, so that a search has to decode them.
-    pub(crate) fn may_decode(&self, part: RecordPart, bytes: &Bytes) -> bool {
+    pub(crate) fn may_decode(&self, part: RecordPart, bytes: &Bytes, headers: &Headers) -> bool {
         match self.selected(part) {
             SelectedFormat::Automatic => {
-                self.schemas.is_some() && schema_id(bytes).is_some() || may_be_binary(bytes)
+                let has_schema = || schema_id(bytes).is_some() || part.schema_header(headers).is_some();
+                self.schemas.is_some() && has_schema() || may_be_binary(bytes)
             }
             SelectedFormat::Fixed(Format::Json | Format::Text | Format::Hex) => false,
             SelectedFormat::Fixed(_) | SelectedFormat::Schema(..) => true,
@@ -97,9 +111,9 @@ impl Deserializer {
         }
     }
 
-    pub(crate) async fn read(&self, part: RecordPart, bytes: &Bytes) -> Payload {
+    pub(crate) async fn read(&self, part: RecordPart, bytes: &Bytes, headers: &Headers) -> Payload {
         match self.selected(part) {
-            SelectedFormat::Automatic => self.recognize(bytes).await,
+            SelectedFormat::Automatic => self.recognize(bytes, part.schema_header(headers)).await,
             SelectedFormat::Fixed(format) => decode_as(*format, bytes),
             SelectedFormat::Schema(schema, message_type) => {
                 decoded(bytes, schema.decode_plain(bytes, message_type.as_deref()))
@@ -107,33 +121,43 @@ impl Deserializer {
         }
     }
 
-    async fn recognize(&self, bytes: &Bytes) -> Payload {
+    /// Like Confluent's deserializers, prefers the schema id in a header to that in the data.
+    async fn recognize(&self, bytes: &Bytes, schema_header: Option<Bytes>) -> Payload {
+        if let Some((id, message_type)) = schema_header.as_deref().and_then(SchemaId::of_header) {
+            let payload = Bytes::from([message_type, &bytes[..]].concat());
+            return self.decode(id, &payload).await.unwrap_or_else(|problem| Payload {
+                problem: Some(problem),
+                ..self.mask(bytes)
+            });
+        }
         let Some((id, payload)) = schema_id(bytes) else {
             return self.plain(bytes);
         };
-        let problem = match &self.schemas {
-            Some(schemas) => match self.decode(schemas, id, &payload).await {
-                Ok(decoded) => return decoded,
-                Err(problem) => format!("schema {id}: {problem}"),
+        let read = match self.decode(SchemaId::Number(id), &payload).await {
+            Ok(decoded) => decoded,
+            // Data with this size is usually a number or UUID, not an encoded message.
+            Err(_) if fixed_size::detect(bytes).is_some() => return self.plain(bytes),
+            Err(problem) => Payload {
+                problem: Some(problem),
+                ..self.mask(&payload)
             },
-            None => format!("to read schema {id}, start the console with --schema-registry"),
         };
-        // Data with this size is usually a number or UUID, not an encoded message.
-        if fixed_size::detect(bytes).is_some() {
-            return self.plain(bytes);
-        }
         Payload {
             schema_id: Some(id),
-            problem: Some(problem),
-            ..self.mask(&payload)
+            ..read
         }
     }
 
-    async fn decode(&self, schemas: &Schemas, id: u32, payload: &Bytes) -> Result<Payload, String> {
+    async fn decode(&self, id: SchemaId, payload: &Bytes) -> Result<Payload, String> {
+        let Some(schemas) = &self.schemas else {
+            return Err(format!(
+                "to read schema {id}, start the console with --schema-registry"
+            ));
+        };
         let schema = schemas.get(id, &self.wait_budget).await;
-        let schema = schema.map_err(|error| error.to_string())?;
+        let schema = schema.map_err(|error| format!("schema {id}: {error}"))?;
         let decoded = schema.decode(payload, self.masks.names());
-        let decoded = decoded.map_err(|error| error.to_string())?;
+        let decoded = decoded.map_err(|error| format!("schema {id}: {error}"))?;
         let read = match decoded.json {
             None => self.mask(payload),
             Some(json) => {
@@ -147,7 +171,6 @@ impl Deserializer {
             }
         };
         Ok(Payload {
-            schema_id: Some(id),
             schema: Some(SchemaInfo {
                 kind: decoded.kind,
                 name: decoded.name,
@@ -274,7 +297,7 @@ mod tests {
     async fn read(bytes: &'static [u8]) -> Payload {
         let deserializer = Deserializer::new(MaskedFields::default(), None);
         deserializer
-            .read(RecordPart::Value, &Bytes::from_static(bytes))
+            .read(RecordPart::Value, &Bytes::from_static(bytes), &Headers::default())
             .await
     }
 
@@ -322,7 +345,7 @@ mod tests {
             };
             let deserializer = Deserializer::new(MaskedFields::default(), None).with_formats(formats);
             deserializer
-                .read(RecordPart::Key, &Bytes::from_static(bytes))
+                .read(RecordPart::Key, &Bytes::from_static(bytes), &Headers::default())
                 .await
         };
         assert_eq!(read(Format::Integer, b"text").await.shown.unwrap(), "1952807028");

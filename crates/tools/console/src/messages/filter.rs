@@ -65,7 +65,7 @@ impl Filter {
             let open = self.comparisons_of(source);
             if let Some(bytes) = bytes.as_ref().filter(|_| !open.is_empty()) {
                 // Masked fields are not visible here, so users cannot guess their values.
-                let shown = deserializer.read(part, bytes).await.shown;
+                let shown = deserializer.read(part, bytes, &record.headers).await.shown;
                 self.test_fields(shown.as_deref(), open, &mut holding);
                 self.test_whole(shown.as_deref(), open, &mut holding);
             }

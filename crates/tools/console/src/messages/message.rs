@@ -75,8 +75,8 @@ impl Message {
                 TimestampType::CreateTime => "create",
                 TimestampType::LogAppendTime => "append",
             },
-            key: content(RecordPart::Key, record.key.as_ref(), deserializer, limits).await,
-            value: content(RecordPart::Value, record.value.as_ref(), deserializer, limits).await,
+            key: content(RecordPart::Key, record, deserializer, limits).await,
+            value: content(RecordPart::Value, record, deserializer, limits).await,
             headers,
             headers_total: record.headers.len(),
             size: len(&record.key)
@@ -88,11 +88,14 @@ impl Message {
 
 async fn content(
     part: RecordPart,
-    bytes: Option<&Bytes>,
+    record: &Record,
     deserializer: &Deserializer,
     limits: TextLimits,
 ) -> Option<Content> {
-    let bytes = bytes?;
-    let payload = deserializer.read(part, bytes).await;
+    let bytes = match part {
+        RecordPart::Key => record.key.as_ref()?,
+        RecordPart::Value => record.value.as_ref()?,
+    };
+    let payload = deserializer.read(part, bytes, &record.headers).await;
     Some(Content::of(payload, bytes.len(), limits.content))
 }

@@ -1,7 +1,7 @@
 //! Finds messages by their text and fields.
 
 use bytes::Bytes;
-use strom_records::Record;
+use strom_records::{Headers, Record};
 
 use super::deserializer::{Deserializer, RecordPart};
 use super::filter::Filter;
@@ -57,7 +57,7 @@ impl Search {
 
     async fn contains_text(&self, record: &Record, deserializer: &Deserializer) -> bool {
         let includes = |scope| self.scope == SearchScope::Any || self.scope == scope;
-        let is_in = |part, bytes| self.is_in_content(part, bytes, deserializer);
+        let is_in = |part, bytes| self.is_in_content(part, bytes, &record.headers, deserializer);
         self.text.is_empty()
             || includes(SearchScope::Key) && is_in(RecordPart::Key, record.key.as_ref()).await
             || includes(SearchScope::Value) && is_in(RecordPart::Value, record.value.as_ref()).await
@@ -72,15 +72,16 @@ impl Search {
         &self,
         part: RecordPart,
         bytes: Option<&Bytes>,
+        headers: &Headers,
         deserializer: &Deserializer,
     ) -> bool {
         let Some(bytes) = bytes else { return false };
         match self.text.is_in(bytes) {
             true if deserializer.has_no_masks() => true,
             // Most messages do not contain the text, and need no decoding.
-            false if !deserializer.may_decode(part, bytes) => false,
+            false if !deserializer.may_decode(part, bytes, headers) => false,
             _ => {
-                let shown = deserializer.read(part, bytes).await.shown;
+                let shown = deserializer.read(part, bytes, headers).await.shown;
                 shown.is_some_and(|shown| self.text.is_in(&shown))
             }
         }

@@ -8,6 +8,7 @@ use strom_http_clients::registry::{Reference, SCHEMA_BYTES_MAX, SchemaRegistry, 
 use thiserror::Error;
 
 use super::schema::SchemaKind;
+use super::schema_id::SchemaId;
 use crate::error::{ApiError, ErrorKind};
 use crate::service_error::service_error;
 
@@ -81,8 +82,12 @@ struct PendingSchema {
     references: Vec<Reference>,
 }
 
-pub(super) async fn definition(registry: &SchemaRegistry, id: u32) -> Result<Definition, SchemaError> {
-    with_references(registry, registry.schema(id).await?).await
+pub(super) async fn definition(registry: &SchemaRegistry, id: SchemaId) -> Result<Definition, SchemaError> {
+    let schema = match id {
+        SchemaId::Number(id) => registry.schema(id).await?,
+        SchemaId::Guid(guid) => registry.schema_with_guid(&guid.to_string()).await?,
+    };
+    with_references(registry, schema).await
 }
 
 /// The schema for new messages: the latest one of a subject, unless `version` selects another one.

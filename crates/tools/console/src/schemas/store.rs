@@ -16,6 +16,7 @@ use tokio::time::timeout;
 
 use super::registry::{self, RegisteredSchema, SchemaError, registry_error};
 use super::schema::Schema;
+use super::schema_id::SchemaId;
 use crate::cached::Cached;
 use crate::error::ApiError;
 
@@ -42,7 +43,7 @@ pub(crate) struct Schemas {
     registry: Arc<SchemaRegistry>,
     clock: Clock,
     /// The most recently used schema comes first.
-    cached: Mutex<VecDeque<(u32, Loading)>>,
+    cached: Mutex<VecDeque<(SchemaId, Loading)>>,
     /// The names of all subjects, sorted.
     subjects: Cached<Vec<String>>,
 }
@@ -98,7 +99,7 @@ impl Schemas {
         found.unwrap_or(Err(NO_RESPONSE))
     }
 
-    pub(crate) async fn get(&self, id: u32, budget: &WaitBudget) -> Result<Arc<Schema>, SchemaError> {
+    pub(crate) async fn get(&self, id: SchemaId, budget: &WaitBudget) -> Result<Arc<Schema>, SchemaError> {
         let left = *budget.0.lock();
         let loading = self.loading(id, !left.is_zero()).ok_or(NO_RESPONSE)?;
         if let Some(loaded) = outcome(&loading) {
@@ -112,7 +113,7 @@ impl Schemas {
     }
 
     /// The cached or loading schema. Only starts to fetch a missing schema if the caller `waits` for it.
-    fn loading(&self, id: u32, waits: bool) -> Option<Loading> {
+    fn loading(&self, id: SchemaId, waits: bool) -> Option<Loading> {
         let mut cached = self.cached.lock();
         if let Some(at) = cached.iter().position(|(known, _)| *known == id) {
             let found = cached
@@ -139,7 +140,7 @@ impl Schemas {
     }
 
     /// Starts a task that loads the schema, even if no request waits for it any more.
-    fn load(&self, id: u32) -> Loading {
+    fn load(&self, id: SchemaId) -> Loading {
         let (registry, clock) = (Arc::clone(&self.registry), self.clock.clone());
         let task = tokio::spawn(async move {
             let loaded = timeout(LOAD_TIMEOUT, load(&registry, id)).await;
@@ -167,7 +168,7 @@ fn outcome(loading: &Loading) -> Option<LoadedSchema> {
 }
 
 /// Returns the schema and the size of its text.
-async fn load(registry: &SchemaRegistry, id: u32) -> Result<(Schema, usize), SchemaError> {
+async fn load(registry: &SchemaRegistry, id: SchemaId) -> Result<(Schema, usize), SchemaError> {
     let definition = registry::definition(registry, id).await?;
     let text_bytes = definition.sources.iter().map(|source| source.text.len()).sum();
     // Parsing a large schema takes long, so it must not block the runtime.
@@ -177,7 +178,7 @@ async fn load(registry: &SchemaRegistry, id: u32) -> Result<(Schema, usize), Sch
 }
 
 /// Removes the least recently used schemas.
-fn evict(cached: &mut VecDeque<(u32, Loading)>) {
+fn evict(cached: &mut VecDeque<(SchemaId, Loading)>) {
     let text_bytes = |loading: &Loading| outcome(loading).map_or(0, |loaded| loaded.text_bytes);
     let mut total: usize = cached.iter().map(|(_, loading)| text_bytes(loading)).sum();
     while cached.len() > SCHEMAS_MAX || total > TEXT_BYTES_MAX {

@@ -13,15 +13,21 @@ use axum::routing::get;
 use futures::stream;
 use serde_json::json;
 use strom_kafka_client::Properties;
+use strom_records::{Batch, BatchBuilder, MAX_DECOMPRESSED_BYTES, NewRecord, TimestampType};
+use strom_runtime::Clock;
+use strom_types::{Mono, WallMs};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
 use super::fake_cluster::{Records, start};
 use super::{Browser, config};
+use crate::messages::{DETAIL_LIMITS, Deserializer, Masks, Message, Search, SearchScope};
+use crate::schemas::Schemas;
 use crate::{Config, SchemaRegistry};
 
 const PERSON: &str = r#"{"type": "record", "name": "people.Person", "fields": [
     {"name": "name", "type": "string"}, {"name": "email", "type": "string"}, {"name": "age", "type": "int"}]}"#;
+const SHOP: &str = r#"syntax = "proto3"; message Order { int32 id = 1; } message Item { string name = 1; }"#;
 /// Ann, a@b.example, 42, encoded with schema 7.
 const ANN: &[u8] = b"\0\0\0\0\x07\x06Ann\x16a@b.example\x54";
 
@@ -58,6 +64,10 @@ async fn config_with(registry: &Registry, bootstrap: &str) -> Config {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let pages = Router::new()
         .route("/schemas/ids/{id}", get(schema))
+        .route(
+            "/schemas/guids/61616161-6161-6161-6161-616161616161",
+            get(|| async { json!({"schema": SHOP, "schemaType": "PROTOBUF"}).to_string() }),
+        )
         .with_state(registry.clone());
     tokio::spawn(async move { axum::serve(listener, pages).await });
     let properties = Properties::parse("basic.auth.user.info=ann:secret");
@@ -103,6 +113,51 @@ async fn values_are_decoded_and_searched() {
         .await;
     assert_eq!(found["messages"].as_array().unwrap().len(), 2);
     assert_eq!(registry.requests.load(Ordering::SeqCst), 2);
+}
+
+#[tokio::test]
+async fn schema_ids_in_headers_are_used() {
+    let mut builder = BatchBuilder::new();
+    let record = NewRecord {
+        timestamp: 1,
+        key: Some(&ANN[5..]),
+        value: Some(b"\x0a\x03pen"),
+        headers: &[
+            (b"__key_schema_id", Some(&ANN[..5])),
+            // A GUID, and the index of the second message type.
+            (b"__value_schema_id", Some(b"\x01aaaaaaaaaaaaaaaa\x02\x02")),
+        ],
+    };
+    builder.push(&record).unwrap();
+    let batch = Batch::first_of(&builder.build().unwrap()).unwrap().unwrap();
+    let record = batch
+        .records(MAX_DECOMPRESSED_BYTES)
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap();
+    let broker = start(Records::new()).await;
+    let registry = config_with(&Registry::default(), &broker.address)
+        .await
+        .schema_registry;
+    let (clock, _hand) = Clock::manual(Mono(1), WallMs(1));
+    let schemas = Arc::new(Schemas::new(registry.unwrap(), clock));
+    let deserializer = Deserializer::new(Masks::new(Vec::new()).of_topic("orders"), Some(schemas));
+    let message = Message::of(
+        0,
+        &record,
+        TimestampType::CreateTime,
+        &deserializer,
+        DETAIL_LIMITS,
+    )
+    .await;
+    assert_eq!(
+        message.key.unwrap().text,
+        r#"{"name":"Ann","email":"a@b.example","age":42}"#
+    );
+    assert_eq!(message.value.unwrap().text, r#"{"name":"pen"}"#);
+    let search = Search::new(r#""age":42"#, SearchScope::Key, None);
+    assert!(search.matches(&record, &deserializer).await);
 }
 
 #[tokio::test]

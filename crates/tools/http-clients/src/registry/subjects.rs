@@ -57,6 +57,12 @@ impl SchemaRegistry {
             .await
     }
 
+    /// The schema with this GUID, which is the same in all registries.
+    pub async fn schema_with_guid(&self, guid: &str) -> Result<SchemaText, RestError> {
+        let path = format!("/schemas/guids/{}", segment(guid));
+        self.client.get(&path, SCHEMA_LIMITS).await
+    }
+
     /// The names of all subjects, sorted.
     pub async fn subjects(&self, with_deleted: bool) -> Result<Vec<String>, RestError> {
         let path = format!("/subjects?deleted={with_deleted}");
