@@ -96,7 +96,7 @@ def bad_resources_do_not_block_others(release):
            (TOPIC, "wide", {"replicas": 3}, "KafkaError", "INVALID_REPLICATION_FACTOR"),
            (TOPIC, "existing", {"partitions": 1}, "NotSupported", "has 3 partitions"),
            (TOPIC, "offsets", {"topicName": "__consumer_offsets"}, "NotSupported", "internal"),
-           (USER, "certified", {"authentication": {"type": "tls"}}, "NotSupported", "tls-external"),
+           (USER, "token", {"authentication": {"type": "oauth"}}, "NotSupported", "tls-external"),
            (USER, "operation", allow("a", "Eat"), "InvalidResource", "spec.authorization.acls[0].operations[0]"),
            (USER, "admin", SCRAM, "ResourceConflict", "reserved"),
            (USER, "console", SCRAM, "ResourceConflict", "reserved"),
@@ -181,6 +181,20 @@ def a_user_changes_to_a_certificate(release):
     status = release.status(USER, "dave")
     assert status["username"] == "CN=dave" and "secret" not in status, status
     assert (release.acls("dave"), release.acls("CN=dave")) == (set(), {("READ", "letters")}) and "dave" not in release.users()
+
+
+@test
+def the_secrets_of_strimzi_are_kept(release):
+    users = [("erin", {"authentication": {"type": "tls"}}, {"user.key": "key"}), ("fred", SCRAM, {"password": "from Strimzi"})]
+    for name, spec, data in users:
+        release.create_secret(f"kafka-{name}", data, labels={"strimzi.io/kind": USER})
+        release.create(USER, name, spec | allow("letters", "Read"), cluster="old")
+        release.kubernetes.call("PATCH", path(USER, name) + "/status", {"status": {"secret": f"kafka-{name}"}})
+        release.change(USER, name, labels={"strimzi.io/cluster": CLUSTER})
+        assert release.status(USER, name)["secret"] == f"kafka-{name}"
+        assert data.items() <= release.secret(f"kafka-{name}").items()
+    assert release.acls("CN=erin") == {("READ", "letters")} and release.run_as(release.secret("kafka-fred"))
+    assert release.get(USER, "fred")["metadata"]["annotations"] == {"operator.strom/secret": "kafka-fred"}
 
 
 @test

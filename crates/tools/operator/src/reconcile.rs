@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use serde_json::json;
 use strom_declarations::{ClusterState, Declarations, ExportedKind, Plan};
 use strom_kafka_client::mirror_status::state_of;
 use strom_kafka_client::mirrors::CopyState;
@@ -13,7 +14,7 @@ use strom_types::{WallMs, kafka_uuid};
 
 use crate::kind::ResourceKind;
 use crate::kubernetes::{KubernetesClient, KubernetesError, Object, Secret};
-use crate::secret;
+use crate::secret::{self, NAME_ANNOTATION};
 use crate::spec::{self, SecretSpec};
 use crate::status::{Failure, Outcome, Reason};
 use crate::task::{Policy, Task};
@@ -186,6 +187,7 @@ impl Reconciler<'_> {
         let mut user = spec::user(resource)?;
         let (mut password, mut changed_secret) = (None, None);
         if let Some(spec) = &user.secret {
+            self.remember_secret(resource).await?;
             let (text, secret) = self.password(resource, spec).await?;
             user.declarations.set_password(&user.name, &text);
             (password, changed_secret) = (Some(text), secret);
@@ -199,19 +201,34 @@ impl Reconciler<'_> {
             self.kubernetes.write_secret(&secret).await?;
         }
         self.execute(resource, plan).await?;
-        let name = || resource.name().to_owned();
         self.passwords
             .borrow_mut()
-            .extend(password.map(|password| (name(), password)));
+            .extend(password.map(|password| (resource.name().to_owned(), password)));
+        let secret = match user.secret {
+            Some(_) => Some(secret::name_of(resource)),
+            None => resource.reported_secret().filter(|_| user.has_issued_certificate),
+        };
         Ok(Outcome::User {
             name: user.name,
-            secret: user.secret.map(|_| name()),
+            secret: secret.map(str::to_owned),
         })
+    }
+
+    /// Annotates a user whose Secret has another name.
+    async fn remember_secret(&self, user: &mut Object) -> Result<(), KubernetesError> {
+        let name = secret::name_of(user);
+        if name == user.annotation(NAME_ANNOTATION).unwrap_or(user.name()) {
+            return Ok(());
+        }
+        let annotation = json!({NAME_ANNOTATION: name});
+        self.kubernetes
+            .merge_metadata(self.kind.in_kubernetes(), user, "annotations", &annotation)
+            .await
     }
 
     /// The password of a user, and its Secret if that needs to be written.
     async fn password(&self, user: &Object, spec: &SecretSpec) -> Result<(String, Option<Secret>), Failure> {
-        let existing = self.kubernetes.secret(user.name()).await?;
+        let existing = self.kubernetes.secret(secret::name_of(user)).await?;
         let password = match &spec.source {
             Some(source) => {
                 secret::given_password(source, self.kubernetes.secret(&source.name).await?.as_ref())?
@@ -261,7 +278,7 @@ impl Reconciler<'_> {
     async fn abandon(&self, resource: &mut Object) -> Result<(), Failure> {
         if resource.finalizers().contains(&self.policy.finalizer()) {
             if self.kind == ResourceKind::Users
-                && let Some(secret) = self.kubernetes.secret(resource.name()).await?
+                && let Some(secret) = self.kubernetes.secret(secret::name_of(resource)).await?
                 && let Some(secret) = secret::detached(resource, secret)
             {
                 self.kubernetes.write_secret(&secret).await?;
@@ -281,7 +298,12 @@ impl Reconciler<'_> {
         }
         if finalizers != resource.finalizers() {
             self.kubernetes
-                .set_finalizers(self.kind.in_kubernetes(), resource, &finalizers)
+                .merge_metadata(
+                    self.kind.in_kubernetes(),
+                    resource,
+                    "finalizers",
+                    &json!(finalizers),
+                )
                 .await?;
         }
         Ok(())

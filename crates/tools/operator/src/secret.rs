@@ -1,4 +1,4 @@
-//! The Secret of a `KafkaUser`, which has the name of the resource and the keys that Strimzi writes.
+//! The Secret of a `KafkaUser`, with the name and the keys that Strimzi gives it.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,22 @@ const PASSWORD: &str = "password";
 const JAAS_CONFIG: &str = "sasl.jaas.config";
 /// Marks the Secrets that this operator or Strimzi has created.
 const KIND_LABEL: &str = "strimzi.io/kind";
+/// Remembers the name of an adopted Secret, because Strimzi removes it from the status whenever its own work fails.
+pub(crate) const NAME_ANNOTATION: &str = "operator.strom/secret";
+
+/// The name of the user's Secret: that of the resource, after the `secretPrefix` that Strimzi may have added.
+pub(crate) fn name_of(user: &Object) -> &str {
+    let names = [user.reported_secret(), user.annotation(NAME_ANNOTATION)];
+    let has_prefix = |name: &&str| {
+        name.strip_suffix(user.name())
+            .is_some_and(|prefix| !prefix.is_empty())
+    };
+    names
+        .into_iter()
+        .flatten()
+        .find(has_prefix)
+        .unwrap_or(user.name())
+}
 
 fn text<'a>(secret: Option<&'a Secret>, key: &str) -> Option<&'a str> {
     let ByteString(bytes) = secret?.data.as_ref()?.get(key)?;
@@ -43,7 +59,7 @@ pub(crate) fn with_password(
     existing: Option<&Secret>,
     password: &str,
 ) -> Result<Secret, Failure> {
-    let name = user.name();
+    let name = name_of(user);
     let mut secret = existing.cloned().unwrap_or_default();
     let mut labels = spec.metadata.labels.clone();
     let is_source = spec.source.as_ref().is_some_and(|source| source.name == name);
@@ -74,7 +90,7 @@ pub(crate) fn with_password(
     data.insert(PASSWORD.to_owned(), ByteString(password.into()));
     data.insert(
         JAAS_CONFIG.to_owned(),
-        ByteString(jaas_config(name, password).into()),
+        ByteString(jaas_config(user.name(), password).into()),
     );
     Ok(secret)
 }

@@ -36,6 +36,10 @@ struct UserSpec {
 struct Authentication {
     r#type: String,
     password: Option<Password>,
+    #[serde(rename = "validityDays")]
+    _validity_days: Option<u32>,
+    #[serde(rename = "renewalDays")]
+    _renewal_days: Option<u32>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -97,6 +101,8 @@ pub(crate) struct DeclaredUser {
     /// The login has no password yet.
     pub(crate) declarations: Declarations,
     pub(crate) secret: Option<SecretSpec>,
+    /// Whether Strimzi has issued its certificate. The Secret with the certificate and key is left alone.
+    pub(crate) has_issued_certificate: bool,
 }
 
 pub(crate) fn topic(resource: &Object) -> Result<Declarations, Failure> {
@@ -119,17 +125,6 @@ pub(crate) fn topic(resource: &Object) -> Result<Declarations, Failure> {
 }
 
 pub(crate) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
-    if resource
-        .spec
-        .pointer("/authentication/type")
-        .and_then(Value::as_str)
-        == Some("tls")
-    {
-        return Err(Reason::NotSupported.because(
-            "spec.authentication.type: the operator issues no certificates; use tls-external, and issue the \
-             certificate with another tool, such as cert-manager",
-        ));
-    }
     let spec: Option<UserSpec> = serde_path_to_error::deserialize(&resource.spec).map_err(|error| {
         let path = error.path().iter().map(ToString::to_string);
         let path: Vec<String> = ["spec".to_owned()].into_iter().chain(path).collect();
@@ -148,9 +143,13 @@ pub(crate) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
         return Err(unsupported("authorization", &other.r#type, "simple"));
     }
     let [plain, with_certificate] = user_names(resource.name());
+    let has_issued_certificate = spec
+        .authentication
+        .as_ref()
+        .is_some_and(|login| login.r#type == "tls");
     let (name, secret) = match spec.authentication {
         None => (plain, None),
-        Some(login) if login.r#type == "tls-external" => (with_certificate, None),
+        Some(login) if has_issued_certificate || login.r#type == "tls-external" => (with_certificate, None),
         Some(login) if login.r#type == "scram-sha-512" => {
             let source = login.password.map(|password| password.value_from.secret_key_ref);
             let metadata = spec.template.secret.metadata;
@@ -160,7 +159,7 @@ pub(crate) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
             return Err(unsupported(
                 "authentication",
                 &login.r#type,
-                "scram-sha-512 or tls-external",
+                "scram-sha-512, tls or tls-external",
             ));
         }
     };
@@ -168,6 +167,7 @@ pub(crate) fn user(resource: &Object) -> Result<DeclaredUser, Failure> {
         name,
         declarations: declarations(ResourceKind::Users, resource)?,
         secret,
+        has_issued_certificate,
     })
 }
 

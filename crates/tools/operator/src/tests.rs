@@ -287,7 +287,7 @@ fn errors_name_the_field() {
         ),
         (
             Users,
-            json!({"authentication": {"type": "tls", "validityDays": 9}}),
+            json!({"authentication": {"type": "oauth"}}),
             unsupported,
             "spec.authentication.type: ",
         ),
@@ -325,6 +325,49 @@ fn secret_of(user: &Object, existing: Option<&Secret>, password: &str) -> Result
         existing,
         password,
     )
+}
+
+#[test]
+fn a_user_whose_certificate_strimzi_has_issued_needs_no_change() {
+    let spec = json!({
+        "authentication": {"type": "tls", "validityDays": 90, "renewalDays": 9}, "quotas": {"producerByteRate": 1},
+    });
+    let user = spec::user(&resource("alice", 2020, &spec)).unwrap();
+    assert!(user.has_issued_certificate && user.secret.is_none());
+    let planned = changes(&spec::user_plan(
+        "alice",
+        &user.declarations,
+        &ClusterState::default(),
+        false,
+    ));
+    assert!(
+        planned.len() == 1 && planned[0].contains("CN=alice"),
+        "{planned:?}"
+    );
+}
+
+#[test]
+fn a_secret_with_strimzis_prefix_is_adopted() {
+    let mut user = resource(
+        "alice",
+        2020,
+        &json!({"authentication": {"type": "scram-sha-512"}}),
+    );
+    for (reported, name) in [
+        ("bob", "alice"),
+        ("alice", "alice"),
+        ("kafka-alice", "kafka-alice"),
+    ] {
+        user.status = json!({"secret": reported});
+        assert_eq!(secret::name_of(&user), name);
+    }
+    let written = secret_of(&user, None, "secret").unwrap();
+    assert_eq!(written.metadata.name.as_deref(), Some("kafka-alice"));
+    let jaas = written.data.unwrap().remove("sasl.jaas.config").unwrap().0;
+    assert!(String::from_utf8(jaas).unwrap().contains(r#"username="alice""#));
+    user.status = Value::Null;
+    user.metadata.annotations = Some([(secret::NAME_ANNOTATION.to_owned(), "kafka-alice".to_owned())].into());
+    assert_eq!(secret::name_of(&user), "kafka-alice");
 }
 
 #[test]

@@ -22,7 +22,8 @@ const OF_USERS: [&str; 5] = [
     "quotas",
     "template",
 ];
-const OF_LOGINS: [&str; 3] = ["type", "password", "passwordFile"];
+/// The numbers of days are for certificates that Strimzi issues.
+const OF_LOGINS: [&str; 5] = ["type", "password", "passwordFile", "validityDays", "renewalDays"];
 const OF_RULES: [&str; 5] = ["type", "resource", "host", "operations", "operation"];
 
 pub(super) fn add(declared: &mut Declarations, resource: &Fields<'_>) -> Result<(), Error> {

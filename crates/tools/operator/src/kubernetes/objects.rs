@@ -65,6 +65,11 @@ impl Object {
         self.metadata.annotations.as_ref()?.get(key).map(String::as_str)
     }
 
+    /// The Secret that the status of a `KafkaUser` names.
+    pub(crate) fn reported_secret(&self) -> Option<&str> {
+        self.status.get("secret")?.as_str()
+    }
+
     pub(crate) fn finalizers(&self) -> &[String] {
         self.metadata.finalizers.as_deref().unwrap_or_default()
     }
@@ -120,15 +125,16 @@ impl KubernetesClient {
         Ok(())
     }
 
-    /// Replaces the finalizers of an object, and updates `object`.
-    pub(crate) async fn set_finalizers(
+    /// Merges a field such as `finalizers` into the metadata of an object, and updates `object`.
+    pub(crate) async fn merge_metadata(
         &self,
         kind: CustomKind,
         object: &mut Object,
-        finalizers: &[String],
+        field: &str,
+        value: &Value,
     ) -> Result<(), KubernetesError> {
         let version = &object.metadata.resource_version;
-        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version, "finalizers": finalizers}}));
+        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version, field: value}}));
         let collection = self.collection(&object.api_version, kind);
         let request = collection.patch(object.name(), &patch_params(), &patch)?;
         *object = self.call(request).await?;
