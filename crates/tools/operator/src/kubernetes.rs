@@ -14,7 +14,7 @@ mod secrets;
 
 pub(crate) use k8s_openapi::ByteString;
 pub(crate) use k8s_openapi::api::core::v1::Secret;
-pub(crate) use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+pub(crate) use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 
 pub(crate) use self::client::KubernetesClient;
 pub(crate) use self::error::KubernetesError;

@@ -6,8 +6,9 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::kubernetes::{Listing, Object};
+use crate::kubernetes::{Listing, Object, ObjectMeta};
 use crate::reconcile::Reconciler;
+use crate::secret;
 use crate::status::Reason;
 use crate::task::Task;
 
@@ -22,11 +23,34 @@ const RESYNCS_PER_PASSWORD_RESET: u64 = 30;
 
 /// The last reconciliation of a resource.
 struct Attempt {
-    /// The version after the operator's own changes, which therefore cause no further work.
-    resource_version: Option<String>,
+    /// Those after the operator's own changes, which therefore cause no further work.
+    inputs: Inputs,
+    needs_retry: bool,
+}
+
+/// Everything whose change makes a resource due. Another operator may report its own result in the status, and the two
+/// would overwrite each other without end. So conditions are only corrected by retries and resyncs.
+#[derive(Debug, PartialEq)]
+struct Inputs {
+    /// Its generation stands for the spec.
+    metadata: ObjectMeta,
+    secret: String,
     /// It also depends on other resources.
     task: Task,
-    needs_retry: bool,
+}
+
+impl Inputs {
+    fn of(resource: &Object, task: &Task) -> Self {
+        Inputs {
+            metadata: ObjectMeta {
+                resource_version: None,
+                managed_fields: None,
+                ..resource.metadata.clone()
+            },
+            secret: secret::name_of(resource).to_owned(),
+            task: task.clone(),
+        }
+    }
 }
 
 /// The attempts, by the uid of the resource. A resource without an attempt is due.
@@ -91,9 +115,7 @@ async fn reconcile_due(reconciler: &Reconciler<'_>, listing: &mut Listing, attem
     let mut due: Vec<(&mut Object, &Task)> = Vec::new();
     for (resource, task) in listing.objects.iter_mut().zip(&tasks) {
         match earlier.remove_entry(resource.uid()) {
-            Some((uid, last))
-                if last.resource_version == resource.metadata.resource_version && last.task == *task =>
-            {
+            Some((uid, last)) if last.inputs == Inputs::of(resource, task) => {
                 attempts.insert(uid, last);
             }
             _ => due.push((resource, task)),
@@ -108,8 +130,7 @@ async fn reconcile_due(reconciler: &Reconciler<'_>, listing: &mut Listing, attem
     let reconciled = stream::iter(due).map(|(resource, task)| async move {
         let needs_retry = reconciler.reconcile(resource, task, snapshot.as_ref()).await;
         let attempt = Attempt {
-            resource_version: resource.metadata.resource_version.clone(),
-            task: task.clone(),
+            inputs: Inputs::of(resource, task),
             needs_retry,
         };
         (resource.uid().to_owned(), attempt)
@@ -136,5 +157,36 @@ impl Backoff {
             self.pause = (self.pause * 2).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
             Instant::now() + self.pause
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn the_conditions_of_another_writer_do_not_make_a_resource_due() {
+        let inputs = |version: &str, generation: i64, status: Value| {
+            let metadata = json!({
+                "name": "alice", "resourceVersion": version, "generation": generation,
+                "managedFields": [{"manager": version}],
+            });
+            let resource: Object =
+                serde_json::from_value(json!({"metadata": metadata, "status": status})).unwrap();
+            Inputs::of(&resource, &Task::Apply("alice".to_owned()))
+        };
+        let own = inputs("1", 1, json!({"conditions": [{"type": "NotReady"}]}));
+        assert_eq!(
+            own,
+            inputs(
+                "2",
+                1,
+                json!({"conditions": [{"type": "Ready"}], "secret": "alice"})
+            )
+        );
+        assert_ne!(own, inputs("2", 2, Value::Null));
+        assert_ne!(own, inputs("2", 1, json!({"secret": "kafka-alice"})));
     }
 }
