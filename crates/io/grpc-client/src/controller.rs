@@ -204,16 +204,13 @@ fn classify(target: &str, status: &Status) -> CallError {
     }
 }
 
-/// Whether the address refused the connection, which proves that its process has ended. (A process removes its unix
-/// socket's file when it stops.) Errors of an established connection do not count, since a firewall can cause the
-/// same error there.
-pub fn is_refused(status: &Status) -> bool {
-    use std::io::ErrorKind::{ConnectionRefused, NotFound};
-    let kind = sources(status)
+/// Why no connection was made. Errors of an established connection do not count, since a firewall can cause the same
+/// errors there.
+pub fn connect_error(status: &Status) -> Option<io::ErrorKind> {
+    sources(status)
         .skip_while(|error| !error.is::<ConnectError>())
         .find_map(|error| error.downcast_ref::<io::Error>())
-        .map(io::Error::kind);
-    matches!(kind, Some(ConnectionRefused | NotFound))
+        .map(io::Error::kind)
 }
 
 /// The errors that caused a status, outermost first.

@@ -14,12 +14,13 @@ mod leader_search;
 mod metadata;
 mod no_leader_proof;
 mod peers;
+mod refused_connections;
 mod unary_calls;
 mod watch_state;
 
 pub use alter_partition::{ALTER_PARTITION, alter_partition_outcomes};
 pub use attempts::{Attempts, RetrySafety};
-pub use controller::{ControllerClient, is_refused};
+pub use controller::{ControllerClient, connect_error};
 pub use data::{
     CatchUpQuery, FetchCall, FetchClient, FetchStreams, ProduceCall, ProduceClient, ProduceStream, ShareCall,
     ShareClient, StreamFailure, StreamLimits, StreamName,
@@ -31,4 +32,5 @@ pub use leader_search::LeaderSearch;
 pub use metadata::{MetadataCache, MetadataWatcher};
 pub use no_leader_proof::NoLeaderProof;
 pub use peers::{LOCAL_SCHEME, Peers, Transport};
+pub use refused_connections::RefusedConnections;
 pub use watch_state::{MetadataChange, WatchError, WatchState, WatchTimes};

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::CommittedMetadata;
-use strom_grpc_client::{BrokerSession, ControllerClient, HeartbeatAnswer, NoLeaderProof, is_refused};
+use strom_grpc_client::{
+    BrokerSession, ControllerClient, HeartbeatAnswer, NoLeaderProof, RefusedConnections, connect_error,
+};
 use strom_log::LogDir;
 use strom_metadata::SUPPORTED_FEATURES;
 use strom_proto::v1;
@@ -14,6 +16,7 @@ use strom_types::{ErrorCode, MetadataOffset, Mono};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
 use tracing::{debug, info};
 
 use crate::error::BrokerError;
@@ -71,9 +74,10 @@ impl Heartbeat {
 
     async fn run_streams(self) -> BrokerError {
         let mut no_leader = NoLeaderProof::new(&self.controller.voters());
+        let mut refusals = RefusedConnections::default();
         loop {
             let target = self.controller.target();
-            match self.stream(&target).await {
+            match self.stream(&target, &mut refusals).await {
                 Ok(ended) => return ended,
                 Err(StreamBroken {
                     reason,
@@ -95,19 +99,24 @@ impl Heartbeat {
     }
 
     /// Runs a heartbeat stream to one controller. `Err` = the stream broke.
-    async fn stream(&self, controller: &str) -> Result<BrokerError, StreamBroken> {
-        let asked = self.broker.clock().mono();
+    async fn stream(
+        &self,
+        controller: &str,
+        refusals: &mut RefusedConnections,
+    ) -> Result<BrokerError, StreamBroken> {
+        let clock = self.broker.clock();
+        let asked = clock.mono();
         let mut stub = self.controller.stub_at(controller).map_err(|e| e.to_string())?;
         let (sender, requests) = mpsc::channel(4);
         sender.send(self.heartbeat()).await.map_err(|e| e.to_string())?;
         let open = timeout(ANSWER_MAX, stub.broker_heartbeat(ReceiverStream::new(requests))).await;
-        let mut replies = open
-            .map_err(|_| "no answer")?
-            .map_err(|status| StreamBroken {
-                reason: status.to_string(),
-                not_leader_at: is_refused(&status).then_some(asked),
-            })?
-            .into_inner();
+        let open = open.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
+        let broken = |status: Status| StreamBroken {
+            reason: status.to_string(),
+            not_leader_at: refusals.failed(controller, connect_error(&status), asked, clock.mono()),
+        };
+        let mut replies = open.map_err(broken)?.into_inner();
+        refusals.reached(controller);
         let mut every = WAITING_INTERVAL;
         let mut tick = interval(every);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
