@@ -14,6 +14,9 @@ use crate::request::{
 use crate::share_partition::SharePartition;
 use crate::window::{RecordRange, UNFINISHED_MAX, count};
 
+/// A read ends before a longer gap between available records.
+const GAP_MAX: Offset = 100;
+
 /// The response to one fetch while it is put together.
 struct Delivery {
     request: AcquireRequest,
@@ -27,12 +30,12 @@ struct Delivery {
 }
 
 impl SharePartition {
-    /// Begins a fetch for a waiting request. `readable_end` is the high watermark or, with
+    /// Begins a fetch of about `records_max` records. `readable_end` is the high watermark or, with
     /// `share.isolation.level=read_committed`, the last stable offset. `None`: nothing can be delivered now, or another
     /// fetch is under way. The request waits for [`Effect::Wake`] or for a higher `readable_end`.
     ///
     /// Every fetch ends with [`acquire`](Self::acquire) or [`cancel_fetch`](Self::cancel_fetch).
-    pub fn begin_fetch(&mut self, readable_end: Offset) -> Option<FetchPlan> {
+    pub fn begin_fetch(&mut self, readable_end: Offset, records_max: u32) -> Option<FetchPlan> {
         let next = match self.is_start_stored && !self.is_closed {
             true if self.fetches.under_way().is_some() => Err(WaitReason::Busy),
             true => self.next_offset().ok_or(WaitReason::NoRoom),
@@ -46,8 +49,11 @@ impl SharePartition {
         match next {
             Ok(offset) => {
                 self.fetches.begin(offset);
-                let with_keys = self.config.key_order;
-                Some(FetchPlan { offset, with_keys })
+                Some(FetchPlan {
+                    offset,
+                    last_offset: self.last_useful_offset(offset, records_max),
+                    keys_from: self.window.keys.as_ref().map(|keys| keys.known_to()),
+                })
             }
             Err(reason) => {
                 self.fetches.wait(reason);
@@ -123,6 +129,36 @@ impl SharePartition {
         self.window.first_available().or(new)
     }
 
+    /// The last record that a fetch from `offset` on gets, if no record is hidden or waits for its key.
+    fn last_useful_offset(&self, offset: Offset, records_max: u32) -> Offset {
+        let (end, limit) = (self.window.end(), self.config.delivery_count_limit);
+        let mut quota = Quota::new(
+            AcquireMode::RecordLimit,
+            records_max.min(self.free_locks()),
+            limit,
+        );
+        let new = RecordRange {
+            first: end,
+            last: Offset::MAX,
+            record: Record::NEW,
+        };
+        let available = self.available(offset, end).chain(new.take(self.window.room()));
+        let mut last = offset;
+        for piece in available {
+            let granted = quota.grant(piece.len(), piece.len(), piece.record.deliveries);
+            match piece.take(granted) {
+                Some(piece) if piece.first - last <= GAP_MAX => last = piece.last,
+                _ => break,
+            }
+        }
+        last
+    }
+
+    fn available(&self, first: Offset, last: Offset) -> impl Iterator<Item = RecordRange> + '_ {
+        let pieces = self.window.pieces(first, last);
+        pieces.filter(|piece| piece.record.state == RecordState::Available)
+    }
+
     /// Where to read the next key.
     fn next_unknown_key(&mut self, new: Option<Offset>) -> Option<Offset> {
         let end = self.window.end();
@@ -155,52 +191,47 @@ impl SharePartition {
     /// Returns false if nothing after the batch can be delivered.
     fn deliver_batch(&mut self, batch: &FetchedBatch, delivery: &mut Delivery) -> bool {
         delivery.next = delivery.next.max(self.window.start());
-        self.skip_to(batch.base_offset, delivery);
+        self.skip(delivery.next, batch.base_offset - 1);
+        delivery.next = delivery.next.max(batch.base_offset);
         if batch.last_offset < delivery.next {
             return true;
         }
         match (&batch.content, self.config.key_order) {
-            (_, true) if self.has_old_locks() => return false,
-            (BatchContent::Hidden, _) => {}
-            (BatchContent::Keys(records), true) => {
-                for record in records {
-                    self.skip_to(record.offset, delivery);
-                    if delivery.next == record.offset && !self.deliver_keyed(*record, batch, delivery) {
-                        return false;
-                    }
-                }
+            (_, true) if self.has_old_locks() => false,
+            (BatchContent::Hidden, _) => {
+                self.skip(delivery.next, batch.last_offset);
+                delivery.next = batch.last_offset + 1;
+                true
             }
-            // The setting has changed during the fetch.
-            (BatchContent::Records, true) => return false,
+            (BatchContent::Keys(records), true) => {
+                self.learn_keys(records, delivery.next, batch.last_offset);
+                self.deliver_keyed(batch, delivery)
+            }
+            (BatchContent::Records, true) => self.deliver_keyed(batch, delivery),
             (BatchContent::Records | BatchContent::Keys(_), false) => {
-                return self.deliver_old(batch, delivery) && self.deliver_new(batch, delivery);
+                self.deliver_old(batch, delivery) && self.deliver_new(batch, delivery)
             }
         }
-        self.skip_to(batch.last_offset + 1, delivery);
-        true
     }
 
     /// Marks offsets as finished for which there is nothing to deliver. Otherwise the start offset could not pass them.
-    fn skip_to(&mut self, next: Offset, delivery: &mut Delivery) {
-        if next <= delivery.next {
+    fn skip(&mut self, first: Offset, last: Offset) {
+        if last < first {
             return;
         }
         let waits = |record: &Record| matches!(record.phase(), Phase::Waiting { .. });
-        let skipped = self.window.update(delivery.next, next - 1, |record| {
-            waits(record).then_some(Record::FINISHED)
-        });
-        if skipped > 0 || next > self.window.end() {
-            self.window.extend(next - 1, Record::FINISHED);
+        let skipped = self
+            .window
+            .update(first, last, |record| waits(record).then_some(Record::FINISHED));
+        if skipped > 0 || last >= self.window.end() {
+            self.window.extend(last, Record::FINISHED);
             self.writes.changed();
         }
-        delivery.next = next;
     }
 
     /// Delivers the available records of a batch that were fetched before.
     fn deliver_old(&mut self, batch: &FetchedBatch, delivery: &mut Delivery) -> bool {
-        let pieces = self.window.pieces(delivery.next, batch.last_offset);
-        let available = pieces.filter(|piece| piece.record.state == RecordState::Available);
-        let available: Vec<RecordRange> = available.collect();
+        let available: Vec<RecordRange> = self.available(delivery.next, batch.last_offset).collect();
         for piece in available {
             let similar = self.window.pieces(piece.first, self.window.end()).next();
             let similar = similar.map_or(0, |run| run.len());
@@ -241,30 +272,51 @@ impl SharePartition {
         granted == records
     }
 
-    /// Delivers the next record if no other one with its key comes first. Returns false if later ones have to wait too.
-    fn deliver_keyed(&mut self, record: RecordKey, batch: &FetchedBatch, delivery: &mut Delivery) -> bool {
-        let offset = record.offset;
-        if offset >= self.window.end() {
-            if self.window.room() == 0 || delivery.quota.is_exhausted() {
-                return false;
+    /// Delivers the records of a batch whose keys are known, unless another one with their key comes first. Returns
+    /// false if later batches have to wait too.
+    fn deliver_keyed(&mut self, batch: &FetchedBatch, delivery: &mut Delivery) -> bool {
+        let available: Vec<RecordRange> = self.available(delivery.next, batch.last_offset).collect();
+        for piece in available {
+            let run = self.window.pieces(piece.first, self.window.end()).next();
+            let run = run.unwrap_or(piece);
+            for first in piece.first..=piece.last {
+                let keys = self.window.keys.as_ref();
+                let Some(keys) = keys.filter(|keys| first < keys.known_to()) else {
+                    return false;
+                };
+                if !keys.may_deliver(first, &delivery.keys) {
+                    continue;
+                }
+                delivery.keys.extend(keys.key(first));
+                let rest = RecordRange { first, ..run };
+                let granted = delivery.quota.grant(1, rest.len(), rest.record.deliveries);
+                self.lock(rest, granted, batch, delivery);
+                if delivery.quota.is_exhausted() {
+                    return false;
+                }
             }
-            self.window.extend(offset, Record::NEW);
         }
-        let Some(run) = self.window.pieces(offset, self.window.end()).next() else {
-            return true;
-        };
-        if !self.learn_key(record, run.record.phase()) {
-            return false;
+        delivery.next = batch.last_offset + 1;
+        delivery.next <= self.window.end()
+    }
+
+    /// Learns all keys of a batch from `first` on, so that no later fetch has to decompress it again.
+    fn learn_keys(&mut self, records: &[RecordKey], first: Offset, last: Offset) {
+        let mut next = first;
+        for record in records.iter().filter(|record| record.offset >= first) {
+            self.skip(next, record.offset - 1);
+            next = record.offset + 1;
+            let is_new = record.offset >= self.window.end();
+            if is_new && self.window.room() == 0 {
+                return;
+            }
+            self.window.extend(record.offset, Record::NEW);
+            let piece = self.window.pieces(record.offset, record.offset).next();
+            if !piece.is_some_and(|piece| self.learn_key(*record, piece.record.phase())) {
+                return;
+            }
         }
-        delivery.next = offset + 1;
-        let keys = self.window.keys.as_ref();
-        if !keys.is_some_and(|keys| keys.may_deliver(offset, &delivery.keys)) {
-            return true;
-        }
-        let granted = delivery.quota.grant(1, run.len(), run.record.deliveries);
-        self.lock(run, granted, batch, delivery);
-        delivery.keys.extend(record.key_hash.filter(|_| granted > 0));
-        !delivery.quota.is_exhausted()
+        self.skip(next, last);
     }
 
     /// Returns false if the key of this record or of an earlier one stays unknown.

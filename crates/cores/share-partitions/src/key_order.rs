@@ -68,6 +68,11 @@ impl KeyOrder {
         self.ready.first().copied()
     }
 
+    /// The key of a known record, if it has one.
+    pub(crate) fn key(&self, offset: Offset) -> Option<u64> {
+        self.records.get(&offset).copied().flatten()
+    }
+
     /// Number of known records.
     pub(crate) fn len(&self) -> usize {
         self.records.len()

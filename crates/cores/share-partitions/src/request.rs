@@ -21,8 +21,11 @@ pub struct LogOffsets {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FetchPlan {
     pub offset: Offset,
-    /// Whether [`FetchedBatch::content`] must be [`BatchContent::Keys`].
-    pub with_keys: bool,
+    /// The last offset that the request can probably use. It may be beyond the end of the log.
+    pub last_offset: Offset,
+    /// Batches that contain this offset or later ones must be passed as [`BatchContent::Keys`]. Earlier keys are known.
+    /// `None`: keys have no order.
+    pub keys_from: Option<Offset>,
 }
 
 /// `ShareFetchRequest.ShareAcquireMode` (KIP-1206). Version 1 has only the first.
@@ -55,7 +58,7 @@ pub struct FetchedBatch {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BatchContent {
     Records,
-    /// The records and their keys, if [`FetchPlan::with_keys`] is set. Offsets that compaction has removed are left
+    /// The records and their keys, from [`FetchPlan::keys_from`] on. Offsets that compaction has removed are left
     /// out.
     Keys(Vec<RecordKey>),
     /// Never delivered: a control batch or, with `share.isolation.level=read_committed`, a batch of an aborted

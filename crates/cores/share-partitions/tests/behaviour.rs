@@ -92,14 +92,14 @@ impl Fixture {
 
     /// Fetches up to `records_max` records, as a client would.
     fn fetch(&mut self, session: SessionId, records_max: u32) -> Vec<AcquiredRecords> {
-        let Some(plan) = self.partition.begin_fetch(self.log_end) else {
+        let Some(plan) = self.partition.begin_fetch(self.log_end, records_max) else {
             return Vec::new();
         };
         let first = plan.offset - plan.offset % 10;
         let batches = (first..self.log_end).step_by(10).map(|base_offset| FetchedBatch {
             base_offset,
             last_offset: base_offset + 9,
-            content: match plan.with_keys {
+            content: match plan.keys_from.is_some_and(|from| base_offset + 9 >= from) {
                 false => BatchContent::Records,
                 // Even and odd offsets have different keys.
                 true => BatchContent::Keys(
@@ -490,7 +490,10 @@ fn holes_in_the_stored_state_are_records_to_deliver() {
 fn the_start_offset_passes_what_a_fetch_does_not_find() {
     let batches = vec![batch(2, 9, DeliveryState::Available, 1)];
     let mut group = Fixture::load(Config::default(), 2, batches);
-    assert_eq!(group.partition.begin_fetch(100).map(|plan| plan.offset), Some(2));
+    assert_eq!(
+        group.partition.begin_fetch(100, 500).map(|plan| plan.offset),
+        Some(2)
+    );
     let read = |base_offset, last_offset, content| FetchedBatch {
         base_offset,
         last_offset,
@@ -536,13 +539,13 @@ fn a_new_start_offset_is_stored_before_the_first_delivery() {
     );
     let mut partition = partition.expect("a valid state");
     assert_eq!(effects, [Effect::WriteNeeded]);
-    assert_eq!(partition.begin_fetch(100), None);
+    assert_eq!(partition.begin_fetch(100, 500), None);
     let state = partition.begin_write().expect("a write");
     assert_eq!((state.start_offset, state.version), (Some(40), 1));
     effects.clear();
     partition.written(now, ErrorCode::None, &mut effects);
     assert_eq!(effects, [Effect::Wake]);
-    assert_eq!(partition.begin_fetch(100).map(|plan| plan.offset), Some(40));
+    assert_eq!(partition.begin_fetch(100, 500).map(|plan| plan.offset), Some(40));
 }
 
 #[test]
@@ -693,6 +696,46 @@ fn records_with_the_same_key_stay_in_order() {
     assert_eq!(next.fetch(ALICE, 1).len(), 1);
 }
 
+/// The first and last offset of the next read, and where it needs keys.
+fn next_read(group: &mut Fixture, records_max: u32) -> (Offset, Offset, Option<Offset>) {
+    let plan = group.partition.begin_fetch(group.log_end, records_max);
+    let plan = plan.expect("a fetch");
+    group.partition.cancel_fetch(group.now, &mut group.effects);
+    (plan.offset, plan.last_offset, plan.keys_from)
+}
+
+#[test]
+fn a_read_ends_with_the_last_record_that_the_member_can_get() {
+    let mut group = Fixture::new(Config::default());
+    assert_eq!(next_read(&mut group, 1), (0, 0, None));
+    assert_eq!(next_read(&mut group, 5_000), (0, 1_999, None), "record locks");
+    group.fetch(ALICE, 500);
+    group.finish(ALICE, 0, 9, &[RELEASE]);
+    group.finish(ALICE, 20, 29, &[RELEASE]);
+    assert_eq!(next_read(&mut group, 15), (0, 24, None));
+    assert_eq!(next_read(&mut group, 500), (0, 29, None), "a long gap follows");
+    let mut group = Fixture::load(
+        Config::default(),
+        0,
+        vec![batch(0, 99, DeliveryState::Available, 4)],
+    );
+    assert_eq!(next_read(&mut group, 500), (0, 0, None), "the last delivery");
+}
+
+#[test]
+fn the_keys_of_a_batch_are_needed_once() {
+    let mut group = Fixture::new(Config {
+        key_order: true,
+        ..Config::default()
+    });
+    assert_eq!(next_read(&mut group, 1), (0, 0, Some(0)));
+    for offset in 0..9 {
+        assert_eq!(group.fetch(ALICE, 1), [acquired(offset, offset, 1)]);
+        group.finish(ALICE, offset, offset, &[ACCEPT]);
+        assert_eq!(next_read(&mut group, 1), (offset + 1, offset + 1, Some(10)));
+    }
+}
+
 #[test]
 fn a_huge_batch_is_divided() {
     let mut group = Fixture::new(Config::default());
@@ -707,7 +750,7 @@ fn a_huge_batch_is_divided() {
         last_offset: 99_999,
         content: BatchContent::Records,
     };
-    assert!(group.partition.begin_fetch(100_000).is_some());
+    assert!(group.partition.begin_fetch(100_000, 500).is_some());
     let delivered = group
         .partition
         .acquire(group.now, &request, &[huge], &mut group.effects);
@@ -741,18 +784,18 @@ fn stored_states_must_be_in_order() {
 #[test]
 fn a_cancelled_fetch_wakes_those_that_wait_for_it_once() {
     let mut group = Fixture::new(Config::default());
-    assert!(group.partition.begin_fetch(100).is_some());
-    assert_eq!(group.partition.begin_fetch(100), None);
+    assert!(group.partition.begin_fetch(100, 500).is_some());
+    assert_eq!(group.partition.begin_fetch(100, 500), None);
     let has_changed = group.partition.cancel_fetch(group.now, &mut group.effects);
     assert_eq!((has_changed, &*group.effects), (false, &[Effect::Wake][..]));
     // The first request waits for more records. The second one does not wake it when it gives up, too.
     group.effects.clear();
-    assert!(group.partition.begin_fetch(100).is_some());
+    assert!(group.partition.begin_fetch(100, 500).is_some());
     group.partition.cancel_fetch(group.now, &mut group.effects);
     assert_eq!(group.effects, []);
     // Records that were released during a fetch are reported at its end.
     group.fetch(ALICE, 10);
-    assert!(group.partition.begin_fetch(100).is_some());
+    assert!(group.partition.begin_fetch(100, 500).is_some());
     group.partition.end_session(group.now, ALICE, &mut group.effects);
     assert!(group.partition.cancel_fetch(group.now, &mut group.effects));
 }

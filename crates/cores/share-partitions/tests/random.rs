@@ -196,7 +196,7 @@ impl World {
 
     fn begin_fetch(&mut self, index: usize) {
         let session = self.members[index].session;
-        match self.partition.begin_fetch(self.log.end) {
+        match self.partition.begin_fetch(self.log.end, 12) {
             Some(plan) => {
                 assert!(self.fetch.is_none(), "one fetch at a time");
                 self.fetch = Some((index, session, plan));
@@ -239,7 +239,7 @@ impl World {
             return self.carry_out(effects);
         }
         let batches_max = 1 + self.rng.index(4);
-        let fetched = self.log.read(plan.offset, batches_max, plan.with_keys);
+        let fetched = self.log.read(plan.offset, batches_max, plan.keys_from);
         if fetched.is_empty() {
             assert!(
                 self.log.start > plan.offset,
@@ -265,7 +265,7 @@ impl World {
             let free_locks = self.config.record_locks_max.saturating_sub(self.model.locks());
             assert!(i64::from(free_locks) >= records, "{acquired:?}");
         }
-        self.check_delivery(&acquired, plan.with_keys && self.config.key_order);
+        self.check_delivery(&acquired, self.config.key_order);
         self.model
             .acquire(&acquired, session, &self.config, self.now, &self.log);
         self.carry_out(effects);

@@ -10,6 +10,7 @@
 
 mod acknowledge;
 mod batch_pieces;
+mod batch_reader;
 mod batches;
 mod context;
 mod coordinators;

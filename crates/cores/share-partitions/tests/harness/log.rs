@@ -71,7 +71,12 @@ impl Log {
     }
 
     /// Reads up to `batches_max` complete batches.
-    pub(crate) fn read(&self, offset: Offset, batches_max: usize, with_keys: bool) -> Vec<FetchedBatch> {
+    pub(crate) fn read(
+        &self,
+        offset: Offset,
+        batches_max: usize,
+        keys_from: Option<Offset>,
+    ) -> Vec<FetchedBatch> {
         let batches = self.batches.iter().filter(|(_, (last, _))| *last >= offset);
         let batches = batches
             .take(batches_max)
@@ -80,7 +85,7 @@ impl Log {
                 last_offset: *last,
                 content: match records {
                     None => BatchContent::Hidden,
-                    Some(_) if !with_keys => BatchContent::Records,
+                    Some(_) if keys_from.is_none_or(|from| *last < from) => BatchContent::Records,
                     Some(records) => {
                         let keys = records.iter().map(|(offset, key_hash)| RecordKey {
                             offset: *offset,

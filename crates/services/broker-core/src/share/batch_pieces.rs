@@ -21,20 +21,26 @@ pub(super) struct BatchPieces {
 impl BatchPieces {
     pub(super) fn new(pieces: impl IntoIterator<Item = Bytes>) -> Result<Self, ErrorCode> {
         let mut found = BatchPieces::default();
-        let mut next = 0;
+        found.append(pieces)?;
+        Ok(found)
+    }
+
+    /// Adds the batches of the next read.
+    pub(super) fn append(&mut self, pieces: impl IntoIterator<Item = Bytes>) -> Result<(), ErrorCode> {
+        let mut next = self.len;
         for piece in pieces {
-            while let Some(rest) = piece.get(next - found.len..).filter(|rest| !rest.is_empty()) {
+            while let Some(rest) = piece.get(next - self.len..).filter(|rest| !rest.is_empty()) {
                 let header = BatchHeader::parse(rest).map_err(|_| ErrorCode::CorruptMessage)?;
                 let end = next + header.total_len();
-                found.headers.push((header, next..end));
+                self.headers.push((header, next..end));
                 next = end;
             }
-            let position = found.len;
-            found.len += piece.len();
-            found.pieces.push((position, piece));
+            let position = self.len;
+            self.len += piece.len();
+            self.pieces.push((position, piece));
         }
-        match next == found.len {
-            true => Ok(found),
+        match next == self.len {
+            true => Ok(()),
             false => Err(ErrorCode::CorruptMessage),
         }
     }

@@ -5,7 +5,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
-use bytes::Bytes;
 use strom_proto::splice::Payload;
 use strom_records::{Batch, BatchHeader, ControlMarker, MAX_DECOMPRESSED_BYTES, MarkerKind};
 use strom_share_partitions::{AcquiredRecords, BatchContent, FetchedBatch, RecordKey};
@@ -16,7 +15,7 @@ use super::batch_pieces::BatchPieces;
 /// The batches of one read, in the order of offsets.
 #[derive(Default)]
 pub(super) struct ReadBatches {
-    pieces: BatchPieces,
+    pub(super) pieces: BatchPieces,
     pub(super) fetched: Vec<FetchedBatch>,
 }
 
@@ -29,14 +28,12 @@ struct AbortedTransactions {
 }
 
 impl ReadBatches {
-    /// Splits the `pieces` of a read into batches. Batches of the `aborted` transactions are hidden. `with_keys` =
-    /// decode the records for their keys.
+    /// Batches of the `aborted` transactions are hidden. Batches that reach `keys_from` are decoded for their keys.
     pub(super) fn new(
-        pieces: impl IntoIterator<Item = Bytes>,
+        pieces: BatchPieces,
         aborted: &[(i64, Offset)],
-        with_keys: bool,
+        keys_from: Option<Offset>,
     ) -> Result<Self, ErrorCode> {
-        let pieces = BatchPieces::new(pieces)?;
         let mut aborted = AbortedTransactions::new(aborted);
         let mut fetched = Vec::with_capacity(pieces.headers.len());
         for (header, range) in &pieces.headers {
@@ -45,6 +42,7 @@ impl ReadBatches {
                     .batch(range.clone())
                     .is_ok_and(|batch| is_abort_marker(&batch))
             };
+            let with_keys = keys_from.is_some_and(|from| header.last_offset() >= from);
             let content = match header.record_count == 0 || aborted.hides(header, is_abort) {
                 true => BatchContent::Hidden,
                 false if with_keys => BatchContent::Keys(keys(&pieces.batch(range.clone())?)?),
@@ -148,11 +146,15 @@ fn keys(batch: &Batch) -> Result<Vec<RecordKey>, ErrorCode> {
 
 #[cfg(test)]
 mod tests {
-    use bytes::BytesMut;
+    use bytes::{Bytes, BytesMut};
     use strom_records::{BatchBuilder, HEADER_LEN, NO_SEQUENCE, NewRecord, patch_in_place};
     use strom_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
     use super::*;
+
+    fn batches_in(pieces: &[Bytes], aborted: &[(i64, Offset)], keys_from: Option<Offset>) -> ReadBatches {
+        ReadBatches::new(BatchPieces::new(pieces.to_vec()).unwrap(), aborted, keys_from).unwrap()
+    }
 
     fn at(offset: Offset, batch: &[u8]) -> Bytes {
         patch_in_place(BytesMut::from(batch), offset, LeaderEpoch(1)).unwrap()
@@ -193,7 +195,7 @@ mod tests {
             marker(8, 8, MarkerKind::Abort),
         ];
         let hidden = |aborted: &[(i64, Offset)]| -> Vec<Offset> {
-            let read = ReadBatches::new([log.concat().into()], aborted, false).unwrap();
+            let read = batches_in(&[log.concat().into()], aborted, None);
             let hidden = read
                 .fetched
                 .iter()
@@ -213,7 +215,7 @@ mod tests {
             batches[1].slice(HEADER_LEN..),
             batches[2].clone(),
         ];
-        let read = ReadBatches::new(pieces.clone(), &[], true).unwrap();
+        let read = batches_in(&pieces, &[], Some(0));
         let offsets: Vec<Offset> = read.fetched.iter().map(|batch| batch.base_offset).collect();
         assert_eq!(offsets, [0, 2, 4]);
         let second = AcquiredRecords {
@@ -228,16 +230,14 @@ mod tests {
             pieces[2].as_ptr(),
             "the records are not copied"
         );
-        assert!(
-            ReadBatches::new(pieces[..2].to_vec(), &[], false).is_err(),
-            "incomplete"
-        );
+        assert!(BatchPieces::new(pieces[..2].to_vec()).is_err(), "incomplete");
     }
 
     #[test]
     fn keys_are_read_on_request() {
-        let read = ReadBatches::new([transactional(3, 7)], &[], true).unwrap();
-        let BatchContent::Keys(keys) = &read.fetched[0].content else {
+        let read = batches_in(&[transactional(1, 7), transactional(3, 7)], &[], Some(4));
+        assert_eq!(read.fetched[0].content, BatchContent::Records);
+        let BatchContent::Keys(keys) = &read.fetched[1].content else {
             panic!("no keys");
         };
         assert_eq!([keys[0].offset, keys[1].offset], [3, 4]);
@@ -253,7 +253,7 @@ mod tests {
             transactional(9, 7),
         ];
         let pieces = [batches[..3].concat().into(), batches[3].clone()];
-        let read = ReadBatches::new(pieces, &[], false).unwrap();
+        let read = batches_in(&pieces, &[], None);
         let payload = |ranges: &[(Offset, Offset)]| {
             let acquired: Vec<_> = ranges
                 .iter()
@@ -275,6 +275,6 @@ mod tests {
             [batches[0].clone(), batches[2].clone(), batches[3].clone()]
         );
         assert_eq!(payload(&[(6, 8)]), [] as [Bytes; 0]);
-        assert!(ReadBatches::new([Bytes::from_static(&[9; 61])], &[], false).is_err());
+        assert!(BatchPieces::new([Bytes::from_static(&[9; 61])]).is_err());
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use strom_grpc_client::ControllerClient;
 use strom_types::Mono;
+use tokio::sync::Semaphore;
 
 use super::coordinators::ShareGroupCoordinators;
 use super::metrics::ShareMetrics;
@@ -21,6 +22,8 @@ pub(super) struct ShareContext {
     pub(super) controller: ControllerClient,
     pub(super) coordinators: ShareGroupCoordinators,
     pub(super) limits: ReplyLimits,
+    /// Memory for batches that are delivered in parts, with one permit for each byte.
+    pub(super) kept_batches: Arc<Semaphore>,
     pub(super) metrics: ShareMetrics,
     /// `group.share.max.share.sessions`.
     pub(super) sessions_max: usize,

@@ -10,6 +10,7 @@ use strom_proto::v1::{self, FetchTimes, ShareFetchPartitionReply, ShareFetchQuer
 use strom_share_partitions::{AcquireMode, AcquireRequest, AcquiredRecords};
 use strom_types::{ErrorCode, Mono, Offset, TopicIdPartition};
 
+use super::batch_reader::WantedBatches;
 use super::batches::ReadBatches;
 use super::context::ShareContext;
 use super::fetch_lock::FetchLock;
@@ -108,7 +109,7 @@ impl ShareFetch {
     pub(super) fn attempt(&self, wake: &Arc<dyn Wake>) -> Attempt {
         let fetches = self.begin(wake);
         match self.read(&fetches, self.max_bytes, None) {
-            Some(read) => self.finish(fetches, read.batches, None, wake),
+            Some(read) => self.finish(fetches, read, None, wake),
             None => Attempt::NeedsDisk(self.remote_reads(&fetches)),
         }
     }
@@ -137,8 +138,9 @@ impl ShareFetch {
         wake: &Arc<dyn Wake>,
     ) -> Attempt {
         let DiskAttempt { fetches, read } = attempt;
-        let attempt = self.finish(fetches, read.batches, Some(memory), wake);
-        if read.is_late && matches!(attempt, Attempt::Waits) {
+        let is_late = read.is_late;
+        let attempt = self.finish(fetches, read, Some(memory), wake);
+        if is_late && matches!(attempt, Attempt::Waits) {
             // No other event announces these records.
             wake.wake();
         }
@@ -167,7 +169,7 @@ impl ShareFetch {
             Err(code) => return self.refused(key, code),
         };
         let begun = self.admit(&partition, None).and_then(|bounds| {
-            let plan = partition.begin_fetch(bounds.end, wake)?;
+            let plan = partition.begin_fetch(bounds.end, self.request.records_max, wake)?;
             if plan.is_none() {
                 self.await_records(&partition, bounds.end, wake)?;
             }
@@ -235,54 +237,83 @@ impl ShareFetch {
         })
     }
 
-    /// The partitions whose next records only the object store has.
+    fn records_max(&self) -> usize {
+        usize::try_from(self.request.records_max).unwrap_or(usize::MAX)
+    }
+
+    /// The partitions that the fetch needs, and whose next records only the object store has.
     fn remote_reads(&self, fetches: &[PartitionFetch]) -> Vec<RemoteRead> {
-        let needed = begun(fetches).filter_map(|(lock, _)| {
+        let mut records_max = self.records_max();
+        let needed = begun(fetches).filter_map(|(lock, bounds)| {
+            let wanted = WantedBatches {
+                plan: lock.plan,
+                records_max,
+                end: bounds.end,
+                bytes_max: self.max_bytes,
+                min_one: true,
+            };
+            records_max -= wanted.readable_offsets();
             let (partition, offset) = (lock.partition().replica(), lock.plan.offset);
-            partition.needs_object_store(offset).then(|| RemoteRead {
+            (wanted.records_max > 0 && partition.needs_object_store(offset)).then(|| RemoteRead {
                 partition: partition.clone(),
                 offset,
-                max_bytes: self.max_bytes,
+                max_bytes: lock.partition().reader().estimate_bytes(&wanted),
                 read_committed: self.session.group().settings().read_committed,
             })
         });
         needed.collect()
     }
 
-    /// Reads the partitions whose fetch has begun. They share `bytes_max` evenly. Without `remote`, it reads only from
-    /// memory, and `None` means that the records are not there.
+    /// Reads the partitions whose fetch has begun, until there are enough records or `bytes_max` bytes. Without
+    /// `remote`, it reads only from memory, and `None` means that the records are not there.
     fn read(
         &self,
         fetches: &[PartitionFetch],
         bytes_max: usize,
         remote: Option<&RemoteOutcomes>,
     ) -> Option<ReadPartitions> {
-        let share = bytes_max / begun(fetches).count().max(1);
+        let read_committed = self.session.group().settings().read_committed;
+        let (mut records_max, mut bytes) = (self.records_max(), 0);
         let mut all = ReadPartitions::default();
         for (lock, bounds) in begun(fetches) {
-            if remote.is_none() && lock.plan.with_keys {
+            if remote.is_none() && lock.plan.keys_from.is_some() {
                 return None;
             }
-            let wanted = PartitionRead {
-                offset: lock.plan.offset,
-                last_fetched_epoch: None,
-                read_committed: self.session.group().settings().read_committed,
-                max_bytes: share,
-                min_one: all.batches.is_empty(),
+            let wanted = WantedBatches {
+                plan: lock.plan,
+                records_max,
+                end: bounds.end,
+                bytes_max: bytes_max.saturating_sub(bytes),
+                min_one: bytes == 0,
             };
             let replica = lock.partition().replica();
             let source = remote.map_or(Source::Memory, |remote| Source::Files(remote.get(replica)));
-            all.batches
-                .push(match replica.read(bounds.fetch, &wanted, source) {
-                    Ok(Some(part)) => {
-                        all.is_late |= part.is_late;
-                        ReadBatches::new(part.pieces, &part.aborted, lock.plan.with_keys)
-                    }
-                    Ok(None) => return None,
-                    // The log start offset has moved up since the fetch began.
-                    Err(ErrorCode::OffsetOutOfRange) => Ok(ReadBatches::default()),
-                    Err(code) => Err(code),
-                });
+            let read = lock.partition().reader().read(&wanted, |offset, max_bytes| {
+                let step = PartitionRead {
+                    offset,
+                    last_fetched_epoch: None,
+                    read_committed,
+                    max_bytes,
+                    min_one: true,
+                };
+                let part = replica.read(bounds.fetch, &step, source)?;
+                all.is_late |= part.as_ref().is_some_and(|part| part.is_late);
+                Ok(part)
+            });
+            let read = match read.transpose()? {
+                // The log start offset has moved up since the fetch began.
+                Err(ErrorCode::OffsetOutOfRange) => Ok(ReadBatches::default()),
+                read => read,
+            };
+            if let Ok(read) = &read {
+                records_max = records_max.saturating_sub(wanted.offsets_in(&read.pieces));
+                bytes += read.len();
+                all.has_more |= read
+                    .fetched
+                    .last()
+                    .is_none_or(|batch| batch.last_offset + 1 < bounds.end);
+            }
+            all.batches.push(read);
         }
         Some(all)
     }
@@ -291,17 +322,22 @@ impl ShareFetch {
     fn finish(
         &self,
         fetches: Vec<PartitionFetch>,
-        batches: Vec<PartitionBatches>,
+        read: ReadPartitions,
         memory: Option<ReplyMemory>,
         wake: &Arc<dyn Wake>,
     ) -> Attempt {
+        let ReadPartitions {
+            batches, has_more, ..
+        } = read;
         let bytes = bytes_in(&batches);
+        // The reply would not grow if the fetch waited.
+        let min_bytes = if has_more { 1 } else { self.min_bytes.max(1) };
         let has_failed = batches.iter().any(Result::is_err)
             || fetches
                 .iter()
                 .any(|fetch| matches!(fetch, PartitionFetch::Failed(_)));
         let must_answer = has_failed || self.is_expired();
-        if bytes < self.min_bytes.max(1) && !must_answer {
+        if bytes < min_bytes && !must_answer {
             for fetch in fetches {
                 if let PartitionFetch::Begun(lock, bounds) = fetch {
                     let partition = lock.partition().clone();
@@ -346,7 +382,10 @@ impl ShareFetch {
                         let acquired = lock.acquire(&self.session, &request, &read.fetched);
                         request.records_max = request.records_max.saturating_sub(records(&acquired));
                         let last = acquired.last().map(|records| records.last_offset);
-                        // Without a batch, the next one was larger than the partition's share of the reply.
+                        if let Some(last) = last {
+                            partition.reader().delivered(&read, last);
+                        }
+                        // Without a batch, the reply had no room for the partition.
                         fetched.has_more |=
                             read.fetched.is_empty() || last.is_some_and(|last| last + 1 < bounds.end);
                         served(
@@ -399,6 +438,8 @@ struct ReadPartitions {
     batches: Vec<PartitionBatches>,
     /// The object store has not returned some of the records in time.
     is_late: bool,
+    /// The partitions have records after those that were read.
+    has_more: bool,
 }
 
 fn bytes_in(batches: &[PartitionBatches]) -> usize {

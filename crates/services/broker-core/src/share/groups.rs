@@ -9,9 +9,11 @@ use strom_metadata::ConfigResource;
 use strom_proto::splice::{self, SplicedMethods};
 use strom_runtime::{LazySleep, Shutdown};
 use strom_types::BrokerId;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::body::Body;
 
+use super::batch_reader::KEPT_BYTES_MAX;
 use super::context::ShareContext;
 use super::coordinators::ShareGroupCoordinators;
 use super::metrics::ShareMetrics;
@@ -56,6 +58,7 @@ impl ShareGroups {
             producers: Producers::new(parts.peers),
             controller: parts.controller,
             limits: parts.limits,
+            kept_batches: Arc::new(Semaphore::new(KEPT_BYTES_MAX)),
             metrics: parts.metrics,
         };
         ShareGroups {

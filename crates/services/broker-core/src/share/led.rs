@@ -11,6 +11,7 @@ use strom_share_partitions::{
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, RequestId, TopicIdPartition};
 use tracing::error;
 
+use super::batch_reader::ShareBatchReader;
 use super::context::ShareContext;
 use super::coordinators::Leadership;
 use super::deadlines::{Deadlines, ScheduledDeadline};
@@ -35,6 +36,7 @@ pub(super) struct LedSharePartition {
     group: Weak<dyn PartitionOwner>,
     context: Arc<ShareContext>,
     deadlines: Arc<PartitionDeadlines>,
+    reader: ShareBatchReader,
     state: Mutex<State>,
 }
 
@@ -78,6 +80,7 @@ impl LedSharePartition {
             replica,
             epoch,
             group,
+            reader: ShareBatchReader::new(context.kept_batches.clone()),
             context,
             deadlines,
             state: Mutex::new(state),
@@ -90,6 +93,10 @@ impl LedSharePartition {
 
     pub(super) fn replica(&self) -> &Arc<Partition> {
         &self.replica
+    }
+
+    pub(super) fn reader(&self) -> &ShareBatchReader {
+        &self.reader
     }
 
     pub(super) fn leadership(&self) -> Leadership {
@@ -131,6 +138,7 @@ impl LedSharePartition {
     pub(super) fn begin_fetch(
         self: &Arc<Self>,
         readable_end: Offset,
+        records_max: u32,
         wake: &Arc<dyn Wake>,
     ) -> Result<Option<FetchPlan>, ErrorCode> {
         // While it is unknown, it counts as unchanged.
@@ -141,7 +149,7 @@ impl LedSharePartition {
             if moved {
                 partition.log_start_moved(now, log_start, effects);
             }
-            partition.begin_fetch(readable_end)
+            partition.begin_fetch(readable_end, records_max)
         });
         match state.phase {
             Phase::Closed => return Err(ErrorCode::NotLeaderOrFollower),
@@ -248,6 +256,7 @@ impl LedSharePartition {
     }
 
     pub(super) fn reconfigure(self: &Arc<Self>, config: &Config) {
+        self.reader.drop_kept_batch();
         let mut state = self.state.lock();
         self.change(&mut state, |partition, now, effects| {
             partition.reconfigure(now, config.clone(), effects);

@@ -271,15 +271,15 @@ impl<'a> ShareLeader<'a> {
         };
         let plan = self.change(|partition, now, effects| {
             partition.log_start_moved(now, start, effects);
-            partition.begin_fetch(end)
+            partition.begin_fetch(end, records_max)
         });
-        let with_keys = plan.flatten().is_some_and(|plan| plan.with_keys);
+        let keys_from = plan.flatten().and_then(|plan| plan.keys_from);
         let read = plan.flatten().zip(self.log);
         let read = read.map(|(plan, log)| log.read(plan.offset, end, FETCH_RECORDS_MAX));
         let batches = read.iter().flatten().map(|(offset, _)| FetchedBatch {
             base_offset: *offset,
             last_offset: *offset,
-            content: match with_keys {
+            content: match keys_from.is_some_and(|from| *offset >= from) {
                 true => BatchContent::Keys(vec![RecordKey {
                     offset: *offset,
                     key_hash: Some(offset.unsigned_abs() % KEYS),

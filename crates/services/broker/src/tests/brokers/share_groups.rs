@@ -255,6 +255,17 @@ async fn replies_without_room_for_a_partition_say_that_there_is_more() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_with_enough_records_does_not_wait_for_more_bytes() {
+    let cluster = cluster();
+    write(&cluster, 1, 3).await;
+    let mut gateway = Gateway::to(&cluster, 1).await;
+    let mut request = fetch(1);
+    let query = request.fetch.as_mut().unwrap();
+    (query.max_records, query.min_bytes, query.max_wait_ms) = (2, 1 << 19, 600_000);
+    assert_eq!(acquired(&gateway.request(request).await), [(0, 1, 1)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_gateway_that_receives_nothing_leaves_memory_to_others() {
     let cluster = cluster();
     cluster.node(1).share_coordinator.begin_at_start();
