@@ -15,6 +15,9 @@ const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 /// Consumers have one session on a connection. Proxies may have several.
 const SESSIONS_PER_CONNECTION_MAX: usize = 100;
+/// A session keeps this many partitions that the gateway does not know. They may be new, and consumers do not add a
+/// partition again after an error.
+const UNKNOWN_PARTITIONS_MAX: usize = 1_000;
 
 /// The sessions of one connection.
 #[derive(Default)]
@@ -120,6 +123,24 @@ impl ShareSessions {
                 entry.update(change);
                 Ok(entry.turn(false))
             }
+        }
+    }
+
+    /// Call this after a request has added partitions. Otherwise the session could grow without limit.
+    pub(crate) fn limit_unknown_partitions(
+        &self,
+        consumer: &ShareConsumer,
+        exists: impl Fn(TopicIdPartition) -> bool,
+    ) {
+        if let Some(entry) = self.open.lock().get_mut(consumer)
+            && entry.partitions.len() > UNKNOWN_PARTITIONS_MAX
+        {
+            let mut unknown = 0;
+            entry.partitions.retain(|partition| {
+                let is_known = exists(*partition);
+                unknown += usize::from(!is_known);
+                is_known || unknown <= UNKNOWN_PARTITIONS_MAX
+            });
         }
     }
 

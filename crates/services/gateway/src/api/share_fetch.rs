@@ -112,7 +112,12 @@ fn begin(call: &Call, request: &ShareFetchRequest) -> Result<BegunFetch, ErrorCo
             .extend(partitions.map(|partition| key(topic.topic_id, *partition)));
     }
     let number = || call.gateway.next_share_session();
-    let turn = call.connection.share_sessions.begin(&consumer, change, number)?;
+    let sessions = &call.connection.share_sessions;
+    let turn = sessions.begin(&consumer, change, number)?;
+    if !request.topics.is_empty() {
+        let image = call.gateway.metadata().peek();
+        sessions.limit_unknown_partitions(&consumer, |key| image.partition(key).is_some());
+    }
     Ok(BegunFetch { consumer, turn })
 }
 

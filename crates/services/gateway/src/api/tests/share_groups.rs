@@ -202,6 +202,20 @@ async fn consumers_look_up_the_leader_of_partitions_that_moved() {
 }
 
 #[tokio::test]
+async fn a_session_keeps_a_limited_number_of_unknown_partitions() {
+    let cluster = cluster().await;
+    let client = connection(Some(1));
+    cluster.send_on(&client, 2, &fetch(0, &[0])).await;
+    for epoch in 1..=3 {
+        let unknown: Vec<i32> = (-2_000 * epoch..-2_000 * (epoch - 1)).collect();
+        let response = cluster.send_on(&client, 2, &fetch(epoch, &unknown)).await;
+        assert!(partitions(&response).len() > 2_000, "each one gets its error");
+    }
+    let answered = partitions(&cluster.send_on(&client, 2, &fetch(4, &[])).await);
+    assert_eq!((answered.len(), answered.last()), (1_001, Some(&(0, 0, 0, 1))));
+}
+
+#[tokio::test]
 async fn a_bootstrap_address_leads_to_all_leaders() {
     let cluster = cluster().await;
     let response = cluster.send(2, &fetch(0, &[0, 1, 2])).await;
