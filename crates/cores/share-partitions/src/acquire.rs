@@ -36,7 +36,7 @@ impl SharePartition {
     ///
     /// Every fetch ends with [`acquire`](Self::acquire) or [`cancel_fetch`](Self::cancel_fetch).
     pub fn begin_fetch(&mut self, readable_end: Offset, records_max: u32) -> Option<FetchPlan> {
-        let next = match self.is_start_stored && !self.is_closed {
+        let next = match self.awaited_version.is_none() && !self.is_closed {
             true if self.fetches.under_way().is_some() => Err(WaitReason::Busy),
             true => self.next_offset().ok_or(WaitReason::NoRoom),
             false => Err(WaitReason::NoRecords),

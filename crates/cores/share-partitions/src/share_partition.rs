@@ -20,9 +20,8 @@ pub struct SharePartition {
     pub(crate) fetches: FetchSlot,
     pub(crate) state_epoch: i32,
     pub(crate) version: i64,
-    /// If only this leader has determined the start offset, the next one might determine another. So nothing is
-    /// delivered before it is stored.
-    pub(crate) is_start_stored: bool,
+    /// Nothing is delivered until a write with this version or a later one has succeeded.
+    pub(crate) awaited_version: Option<i64>,
     /// Leadership is lost, or the coordinator refuses writes of this copy.
     pub(crate) is_closed: bool,
     pub(crate) lock_timeouts: u64,
@@ -84,7 +83,8 @@ impl SharePartition {
             fetches: FetchSlot::default(),
             state_epoch: state.state_epoch,
             version: state.version,
-            is_start_stored: state.start_offset.is_some(),
+            // If only this leader has determined the start offset, the next one might determine another.
+            awaited_version: state.start_offset.is_none().then_some(state.version + 1),
             is_closed: false,
             lock_timeouts: 0,
             delivery_limit_reached: 0,
@@ -96,6 +96,18 @@ impl SharePartition {
         partition.copy_dead_letters(&[(start, log.end)], effects);
         partition.finish(now, effects);
         Ok(partition)
+    }
+
+    /// Call it before the first fetch of a session. The group may have been empty, and its offsets may have been reset
+    /// or deleted. Deliveries pause for one write, which the coordinator refuses in that case.
+    pub fn begin_session(&mut self, now: Mono, effects: &mut Vec<Effect>) {
+        // A pause is never extended, so that a stream of new sessions cannot stop the deliveries.
+        if self.awaited_version.is_none() {
+            self.awaited_version = Some(self.version + 1);
+            self.writes.changed();
+            self.writes.end_retry_delay();
+        }
+        self.finish(now, effects);
     }
 
     /// Releases all records that a session holds. Call it when the session ends. There is no reply.

@@ -53,9 +53,12 @@ impl SharePartition {
     }
 
     fn stored(&mut self, now: Mono, changes: &Changes, effects: &mut Vec<Effect>) {
-        self.writes.succeeded();
-        if !self.is_start_stored {
-            self.is_start_stored = true;
+        self.writes.end_retry_delay();
+        if self
+            .awaited_version
+            .is_some_and(|awaited| awaited <= self.version)
+        {
+            self.awaited_version = None;
             self.fetches.add_news();
         }
         for (first, last) in &changes.acknowledged {

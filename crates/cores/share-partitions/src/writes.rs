@@ -66,7 +66,7 @@ impl Writes {
         self.in_flight.take()
     }
 
-    pub(crate) fn succeeded(&mut self) {
+    pub(crate) fn end_retry_delay(&mut self) {
         self.retry_at = None;
         self.retry_delay = Duration::ZERO;
     }

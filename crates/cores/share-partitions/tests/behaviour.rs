@@ -308,6 +308,26 @@ fn a_fenced_leader_drops_its_copy() {
 }
 
 #[test]
+fn a_new_session_gets_records_when_the_coordinator_has_confirmed_the_state() {
+    let mut group = with_backoff(Config::default());
+    group.fetch(ALICE, 10);
+    group.acknowledge(ALICE, 0, 9, &[RELEASE]);
+    group.partition.begin_write().expect("a write");
+    group.partition.begin_session(group.now, &mut group.effects);
+    // This write may have been stored before a reset.
+    group
+        .partition
+        .written(group.now, ErrorCode::None, &mut group.effects);
+    assert_eq!(group.fetch(BOB, 10), []);
+    group.write(ErrorCode::None);
+    assert_eq!(group.effects.last(), Some(&Effect::Wake));
+    assert_eq!(group.fetch(BOB, 10), [acquired(10, 19, 1)], "the delay goes on");
+    group.partition.begin_session(group.now, &mut group.effects);
+    group.write(ErrorCode::FencedStateEpoch);
+    assert_eq!(group.effects.last(), Some(&Effect::Fenced));
+}
+
+#[test]
 fn records_come_back_until_the_delivery_limit() {
     let config = Config {
         delivery_count_limit: 2,

@@ -26,6 +26,8 @@ struct Write {
     state: PartitionState,
     acknowledged: Vec<Offset>,
     requests: Vec<RequestId>,
+    /// No session has begun since the write has, so deliveries continue if it succeeds.
+    ends_pause: bool,
 }
 
 struct World {
@@ -38,6 +40,8 @@ struct World {
     /// What the coordinator has.
     stored: PartitionState,
     needs_write: bool,
+    /// Deliveries may wait for a write, because a session has begun.
+    may_pause: bool,
     write: Option<Write>,
     /// Writes whose leader believes that they have failed.
     late: Vec<PartitionState>,
@@ -101,6 +105,7 @@ impl World {
             model: Model::load(&stored, begin),
             stored,
             needs_write: false,
+            may_pause: false,
             write: None,
             late: Vec::new(),
             members: (0..).take(MEMBERS).map(member).collect(),
@@ -211,7 +216,7 @@ impl World {
     /// Only record locks and the order of keys may hold an available record back.
     fn check_refusal(&self) {
         // Before the first delivery, the start offset may not be stored yet.
-        let is_ready = !self.deliveries.is_empty() && self.fetch.is_none();
+        let is_ready = !self.deliveries.is_empty() && self.fetch.is_none() && !self.may_pause;
         if !is_ready || self.config.key_order || self.model.locks() >= self.config.record_locks_max {
             return;
         }
@@ -407,6 +412,7 @@ impl World {
             state,
             acknowledged: std::mem::take(&mut self.acknowledged),
             requests: self.requests.keys().copied().collect(),
+            ends_pause: true,
         });
     }
 
@@ -429,6 +435,7 @@ impl World {
                 ErrorCode::None
             }
         };
+        self.may_pause &= !(write.ends_pause && outcome.is_none());
         self.model
             .written(&write.acknowledged, outcome.is_none(), &self.config, self.now);
         let mut effects = Vec::new();
@@ -470,6 +477,11 @@ impl World {
         let mut effects = Vec::new();
         self.model.end_session(session, &self.config);
         self.partition.end_session(self.now, session, &mut effects);
+        self.partition.begin_session(self.now, &mut effects);
+        self.may_pause = true;
+        if let Some(write) = &mut self.write {
+            write.ends_pause = false;
+        }
         self.members[index].session = SessionId(self.next_id());
         self.members[index].is_waiting = false;
         self.carry_out(effects);

@@ -168,6 +168,7 @@ impl ShareFetch {
             Ok(partition) => partition,
             Err(code) => return self.refused(key, code),
         };
+        self.session.enter(&partition);
         let begun = self.admit(&partition, None).and_then(|bounds| {
             let plan = partition.begin_fetch(bounds.end, self.request.records_max, wake)?;
             if plan.is_none() {

@@ -223,6 +223,12 @@ impl LedSharePartition {
         }
     }
 
+    /// Makes sure that the state is still the coordinator's. A state that is being loaded needs no check.
+    pub(super) fn begin_session(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        self.change(&mut state, SharePartition::begin_session);
+    }
+
     /// Releases the records of a session.
     pub(super) fn end_session(self: &Arc<Self>, session: SessionId) {
         let mut state = self.state.lock();

@@ -44,6 +44,17 @@ impl ShareSession {
         self.used.lock().is_some()
     }
 
+    /// Call this before each fetch from a partition.
+    pub(super) fn enter(&self, partition: &Arc<LedSharePartition>) {
+        let is_first = match &mut *self.used.lock() {
+            Some(used) => used.insert(partition.key(), partition.clone()).is_none(),
+            None => false,
+        };
+        if is_first {
+            partition.begin_session();
+        }
+    }
+
     /// Call this under the partition's lock, before the session gets records there. Returns `false` if the session has
     /// ended.
     pub(super) fn hold(&self, partition: &Arc<LedSharePartition>) -> bool {

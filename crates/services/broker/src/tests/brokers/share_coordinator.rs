@@ -57,6 +57,17 @@ impl FakeShareCoordinator {
         self.state.lock().reads
     }
 
+    /// Sets the start offset of a group, as an operator does.
+    pub(super) fn reset(&self, group: &str, key: TopicIdPartition, start_offset: i64) {
+        let mut state = self.state.lock();
+        let stored = state.partitions.get_mut(&(group.to_owned(), key)).unwrap();
+        stored.state = v1::SharePartitionState {
+            state_epoch: stored.state.state_epoch + 1,
+            start_offset,
+            ..Default::default()
+        };
+    }
+
     /// The stored start offset of a group. -1 = none.
     pub(super) fn start_offset(&self, group: &str, key: TopicIdPartition) -> i64 {
         let state = self.state.lock();
@@ -114,6 +125,9 @@ impl ShareGroupCoordinator for FakeShareCoordinator {
             let new = at.state.unwrap();
             if at.leader_epoch < stored.leader_epoch {
                 return ErrorCode::FencedLeaderEpoch as i32;
+            }
+            if new.state_epoch != stored.state.state_epoch {
+                return ErrorCode::FencedStateEpoch as i32;
             }
             assert!(new.version > stored.state.version, "writes are numbered");
             stored.state = new;

@@ -663,6 +663,27 @@ async fn each_share_partition_has_one_scheduled_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_reset_takes_effect_while_a_record_is_delayed() {
+    let cluster = cluster();
+    configure(&cluster, "strom.share.redelivery.backoff.ms", "60000");
+    write(&cluster, 1, 3).await;
+    let mut gateway = Gateway::to(&cluster, 1).await;
+    assert_eq!(gateway.fetch(1).await, [(0, 2, 1)]);
+    let outcome = gateway
+        .acknowledge(1, &[(0, 2, &[RELEASE, ACCEPT, ACCEPT])])
+        .await;
+    assert_eq!(outcome, ErrorCode::None);
+    gateway.end(1).await;
+    cluster.node(1).share_coordinator.reset("g", key(0), 1);
+    // The fetch gets an error if the old state is dropped while it begins.
+    let mut reply = gateway.request(fetch(2)).await;
+    if reply.partitions[0].error == ErrorCode::NotLeaderOrFollower as i32 {
+        reply = gateway.request(fetch(2)).await;
+    }
+    assert_eq!(acquired(&reply), [(1, 2, 1)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_number_of_sessions_is_limited() {
     let cluster = cluster();
     let mut gateway = Gateway::to(&cluster, 1).await;
