@@ -91,6 +91,7 @@ impl SharePartition {
             lock: Lock {
                 session: request.session,
                 until: now + self.config.lock_duration,
+                was_accepted: false,
             },
             quota: Quota::new(
                 request.mode,
@@ -349,6 +350,7 @@ impl SharePartition {
         let record = Record {
             state: RecordState::Acquired(delivery.lock),
             deliveries: delivery_count,
+            ..piece.record
         };
         self.window.set(piece, record);
         delivery.add(piece, delivery_count, batch.base_offset);

@@ -6,8 +6,12 @@ use strom_types::{Mono, Offset};
 
 use crate::effect::{DeadLetterReason, DeadLetters, Effect};
 use crate::record::{Lock, Outcome, Record, RecordState};
+use crate::request::SessionEnd;
 use crate::share_partition::SharePartition;
 use crate::window::RecordRange;
+
+/// Failures of Strom count as deliveries of a record after it was affected by this many.
+const LOSSES_MAX: u8 = 5;
 
 impl SharePartition {
     /// What a record becomes that was delivered without success.
@@ -29,12 +33,33 @@ impl SharePartition {
     /// Ends deliveries at once, before the change is stored. If it is lost, the next leader delivers the records once
     /// more.
     pub(crate) fn release(&mut self, piece: RecordRange) {
+        if matches!(piece.record.state, RecordState::Acquired(lock) if lock.was_accepted) {
+            return self.take_back(piece);
+        }
         let outcome = self.released(piece.record.deliveries);
         if let Outcome::DeadLetter(_) = outcome {
             self.writes.next.dead_letters.push((piece.first, piece.last));
         }
         self.complete(piece, outcome, RecordState::Available);
         self.writes.changed();
+    }
+
+    /// Ends the deliveries of records whose session has ended.
+    pub(crate) fn abandon(&mut self, mut piece: RecordRange, end: SessionEnd) {
+        match end {
+            SessionEnd::Restart => self.take_back(piece),
+            SessionEnd::Failure if piece.record.losses < LOSSES_MAX => {
+                piece.record.losses += 1;
+                self.take_back(piece);
+            }
+            SessionEnd::Failure | SessionEnd::Consumer => self.release(piece),
+        }
+    }
+
+    /// Ends deliveries without counting them. This needs no write, because the stored state does not count them either.
+    fn take_back(&mut self, mut piece: RecordRange) {
+        piece.record.deliveries = piece.record.deliveries.saturating_sub(1);
+        self.complete(piece, Outcome::Released, RecordState::Available);
     }
 
     /// Releases records whose locks have expired, and ends delays.
@@ -64,19 +89,13 @@ impl SharePartition {
     /// The acknowledgements of these records could not be stored. Their members hold them again, unless the locks have
     /// expired.
     pub(crate) fn roll_back(&mut self, first: Offset, last: Offset, now: Mono) {
-        for (piece, lock, _) in self.acknowledging(first, last) {
-            if lock.until <= now {
-                self.release(piece);
-                continue;
+        for (mut piece, mut lock, outcome) in self.acknowledging(first, last) {
+            lock.was_accepted |= outcome == Outcome::Accepted;
+            piece.record.state = RecordState::Acquired(lock);
+            match lock.until <= now {
+                true => self.release(piece),
+                false => self.window.set(piece, piece.record),
             }
-            let state = RecordState::Acquired(lock);
-            self.window.set(
-                piece,
-                Record {
-                    state,
-                    ..piece.record
-                },
-            );
         }
     }
 
@@ -115,16 +134,13 @@ impl SharePartition {
         {
             self.delivery_limit_reached += piece.len();
         }
-        let deliveries = piece.record.deliveries;
+        let with_state = |state| Record {
+            state,
+            ..piece.record
+        };
         let record = match outcome {
-            Outcome::Released => Record {
-                state: released,
-                deliveries,
-            },
-            Outcome::DeadLetter(reason) => Record {
-                state: RecordState::Archiving(reason),
-                deliveries,
-            },
+            Outcome::Released => with_state(released),
+            Outcome::DeadLetter(reason) => with_state(RecordState::Archiving(reason)),
             Outcome::Accepted | Outcome::Archived(_) => Record::FINISHED,
         };
         self.window.set(piece, record);

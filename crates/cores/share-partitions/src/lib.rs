@@ -23,7 +23,7 @@ pub use config::Config;
 pub use effect::{DeadLetterReason, DeadLetters, Effect};
 pub use request::{
     AcknowledgeRequest, AcknowledgementBatch, AcquireMode, AcquireRequest, AcquiredRecords, BatchContent,
-    FetchPlan, FetchedBatch, LogOffsets, RecordKey, SessionId,
+    FetchPlan, FetchedBatch, LogOffsets, RecordKey, SessionEnd, SessionId,
 };
 pub use share_partition::{Progress, SharePartition};
 pub use state::{DeliveryState, InvalidState, PartitionState, StateBatch};

@@ -13,6 +13,8 @@ pub(crate) struct Record {
     /// Number of deliveries, including the current one. It is 1 for all finished records, so that neighbours can be
     /// merged.
     pub(crate) deliveries: u16,
+    /// Number of deliveries that a failure of Strom has ended, and that were not counted. It is not stored.
+    pub(crate) losses: u8,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,6 +35,8 @@ pub(crate) enum RecordState {
 pub(crate) struct Lock {
     pub(crate) session: SessionId,
     pub(crate) until: Mono,
+    /// The member has accepted the record, but that could not be stored. So the delivery has not failed.
+    pub(crate) was_accepted: bool,
 }
 
 /// What a record becomes when its acknowledgement is durable.
@@ -57,10 +61,12 @@ impl Record {
     pub(crate) const NEW: Record = Record {
         state: RecordState::Available,
         deliveries: 0,
+        losses: 0,
     };
     pub(crate) const FINISHED: Record = Record {
         state: RecordState::Finished,
         deliveries: 1,
+        losses: 0,
     };
 
     pub(crate) fn phase(&self) -> Phase {
@@ -113,6 +119,10 @@ impl Record {
             }
             DeliveryState::Archiving => RecordState::Archiving(DeadLetterReason::Rejected),
         };
-        Record { state, deliveries }
+        Record {
+            state,
+            deliveries,
+            losses: 0,
+        }
     }
 }

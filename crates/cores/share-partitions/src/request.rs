@@ -7,6 +7,18 @@ use strom_types::Offset;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct SessionId(pub u64);
 
+/// Why a session ends. This decides whether the deliveries of the records that it holds count.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SessionEnd {
+    /// The consumer has closed it or its connection. They count.
+    Consumer,
+    /// The gateway stops in an orderly way. They do not count.
+    Restart,
+    /// A gateway, a broker or the stream between them has failed. They count only for records that this has happened to
+    /// several times, and that may be its cause.
+    Failure,
+}
+
 /// The part of the log that consumers may read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogOffsets {

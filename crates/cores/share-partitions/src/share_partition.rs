@@ -7,7 +7,7 @@ use crate::effect::Effect;
 use crate::fetch_slot::FetchSlot;
 use crate::key_order::KeyOrder;
 use crate::record::{Record, RecordState};
-use crate::request::{LogOffsets, SessionId};
+use crate::request::{LogOffsets, SessionEnd, SessionId};
 use crate::state::{InvalidState, PartitionState};
 use crate::window::Window;
 use crate::writes::Writes;
@@ -111,11 +111,11 @@ impl SharePartition {
     }
 
     /// Releases all records that a session holds. Call it when the session ends. There is no reply.
-    pub fn end_session(&mut self, now: Mono, session: SessionId, effects: &mut Vec<Effect>) {
+    pub fn end_session(&mut self, now: Mono, session: SessionId, end: SessionEnd, effects: &mut Vec<Effect>) {
         let pieces: Vec<_> = self.window.all().collect();
         for piece in pieces {
             match piece.record.state {
-                RecordState::Acquired(lock) if lock.session == session => self.release(piece),
+                RecordState::Acquired(lock) if lock.session == session => self.abandon(piece, end),
                 // If the write fails, nobody holds the record any more.
                 RecordState::Acknowledging(mut lock, outcome) if lock.session == session => {
                     lock.until = Mono::default();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_share_partitions::{
     AcknowledgeRequest, AcknowledgementBatch, AcquireMode, AcquireRequest, AcquiredRecords, BatchContent,
     Config, DeadLetterReason, DeliveryState, Effect, FetchedBatch, LogOffsets, PartitionState, RecordKey,
-    RequestId, SessionId, SharePartition, StateBatch,
+    RequestId, SessionEnd, SessionId, SharePartition, StateBatch,
 };
 use strom_types::{ErrorCode, Mono, Offset};
 
@@ -281,11 +281,15 @@ fn a_failed_write_gives_the_records_back_to_their_member() {
     assert_eq!(group.fetch(BOB, 5), [acquired(5, 9, 2)]);
     group.write(ErrorCode::RequestTimedOut);
     assert_eq!(group.reply(id), Some(ErrorCode::CoordinatorNotAvailable));
-    assert_eq!(group.fetch(BOB, 5), [acquired(0, 4, 2)]);
+    assert_eq!(
+        group.fetch(BOB, 5),
+        [acquired(0, 4, 1)],
+        "accepted, so not failed"
+    );
     // What was stored is unknown, so the state is written again.
     group.pass(Duration::from_secs(2));
     let state = group.write(ErrorCode::None);
-    assert_eq!(state.batches, [batch(0, 9, DeliveryState::Available, 1)]);
+    assert_eq!(state.batches, [batch(5, 9, DeliveryState::Available, 1)]);
 }
 
 #[test]
@@ -335,13 +339,37 @@ fn records_come_back_until_the_delivery_limit() {
     };
     let mut group = Fixture::new(config);
     assert_eq!(group.fetch(ALICE, 10), [acquired(0, 9, 1)]);
-    group.partition.end_session(group.now, ALICE, &mut group.effects);
+    group
+        .partition
+        .end_session(group.now, ALICE, SessionEnd::Consumer, &mut group.effects);
     assert_eq!(group.fetch(BOB, 10), [acquired(0, 9, 2)]);
     group.finish(BOB, 0, 1, &[RELEASE]);
     group.pass(Duration::from_secs(30));
     let progress = group.partition.progress();
     assert_eq!((progress.start_offset, progress.lock_timeouts), (10, 8));
     assert_eq!(progress.delivery_limit_reached, 10);
+}
+
+#[test]
+fn restarts_never_count_as_deliveries_and_failures_count_if_they_repeat() {
+    let deliveries = |end| {
+        let mut group = Fixture::new(Config {
+            delivery_count_limit: 2,
+            ..Config::default()
+        });
+        group.log_end = 10;
+        let mut counts = Vec::new();
+        for _ in 0..10 {
+            counts.extend(group.fetch(ALICE, 10).iter().map(|range| range.delivery_count));
+            group
+                .partition
+                .end_session(group.now, ALICE, end, &mut group.effects);
+        }
+        counts
+    };
+    assert_eq!(deliveries(SessionEnd::Restart), [1; 10]);
+    assert_eq!(deliveries(SessionEnd::Failure), [1, 1, 1, 1, 1, 1, 2]);
+    assert_eq!(deliveries(SessionEnd::Consumer), [1, 2]);
 }
 
 #[test]
@@ -595,7 +623,9 @@ fn one_bad_record_is_archived_alone() {
         let offsets: Vec<Offset> = offsets.collect();
         if offsets.contains(&BAD) {
             // The consumer crashes.
-            group.partition.end_session(group.now, ALICE, &mut group.effects);
+            group
+                .partition
+                .end_session(group.now, ALICE, SessionEnd::Consumer, &mut group.effects);
             continue;
         }
         for range in delivered {
@@ -644,7 +674,9 @@ fn dead_letters_are_copied_after_they_are_stored() {
     };
     let mut group = Fixture::new(config.clone());
     group.fetch(ALICE, 10);
-    group.partition.end_session(group.now, ALICE, &mut group.effects);
+    group
+        .partition
+        .end_session(group.now, ALICE, SessionEnd::Consumer, &mut group.effects);
     group.fetch(ALICE, 9);
     group.acknowledge(ALICE, 0, 2, &[REJECT]);
     group.pass(Duration::from_secs(30));
@@ -816,6 +848,8 @@ fn a_cancelled_fetch_wakes_those_that_wait_for_it_once() {
     // Records that were released during a fetch are reported at its end.
     group.fetch(ALICE, 10);
     assert!(group.partition.begin_fetch(100, 500).is_some());
-    group.partition.end_session(group.now, ALICE, &mut group.effects);
+    group
+        .partition
+        .end_session(group.now, ALICE, SessionEnd::Consumer, &mut group.effects);
     assert!(group.partition.cancel_fetch(group.now, &mut group.effects));
 }

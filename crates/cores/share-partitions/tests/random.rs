@@ -7,7 +7,8 @@ use std::time::Duration;
 use strom_datadriven::Random;
 use strom_share_partitions::{
     AcknowledgeRequest, AcknowledgementBatch, AcquireMode, AcquireRequest, AcquiredRecords, Config,
-    DeliveryState, Effect, FetchPlan, LogOffsets, PartitionState, RequestId, SessionId, SharePartition,
+    DeliveryState, Effect, FetchPlan, LogOffsets, PartitionState, RequestId, SessionEnd, SessionId,
+    SharePartition,
 };
 use strom_types::{ErrorCode, Mono, Offset};
 
@@ -475,8 +476,9 @@ impl World {
     fn end_session(&mut self, index: usize) {
         let session = self.members[index].session;
         let mut effects = Vec::new();
-        self.model.end_session(session, &self.config);
-        self.partition.end_session(self.now, session, &mut effects);
+        let end = [SessionEnd::Consumer, SessionEnd::Restart, SessionEnd::Failure][self.rng.index(3)];
+        self.model.end_session(session, end, &self.config);
+        self.partition.end_session(self.now, session, end, &mut effects);
         self.partition.begin_session(self.now, &mut effects);
         self.may_pause = true;
         if let Some(write) = &mut self.write {

@@ -5,11 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
+use futures::future::join_all;
 use strom_grpc_client::ShareClient;
 use strom_kafka_codec::ByteStr;
 use strom_locks::Mutex;
+use strom_proto::v1::ShareSessionEnd;
 use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
@@ -18,6 +23,8 @@ const SESSIONS_PER_CONNECTION_MAX: usize = 100;
 /// A session keeps this many partitions that the gateway does not know. They may be new, and consumers do not add a
 /// partition again after an error.
 const UNKNOWN_PARTITIONS_MAX: usize = 1_000;
+/// How long a stopping gateway waits until the brokers have ended a connection's sessions.
+const END_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The sessions of one connection.
 #[derive(Default)]
@@ -148,13 +155,26 @@ impl ShareSessions {
     pub(crate) fn release_records(&self, consumer: &ShareConsumer, number: u64) {
         if let Some(entry) = self.open.lock().get_mut(consumer) {
             // The brokers see the end of one session and the beginning of another.
+            entry.session.end(ShareSessionEnd::Failure);
             entry.session = Arc::new(ShareSession::new(number));
         }
     }
 
     /// Ends a session that a broker does not know any more, or has refused.
     pub(crate) fn end(&self, consumer: &ShareConsumer) {
-        self.open.lock().remove(consumer);
+        if let Some(entry) = self.open.lock().remove(consumer) {
+            entry.session.end(ShareSessionEnd::Failure);
+        }
+    }
+
+    /// Ends all sessions when the gateway stops, so that the brokers do not count the deliveries of their records.
+    pub(crate) async fn end_for_restart(&self) {
+        let open = std::mem::take(&mut *self.open.lock());
+        let mut replies = Vec::new();
+        for entry in open.into_values() {
+            replies.extend(entry.session.end(ShareSessionEnd::Restart));
+        }
+        let _ = timeout(END_WAIT_MAX, join_all(replies)).await;
     }
 }
 
@@ -219,13 +239,20 @@ impl ShareSession {
     pub(crate) fn is_behind(&self) -> bool {
         self.is_behind.load(Ordering::Relaxed)
     }
+
+    /// Returns the tasks that wait for the brokers' replies.
+    fn end(&self, reason: ShareSessionEnd) -> Vec<JoinHandle<()>> {
+        let brokers = std::mem::take(&mut *self.brokers.lock());
+        let ends = brokers
+            .values()
+            .map(|broker| broker.end_session(self.number, reason));
+        ends.collect()
+    }
 }
 
 impl Drop for ShareSession {
     fn drop(&mut self) {
-        for broker in self.brokers.lock().values() {
-            broker.end_session(self.number);
-        }
+        self.end(ShareSessionEnd::Consumer);
     }
 }
 

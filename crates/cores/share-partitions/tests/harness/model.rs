@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use strom_share_partitions::{
-    AcknowledgeRequest, AcquiredRecords, Config, DeliveryState, PartitionState, SessionId,
+    AcknowledgeRequest, AcquiredRecords, Config, DeliveryState, PartitionState, SessionEnd, SessionId,
 };
 use strom_types::{ErrorCode, Mono, Offset};
 
@@ -22,11 +22,17 @@ pub(crate) enum Entry {
 pub(crate) struct ModelRecord {
     pub(crate) entry: Entry,
     pub(crate) deliveries: u16,
+    /// Failures of Strom that were not counted.
+    losses: u8,
+    /// The current delivery was accepted, but that was not stored.
+    was_accepted: bool,
 }
 
 const NEW: ModelRecord = ModelRecord {
     entry: Entry::Waiting(Mono(0)),
     deliveries: 0,
+    losses: 0,
+    was_accepted: false,
 };
 
 /// Offsets without an entry were never delivered.
@@ -47,7 +53,14 @@ impl Model {
                     state => Entry::Ended(state),
                 };
                 let deliveries = batch.delivery_count;
-                records.insert(offset, ModelRecord { entry, deliveries });
+                records.insert(
+                    offset,
+                    ModelRecord {
+                        entry,
+                        deliveries,
+                        ..NEW
+                    },
+                );
             }
         }
         Model { records, start }
@@ -100,7 +113,15 @@ impl Model {
                 );
                 let entry = Entry::Held(session, now + config.lock_duration);
                 let deliveries = range.delivery_count;
-                self.records.insert(offset, ModelRecord { entry, deliveries });
+                self.records.insert(
+                    offset,
+                    ModelRecord {
+                        entry,
+                        deliveries,
+                        was_accepted: false,
+                        ..record
+                    },
+                );
             }
         }
     }
@@ -150,8 +171,7 @@ impl Model {
                 false => DeliveryState::Archived,
             };
             let state = match id {
-                0 => DeliveryState::Archived,
-                1 => DeliveryState::Acknowledged,
+                0 | 1 => DeliveryState::Acknowledged,
                 2 if record.deliveries < config.delivery_count_limit => DeliveryState::Available,
                 2 | 3 => archived,
                 _ => {
@@ -173,6 +193,7 @@ impl Model {
             let Entry::Pending(state, session, until) = record.entry else {
                 panic!("{offset} is {record:?}");
             };
+            record.was_accepted |= !is_stored && state == DeliveryState::Acknowledged;
             record.entry = match state {
                 _ if !is_stored => Entry::Held(session, until),
                 DeliveryState::Available => {
@@ -187,11 +208,11 @@ impl Model {
     }
 
     pub(crate) fn expire(&mut self, config: &Config, now: Mono) {
-        self.release(config, |_, until| until <= now);
+        self.release(config, SessionEnd::Consumer, |_, until| until <= now);
     }
 
-    pub(crate) fn end_session(&mut self, session: SessionId, config: &Config) {
-        self.release(config, |owner, _| owner == session);
+    pub(crate) fn end_session(&mut self, session: SessionId, end: SessionEnd, config: &Config) {
+        self.release(config, end, |owner, _| owner == session);
         for record in self.records.values_mut() {
             if let Entry::Pending(_, owner, until) = &mut record.entry
                 && *owner == session
@@ -201,11 +222,14 @@ impl Model {
         }
     }
 
-    fn release(&mut self, config: &Config, applies: impl Fn(SessionId, Mono) -> bool) {
+    fn release(&mut self, config: &Config, end: SessionEnd, applies: impl Fn(SessionId, Mono) -> bool) {
         for record in self.records.values_mut() {
             if let Entry::Held(session, until) = record.entry
                 && applies(session, until)
             {
+                let is_lost = end == SessionEnd::Failure && record.losses < 5;
+                record.losses += u8::from(is_lost);
+                record.deliveries -= u16::from(is_lost || end == SessionEnd::Restart || record.was_accepted);
                 record.entry = match record.deliveries < config.delivery_count_limit {
                     true => Entry::Waiting(Mono(0)),
                     false if config.dead_letters_enabled => Entry::Ended(DeliveryState::Archiving),

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use strom_proto::splice::{Payload, SplicedMessage};
-use strom_proto::v1::{ShareReplyHead, ShareRequestHead};
+use strom_proto::v1::{ShareReplyHead, ShareRequestHead, ShareSessionEnd};
 use strom_runtime::trace_context;
 use tokio::sync::{Mutex, oneshot};
+use tokio::task::JoinHandle;
 use tonic::metadata::MetadataMap;
 
 use super::stream::BrokerStream;
@@ -60,24 +61,27 @@ impl ShareClient {
         Ok(reply)
     }
 
-    /// Releases the records of a session, without waiting for the broker.
-    pub fn end_session(&self, session: u64) {
+    /// Releases the records of a session. The task ends with the broker's reply, and callers need not wait for it.
+    pub fn end_session(&self, session: u64, reason: ShareSessionEnd) -> JoinHandle<()> {
         let client = self.clone();
         tokio::spawn(async move {
             let open = client.stream(session).open.lock().await.stream.clone();
             // Sessions on earlier streams have ended with them.
-            if let Some(stream) = open {
-                let head = ShareRequestHead {
-                    session,
-                    ends_session: true,
-                    ..Default::default()
-                };
-                let _ = stream
-                    .sender
-                    .send(SplicedMessage::new(head, Payload::new()))
-                    .await;
+            let Some(stream) = open else { return };
+            let (registered, reply) = stream.pending.register();
+            let head = ShareRequestHead {
+                correlation: registered.correlation,
+                session,
+                ends_session: true,
+                end_reason: reason.into(),
+                ..Default::default()
+            };
+            let message = SplicedMessage::new(head, Payload::new());
+            if stream.sender.send(message).await.is_ok() {
+                registered.sent();
+                let _ = reply.await;
             }
-        });
+        })
     }
 
     fn stream(&self, session: u64) -> &ShareStream {

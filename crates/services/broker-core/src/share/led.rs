@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use strom_locks::{Mutex, MutexGuard};
 use strom_share_partitions::{
     AcknowledgeRequest, AcquireRequest, AcquiredRecords, Config, DeadLetters, Effect, FetchPlan,
-    FetchedBatch, LogOffsets, PartitionState, SessionId, SharePartition,
+    FetchedBatch, LogOffsets, PartitionState, SessionEnd, SessionId, SharePartition,
 };
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, RequestId, TopicIdPartition};
 use tracing::error;
@@ -230,10 +230,10 @@ impl LedSharePartition {
     }
 
     /// Releases the records of a session.
-    pub(super) fn end_session(self: &Arc<Self>, session: SessionId) {
+    pub(super) fn end_session(self: &Arc<Self>, session: SessionId, end: SessionEnd) {
         let mut state = self.state.lock();
         self.change(&mut state, |partition, now, effects| {
-            partition.end_session(now, session, effects);
+            partition.end_session(now, session, end, effects);
         });
     }
 

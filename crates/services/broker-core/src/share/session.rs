@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use strom_locks::Mutex;
-use strom_share_partitions::SessionId;
+use strom_share_partitions::{SessionEnd, SessionId};
 use strom_types::{ErrorCode, TopicIdPartition};
 
 use super::group::ShareGroup;
@@ -66,12 +66,12 @@ impl ShareSession {
         true
     }
 
-    pub(super) fn end(&self) {
+    pub(super) fn end(&self, end: SessionEnd) {
         let Some(used) = self.used.lock().take() else {
             return;
         };
         for partition in used.values() {
-            partition.end_session(self.id);
+            partition.end_session(self.id, end);
         }
         drop(used);
         self.groups.session_ended(&self.group);
@@ -80,6 +80,6 @@ impl ShareSession {
 
 impl Drop for ShareSession {
     fn drop(&mut self) {
-        self.end();
+        self.end(SessionEnd::Failure);
     }
 }

@@ -5,8 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use strom_proto::splice::{Payload, SplicedMessage, SplicedSender, SplicedStream};
-use strom_proto::v1::{ShareReplyHead, ShareRequestHead};
+use strom_proto::v1::{ShareReplyHead, ShareRequestHead, ShareSessionEnd};
 use strom_runtime::LazySleep;
+use strom_share_partitions::SessionEnd;
 use strom_types::{ErrorCode, Mono};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -85,7 +86,9 @@ struct ShareStream {
 impl Drop for ShareStream {
     fn drop(&mut self) {
         // A fetch that reads from disk may still refer to its session.
-        self.sessions.values().for_each(|session| session.end());
+        self.sessions
+            .values()
+            .for_each(|session| session.end(SessionEnd::Failure));
     }
 }
 
@@ -98,6 +101,11 @@ impl ShareStream {
         let session = match self.session(&head) {
             Ok(session) => session,
             Err(code) => return self.refuse(head.correlation, code),
+        };
+        let end = match head.end_reason() {
+            ShareSessionEnd::Consumer => SessionEnd::Consumer,
+            ShareSessionEnd::Restart => SessionEnd::Restart,
+            ShareSessionEnd::Failure => SessionEnd::Failure,
         };
         let reply = ShareReplyHead {
             correlation: head.correlation,
@@ -113,7 +121,7 @@ impl ShareStream {
             self.answer_or_park(Arc::new(fetch));
         }
         if head.ends_session {
-            self.end_session(head.session);
+            self.end_session(head.session, end);
         }
         reply.handled();
     }
@@ -130,11 +138,11 @@ impl ShareStream {
         Ok(session)
     }
 
-    fn end_session(&mut self, number: u64) {
+    fn end_session(&mut self, number: u64, end: SessionEnd) {
         let Some(session) = self.sessions.remove(&number) else {
             return;
         };
-        session.end();
+        session.end(end);
         let parked = self.parked.values();
         let own = parked.filter(|parked| Arc::ptr_eq(&parked.fetch.session, &session));
         let own: Vec<u64> = own.map(|parked| parked.fetch.correlation).collect();

@@ -93,6 +93,10 @@ impl Connection {
         }
     }
 
+    pub(crate) fn info(&self) -> Arc<ConnectionInfo> {
+        self.info.clone()
+    }
+
     /// Serves until one side closes the connection or `stop` is triggered. Returns the reason.
     pub(crate) async fn serve(mut self, stop: &Shutdown) -> CloseReason {
         let mut stopped = pin!(stop.cancelled());

@@ -220,13 +220,17 @@ impl Listeners {
         };
         // Each connection has its own token, because they would contend for a shared one.
         let stop = port.stop.child();
+        let mut info = None;
         let served = async {
             let admitted = tokio::select! {
                 () = stop.cancelled() => return CloseReason::Stopped,
                 admitted = self.accept_client(stream, peer, &port, unauthenticated) => admitted,
             };
             match admitted {
-                Ok(connection) => connection.serve(&stop).await,
+                Ok(connection) => {
+                    info = Some(connection.info());
+                    connection.serve(&stop).await
+                }
                 Err(closed @ CloseReason::Io(_)) => closed,
                 Err(closed) => {
                     let audit = self.gateway.audit();
@@ -244,6 +248,9 @@ impl Listeners {
             () = drain_ended => CloseReason::Stopped,
             Some(()) = OptionFuture::from(evicted) => CloseReason::Evicted,
         };
+        if let Some(info) = info.filter(|_| stop.is_triggered()) {
+            info.share_sessions.end_for_restart().await;
+        }
         self.gateway.metrics().connection_closed(&closed);
         match closed {
             CloseReason::EndOfStream | CloseReason::Io(_) | CloseReason::Idle | CloseReason::Stopped => {

@@ -7,7 +7,7 @@ use strom_groups::{self as groups, Reply, ShareGroupRequest};
 use strom_share_partitions::{
     AcknowledgeRequest, AcknowledgementBatch, AcquireMode, AcquireRequest, AcquiredRecords, BatchContent,
     Config, DeadLetters, DeliveryState, Effect, FetchedBatch, LogOffsets, PartitionState, RecordKey,
-    RequestId, SessionId, SharePartition, StateBatch,
+    RequestId, SessionEnd, SessionId, SharePartition, StateBatch,
 };
 use strom_types::{ErrorCode, GROUP_METADATA_TOPIC, LeaderEpoch, Mono, Offset, TopicIdPartition};
 
@@ -390,8 +390,10 @@ impl RequestHandler<'_> {
             }
             ShareRequest::Acknowledge(records) => share.acknowledge(self.caller, session, &records),
             ShareRequest::EndSession => {
+                let ends = [SessionEnd::Consumer, SessionEnd::Restart, SessionEnd::Failure];
+                let end = ends[share.ctx.rng.index(ends.len())];
                 share.change(|partition, now, effects| {
-                    partition.end_session(now, session, effects);
+                    partition.end_session(now, session, end, effects);
                 });
                 self.answer(Answer::Done);
             }

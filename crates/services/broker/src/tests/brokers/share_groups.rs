@@ -393,11 +393,28 @@ async fn records_of_lost_consumers_are_delivered_again() {
     let mut replies = [gateway.reply().await.head, gateway.reply().await.head];
     replies.sort_by_key(|reply| reply.correlation);
     assert_eq!(acquired(&replies[0]), [(0, 0, 2)]);
-    // The end of a gateway's stream ends all its sessions.
+    // The end of a gateway's stream ends all its sessions. That is not the consumers' fault.
     let mut other = Gateway::to(&cluster, 1).await;
     other.send(fetch(1)).await;
     drop(gateway);
-    assert_eq!(acquired(&other.reply().await.head), [(0, 0, 3)]);
+    assert_eq!(acquired(&other.reply().await.head), [(0, 0, 2)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restarts_of_gateways_do_not_count_as_deliveries() {
+    let cluster = cluster();
+    write(&cluster, 1, 1).await;
+    let mut gateway = Gateway::to(&cluster, 1).await;
+    for session in 0..10 {
+        assert_eq!(gateway.fetch(session).await, [(0, 0, 1)]);
+        let end = ShareRequestHead {
+            session,
+            ends_session: true,
+            end_reason: v1::ShareSessionEnd::Restart.into(),
+            ..Default::default()
+        };
+        gateway.request(end).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

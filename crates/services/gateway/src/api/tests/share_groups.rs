@@ -7,11 +7,13 @@ use strom_kafka_codec::messages::{
     share_acknowledge_request, share_fetch_request,
 };
 use strom_metadata::SHARE_GROUPS_LEVEL;
+use strom_proto::v1::ShareSessionEnd;
 use strom_types::ErrorCode;
 use tokio::time::timeout;
 
 use super::cluster::{Cluster, connection, topic_id};
 use super::share_service::LOCK_MS;
+use super::sockets::{Client, listen};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -137,9 +139,12 @@ async fn consumers_fetch_and_acknowledge_in_every_version() {
         let (_, second) = &requests[1];
         assert_eq!(second.acknowledgements[0].batches[0].types.as_ref(), [1]);
         // The broker releases what the consumer has not acknowledged.
-        timeout(PATIENCE, cluster.share.ended(second.session))
-            .await
-            .unwrap();
+        timeout(
+            PATIENCE,
+            cluster.share.ended(second.session, ShareSessionEnd::Consumer),
+        )
+        .await
+        .unwrap();
         let after = cluster.send_on(&client, version, &acknowledge(3, &[0])).await;
         assert_eq!(after.error_code, ErrorCode::ShareSessionNotFound as i16);
     }
@@ -164,7 +169,22 @@ async fn a_closed_connection_releases_the_records() {
     cluster.send_on(&client, 2, &fetch(0, &[0])).await;
     let session = cluster.share.take_requests()[0].1.session;
     drop(client);
-    timeout(PATIENCE, cluster.share.ended(session)).await.unwrap();
+    timeout(PATIENCE, cluster.share.ended(session, ShareSessionEnd::Consumer))
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_gateway_that_stops_does_not_blame_its_consumers() {
+    let cluster = cluster().await;
+    let (port, shutdown) = listen(&cluster).await;
+    let mut consumer = Client::at(port).await;
+    consumer.send(1, 2, &fetch(0, &[0])).await;
+    consumer.frame().await.unwrap();
+    let session = cluster.share.take_requests()[0].1.session;
+    shutdown.trigger("the test stops it");
+    let ended = cluster.share.ended(session, ShareSessionEnd::Restart);
+    timeout(PATIENCE, ended).await.unwrap();
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use strom_locks::Mutex;
 use strom_proto::splice::{self, Payload, SplicedMessage, SplicedMethods, SplicedSender, SplicedStream};
 use strom_proto::v1::{
     AcquiredRecords, LeaderHint, ShareAcknowledgementsReply, ShareFetchPartitionReply, ShareReplyHead,
-    ShareRequestHead,
+    ShareRequestHead, ShareSessionEnd,
 };
 use strom_types::ErrorCode;
 use tokio::sync::watch;
@@ -21,8 +21,8 @@ pub(super) const LOCK_MS: i32 = 7_000;
 pub(super) struct FakeShareService {
     broker: i32,
     state: Arc<Mutex<State>>,
-    /// The sessions that gateways have ended.
-    ended: Arc<watch::Sender<Vec<u64>>>,
+    /// The sessions that gateways have ended, and why.
+    ended: Arc<watch::Sender<Vec<(u64, ShareSessionEnd)>>>,
 }
 
 #[derive(Default)]
@@ -68,9 +68,12 @@ impl FakeShareService {
     }
 
     /// Waits until the gateway has ended this session.
-    pub(super) async fn ended(&self, session: u64) {
+    pub(super) async fn ended(&self, session: u64, reason: ShareSessionEnd) {
         let mut ended = self.ended.subscribe();
-        ended.wait_for(|ended| ended.contains(&session)).await.unwrap();
+        ended
+            .wait_for(|ended| ended.contains(&(session, reason)))
+            .await
+            .unwrap();
     }
 
     async fn serve(
@@ -81,7 +84,13 @@ impl FakeShareService {
         while let Some(Ok(request)) = requests.next().await {
             let head = request.head;
             if head.ends_session {
-                self.ended.send_modify(|ended| ended.push(head.session));
+                self.ended
+                    .send_modify(|ended| ended.push((head.session, head.end_reason())));
+                let reply = ShareReplyHead {
+                    correlation: head.correlation,
+                    ..Default::default()
+                };
+                let _ = replies.send(SplicedMessage::new(reply, Payload::new())).await;
                 continue;
             }
             if std::mem::take(&mut self.state.lock().breaks) {
