@@ -1,10 +1,10 @@
 //! Where the state of each partition can be queried (interactive queries between the instances of an application).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::group::StreamsGroup;
-use crate::record::{StreamsTask, StreamsTopology, TaskRole};
+use crate::record::{StreamsEndpoint, StreamsTask, StreamsTopology, TaskRole};
 use crate::replies::EndpointPartitions;
 use crate::topics::Topics;
 
@@ -13,19 +13,30 @@ impl StreamsGroup {
         self.endpoint_epoch = self.endpoint_epoch.checked_add(1).unwrap_or(0);
     }
 
+    /// The threads of an instance are members with the same endpoint. Clients keep only one entry for each endpoint.
     pub(super) fn endpoints(&self, topics: &Topics) -> Vec<EndpointPartitions> {
         let Some(topology) = &self.latest.topology else {
             return Vec::new();
         };
-        let members = self.latest.members.values();
-        let endpoints = members.filter_map(|member| {
-            let tasks = || member.current.assigned.keys();
-            let partitions = |role| partitions(tasks().filter(|task| task.role == role), topology, topics);
-            Some(EndpointPartitions {
-                endpoint: member.metadata.user_endpoint.clone()?,
+        let mut tasks: BTreeMap<&StreamsEndpoint, BTreeSet<&StreamsTask>> = BTreeMap::new();
+        for member in self.latest.members.values() {
+            if let Some(endpoint) = &member.metadata.user_endpoint {
+                tasks
+                    .entry(endpoint)
+                    .or_default()
+                    .extend(member.current.assigned.keys());
+            }
+        }
+        let endpoints = tasks.into_iter().map(|(endpoint, tasks)| {
+            let partitions = |role| {
+                let tasks = tasks.iter().copied().filter(|task| task.role == role);
+                partitions(tasks, topology, topics)
+            };
+            EndpointPartitions {
+                endpoint: endpoint.clone(),
                 active: partitions(TaskRole::Active),
                 standby: partitions(TaskRole::Standby),
-            })
+            }
         });
         endpoints.collect()
     }
