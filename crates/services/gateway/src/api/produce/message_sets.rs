@@ -7,7 +7,8 @@ use strom_config::Effective;
 use strom_kafka_codec::messages::ProduceRequest;
 use strom_metadata::{ConfigResource, Image};
 use strom_records::{MAX_DECOMPRESSED_BYTES, batch_from_message_set, is_message_set};
-use strom_types::ErrorCode;
+use strom_security::acl::{Operation, ResourceType};
+use strom_types::{ErrorCode, is_internal_topic};
 
 use super::partition_reply::Slot;
 use crate::api::Call;
@@ -26,7 +27,7 @@ pub(super) struct ConvertedSets {
 }
 
 impl ConvertedSets {
-    /// Fails if the partition's message set is invalid.
+    /// Fails if the partition's message set is invalid, or may not be written.
     pub(super) fn check(&self, slot: Slot) -> Result<(), ErrorCode> {
         self.invalid.get(&slot).map_or(Ok(()), |code| Err(*code))
     }
@@ -41,11 +42,17 @@ pub(super) async fn convert(call: &Call, request: &mut ProduceRequest) -> Conver
     let mut converted = ConvertedSets::default();
     let mut batch_bytes = 0;
     for (topic, data) in request.topic_data.iter_mut().enumerate() {
-        let decompressed_bytes_max = decompressed_bytes_max(&image, &layers, &data.name);
+        let name = data.name.as_str();
+        let decompressed_bytes_max = decompressed_bytes_max(&image, &layers, name);
         for (partition, data) in data.partition_data.iter_mut().enumerate() {
             let Some(set) = data.records.take_if(|records| is_message_set(records)) else {
                 continue;
             };
+            let slot = Slot { topic, partition };
+            if let Err(code) = check_target(call, &image, name, data.index) {
+                converted.invalid.insert(slot, code);
+                continue;
+            }
             let convert = move |set: Bytes| {
                 let batch = batch_from_message_set(&set, decompressed_bytes_max);
                 batch.map_err(|error| error.code())
@@ -55,12 +62,27 @@ pub(super) async fn convert(call: &Call, request: &mut ProduceRequest) -> Conver
                     batch_bytes += batch.len();
                     data.records = Some(batch);
                 }
-                Err(code) => drop(converted.invalid.insert(Slot { topic, partition }, code)),
+                Err(code) => drop(converted.invalid.insert(slot, code)),
             }
         }
     }
     converted.memory = Some(memory.take(batch_bytes));
     converted
+}
+
+/// A conversion can take seconds, so it is done only for records that can be written. A refusal is audited later, like
+/// that of other versions.
+fn check_target(call: &Call, image: &Image, topic: &str, partition: i32) -> Result<(), ErrorCode> {
+    if !call.may(Operation::Write, ResourceType::Topic, topic) {
+        return Err(ErrorCode::TopicAuthorizationFailed);
+    }
+    if is_internal_topic(topic) {
+        return Err(ErrorCode::InvalidTopicException);
+    }
+    match image.topic_by_name(topic) {
+        Some(topic) if topic.partitions.contains_key(&partition) => Ok(()),
+        _ => Err(ErrorCode::UnknownTopicOrPartition),
+    }
 }
 
 /// The limit that the topic's leader has for batches.

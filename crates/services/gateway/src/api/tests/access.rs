@@ -144,7 +144,7 @@ fn rules(naming: Naming, names: &Names) -> Vec<v1::MetadataRecord> {
     rules
 }
 
-async fn guarded(rules: Vec<v1::MetadataRecord>) -> Cluster {
+pub(super) async fn guarded(rules: Vec<v1::MetadataRecord>) -> Cluster {
     let cluster = Cluster::empty(&AUTHORIZER).await.and_topics().await;
     let cluster = cluster
         .and_transactions()

@@ -1,5 +1,6 @@
 //! Produce versions 0 to 2 and Fetch versions 0 to 3, which use message sets.
 
+use std::thread::available_parallelism;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,10 +11,12 @@ use strom_records::{
     Batch, BatchBuilder, Codec, Compression, ControlMarker, DownConversion, MAX_DECOMPRESSED_BYTES,
     MarkerKind, NewRecord, patch_in_place,
 };
+use strom_security::Principal;
 use strom_types::{ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use super::cluster::{Cluster, connection};
+use super::access::guarded;
+use super::cluster::{Cluster, connection, connection_of};
 use super::fetch::from;
 use super::produce::produce;
 
@@ -83,6 +86,35 @@ async fn invalid_message_sets_are_refused() {
     let set = message_set(1, Codec::None);
     cluster.send(3, &produce("orders", set.clone())).await;
     assert_eq!(cluster.data.produced_records(), set, "the leader refuses it");
+}
+
+#[tokio::test]
+async fn message_sets_that_cannot_be_written_are_not_converted() {
+    let cluster = guarded(Vec::new()).await;
+    // Other requests have all permits, so a conversion would wait.
+    let mut others = Vec::new();
+    for _ in 0..available_parallelism().unwrap().get().div_ceil(2) {
+        let mut other = cluster
+            .gateway
+            .message_conversion()
+            .of_produce(cluster.gateway.memory());
+        other.run(Bytes::new(), Ok).await.unwrap();
+        others.push(other);
+    }
+    for (user, topic, partition, expected) in [
+        ("nobody", "orders", 0, ErrorCode::TopicAuthorizationFailed),
+        ("root", "missing", 0, ErrorCode::UnknownTopicOrPartition),
+        ("root", "orders", 9, ErrorCode::UnknownTopicOrPartition),
+        ("root", "__consumer_offsets", 0, ErrorCode::InvalidTopicException),
+    ] {
+        let client = connection_of(Principal::user(user), None);
+        let mut request = produce(topic, message_set(1, Codec::Gzip));
+        request.topic_data[0].partition_data[0].index = partition;
+        let reply = timeout(Duration::from_secs(30), cluster.send_on(&client, 2, &request)).await;
+        let code = reply.unwrap().responses[0].partition_responses[0].error_code;
+        assert_eq!(code, expected as i16, "{user} writes to {topic}-{partition}");
+    }
+    drop(others);
 }
 
 #[tokio::test]
