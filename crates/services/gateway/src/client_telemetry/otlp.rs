@@ -23,6 +23,18 @@ mod field {
     pub(super) const POINT_INTEGER: u64 = 6;
 }
 
+/// The field numbers that lead from `MetricsData` to attributes: of the resource, of the scope, and of the data points
+/// of gauges, sums, histograms, exponential histograms and summaries. Collectors can turn all of them into labels.
+const ATTRIBUTE_PATHS: [&[u64]; 7] = [
+    &[1, 1, 1],
+    &[1, 2, 1, 3],
+    &[1, 2, 2, 5, 1, 7],
+    &[1, 2, 2, 7, 1, 7],
+    &[1, 2, 2, 9, 1, 9],
+    &[1, 2, 2, 10, 1, 1],
+    &[1, 2, 2, 11, 1, 7],
+];
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub(super) enum OtlpError {
     #[error("the metrics are not a valid OpenTelemetry message")]
@@ -77,7 +89,8 @@ impl<'a> Fields<'a> {
 
     fn field(&mut self) -> Option<Field<'a>> {
         let start = self.0;
-        let tag = self.varint()?;
+        // Other parsers would cut a longer tag, and see another field.
+        let tag = u64::from(u32::try_from(self.varint()?).ok()?);
         let content = match tag & 7 {
             0 => self.varint().map(|_| Content::Varint)?,
             1 => Content::Fixed64(u64::from_le_bytes(*self.take(8)?.first_chunk()?)),
@@ -181,13 +194,38 @@ fn value(point: &[u8]) -> Result<Option<f64>, OtlpError> {
     Ok(value)
 }
 
-/// Converts `MetricsData` to an `ExportMetricsServiceRequest` with additional attributes. Consecutive metrics of the
-/// same resource are joined, because Java clients repeat the resource for each metric.
+/// Copies a message without the attributes at these `paths` that have one of the `keys`.
+fn without_attributes(message: &[u8], paths: &[&[u64]], keys: &[&str]) -> Result<Vec<u8>, OtlpError> {
+    let mut out = Vec::with_capacity(message.len());
+    for field in Fields(message) {
+        let field = field?;
+        let inner = paths.iter().filter_map(|path| path.strip_prefix(&[field.number]));
+        let inner: Vec<&[u64]> = inner.collect();
+        match field.content {
+            Content::Bytes(attribute) if inner.iter().any(|path| path.is_empty()) => {
+                if !keys.contains(&text(attribute, field::KEY_VALUE_KEY)?) {
+                    out.extend_from_slice(field.encoded);
+                }
+            }
+            Content::Bytes(part) if !inner.is_empty() => {
+                put(&mut out, field.number, &without_attributes(part, &inner, keys)?);
+            }
+            _ => out.extend_from_slice(field.encoded),
+        }
+    }
+    Ok(out)
+}
+
+/// Converts `MetricsData` to an `ExportMetricsServiceRequest` with additional attributes. They replace the client's
+/// attributes with the same keys. Consecutive metrics of the same resource are joined, because Java clients repeat the
+/// resource for each metric.
 pub(super) fn with_attributes(
     data: &[u8],
     attributes: &[(&str, &str)],
     bytes_max: usize,
 ) -> Result<Vec<u8>, OtlpError> {
+    let keys: Vec<&str> = attributes.iter().map(|(key, _)| *key).collect();
+    let data = without_attributes(data, &ATTRIBUTE_PATHS, &keys)?;
     let mut added = Vec::new();
     for (key, value) in attributes {
         let mut any_value = Vec::new();
@@ -210,7 +248,7 @@ pub(super) fn with_attributes(
             false => Ok(()),
         }
     };
-    each(data, field::DATA_RESOURCE_METRICS, |resource_metrics| {
+    each(&data, field::DATA_RESOURCE_METRICS, |resource_metrics| {
         let (mut resource, mut metrics) = (Vec::new(), Vec::new());
         for field in Fields(resource_metrics) {
             let field = field?;

@@ -78,6 +78,27 @@ fn attributes_are_added_once_for_each_resource() {
 }
 
 #[test]
+fn clients_cannot_set_the_attributes_of_the_gateway() {
+    let (own, forged) = (
+        attribute("group_id", "billing"),
+        attribute("principal", "User:admin"),
+    );
+    let push = |attributes: &[&[u8]]| {
+        let at = |number: u64| message(&attributes.iter().map(|one| (number, *one)).collect::<Vec<_>>());
+        let data = resource_metrics(&at(1), &metric("lag", 5, &[at(7)]));
+        with_attributes(&message(&[(1, &data)]), &[("principal", "User:b")], 10_000).unwrap()
+    };
+    assert_eq!(push(&[&forged, &own, &forged]), push(&[&own]));
+    let wanted = [
+        "Attribute(\"group_id\", \"billing\")",
+        "Attribute(\"principal\", \"User:b\")",
+    ];
+    assert_eq!(items(&push(&[&own])).unwrap(), wanted);
+    let long_tag = message(&[((1 << 32) + 1, &[])]);
+    assert_eq!(with_attributes(&long_tag, &[], 10_000), Err(OtlpError::Malformed));
+}
+
+#[test]
 fn a_cut_message_is_malformed_or_shorter() {
     let data = sample();
     let whole = items(&data).unwrap().len();
