@@ -45,6 +45,11 @@ impl Caller {
         extensions.get::<Caller>().cloned().unwrap_or_default()
     }
 
+    /// The address of a caller with a certificate.
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.0.as_ref().map(|caller| caller.address)
+    }
+
     pub(crate) fn is_certified(&self) -> bool {
         self.0.is_some()
     }

@@ -47,7 +47,11 @@ impl Controller for Service {
         request: Request<Streaming<v1::BrokerHeartbeatRequest>>,
     ) -> Answer<Self::BrokerHeartbeatStream> {
         let caller = Caller::of(request.extensions());
-        Ok(Response::new(self.heartbeats(caller, request.into_inner())))
+        let peer = caller
+            .address()
+            .or(request.remote_addr())
+            .map(|address| address.ip());
+        Ok(Response::new(self.heartbeats(caller, peer, request.into_inner())))
     }
 
     async fn unregister_broker(

@@ -2,6 +2,7 @@
 //! broker is fenced at once.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 
 use strom_proto::v1;
 use strom_raft_node::{RaftRole, RaftStatus};
@@ -23,6 +24,7 @@ impl Service {
     pub(super) fn heartbeats(
         &self,
         caller: Caller,
+        peer: Option<IpAddr>,
         requests: Streaming<v1::BrokerHeartbeatRequest>,
     ) -> ReceiverStream<Result<v1::BrokerHeartbeatReply, Status>> {
         let (sender, replies) = mpsc::channel(REPLIES_AHEAD);
@@ -35,7 +37,7 @@ impl Service {
                     () = stop.cancelled() => {}
                     () = async {
                         if let Some((id, epoch)) = answer(&inner, &caller, requests, sender).await {
-                            fence_if_dead(&inner, id, epoch).await;
+                            fence_if_dead(&inner, id, epoch, peer).await;
                         }
                     } => {}
                 }
@@ -92,7 +94,7 @@ pub fn report_no_leader(
     reply
 }
 
-async fn fence_if_dead(inner: &Inner, id: BrokerId, epoch: BrokerEpoch) {
+async fn fence_if_dead(inner: &Inner, id: BrokerId, epoch: BrokerEpoch, peer: Option<IpAddr>) {
     let image = inner.log.image();
     let Some(broker) = image
         .broker(id)
@@ -100,7 +102,7 @@ async fn fence_if_dead(inner: &Inner, id: BrokerId, epoch: BrokerEpoch) {
     else {
         return;
     };
-    if is_dead(&broker.endpoint).await {
+    if is_dead(&broker.endpoint, peer).await {
         inner.active.broker_died(id, epoch).await;
     }
 }
