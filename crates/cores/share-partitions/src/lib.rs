@@ -7,6 +7,7 @@ mod acknowledge;
 mod acquire;
 mod completion;
 mod config;
+mod dead_letter_queue;
 mod effect;
 mod fetch_slot;
 mod key_order;
@@ -20,6 +21,7 @@ mod window;
 mod writes;
 
 pub use config::Config;
+pub use dead_letter_queue::{CopyAttempt, CopyOutcome, DeadLetter, DeadLetterQueue};
 pub use effect::{DeadLetterReason, DeadLetters, Effect};
 pub use request::{
     AcknowledgeRequest, AcknowledgementBatch, AcquireMode, AcquireRequest, AcquiredRecords, BatchContent,
