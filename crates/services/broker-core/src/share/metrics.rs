@@ -18,12 +18,18 @@ struct AcknowledgeType {
     ack_type: &'static str,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct GroupLabel {
+    consumergroup: String,
+}
+
 /// Cheap to clone. The totals are gauges, since counters would get another name than in Kafka.
 #[derive(Clone)]
 pub struct ShareMetrics {
     pub(super) sessions: Gauge,
     acknowledgements: Gauge,
     acknowledged_records: Family<AcknowledgeType, Gauge>,
+    dead_letters_blocked: Family<GroupLabel, Gauge>,
     dead_letters_lost: Counter,
     delivery_limit_reached: Counter,
     load_seconds: Histogram,
@@ -35,6 +41,7 @@ impl Default for ShareMetrics {
             sessions: Gauge::default(),
             acknowledgements: Gauge::default(),
             acknowledged_records: Family::default(),
+            dead_letters_blocked: Family::default(),
             dead_letters_lost: Counter::default(),
             delivery_limit_reached: Counter::default(),
             load_seconds: Histogram::new(exponential_buckets(0.001, 2.0, 14)),
@@ -58,6 +65,11 @@ impl ShareMetrics {
             "kafka_server_share_group_metrics_record_acknowledgement_count",
             "Acknowledgements of share groups, by type",
             self.acknowledged_records.clone(),
+        );
+        registry.register(
+            "strom_share_dead_letters_blocked",
+            "Records that wait because a share group cannot write to its dead-letter topic",
+            self.dead_letters_blocked.clone(),
         );
         registry.register(
             "strom_share_dead_letters_lost",
@@ -87,7 +99,20 @@ impl ShareMetrics {
         self.load_seconds.observe(took.as_secs_f64());
     }
 
-    pub(super) fn dead_letters_lost(&self, count: i64) {
+    /// A group has a series only while records are blocked.
+    pub(super) fn dead_letters_blocked(&self, group_id: &str, records: usize) {
+        let label = GroupLabel {
+            consumergroup: group_id.to_owned(),
+        };
+        if records == 0 {
+            self.dead_letters_blocked.remove(&label);
+        } else {
+            let records = i64::try_from(records).unwrap_or(i64::MAX);
+            self.dead_letters_blocked.get_or_create(&label).set(records);
+        }
+    }
+
+    pub(super) fn dead_letters_lost(&self, count: usize) {
         self.dead_letters_lost.inc_by(u64::try_from(count).unwrap_or(0));
     }
 

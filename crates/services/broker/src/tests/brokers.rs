@@ -10,6 +10,7 @@ mod backed_up_topics;
 mod catching_up;
 mod committing;
 mod compacted;
+mod dead_letters;
 mod diverging;
 mod exactly_once;
 mod failed_sync;

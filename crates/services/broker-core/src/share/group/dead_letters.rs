@@ -1,238 +1,177 @@
-//! Copies records that a group has given up to its dead-letter topic (KIP-1191). A copy can be written twice, for
-//! example if the partition gets another leader meanwhile.
+//! Copies records that a group has given up to its dead-letter topic (KIP-1191), with one task for each partition.
+//!
+//! [`DeadLetterQueue`] decides what is written and archived. A copy can be written twice, for example if the partition
+//! gets another leader meanwhile.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use strom_config::Effective;
-use strom_grpc_client::{ProduceClient, RetrySafety};
-use strom_metadata::{ConfigResource, Image, TopicImage};
-use strom_proto::convert::{error_code, topic_id_bytes};
-use strom_proto::v1::{self, ProduceHead, ProducePartition};
-use strom_runtime::{join, random_id};
-use strom_share_partitions::DeadLetters;
-use strom_types::{ErrorCode, TopicIdPartition};
-use thiserror::Error;
-use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use strom_locks::Mutex;
+use strom_metadata::Image;
+use strom_share_partitions::{CopyAttempt, CopyOutcome, DeadLetterQueue, DeadLetters};
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::ShareGroup;
-use super::dead_letter_batches::{BATCH_BYTES, ReadLetters, read, remote_read};
+use super::dead_letter_batches::{LetterBatch, LetterContent};
+use super::dead_letter_topic::{CopyError, DeadLetterPartition};
 use crate::share::led::{LedSharePartition, PartitionOwner};
-use crate::share::settings::DeadLetterTopic;
+use crate::share::settings::{DeadLetterTopic, GroupSettings};
 
-/// As in Kafka, records are archived without a copy after this many attempts.
-const ATTEMPTS: u32 = 5;
-const PAUSE: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-const CREATE_TIMEOUT: Duration = Duration::from_secs(10);
-const PRODUCE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Number of a group's partitions that may have a batch in memory at the same time.
+const ATTEMPTS_MAX: usize = 8;
+/// Fewer failures are normal while a topic is created or gets another leader.
+const WARNING_FAILURES_MIN: u32 = 8;
 
-#[derive(Debug, Error)]
-enum CopyError {
-    #[error("the group has no dead-letter topic any more")]
-    Disabled,
-    #[error("the name of the topic {0} does not start with errors.deadletterqueue.topic.name.prefix")]
-    Prefix(String),
-    #[error("the topic {0} does not exist")]
-    Missing(String),
-    #[error("the topic {0} does not have errors.deadletterqueue.group.enable=true")]
-    NotEnabled(String),
-    #[error("cannot read the records: {0}")]
-    Read(ErrorCode),
-    #[error("cannot write to the topic: {0}")]
-    Write(ErrorCode),
-    #[error(transparent)]
-    Stream(#[from] strom_grpc_client::StreamFailure),
+/// The queues of a group's partitions. A queue exists as long as its task runs.
+pub(super) struct DeadLetterQueues {
+    /// Never lock a share partition while holding this.
+    queues: Mutex<Vec<(Arc<LedSharePartition>, DeadLetterQueue)>>,
+    attempts: Semaphore,
 }
 
-/// Records of one partition that wait to be copied.
-pub(super) type WaitingLetters = (Arc<LedSharePartition>, DeadLetters);
+impl Default for DeadLetterQueues {
+    fn default() -> Self {
+        DeadLetterQueues {
+            queues: Mutex::default(),
+            attempts: Semaphore::new(ATTEMPTS_MAX),
+        }
+    }
+}
 
-/// Records that arrive together share their attempts.
-pub(super) async fn copy_all(group: Arc<ShareGroup>) {
-    while let Some(mut left) = group.dead_letters.take(usize::MAX) {
-        let mut pause = PAUSE;
-        for attempt in 1..=ATTEMPTS {
-            let Err(error) = copy(&group, &mut left).await else {
-                break;
-            };
-            if attempt < ATTEMPTS {
-                info!(group = %group.id(), %error, "cannot copy records to the dead-letter topic yet");
-                sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
-            } else {
-                give_up(&group, &left, &error);
-            }
+impl DeadLetterQueues {
+    /// Adds records. Returns whether the caller must start [`copy_all`] for the partition.
+    #[must_use]
+    pub(super) fn push(&self, partition: &Arc<LedSharePartition>, all: Vec<DeadLetters>) -> bool {
+        let mut queues = self.queues.lock();
+        if let Some((_, queue)) = queues.iter_mut().find(|(of, _)| Arc::ptr_eq(of, partition)) {
+            queue.add(all);
+            return false;
+        }
+        let mut queue = DeadLetterQueue::default();
+        queue.add(all);
+        queues.push((partition.clone(), queue));
+        true
+    }
+
+    /// Whether a task runs.
+    pub(super) fn is_served(&self) -> bool {
+        !self.queues.lock().is_empty()
+    }
+
+    fn with<R>(
+        &self,
+        partition: &Arc<LedSharePartition>,
+        change: impl FnOnce(&mut DeadLetterQueue) -> R,
+    ) -> Option<R> {
+        let mut queues = self.queues.lock();
+        let (_, queue) = queues.iter_mut().find(|(of, _)| Arc::ptr_eq(of, partition))?;
+        Some(change(queue))
+    }
+}
+
+pub(super) async fn copy_all(group: Arc<ShareGroup>, partition: Arc<LedSharePartition>) {
+    while let Some(pause) = next_pause(&group, &partition) {
+        sleep(pause).await;
+        let _permit = group.dead_letters.attempts.acquire().await;
+        if let Some(attempt) = group.dead_letters.with(&partition, |queue| queue.attempt()) {
+            let outcome = outcome_of(&group, &partition, &attempt).await;
+            finish(&group, &partition, &attempt, outcome);
         }
     }
     group.release_if_unused();
 }
 
-/// Archives records without a copy.
-fn give_up(group: &ShareGroup, left: &[WaitingLetters], error: &CopyError) {
-    for (partition, letters) in left {
-        let (topic, source) = (partition.replica().topic(), partition.key().partition);
-        let (first, last) = (letters.first_offset, letters.last_offset);
-        warn!(group = %group.id(), %topic, partition = source, first, last, %error, "records are archived without a copy in the dead-letter topic");
-        group.context().metrics.dead_letters_lost(last - first + 1);
-        partition.dead_letters_done(first, last);
+/// Returns the pause before the next attempt. `None` = the queue is removed, and its task must end.
+fn next_pause(group: &ShareGroup, partition: &Arc<LedSharePartition>) -> Option<Duration> {
+    // The stored state lists the waiting records, so the next leader copies them.
+    let is_closed = partition.is_closed();
+    let mut queues = group.dead_letters.queues.lock();
+    let own = queues.iter().find(|(of, _)| Arc::ptr_eq(of, partition));
+    let pause = own.and_then(|(_, queue)| queue.pause()).filter(|_| !is_closed);
+    if pause.is_none() {
+        queues.retain(|(of, _)| !Arc::ptr_eq(of, partition));
     }
+    let failing = queues.iter().filter(|(_, queue)| queue.failure().is_some());
+    let blocked: usize = failing.map(|(_, queue)| queue.waiting()).sum();
+    group.context().metrics.dead_letters_blocked(group.id(), blocked);
+    pause
 }
 
-/// Copies what can be copied now. The rest stays in `left`.
-async fn copy(group: &ShareGroup, left: &mut Vec<WaitingLetters>) -> Result<(), CopyError> {
-    // The next leader of a partition copies its records.
-    left.retain(|(partition, _)| !partition.is_closed());
-    if left.is_empty() {
-        return Ok(());
-    }
-    let settings = group.settings().dead_letters.clone().ok_or(CopyError::Disabled)?;
-    let image = (group.context().images)();
-    let topic = target(group, &image, &settings).await?;
-    let mut failed = Ok(());
-    for (partition, mut letters) in std::mem::take(left) {
-        let copied = copy_range(
-            group,
-            &image,
-            topic,
-            settings.copies_records,
-            &partition,
-            &mut letters,
-        );
-        if let Err(error) = copied.await {
-            failed = Err(error);
-            left.push((partition, letters));
-        }
-    }
-    failed
+async fn outcome_of(group: &ShareGroup, partition: &LedSharePartition, attempt: &CopyAttempt) -> CopyOutcome {
+    let context = group.context();
+    let image = (context.images)();
+    let Some(topic) = GroupSettings::of(group.id(), &context.partitions, &image).dead_letters else {
+        return CopyOutcome::NoTopic;
+    };
+    let outcome = copy(group, &image, &topic, partition, attempt).await;
+    outcome.unwrap_or_else(|error| CopyOutcome::Failed(format!("{}: {error}", topic.name)))
 }
 
-/// Copies consecutive records in several batches. `letters` keeps those that are left.
-async fn copy_range(
+/// Writes one batch.
+async fn copy(
     group: &ShareGroup,
     image: &Image,
-    topic: &TopicImage,
-    copies_records: bool,
-    partition: &Arc<LedSharePartition>,
-    letters: &mut DeadLetters,
-) -> Result<(), CopyError> {
-    let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1);
-    let target = TopicIdPartition::new(topic.id, partition.key().partition % count);
-    let leader = image
-        .partition(target)
-        .and_then(|state| image.broker(state.leader?));
-    let leader = leader.ok_or(CopyError::Write(ErrorCode::LeaderNotAvailable))?;
-    let producer = group.context().producers.to(leader);
-    let remote_reads = group.context().limits.remote_reads.of_stream();
-    while letters.first_offset <= letters.last_offset {
-        let (replica, group_id, from) = (partition.replica().clone(), group.id().clone(), letters.clone());
-        let remote = remote_read(&replica, letters).map_err(CopyError::Read)?;
-        let remote = remote_reads.prefetch(remote).await.read(BATCH_BYTES).await;
-        let read = spawn_blocking(move || read(&replica, &remote, &group_id, &from, copies_records));
-        let ReadLetters { batch, next_offset } = join(read).await.map_err(CopyError::Read)?;
-        if let Some(batch) = batch {
-            write(&producer, target, batch).await?;
-        }
-        // The batches may contain further records, which still wait for their own copies.
-        let copied_to = letters.last_offset.min(next_offset - 1);
-        partition.dead_letters_done(letters.first_offset, copied_to);
-        letters.first_offset = next_offset;
+    topic: &DeadLetterTopic,
+    partition: &LedSharePartition,
+    attempt: &CopyAttempt,
+) -> Result<CopyOutcome, CopyError> {
+    let (context, source, led) = (group.context(), partition.replica(), partition.leadership());
+    // Without a lease, another broker may copy the same records already.
+    source
+        .admit_read(Some(led.epoch), None)
+        .map_err(CopyError::Read)?;
+    let target = DeadLetterPartition::find(context, image, &topic.name, led.key.partition).await?;
+    let content = match (topic.copies_records, attempt.is_too_large) {
+        (false, _) => LetterContent::Disabled,
+        (true, true) => LetterContent::TooLarge,
+        (true, false) => LetterContent::Copied,
+    };
+    let batch = LetterBatch::new(
+        source.clone(),
+        group.id().clone(),
+        &attempt.letters,
+        target.bytes_max,
+    );
+    let built = batch.build(content, &context.limits.remote_reads).await;
+    let (batch, count) = built.map_err(CopyError::Read)?;
+    match target.write(context, batch).await {
+        Ok(()) => Ok(CopyOutcome::Written(count)),
+        Err(CopyError::TooLarge) => Ok(CopyOutcome::TooLarge(count)),
+        Err(error) => Err(error),
     }
-    Ok(())
 }
 
-/// Returns the dead-letter topic, if groups may write to it. A missing one is created if that is enabled.
-async fn target<'a>(
+/// Archives the records that the queue releases after this outcome.
+fn finish(
     group: &ShareGroup,
-    image: &'a Image,
-    settings: &DeadLetterTopic,
-) -> Result<&'a TopicImage, CopyError> {
-    let (partitions, name) = (&group.context().partitions, &settings.name);
-    let (prefix, may_create) = partitions.with_layers(image, |layers| {
-        let from = Effective::broker(layers);
-        let prefix = from.text("errors.deadletterqueue.topic.name.prefix");
-        (
-            prefix.unwrap_or_default(),
-            from.bool("errors.deadletterqueue.auto.create.topics.enable"),
-        )
-    });
-    if !name.starts_with(&prefix) {
-        return Err(CopyError::Prefix(name.clone()));
-    }
-    let Some(topic) = image.topic_by_name(name) else {
-        if may_create {
-            create(group, name).await;
+    partition: &Arc<LedSharePartition>,
+    attempt: &CopyAttempt,
+    outcome: CopyOutcome,
+) {
+    let (topic, source) = (partition.replica().topic(), partition.key().partition);
+    let earlier_failures = group.dead_letters.with(partition, |queue| queue.failures());
+    match (&outcome, earlier_failures.unwrap_or(0)) {
+        (CopyOutcome::Failed(error), 0) => {
+            info!(group = %group.id(), %topic, partition = source, %error, "cannot copy records to the dead-letter topic yet");
         }
-        return Err(CopyError::Missing(name.clone()));
-    };
-    let own = image.config_map(&ConfigResource::Topic(topic.id));
-    let is_enabled = partitions.with_layers(image, |layers| {
-        Effective::topic(&own, layers).bool("errors.deadletterqueue.group.enable")
-    });
-    match is_enabled {
-        true => Ok(topic),
-        false => Err(CopyError::NotEnabled(name.clone())),
+        (CopyOutcome::Failed(error), failures)
+            if failures >= WARNING_FAILURES_MIN && failures.is_power_of_two() =>
+        {
+            warn!(group = %group.id(), %topic, partition = source, %error, "records still wait for the dead-letter topic");
+        }
+        (CopyOutcome::NoTopic, _) => {
+            let records = attempt.letters.len();
+            warn!(group = %group.id(), %topic, partition = source, records, "records are archived without a copy, because the group has no dead-letter topic any more");
+            group.context().metrics.dead_letters_lost(records);
+        }
+        _ => {}
     }
-}
-
-/// The next attempt finds the topic.
-async fn create(group: &ShareGroup, name: &str) {
-    let enabled = (
-        "errors.deadletterqueue.group.enable".to_owned(),
-        "true".to_owned(),
-    );
-    let request = v1::CreateTopicsRequest {
-        topics: vec![v1::NewTopic {
-            name: name.to_owned(),
-            partitions: -1,
-            replication_factor: -1,
-            configs: [enabled].into(),
-            topic_id: Bytes::copy_from_slice(random_id().as_bytes()),
-            ..Default::default()
-        }],
-        validate_only: false,
-    };
-    let created = group.context().controller.call(
-        CREATE_TIMEOUT,
-        RetrySafety::Idempotent,
-        request,
-        |mut stub, request| async move { stub.create_topics(request).await },
-    );
-    match created.await {
-        Ok(_) => info!(topic = name, group = %group.id(), "created a dead-letter topic"),
-        Err(error) => warn!(topic = name, group = %group.id(), %error, "cannot create a dead-letter topic"),
-    }
-}
-
-async fn write(producer: &ProduceClient, to: TopicIdPartition, batch: Bytes) -> Result<(), CopyError> {
-    let head = ProduceHead {
-        acks: -1,
-        timeout_ms: u32::try_from(PRODUCE_TIMEOUT.as_millis()).unwrap_or(u32::MAX),
-        partitions: vec![ProducePartition {
-            topic_id: topic_id_bytes(to.topic_id),
-            partition: to.partition,
-            length: u32::try_from(batch.len()).unwrap_or(u32::MAX),
-        }],
-        zstd_allowed: true,
-        ..Default::default()
-    };
-    let written = async {
-        let reply = producer.stream().await?.submit(head, batch.into()).await?;
-        reply
-            .await
-            .unwrap_or(Err(strom_grpc_client::StreamFailure::Broken))
-    };
-    let reply = timeout(PRODUCE_TIMEOUT * 2, written).await;
-    let reply = reply.map_err(|_| CopyError::Write(ErrorCode::RequestTimedOut))??;
-    match reply
-        .partitions
-        .first()
-        .map(|partition| error_code(partition.error))
-    {
-        Some(ErrorCode::None) => Ok(()),
-        error => Err(CopyError::Write(error.unwrap_or(ErrorCode::UnknownServerError))),
+    let archived = group
+        .dead_letters
+        .with(partition, |queue| queue.finish(attempt, outcome));
+    for (first, last) in archived.unwrap_or_default() {
+        partition.dead_letters_done(first, last);
     }
 }
