@@ -2,6 +2,7 @@
 
 mod call_queue;
 mod dead_letter_batches;
+mod dead_letter_topic;
 mod dead_letters;
 mod delivery_state;
 
@@ -19,7 +20,7 @@ use super::context::ShareContext;
 use super::led::{LedSharePartition, PartitionDeadlines, PartitionOwner};
 use super::settings::GroupSettings;
 use call_queue::CallQueue;
-use dead_letters::{WaitingLetters, copy_all};
+use dead_letters::{DeadLetterQueues, copy_all};
 use delivery_state::{read_states, write_states};
 
 /// Calls [`ShareGroup::release_unused`] under the lock of all groups.
@@ -37,7 +38,7 @@ pub(super) struct ShareGroup {
     partitions: Mutex<HashMap<TopicIdPartition, Arc<LedSharePartition>>>,
     reads: CallQueue<Arc<LedSharePartition>>,
     writes: CallQueue<Arc<LedSharePartition>>,
-    dead_letters: CallQueue<WaitingLetters>,
+    dead_letters: DeadLetterQueues,
 }
 
 impl ShareGroup {
@@ -58,7 +59,7 @@ impl ShareGroup {
             partitions: Mutex::default(),
             reads: CallQueue::default(),
             writes: CallQueue::default(),
-            dead_letters: CallQueue::default(),
+            dead_letters: DeadLetterQueues::default(),
         })
     }
 
@@ -155,10 +156,8 @@ impl PartitionOwner for ShareGroup {
     }
 
     fn copy_dead_letters(self: Arc<Self>, from: &Arc<LedSharePartition>, all: Vec<DeadLetters>) {
-        for letters in all {
-            if self.dead_letters.push((from.clone(), letters)) {
-                tokio::spawn(copy_all(self.clone()));
-            }
+        if self.dead_letters.push(from, all) {
+            tokio::spawn(copy_all(self, from.clone()));
         }
     }
 

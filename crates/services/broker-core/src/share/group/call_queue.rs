@@ -39,11 +39,6 @@ impl<T> CallQueue<T> {
         state.is_served = count > 0;
         (count > 0).then(|| state.items.drain(..count).collect())
     }
-
-    /// Whether there is work, or a call is under way.
-    pub(super) fn is_served(&self) -> bool {
-        self.state.lock().is_served
-    }
 }
 
 #[cfg(test)]
@@ -58,9 +53,9 @@ mod tests {
         assert!(!queue.push(3));
         assert_eq!(queue.take(2), Some(vec![1, 2]));
         assert_eq!(queue.take(2), Some(vec![3]));
-        assert!(queue.is_served(), "the call may be under way");
+        assert!(!queue.push(4), "the call may be under way");
+        assert_eq!(queue.take(2), Some(vec![4]));
         assert_eq!(queue.take(2), None);
-        assert!(!queue.is_served());
-        assert!(queue.push(4), "the task has ended");
+        assert!(queue.push(5), "the task has ended");
     }
 }

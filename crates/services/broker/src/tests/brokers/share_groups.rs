@@ -577,6 +577,8 @@ async fn rejected_records_are_copied_to_the_dead_letter_topic() {
         "__dlq.errors.group=g",
         "__dlq.errors.delivery.count=1",
         "__dlq.errors.message=rejected by a consumer",
+        "__dlq.strom.topic.id=09090909-0909-0909-0909-090909090909",
+        "__dlq.strom.record=disabled",
     ];
     assert_eq!(headers, expected);
     let coordinator = &cluster.node(1).share_coordinator;
