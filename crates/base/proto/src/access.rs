@@ -40,6 +40,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("GroupCoordinator/DescribeConsumerGroups", &[Gateway]),
     // Records and acknowledgements of share consumers, through the gateways.
     ("ShareData/Share", &[Gateway]),
+    ("ShareLeader/DescribeDeadLetters", &[Gateway]),
     // From the leaders of a share group's topic partitions.
     ("ShareGroupCoordinator/ReadSharePartitions", &[Broker]),
     ("ShareGroupCoordinator/WriteSharePartitions", &[Broker]),

@@ -4,6 +4,7 @@ mod append_queue;
 mod causes;
 mod coordinator;
 pub mod datetime;
+mod dead_letters;
 mod epochs;
 mod error_code;
 mod group_side;
@@ -22,6 +23,7 @@ pub use coordinator::{
     AppendToken, GROUP_MEMBER_BYTES_MAX, GROUP_METADATA_TOPIC, RequestId, TRANSACTION_STATE_TOPIC,
     client_error, coordinator_partition, is_internal_topic, java_hash,
 };
+pub use dead_letters::DEAD_LETTER_FAILURE_PREFIX;
 pub use epochs::{BrokerEpoch, LeaderEpoch, MetadataOffset, PartitionEpoch};
 pub use error_code::{ErrorCode, OUTCOME_UNKNOWN, UnknownErrorCode};
 pub use group_side::GroupSide;

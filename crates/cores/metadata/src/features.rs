@@ -59,6 +59,9 @@ pub const PENDING_DELETIONS_LEVEL: i32 = 9;
 /// begin, and older controllers would drop both fields.
 pub const STANDBY_MIRRORS_LEVEL: i32 = 9;
 
+/// Gateways ask partition leaders why dead letters cannot be written. Older brokers would refuse the call.
+pub const DEAD_LETTER_FAILURES_LEVEL: i32 = 9;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

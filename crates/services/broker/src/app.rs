@@ -25,6 +25,7 @@ use strom_proto::v1::broker_control_server::BrokerControlServer;
 use strom_proto::v1::broker_mirrors_server::BrokerMirrorsServer;
 use strom_proto::v1::group_coordinator_server::GroupCoordinatorServer;
 use strom_proto::v1::share_group_coordinator_server::ShareGroupCoordinatorServer;
+use strom_proto::v1::share_leader_server::ShareLeaderServer;
 use strom_proto::v1::streams_group_coordinator_server::StreamsGroupCoordinatorServer;
 use strom_proto::v1::transaction_coordinator_server::TransactionCoordinatorServer;
 use strom_runtime::{Clock, Health, OnFailure, Shutdown, TaskGroup, join};
@@ -124,6 +125,7 @@ impl App {
             .add_service(control)
             .add_service(groups)
             .add_service(share_groups)
+            .add_service(ShareLeaderServer::new(self.broker.share_groups().clone()))
             .add_service(streams_groups)
             .add_service(transactions)
             .add_service(mirrors)

@@ -1,5 +1,7 @@
 //! The service for share groups: accepts gateways' streams, and passes events and deadlines to the open groups.
 
+mod dead_letter_failures;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use strom_locks::Mutex;
 use strom_metadata::Image;
 use strom_share_partitions::{CopyAttempt, CopyOutcome, DeadLetterQueue, DeadLetters};
+use strom_types::TopicIdPartition;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -68,6 +69,15 @@ impl DeadLetterQueues {
         let mut queues = self.queues.lock();
         let (_, queue) = queues.iter_mut().find(|(of, _)| Arc::ptr_eq(of, partition))?;
         Some(change(queue))
+    }
+}
+
+impl ShareGroup {
+    /// The dead-letter topic and the reason, if the last attempt for this partition has failed.
+    pub(in crate::share) fn dead_letter_failure(&self, key: TopicIdPartition) -> Option<String> {
+        let partition = self.partition(key)?;
+        self.dead_letters
+            .with(&partition, |queue| queue.failure().map(str::to_owned))?
     }
 }
 
