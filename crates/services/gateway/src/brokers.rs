@@ -15,6 +15,7 @@ use strom_proto::v1::broker_control_client::BrokerControlClient;
 use strom_proto::v1::broker_mirrors_client::BrokerMirrorsClient;
 use strom_proto::v1::group_coordinator_client::GroupCoordinatorClient;
 use strom_proto::v1::share_group_coordinator_client::ShareGroupCoordinatorClient;
+use strom_proto::v1::share_leader_client::ShareLeaderClient;
 use strom_proto::v1::streams_group_coordinator_client::StreamsGroupCoordinatorClient;
 use strom_proto::v1::transaction_coordinator_client::TransactionCoordinatorClient;
 use strom_runtime::Clock;
@@ -146,6 +147,17 @@ impl Broker {
         let transport = self.peers.control(&self.endpoint)?;
         let stub =
             ShareGroupCoordinatorClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        self.with_timeout(limit, call(stub)).await
+    }
+
+    /// Calls the broker as the leader of share partitions.
+    pub(crate) async fn share_leader<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    where
+        F: FnOnce(ShareLeaderClient<Transport>) -> R,
+        R: Future<Output = Result<Response<A>, Status>>,
+    {
+        let transport = self.peers.control(&self.endpoint)?;
+        let stub = ShareLeaderClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
     }
 
