@@ -40,6 +40,15 @@ test("names, keys, values and headers are always shown as text", async (t) => {
   assertNoErrors();
 });
 
+test("a group that cannot write its dead letters shows the reason", async (t) => {
+  const server = await open(t, page, "mirrors", "groups");
+  const failure = "Records wait for the dead-letter topic dlq.emails: the topic does not exist";
+  server.cluster.groups.get("emails").deadLetterFailures = [failure];
+  await go(page, "groups/emails");
+  await waitForText(page, failure);
+  assertNoErrors();
+});
+
 test("10,000 topics are paginated and searched", async (t) => {
   await open(t, page, "many", "topics");
   await waitForText(page, "1–50 of 10,000");

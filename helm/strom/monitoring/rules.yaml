@@ -183,6 +183,13 @@ groups:
         annotations:
           summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
           description: "Its lag is growing. Add consumers, or delete the group if it is no longer needed."
+      - alert: StromDeadLettersBlocked
+        expr: sum by (consumergroup) (strom_share_dead_letters_blocked{job="strom"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Share group {{ $labels.consumergroup }} cannot write to its dead-letter topic."
+          description: "strom group describe shows the reason. A partition stops when too many of its records wait."
       - alert: StromCertificateExpires
         expr: strom_tls_certificate_expiry_timestamp_seconds{job="strom"} - time() < 14 * 86400
         labels: { severity: warning }

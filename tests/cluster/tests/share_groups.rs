@@ -8,14 +8,19 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::broker;
 use strom_cluster::requests::*;
 use strom_cluster::{PATIENCE, until};
+use strom_kafka_codec::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use strom_kafka_codec::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic};
 use strom_kafka_codec::messages::share_fetch_response::PartitionData;
-use strom_kafka_codec::messages::{ShareFetchRequest, ShareGroupHeartbeatRequest};
+use strom_kafka_codec::messages::{
+    DescribeShareGroupOffsetsRequest, ShareFetchRequest, ShareGroupHeartbeatRequest,
+};
 use strom_testkit::{Cluster, Wiring};
 use tokio::time::Instant;
 use uuid::Uuid;
 
 const GROUP_RESOURCE: i8 = 32;
+const ACCEPT: i8 = 1;
+const REJECT: i8 = 3;
 
 /// A member of group `workers` that reads partition 0 of one topic.
 struct Consumer {
@@ -62,12 +67,12 @@ impl Consumer {
             .is_some_and(|assignment| !assignment.topic_partitions.is_empty())
     }
 
-    /// Acknowledges offsets, and fetches the next records.
-    async fn fetch(&mut self, accepted: Option<(i64, i64)>) -> Option<PartitionData> {
-        let batches = accepted.map(|(first_offset, last_offset)| AcknowledgementBatch {
+    /// Acknowledges a range of offsets with a type, and fetches the next records.
+    async fn fetch(&mut self, acknowledged: Option<(i64, i64, i8)>) -> Option<PartitionData> {
+        let batches = acknowledged.map(|(first_offset, last_offset, kind)| AcknowledgementBatch {
             first_offset,
             last_offset,
-            acknowledge_types: vec![1],
+            acknowledge_types: vec![kind],
         });
         let request = ShareFetchRequest {
             group_id: Some("workers".into()),
@@ -128,7 +133,7 @@ async fn the_next_leader_delivers_what_was_not_acknowledged() {
     };
     let acquired = &read.acquired_records[0];
     assert_eq!((acquired.first_offset, acquired.last_offset), (0, 3));
-    let acknowledged = member.fetch(Some((0, 1))).await.unwrap();
+    let acknowledged = member.fetch(Some((0, 1, ACCEPT))).await.unwrap();
     assert_eq!(acknowledged.acknowledge_error_code, NONE);
 
     let leader = describe_topic(&mut raw, "jobs", false).await.partitions[0].leader_id;
@@ -153,4 +158,65 @@ async fn the_next_leader_delivers_what_was_not_acknowledged() {
     }
     assert!(read.is_superset(&BTreeSet::from([2, 3])), "{read:?}");
     assert!(read.is_disjoint(&BTreeSet::from([0, 1])), "{read:?}");
+}
+
+/// The start offset and the error message of the only partition of group `workers`.
+async fn progress(cluster: &Cluster) -> Option<(i64, Option<String>)> {
+    let request = DescribeShareGroupOffsetsRequest {
+        groups: vec![DescribeShareGroupOffsetsRequestGroup {
+            group_id: "workers".into(),
+            topics: None,
+        }],
+    };
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let reply = raw.call(1, &request).await;
+    let partition = reply.groups.first()?.topics.first()?.partitions.first()?;
+    assert_eq!(partition.error_code, NONE);
+    let message = partition.error_message.as_deref().map(str::to_owned);
+    Some((partition.start_offset, message))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_reports_a_missing_dead_letter_topic_until_it_is_created() {
+    let cluster = Cluster::builder().allow_log("records still wait").start().await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let id = create_topic(&mut raw, "jobs", 1, &[]).await;
+    for (key, value) in [
+        ("share.auto.offset.reset", "earliest"),
+        ("errors.deadletterqueue.topic.name", "dlq.jobs"),
+    ] {
+        assert_eq!(
+            alter_config(&mut raw, (GROUP_RESOURCE, "workers"), key, value).await,
+            NONE
+        );
+    }
+    produce_values(&mut raw, "jobs", 0, &["0"]).await;
+    let mut member = Consumer::join(&cluster, "jobs", id).await;
+    let deadline = Instant::now() + PATIENCE;
+    while member
+        .fetch(None)
+        .await
+        .is_none_or(|data| data.acquired_records.is_empty())
+    {
+        assert!(Instant::now() < deadline, "no record is delivered");
+    }
+    let rejected = member.fetch(Some((0, 0, REJECT))).await.unwrap();
+    assert_eq!(rejected.acknowledge_error_code, NONE);
+    let failure = until("the failure is reported", || async {
+        progress(&cluster).await?.1
+    })
+    .await;
+    assert_eq!(
+        failure,
+        "Records wait for the dead-letter topic dlq.jobs: the topic does not exist"
+    );
+
+    let enabled = [("errors.deadletterqueue.group.enable", "true")];
+    create_topic(&mut raw, "dlq.jobs", 1, &enabled).await;
+    until("the record is archived", || async {
+        (progress(&cluster).await? == (1, None)).then_some(())
+    })
+    .await;
+    let letters = fetch(&mut raw, "dlq.jobs", 0, 0).await;
+    assert_eq!(records_of(&letters).len(), 1);
 }

@@ -317,6 +317,7 @@ function groupAnswer(cluster, group, part, query) {
   return {
     ...groupSummary(cluster, group),
     uncommitted: { partitions: unread.length, records: unread.reduce((sum, records) => sum + records, 0) },
+    dead_letter_failures: group.deadLetterFailures ?? [],
     assignor: "range",
     topology: [],
     rights: RIGHTS,

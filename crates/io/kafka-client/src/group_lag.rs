@@ -26,6 +26,17 @@ pub struct PartitionLag {
     pub member_id: Option<String>,
     pub client_id: Option<String>,
     pub host: Option<String>,
+    /// Why records of a share group wait for its dead-letter topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_failure: Option<String>,
+}
+
+/// The different reasons why records wait for the dead-letter topic.
+pub fn dead_letter_failures(partitions: &[PartitionLag]) -> BTreeSet<String> {
+    let failures = partitions
+        .iter()
+        .filter_map(|partition| partition.dead_letter_failure.clone());
+    failures.collect()
 }
 
 /// The sum of the lags that are known.
@@ -95,6 +106,7 @@ pub async fn partition_lags(client: &Client, group: &GroupView) -> Result<Vec<Pa
             member_id: owner.map(|member| member.id.clone()),
             client_id: owner.map(|member| member.client_id.clone()),
             host: owner.map(|member| member.host.clone()),
+            dead_letter_failure: None,
         }
     };
     Ok(keys.into_iter().map(lag).collect())
@@ -112,6 +124,7 @@ async fn share_lags(client: &Client, group: &str) -> Result<Vec<PartitionLag>, K
         member_id: None,
         client_id: None,
         host: None,
+        dead_letter_failure: progress.dead_letter_failure,
         topic: key.topic.to_string(),
         partition: key.partition,
     });

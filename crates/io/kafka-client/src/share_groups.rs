@@ -12,7 +12,7 @@ use strom_kafka_codec::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DeleteShareGroupOffsetsRequest,
     DeleteShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
 };
-use strom_types::Offset;
+use strom_types::{DEAD_LETTER_FAILURE_PREFIX, Offset};
 use uuid::Uuid;
 
 use super::groups::SHARE;
@@ -20,12 +20,14 @@ use super::offsets::Offsets;
 use super::{Client, Deadline, KafkaError, Target, TopicPartition};
 
 /// The progress of a share group in one partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShareProgress {
     /// The first record that the group has not finished with. `None` if the group has not read the partition yet.
     pub start_offset: Option<Offset>,
     /// Number of records that the group has not finished with. `None` if it is unknown.
     pub lag: Option<i64>,
+    /// A sentence about why records wait for the dead-letter topic. Only Strom reports it.
+    pub dead_letter_failure: Option<String>,
 }
 
 /// What a cluster reports for a partition that a share group has read.
@@ -92,9 +94,12 @@ pub async fn share_progress(
     let topics = response.groups.iter().flat_map(|group| &group.topics);
     let partitions = topics.flat_map(|topic| {
         topic.partitions.iter().map(|partition| {
+            let message = partition.error_message.as_deref();
+            let failure = message.filter(|message| message.starts_with(DEAD_LETTER_FAILURE_PREFIX));
             let progress = ShareProgress {
                 start_offset: known(partition.start_offset),
                 lag: known(partition.lag),
+                dead_letter_failure: failure.map(str::to_owned),
             };
             (
                 TopicPartition::new(&topic.topic_name, partition.partition_index),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::{join, join_all};
 use itertools::Itertools;
 use strom_kafka_codec::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequestGroup as RequestedGroup,
@@ -14,11 +15,11 @@ use strom_kafka_codec::messages::describe_share_group_offsets_response::{
 };
 use strom_kafka_codec::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
-use strom_metadata::{Image, SHARE_GROUPS_LEVEL};
+use strom_metadata::{ConfigResource, DEAD_LETTER_FAILURES_LEVEL, Image, SHARE_GROUPS_LEVEL};
 use strom_proto::convert::{error_code, partition_key, topic_id_partition};
 use strom_proto::v1;
 use strom_security::acl::{Operation, ResourceType};
-use strom_types::{ErrorCode, Offset, TopicId, TopicIdPartition};
+use strom_types::{DEAD_LETTER_FAILURE_PREFIX, ErrorCode, Offset, TopicId, TopicIdPartition};
 
 use super::call::unary;
 use super::coordinators::COORDINATOR_TIMEOUT;
@@ -36,6 +37,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 const NONE: i64 = -1;
 
 type Offsets = BTreeMap<TopicIdPartition, v1::SharePartitionOffset>;
+type DeadLetterFailures = BTreeMap<TopicIdPartition, String>;
 
 pub(super) fn start(call: Call, body: Decoder) -> Start {
     unary(call, body, handle)
@@ -61,12 +63,25 @@ async fn handle(call: Call, request: DescribeShareGroupOffsetsRequest) -> Descri
         .into_iter()
         .map(|answer| answer.and_then(offsets_of))
         .collect();
-    let ends = match call.version >= LAG_SINCE_VERSION {
-        true => end_offsets(&call, &image, &offsets).await,
-        false => BTreeMap::new(),
+    let ends = async {
+        match call.version >= LAG_SINCE_VERSION {
+            true => end_offsets(&call, &image, &offsets).await,
+            false => BTreeMap::new(),
+        }
     };
-    let groups = named.into_iter().zip(offsets);
-    let groups = groups.map(|(group, offsets)| described(&call, &image, group, offsets, &ends));
+    let mut failures = Vec::new();
+    for (group_id, offsets) in group_ids.iter().zip(&offsets) {
+        failures.push(dead_letter_failures(
+            &call,
+            &image,
+            group_id,
+            offsets.as_ref().ok(),
+        ));
+    }
+    let (ends, failures) = join(ends, join_all(failures)).await;
+    let groups = named.into_iter().zip(offsets).zip(failures);
+    let groups =
+        groups.map(|((group, offsets), failures)| described(&call, &image, group, offsets, &ends, &failures));
     DescribeShareGroupOffsetsResponse {
         groups: groups.collect(),
         ..Default::default()
@@ -121,12 +136,48 @@ async fn end_offsets(
     known.collect()
 }
 
+/// Why records of a group wait for its dead-letter topic, as far as the leaders of its partitions reply.
+async fn dead_letter_failures(
+    call: &Call,
+    image: &Image,
+    group_id: &str,
+    offsets: Option<&Offsets>,
+) -> DeadLetterFailures {
+    let configs = image.config_map(&ConfigResource::Group(group_id.to_owned()));
+    let has_topic = configs.contains_key("errors.deadletterqueue.topic.name");
+    let Some(offsets) = offsets.filter(|_| has_topic && image.feature_level() >= DEAD_LETTER_FAILURES_LEVEL)
+    else {
+        return DeadLetterFailures::new();
+    };
+    let requested = offsets.keys().map(|key| {
+        let state = image.partition(*key).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        Ok((call.gateway.brokers().leader(image, state)?, partition_key(*key)))
+    });
+    let requested: Vec<Result<(Broker, v1::PartitionKey), ErrorCode>> = requested.collect();
+    let send = |broker: Broker, partitions| async move {
+        let request = v1::DescribeDeadLettersRequest {
+            group_id: group_id.to_owned(),
+            partitions,
+        };
+        let reply = broker.share_leader(LOOKUP_TIMEOUT, |mut stub| async move {
+            stub.describe_dead_letters(request).await
+        });
+        Ok(reply.await?.failures)
+    };
+    let failures: Vec<Result<String, ErrorCode>> = fan_out(requested, read_call_code, send).await;
+    let failures = offsets.keys().zip(failures);
+    let failures =
+        failures.filter_map(|(key, failure)| Some((*key, failure.ok().filter(|text| !text.is_empty())?)));
+    failures.collect()
+}
+
 fn described(
     call: &Call,
     image: &Image,
     group: RequestedGroup,
     offsets: Result<Offsets, ErrorCode>,
     ends: &BTreeMap<TopicIdPartition, Offset>,
+    failures: &DeadLetterFailures,
 ) -> Group {
     let offsets = match offsets {
         Ok(offsets) => offsets,
@@ -140,7 +191,12 @@ fn described(
             };
         }
     };
-    let partition = |key: TopicIdPartition| partition(key, offsets.get(&key), ends.get(&key).copied());
+    let partition = |key: TopicIdPartition| Partition {
+        error_message: failures
+            .get(&key)
+            .map(|failure| ByteStr::from(format!("{DEAD_LETTER_FAILURE_PREFIX}{failure}"))),
+        ..partition(key, offsets.get(&key), ends.get(&key).copied())
+    };
     let topics = match group.topics {
         Some(topics) => topics
             .into_iter()

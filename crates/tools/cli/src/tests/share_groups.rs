@@ -127,6 +127,24 @@ async fn share_groups_are_shown_and_reset() {
 }
 
 #[tokio::test]
+async fn a_failure_of_the_dead_letter_topic_is_shown_once() {
+    const FAILURE: &str = "Records wait for the dead-letter topic dlq.jobs: the topic does not exist";
+    fn failing(call: &Call) -> Answer {
+        if call.key != ApiKey::DescribeShareGroupOffsets {
+            return answer(call);
+        }
+        let mut response = offsets();
+        for partition in &mut response.groups[0].topics[0].partitions {
+            partition.error_message = Some(FAILURE.into());
+        }
+        call.reply(&response)
+    }
+    let broker = FakeBroker::start(failing).await;
+    let ran = strom(&broker.address, "group describe workers -o table", "").await;
+    assert_eq!(ran.out.matches(FAILURE).count(), 1, "{}{}", ran.out, ran.err);
+}
+
+#[tokio::test]
 async fn changes_of_offsets_explain_what_is_wrong() {
     let broker = FakeBroker::start(answer).await;
     for (line, succeeds, text) in [

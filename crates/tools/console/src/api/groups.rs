@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use strom_kafka_client::group_changes::{
     ResetTo, delete_group, leave_out_internal_topics, partitions_of_topics, reset_destinations,
 };
-use strom_kafka_client::group_lag::{PartitionLag, UncommittedRecords, partition_lags, sum_of_lags};
+use strom_kafka_client::group_lag::{
+    PartitionLag, UncommittedRecords, dead_letter_failures, partition_lags, sum_of_lags,
+};
 use strom_kafka_client::groups::streams::{MemberTasks, SubtopologyView};
 use strom_kafka_client::groups::{GroupView, describe_group};
 use strom_kafka_client::offsets::Offsets;
@@ -123,6 +125,8 @@ pub(super) struct GroupDetails {
     coordinator: Option<i32>,
     lag: i64,
     uncommitted: UncommittedRecords,
+    /// Only of a share group.
+    dead_letter_failures: Vec<String>,
     members: Vec<Member>,
     members_total: usize,
     topics: Vec<TopicLag>,
@@ -199,6 +203,7 @@ impl GroupDetails {
             coordinator,
             lag: sum_of_lags(partitions),
             uncommitted: UncommittedRecords::among(partitions),
+            dead_letter_failures: dead_letter_failures(partitions).into_iter().collect(),
             members: members.collect(),
             members_total,
             topics: topics.collect(),

@@ -7,7 +7,9 @@ use serde::Serialize;
 use strom_types::{ErrorCode, quantity};
 
 use crate::exit::Error;
-use crate::kafka::group_lag::{PartitionLag, UncommittedRecords, partition_lags, sum_of_lags};
+use crate::kafka::group_lag::{
+    PartitionLag, UncommittedRecords, dead_letter_failures, partition_lags, sum_of_lags,
+};
 use crate::kafka::groups::streams::{MemberTasks, STREAMS, SubtopologyView};
 use crate::kafka::groups::{SHARE, describe_group, list_groups};
 use crate::kafka::partition_names::counted;
@@ -113,6 +115,11 @@ impl View for Descriptions {
             if new.partitions > 0 && !self.members && !self.topology {
                 blocks.push(Block::Line(uncommitted(new)));
             }
+            blocks.extend(
+                dead_letter_failures(&group.partitions)
+                    .into_iter()
+                    .map(Block::Line),
+            );
         }
         blocks
     }

@@ -36,6 +36,7 @@ export const groupPage = {
         page,
       ),
       failureOf(page),
+      group && deadLetterFailures(group),
       part(page, "group", (group) => page.data.partitions && why(page, group, page.data.partitions)),
       part(page, "partitions", (list) => partitions(page, list, group)),
       group && members(group),
@@ -79,6 +80,15 @@ function actions(page, group) {
       }),
   ];
 }
+
+const deadLetterFailures = ({ dead_letter_failures: failures }) =>
+  failures.length > 0 &&
+  notice(
+    "bad",
+    h("strong", {}, "The group cannot write its dead letters"),
+    failures.map((failure) => h("p", {}, visible(failure))),
+    h("p", { class: "quiet" }, "Brokers retry automatically. A partition stops when too many of its records wait."),
+  );
 
 /** Minimum length of the measurement before a lag counts as stable. */
 const STABLE_S = 15;
