@@ -99,6 +99,8 @@ pub struct TopicConfig {
     pub remote_log: RemoteLogMode,
     pub backup: TopicBackup,
     pub durability: Durability,
+    /// `errors.deadletterqueue.group.enable`.
+    pub accepts_dead_letters: bool,
 }
 
 impl TopicConfig {
@@ -140,6 +142,7 @@ impl TopicConfig {
             remote_log: RemoteLogMode::resolve(&from, layers, cleanup_policy.compact),
             backup: TopicBackup::resolve(&from, layers),
             durability: durability(&from),
+            accepts_dead_letters: from.bool("errors.deadletterqueue.group.enable"),
         }
     }
 
