@@ -8,7 +8,7 @@ use Role::{Broker, Controller, Gateway};
 
 /// Every method of `/proto`, as `Service/Method`. No role may call a method that is missing here.
 const TABLE: &[(&str, &[Role])] = &[
-    // Produce and fetch requests of clients, through the gateways. Brokers write the dead letters of share groups.
+    // Produce and fetch requests of clients, through the gateways. Brokers may write only to dead-letter topics.
     ("BrokerData/Produce", &[Broker, Gateway]),
     ("BrokerData/Fetch", &[Gateway]),
     // Brokers call it for the consumer lag of the groups that they coordinate.
@@ -75,7 +75,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/ReportMirrorPartitions", &[Broker]),
     // Brokers and gateways both follow the metadata.
     ("Controller/WatchMetadata", &[Broker, Gateway]),
-    // Brokers create the dead-letter topics of share groups.
+    // Brokers create the dead-letter topics of share groups. The controller refuses all other topics from a broker.
     ("Controller/CreateTopics", &[Broker, Gateway]),
     // Mirrors copy the configs of groups. The controller refuses all other resources from a broker.
     ("Controller/AlterConfigs", &[Broker, Gateway]),

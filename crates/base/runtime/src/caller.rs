@@ -50,7 +50,8 @@ impl Caller {
         self.0.as_ref().map(|caller| caller.address)
     }
 
-    pub(crate) fn is_certified(&self) -> bool {
+    /// Whether the caller has a certificate. Other callers may call everything.
+    pub fn is_certified(&self) -> bool {
         self.0.is_some()
     }
 

@@ -19,6 +19,7 @@ use std::thread::available_parallelism;
 
 use http::{Request, Response};
 use strom_proto::splice::{self, SplicedMethods};
+use strom_runtime::Caller;
 use tokio::sync::Semaphore;
 use tonic::body::Body;
 
@@ -124,10 +125,17 @@ impl SplicedMethods for BrokerData {
     fn call(&self, method: &str, request: Request<Body>) -> Option<Response<Body>> {
         match method {
             "Produce" => {
+                let caller = Caller::of(request.extensions());
                 let stream_id = produce_streams::StreamId::of(request.headers());
                 let requests = splice::accept(request, MESSAGE_BYTES_MAX);
                 let (sender, body) = splice::channel(ACK_QUEUE_BYTES);
-                tokio::spawn(produce::serve(self.context.clone(), stream_id, requests, sender));
+                tokio::spawn(produce::serve(
+                    self.context.clone(),
+                    caller,
+                    stream_id,
+                    requests,
+                    sender,
+                ));
                 Some(splice::respond(body))
             }
             "Fetch" => {

@@ -1,14 +1,16 @@
 //! Authorization by certificate: a service may call only the methods of its role, and a broker may act only for itself.
 
-use strom_grpc_client::Peers;
+use strom_cluster::raw::RawClient;
+use strom_cluster::requests::{batch, create_topic};
+use strom_grpc_client::{Peers, ProduceClient, StreamLimits};
 use strom_proto::splice::{self, Payload, SplicedMessage};
 use strom_proto::v1::broker_control_client::BrokerControlClient;
 use strom_proto::v1::follower_head::Message;
 use strom_proto::v1::{
     AllocateProducerIdsRequest, AlterConfigsRequest, AlterConfigsResource, AlterPartitionRequest,
-    BrokerHeartbeatRequest, ConfigResourceType, DeleteRecordsRequest, DeleteTopicsRequest,
-    DescribeQuorumRequest, FetchHead, FetchRequestHead, FollowerHead, FollowerHello, LeaderHead,
-    RegisterBrokerRequest, UnregisterBrokerRequest,
+    BrokerHeartbeatRequest, ConfigResourceType, CreateTopicsRequest, DeleteRecordsRequest,
+    DeleteTopicsRequest, DescribeQuorumRequest, FetchHead, FetchRequestHead, FollowerHead, FollowerHello,
+    LeaderHead, NewTopic, ProduceHead, ProducePartition, RegisterBrokerRequest, UnregisterBrokerRequest,
 };
 use strom_testkit::{Cluster, Member};
 use strom_types::{BrokerId, ErrorCode, Identity};
@@ -19,6 +21,7 @@ use super::callers::{controller, peers};
 use super::{builder, refused, rejection_logs};
 
 const BROKER: Identity = Identity::Broker(BrokerId(1));
+const DEAD_LETTERS: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
 
 fn assert_denied<T: std::fmt::Debug>(what: &str, outcome: Result<Response<T>, Status>) {
     assert_eq!(outcome.unwrap_err().code(), Code::PermissionDenied, "{what}");
@@ -86,6 +89,72 @@ async fn a_broker_may_change_only_the_configs_of_groups() {
             broker.alter_configs(request(&[group, other])).await,
         );
     }
+}
+
+#[tokio::test]
+async fn a_broker_may_create_only_dead_letter_topics() {
+    let cluster = builder().start().await;
+    let mut broker = controller(&cluster, &peers(&cluster, &[BROKER]));
+    let request = |name: &str, configs: &[(&str, &str)]| {
+        let configs = configs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let topic = NewTopic {
+            name: name.to_owned(),
+            partitions: -1,
+            replication_factor: -1,
+            configs: configs.collect(),
+            ..Default::default()
+        };
+        CreateTopicsRequest {
+            topics: vec![topic],
+            validate_only: true,
+        }
+    };
+    assert!(
+        broker
+            .create_topics(request("dlq.jobs", &[DEAD_LETTERS]))
+            .await
+            .is_ok()
+    );
+    for other in [
+        request("orders", &[]),
+        request("dlq.jobs", &[DEAD_LETTERS, ("retention.ms", "1")]),
+        request("__transaction_state", &[DEAD_LETTERS]),
+    ] {
+        assert_denied("CreateTopics", broker.create_topics(other).await);
+    }
+}
+
+#[tokio::test]
+async fn a_broker_may_produce_only_to_dead_letter_topics() {
+    let cluster = builder().start().await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let orders = create_topic(&mut raw, "orders", 1, &[]).await;
+    let letters = create_topic(&mut raw, "dlq.jobs", 1, &[DEAD_LETTERS]).await;
+    let address = cluster.internal_address(Member::Broker(0));
+    let producer = ProduceClient::new(peers(&cluster, &[BROKER]), address, StreamLimits::default());
+    for (topic, expected) in [
+        (orders, ErrorCode::ClusterAuthorizationFailed),
+        (letters, ErrorCode::None),
+    ] {
+        let records = batch(&["x"]);
+        let head = ProduceHead {
+            acks: -1,
+            timeout_ms: 30_000,
+            partitions: vec![ProducePartition {
+                topic_id: topic.as_bytes().to_vec().into(),
+                partition: 0,
+                length: u32::try_from(records.len()).unwrap(),
+            }],
+            ..Default::default()
+        };
+        let stream = producer.stream().await.unwrap();
+        let call = stream.submit(head, records.into()).await.unwrap();
+        let reply = call.await.unwrap().unwrap();
+        assert_eq!(reply.partitions[0].error, expected as i32);
+    }
+    assert_eq!(refused(&cluster, Member::Broker(0), "role"), 1.0);
 }
 
 #[tokio::test]

@@ -12,7 +12,8 @@ use strom_proto::v1::{
 };
 use strom_records::ReceivedBatch;
 use strom_replication::Acks;
-use strom_types::{ErrorCode, ProducerBatch, TopicIdPartition};
+use strom_runtime::Caller;
+use strom_types::{ErrorCode, ProducerBatch, Role, TopicIdPartition};
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::{debug, warn};
 
@@ -30,6 +31,7 @@ const TIMEOUT_CHECK: Duration = Duration::from_millis(100);
 
 pub(super) async fn serve(
     context: Arc<DataContext>,
+    caller: Caller,
     stream_id: Option<StreamId>,
     mut requests: SplicedStream<ProduceHead>,
     sender: SplicedSender<ProduceReplyHead>,
@@ -45,6 +47,7 @@ pub(super) async fn serve(
         validation: BatchValidation::new(context.check_permits.clone(), context.memory.clone()),
         verification: TransactionVerification::new(context.transactions.clone(), context.memory.clone()),
         context,
+        caller,
         sender,
         open: VecDeque::new(),
         failed_sequences: FailedSequences::default(),
@@ -93,6 +96,7 @@ pub(super) async fn serve(
 
 struct ProduceStream {
     context: Arc<DataContext>,
+    caller: Caller,
     sender: SplicedSender<ProduceReplyHead>,
     validation: BatchValidation,
     verification: TransactionVerification,
@@ -171,7 +175,19 @@ impl ProduceStream {
             self.record_failure(key, received.producer_batch(), code);
             return Err(code);
         };
+        self.authorize(&partition)?;
         Ok((partition, received, options))
+    }
+
+    /// Brokers may write only to dead-letter topics. Only the batch is refused, since the stream carries the dead
+    /// letters of other groups, too.
+    fn authorize(&self, partition: &Partition) -> Result<(), ErrorCode> {
+        if !self.caller.is_certified() || partition.config().accepts_dead_letters {
+            return Ok(());
+        }
+        let what = "Produce for other topics than dead-letter topics";
+        let checked = self.caller.check_role(&[Role::Gateway], &what);
+        checked.map_err(|_| ErrorCode::ClusterAuthorizationFailed)
     }
 
     /// Appends a validated batch, unless it has to wait for its transaction to be verified.

@@ -5,7 +5,7 @@ use strom_metadata::{Command, Reply};
 use strom_proto::v1;
 use strom_proto::v1::controller_server::Controller;
 use strom_runtime::{Caller, random_id};
-use strom_types::{BrokerId, Role};
+use strom_types::{BrokerId, Role, is_internal_topic};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -18,6 +18,16 @@ fn own<Q>(request: Request<Q>, what: &str, broker: impl Fn(&Q) -> i32) -> Result
     let id = BrokerId(broker(request.get_ref()));
     Caller::of(request.extensions()).check_broker(id, what)?;
     Ok(request.into_inner())
+}
+
+/// Whether a broker may create this topic. The prefix of the name is not checked, since only the broker may know it.
+fn is_dead_letter_topic(topic: &v1::NewTopic) -> bool {
+    let enabled = topic.configs.get("errors.deadletterqueue.group.enable");
+    let has_defaults = topic.partitions == -1
+        && topic.replication_factor == -1
+        && topic.assignments.is_empty()
+        && topic.configs.len() == 1;
+    has_defaults && enabled.is_some_and(|value| value == "true") && !is_internal_topic(&topic.name)
 }
 
 #[tonic::async_trait]
@@ -133,6 +143,13 @@ impl Controller for Service {
         &self,
         request: Request<v1::CreateTopicsRequest>,
     ) -> Answer<v1::CreateTopicsReply> {
+        if !request.get_ref().topics.iter().all(is_dead_letter_topic) {
+            let caller = Caller::of(request.extensions());
+            caller.check_role(
+                &[Role::Gateway],
+                &"CreateTopics for other topics than dead-letter topics",
+            )?;
+        }
         let mut request = request.into_inner();
         for topic in request
             .topics
