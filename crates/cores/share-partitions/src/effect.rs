@@ -14,8 +14,8 @@ pub enum Effect {
     /// Records may have become available. Repeat the fetches that wait for this partition.
     Wake,
     /// Copy these records to the dead-letter topic, and report each range to
-    /// [`SharePartition::dead_letters_done`](crate::SharePartition::dead_letters_done), whether it succeeded or was
-    /// given up.
+    /// [`SharePartition::dead_letters_done`](crate::SharePartition::dead_letters_done) when a
+    /// [`DeadLetterQueue`](crate::DeadLetterQueue) releases it.
     CopyDeadLetters(Vec<DeadLetters>),
     /// The coordinator has a newer state or knows a newer leader. Drop this copy. If the broker still leads the
     /// partition, load the state again.
