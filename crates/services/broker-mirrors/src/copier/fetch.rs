@@ -22,6 +22,8 @@ const WAIT_MAX: Duration = Duration::from_millis(500);
 /// fetch waits for the next one.
 const FORWARDING_WAIT_MAX: Duration = Duration::from_millis(100);
 const URGENT_WAIT_MAX: Duration = Duration::from_millis(5);
+/// A fetch that collects records ends early when it has this many.
+const LINGER_BYTES: i32 = 256 << 10;
 /// If a reply is this late, the broker may hang, and the source may have elected other leaders.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
 /// How much longer a reply may take.
@@ -110,7 +112,8 @@ impl Copier {
     /// wait for it.
     pub(super) fn request_records(&mut self, client: &Arc<Client>) {
         let (now, quota) = (self.now(), &self.broker.context().replication_quotas().mirror);
-        let wait = match (self.urgent.is_empty(), self.mirror.settings.forwards_writes) {
+        let forwards_writes = self.mirror.settings.forwards_writes;
+        let wait = match (self.urgent.is_empty(), forwards_writes) {
             (false, _) => URGENT_WAIT_MAX,
             (true, true) => FORWARDING_WAIT_MAX,
             (true, false) => WAIT_MAX,
@@ -126,7 +129,11 @@ impl Copier {
             }
             let rate = quota.bytes_per_second().filter(|_| id.is_backlog);
             let rate = rate.and_then(|rate| i32::try_from(rate).ok()).unwrap_or(i32::MAX);
+            let linger = fetcher.linger().filter(|_| forwards_writes && !id.is_backlog);
+            let (wait, min_bytes) = linger.map_or((wait, 1), |linger| (linger, LINGER_BYTES));
             let (request, sent) = fetcher.session.request(wait, fetcher.bytes_max.min(rate).max(1));
+            let request = FetchRequest { min_bytes, ..request };
+            fetcher.sent_at = now;
             fetcher.overdue_at = Some(now + wait + OVERDUE_AFTER);
             let (client, connection) = (Arc::clone(client), fetcher.connection.take());
             self.in_flight.push(Box::pin(async move {

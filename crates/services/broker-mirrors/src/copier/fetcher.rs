@@ -19,6 +19,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// For how long operators see that the source has throttled a fetch.
 const THROTTLE_SHOWN: Duration = Duration::from_secs(30);
 
+/// Limit of the time for which a fetch collects records.
+const LINGER_MAX: Duration = Duration::from_millis(10);
+
 /// Each broker of the source has one fetcher for the backlog, and one for all other partitions.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct FetcherId {
@@ -43,6 +46,8 @@ pub(super) struct Fetcher {
     /// When the last reply arrived, and whether it had records.
     pub(super) answered: Option<(Mono, bool)>,
     pub(super) bytes_max: i32,
+    /// When the last fetch was sent.
+    pub(super) sent_at: Mono,
     throttled_until: Option<Mono>,
 }
 
@@ -54,6 +59,7 @@ impl Default for Fetcher {
             overdue_at: None,
             answered: None,
             bytes_max: REPLY_BYTES_MAX,
+            sent_at: Mono::default(),
             throttled_until: None,
         }
     }
@@ -67,6 +73,14 @@ impl Fetcher {
 
     pub(super) fn is_answered(&self, now: Mono) -> bool {
         self.answered.is_some_and(|(at, _)| now.since(at) < SILENCE_MAX)
+    }
+
+    /// How long the next fetch collects records. The last ones have acknowledged forwarded writes, whose producers now
+    /// send several more. A reply with only the first one would delay the others by a round trip.
+    pub(super) fn linger(&self) -> Option<Duration> {
+        let (at, _) = self.answered.filter(|(_, had_records)| *had_records)?;
+        let linger = (at.since(self.sent_at) / 8).min(LINGER_MAX);
+        (linger.as_millis() > 1).then_some(linger)
     }
 
     /// Call this when the settings of the connection have changed.
