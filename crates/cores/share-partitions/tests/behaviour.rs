@@ -313,7 +313,7 @@ fn a_fenced_leader_drops_its_copy() {
 
 #[test]
 fn a_new_session_gets_records_when_the_coordinator_has_confirmed_the_state() {
-    let mut group = with_backoff(Config::default());
+    let mut group = with_backoff(&Config::default());
     group.fetch(ALICE, 10);
     group.acknowledge(ALICE, 0, 9, &[RELEASE]);
     group.partition.begin_write().expect("a write");
@@ -431,12 +431,12 @@ fn only_held_records_count_against_the_record_locks() {
 }
 
 /// A long log, and a backoff for released records.
-fn with_backoff(config: Config) -> Fixture {
+fn with_backoff(config: &Config) -> Fixture {
     Fixture {
         log_end: 30_000,
         ..Fixture::new(Config {
             redelivery_backoff: Duration::from_secs(60),
-            ..config
+            ..config.clone()
         })
     }
 }
@@ -461,7 +461,7 @@ fn consume(group: &mut Fixture, acknowledge_type: impl Fn(Offset) -> i8) -> Part
 #[test]
 fn a_delayed_record_does_not_stop_the_others() {
     for key_order in [false, true] {
-        let mut group = with_backoff(Config {
+        let mut group = with_backoff(&Config {
             key_order,
             ..Config::default()
         });
@@ -480,7 +480,7 @@ fn a_delayed_record_does_not_stop_the_others() {
 
 #[test]
 fn records_that_wait_for_their_dead_letters_do_not_stop_the_others() {
-    let mut group = with_backoff(Config {
+    let mut group = with_backoff(&Config {
         dead_letters_enabled: true,
         ..Config::default()
     });
@@ -493,7 +493,7 @@ fn records_that_wait_for_their_dead_letters_do_not_stop_the_others() {
 
 #[test]
 fn the_stored_state_stays_within_the_limit_of_the_coordinator() {
-    let mut group = with_backoff(Config::default());
+    let mut group = with_backoff(&Config::default());
     let state = consume(
         &mut group,
         |offset| if offset % 2 == 0 { RELEASE } else { ACCEPT },
