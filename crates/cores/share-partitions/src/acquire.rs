@@ -216,7 +216,7 @@ impl SharePartition {
     }
 
     /// Marks offsets as finished for which there is nothing to deliver. Otherwise the start offset could not pass them.
-    fn skip(&mut self, first: Offset, last: Offset) {
+    pub(crate) fn skip(&mut self, first: Offset, last: Offset) {
         if last < first {
             return;
         }

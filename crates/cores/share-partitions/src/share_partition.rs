@@ -8,8 +8,8 @@ use crate::fetch_slot::FetchSlot;
 use crate::key_order::KeyOrder;
 use crate::record::{Record, RecordState};
 use crate::request::{LogOffsets, SessionEnd, SessionId};
-use crate::state::{InvalidState, PartitionState};
-use crate::window::Window;
+use crate::state::{DeliveryState, InvalidState, PartitionState};
+use crate::window::{RecordRange, Window};
 use crate::writes::Writes;
 
 /// The records of a topic partition that a share group has in flight.
@@ -59,11 +59,7 @@ impl SharePartition {
     ) -> Result<SharePartition, InvalidState> {
         state.check()?;
         // After an unclean leader election, the log may end below the stored offsets.
-        let start = state
-            .start_offset
-            .unwrap_or(log.start)
-            .min(log.end)
-            .max(log.start);
+        let start = state.start_offset.unwrap_or(log.start).min(log.end);
         let mut window = Window::new(start);
         for batch in &state.batches {
             // Records that no batch contains were never acknowledged.
@@ -94,7 +90,7 @@ impl SharePartition {
             partition.writes.changed();
         }
         partition.copy_dead_letters(&[(start, log.end)], effects);
-        partition.finish(now, effects);
+        partition.log_start_moved(now, log.start, effects);
         Ok(partition)
     }
 
@@ -134,7 +130,7 @@ impl SharePartition {
         self.finish(now, effects);
     }
 
-    /// The copies of these records are in the dead-letter topic, or have finally failed.
+    /// The copies of these records are in the dead-letter topic, or the group has none any more.
     pub fn dead_letters_done(&mut self, now: Mono, first: Offset, last: Offset, effects: &mut Vec<Effect>) {
         let archived = self.window.update(first, last, |record| {
             matches!(record.state, RecordState::Archiving(_)).then_some(Record::FINISHED)
@@ -145,13 +141,17 @@ impl SharePartition {
         self.finish(now, effects);
     }
 
-    /// Records below `log_start` were deleted.
+    /// Records below `log_start` were deleted. Those that the group has given up still get their dead letters.
     pub fn log_start_moved(&mut self, now: Mono, log_start: Offset, effects: &mut Vec<Effect>) {
-        if log_start > self.window.start() {
-            self.window.drop_below(log_start);
+        let needs_letter = |piece: &RecordRange| piece.record.stored().0 == DeliveryState::Archiving;
+        let waiting = self.window.pieces(0, log_start - 1).find(needs_letter);
+        let start = waiting.map_or(log_start, |piece| piece.first);
+        if start > self.window.start() {
+            self.window.drop_below(start);
             self.writes.changed();
             self.fetches.add_news();
         }
+        self.skip(start, log_start - 1);
         self.finish(now, effects);
     }
 

@@ -853,3 +853,24 @@ fn a_cancelled_fetch_wakes_those_that_wait_for_it_once() {
         .end_session(group.now, ALICE, SessionEnd::Consumer, &mut group.effects);
     assert!(group.partition.cancel_fetch(group.now, &mut group.effects));
 }
+
+#[test]
+fn a_deleted_record_keeps_its_dead_letter_across_a_leader_change() {
+    let config = Config {
+        dead_letters_enabled: true,
+        ..Config::default()
+    };
+    let mut group = Fixture::new(config.clone());
+    group.fetch(ALICE, 10);
+    group.finish(ALICE, 3, 3, &[REJECT]);
+    group.partition.log_start_moved(group.now, 50, &mut group.effects);
+    let state = group.write(ErrorCode::None);
+    let (log, mut effects) = (LogOffsets { start: 70, end: 100 }, Vec::new());
+    let mut next = SharePartition::load(group.now, config, &state, log, &mut effects).expect("a valid state");
+    let is_copy =
+        |effect: &Effect| matches!(effect, Effect::CopyDeadLetters(all) if all[0].first_offset == 3);
+    assert!(effects.iter().any(is_copy), "{effects:?}");
+    assert_eq!(next.begin_fetch(100, 10).map(|plan| plan.offset), Some(70));
+    next.dead_letters_done(group.now, 3, 3, &mut effects);
+    assert_eq!(next.progress().start_offset, 70);
+}

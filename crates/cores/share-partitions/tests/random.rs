@@ -539,6 +539,8 @@ impl World {
         effects.retain(|effect| !is_reply(effect));
         self.partition = loaded.expect("a valid state");
         let start = self.stored.start_offset.unwrap_or(self.begin).max(self.log.start);
+        // Deleted records can still wait for their dead letters.
+        let start = start.min(self.partition.progress().start_offset);
         self.model = Model::load(&self.stored, start);
         for offset in self.finished.range(start..) {
             let entry = self.model.get(*offset).entry;

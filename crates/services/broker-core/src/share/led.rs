@@ -47,8 +47,6 @@ struct State {
     /// Acknowledgements whose outcome is not known yet.
     acknowledgements: HashMap<RequestId, PendingAcknowledgement>,
     next_request: u64,
-    /// The log start offset that the state machine knows.
-    log_start: Offset,
     scheduled: Option<ScheduledDeadline>,
 }
 
@@ -73,7 +71,6 @@ impl LedSharePartition {
             fetches: FetchWaiters::default(),
             acknowledgements: HashMap::new(),
             next_request: 0,
-            log_start: 0,
             scheduled: None,
         };
         Arc::new(LedSharePartition {
@@ -120,7 +117,6 @@ impl LedSharePartition {
         match SharePartition::load(self.context.now(), config, stored, log, &mut effects) {
             Ok(loaded) => {
                 let due = loaded.next_deadline();
-                state.log_start = log.start;
                 state.phase = Phase::Serving(Box::new(loaded));
                 self.carry_out(&mut state, effects);
                 self.schedule(&mut state, due);
@@ -144,17 +140,12 @@ impl LedSharePartition {
         // While it is unknown, it counts as unchanged.
         let log_start = self.replica.unified_log().log_start_offset().unwrap_or(0);
         let mut state = self.state.lock();
-        let moved = log_start > state.log_start;
         let plan = self.change(&mut state, |partition, now, effects| {
-            if moved {
-                partition.log_start_moved(now, log_start, effects);
-            }
+            partition.log_start_moved(now, log_start, effects);
             partition.begin_fetch(readable_end, records_max)
         });
-        match state.phase {
-            Phase::Closed => return Err(ErrorCode::NotLeaderOrFollower),
-            Phase::Serving(_) => state.log_start = state.log_start.max(log_start),
-            Phase::Loading => {}
+        if matches!(state.phase, Phase::Closed) {
+            return Err(ErrorCode::NotLeaderOrFollower);
         }
         let plan = plan.flatten();
         if plan.is_none() {
