@@ -26,7 +26,6 @@ class Options:
     seconds: float
     # The number of whole clusters that are restored.
     moments: int
-    share_checks: bool
 
 
 class Run:

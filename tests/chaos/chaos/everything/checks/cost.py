@@ -91,8 +91,7 @@ class Cost(Check):
         for kind, text in check_usage(work, usage):
             if kind == "uploaded":
                 text += f". By folder: { {name[9:]: size for name, size in used.items() if name.startswith('bytes_in.')} }"
-            if kind != "read" or "share-group" not in run.features or run.options.share_checks:
-                run.violation(f"cost.{kind}", text)
+            run.violation(f"cost.{kind}", text)
         self.check_processes()
         if "backups" in run.features:
             self.check_stored_objects()

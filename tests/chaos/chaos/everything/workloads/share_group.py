@@ -66,8 +66,6 @@ class ShareGroup(Workload):
 
     def steady_begins(self) -> None:
         """The consumer stops until there is a backlog, and then works it off."""
-        if not self.run.options.share_checks:
-            return
         with self.consuming:
             for number in range(BACKLOG_PER_PARTITION * self.topic.partitions):
                 self.add_job(number % self.topic.partitions, 2000)
@@ -86,7 +84,7 @@ class ShareGroup(Workload):
         run, rng = self.run, self.run.random("share-consumer")
         consumer = ShareConsumer(run.client_config() | {
             "group.id": NAME, "share.acknowledgement.mode": "explicit", "max.poll.records": RECORDS_PER_POLL,
-            "fetch.wait.max.ms": 100 if run.options.share_checks else 500,
+            "fetch.wait.max.ms": 100,
         })
         consumer.subscribe([NAME])
         while not self.leaving.is_set() and not run.nodes.is_destroyed:
@@ -125,24 +123,21 @@ class ShareGroup(Workload):
 
     def check(self) -> None:
         run = self.run
-        if run.options.share_checks:
-            self.wait_for_deliveries(self.jobs())
-        run.end(self.leaving)
+        self.wait_for_deliveries(self.jobs())
         run.figures["share_deliveries"] = sum(map(len, self.polls))
-        if run.options.share_checks:
-            for kind, text in check_deliveries(self.polls, "key-order" in run.features):
-                run.violation(f"share.{kind}", text)
-        # A broker gives up on a copy after five attempts, which a fault can cause.
-        if run.options.share_checks and "dead-letters" in run.features:
+        # A new leader continues the copies only when a consumer fetches from it.
+        if "dead-letters" in run.features:
             with run.reporting("share.dead-letter-lost"):
                 wait_for("all rejected jobs are in the dead-letter topic", self.has_dead_letters, DEADLINE_S, every=0.5)
+        run.end(self.leaving)
+        for kind, text in check_deliveries(self.polls, "key-order" in run.features):
+            run.violation(f"share.{kind}", text)
 
     def has_dead_letters(self) -> bool:
         names = (b"__dlq.errors.partition", b"__dlq.errors.offset")
         copied = {tuple(int(entry.headers[name]) for name in names) for entry in self.run.client.read(DEAD_LETTERS, 0).entries}
-        last_fault = max((period.end for period in self.run.fault_periods), default=0)
-        later = self.deliveries_of([job for job in self.jobs() if job.sent_at > last_fault], self.polls)
-        rejected = {(each.partition, each.offset) for poll in later for each in poll if each.is_confirmed and each.answer == "reject"}
+        deliveries = [each for poll in list(self.polls) for each in poll]
+        rejected = {(each.partition, each.offset) for each in deliveries if each.is_confirmed and each.answer == "reject"}
         if missing := rejected - copied:
             raise RuntimeError(f"{len(missing)} are missing, such as (partition, offset) {min(missing)}")
         return True
