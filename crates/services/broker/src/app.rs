@@ -54,6 +54,7 @@ pub const SERVICES: &[&str] = &[
     "strom.v1.Replication",
     "strom.v1.ShareData",
     "strom.v1.ShareGroupCoordinator",
+    "strom.v1.ShareLeader",
     "strom.v1.StreamsGroupCoordinator",
     "strom.v1.TransactionCoordinator",
 ];

@@ -62,7 +62,7 @@ async fn connectors_are_listed_with_their_errors() {
 }
 
 #[tokio::test]
-async fn only_users_who_may_alter_see_settings_that_could_be_secrets() {
+async fn settings_that_could_be_secrets_need_the_right_to_alter() {
     let (describe, alter): (i32, i32) = (1 << Operation::Describe.code(), 1 << Operation::Alter.code());
     for (rights, is_shown) in [(describe, false), (describe | alter, true)] {
         let broker = FakeBroker::start(move |call| match call.key {
