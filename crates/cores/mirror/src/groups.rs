@@ -9,7 +9,7 @@ mod share_start;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strom_types::{GroupSide, Mono, Offset};
 
@@ -90,6 +90,8 @@ pub struct GroupTracker<K> {
     presence: Option<Presence>,
     /// The source's offsets whose changes have been handled.
     source: Option<BTreeMap<K, Offset>>,
+    /// The partitions whose last copy had to stay behind the source's offset.
+    uncopied: BTreeSet<K>,
     /// The offsets of this cluster that the source does not need again.
     sent: BTreeMap<K, Offset>,
     /// When all copies were last written here.
@@ -101,6 +103,7 @@ impl<K> Default for GroupTracker<K> {
         GroupTracker {
             presence: None,
             source: None,
+            uncopied: BTreeSet::new(),
             sent: BTreeMap::new(),
             refreshed_at: None,
         }
@@ -154,13 +157,17 @@ impl<K: Ord + Clone> GroupTracker<K> {
     /// Whether the group has run at the source between two observations. A larger offset there does not prove that,
     /// because the group may have been reset here. Only a mirror that forwards writes would have sent such a reset.
     fn has_read_on(&self, mode: GroupMode, here: &GroupHere<K>, source: &BTreeMap<K, SourceCommit>) -> bool {
+        // Otherwise the group has run here only with other topics, for example in a trial before the mirror existed.
+        let has_moved = source
+            .iter()
+            .any(|(key, commit)| commit.position_here().is_some() && here.offsets.contains_key(key));
         source.iter().any(|(key, commit)| {
             let Some(position) = commit.position_here() else {
                 return false;
             };
             let is_new = match self.source {
                 Some(_) => self.known_position(key, commit.role) != Some(position),
-                None => mode == GroupMode::Forwarding,
+                None => !has_moved || (mode == GroupMode::Forwarding && commit.role.shares_offsets()),
             };
             is_new && here.offsets.get(key).is_none_or(|here| position > *here)
         })

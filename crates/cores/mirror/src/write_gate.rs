@@ -55,6 +55,8 @@ struct GateLeadership<W, A> {
     uncopied: Vec<(QueuedWrite<W>, Range<Offset>, A)>,
     /// The log of a promoted partition must not grow, because a revert is under way.
     is_held: bool,
+    /// The source is known to have the records of a promoted partition before this offset.
+    copied_back_end: Offset,
 }
 
 impl MirrorRole {
@@ -94,6 +96,19 @@ impl<W, A> Default for WriteGate<W, A> {
 impl<W, A: Copy> WriteGate<W, A> {
     pub fn role(&self) -> MirrorRole {
         self.role
+    }
+
+    /// The offsets up to this one mean the same in both clusters. Later ones of the source may belong to other records.
+    pub fn shared_end(&self) -> Offset {
+        let copied_back = self.leadership.as_ref().map_or(0, |led| led.copied_back_end);
+        self.role.copied_end().max(copied_back)
+    }
+
+    /// Call this with [`ReverseCopy::confirmed_end`](crate::ReverseCopy::confirmed_end) after each reply.
+    pub fn set_copied_back(&mut self, leader_epoch: LeaderEpoch, end: Offset) {
+        if let Some(led) = self.led(leader_epoch) {
+            led.copied_back_end = end;
+        }
     }
 
     /// Ends a hold. Returns the waiting writes if they belong into the log now. Pass each one to [`admit`](Self::admit)
@@ -141,6 +156,7 @@ impl<W, A: Copy> WriteGate<W, A> {
             queue: WriteQueue::new(rules),
             uncopied: Vec::new(),
             is_held: false,
+            copied_back_end: 0,
         };
         if let Some(mut earlier) = self.leadership.replace(Box::new(new)) {
             earlier.refuse_all();
@@ -244,6 +260,14 @@ impl<W, A: Copy> WriteGate<W, A> {
     pub fn expire(&mut self, now: Mono) {
         if let Some(led) = &mut self.leadership {
             let is_expired = |header: &WriteHeader| header.expires_at.is_some_and(|at| now >= at);
+            // The source may have lost such a write in an unclean election, so later ones stop waiting for its copy.
+            for (write, ..) in led
+                .uncopied
+                .iter_mut()
+                .filter(|(write, ..)| is_expired(&write.header))
+            {
+                write.header.expires_at = None;
+            }
             (led.queue).check_waiting(|header| {
                 if is_expired(header) {
                     Err(TRY_AGAIN)
@@ -277,7 +301,15 @@ impl<W, A: Copy> WriteGate<W, A> {
         // A write may have waited since before a revert.
         led.queue.check_waiting(check_producer_id);
         let before = self.last_id;
-        led.queue.forward(&mut self.last_id, merged_bytes_max);
+        // While the copy is slow, further writes would time out after the source has them, and their clients would repeat
+        // them. The source recognizes only repeated batches of idempotent producers.
+        let may_be_repeated = |header: &WriteHeader| header.producer.is_none() && header.expires_at.is_some();
+        let awaits_copy = led
+            .uncopied
+            .iter()
+            .any(|(write, ..)| may_be_repeated(&write.header));
+        led.queue
+            .forward(&mut self.last_id, merged_bytes_max, awaits_copy);
         let batches = led.queue.forwarded_after(before);
         Vec::from_iter(batches.map(|(id, writes)| (id, Vec::from_iter(writes.iter().map(|one| &one.write)))))
     }

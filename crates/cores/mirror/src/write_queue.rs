@@ -97,9 +97,10 @@ impl<W> WriteQueue<W> {
         }
     }
 
-    /// Begins to forward the writes that may be sent now. Their batches get the ids after `last_id`.
-    pub(crate) fn forward(&mut self, last_id: &mut ForwardId, merged_bytes_max: usize) {
-        let mut in_flight: BTreeMap<Option<ProducerId>, usize> = BTreeMap::new();
+    /// Begins to forward the writes that may be sent now. Their batches get the ids after `last_id`. With
+    /// `awaits_copy`, an earlier batch without a producer id still counts as in flight.
+    pub(crate) fn forward(&mut self, last_id: &mut ForwardId, merged_bytes_max: usize, awaits_copy: bool) {
+        let mut in_flight = BTreeMap::from([(None, usize::from(awaits_copy))]);
         for batch in self.in_flight.values() {
             *in_flight.entry(batch.producer.map(|batch| batch.id)).or_default() += 1;
         }

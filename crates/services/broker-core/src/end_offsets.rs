@@ -32,11 +32,25 @@ pub struct EndRequest<'a> {
 pub struct EndOffsets {
     images: Images,
     peers: Peers,
+    shared_with_source: bool,
 }
 
 impl EndOffsets {
     pub fn new(images: Images, peers: Peers) -> Self {
-        EndOffsets { images, peers }
+        EndOffsets {
+            images,
+            peers,
+            shared_with_source: false,
+        }
+    }
+
+    /// Limits the ends to the records that the source cluster of a mirror is known to have at the same offsets.
+    #[must_use]
+    pub fn shared_with_source(self) -> Self {
+        EndOffsets {
+            shared_with_source: true,
+            ..self
+        }
     }
 
     /// Returns the leaders' replies with the index of their request. Partitions whose leader does not answer are left
@@ -70,6 +84,7 @@ impl EndOffsets {
     ) -> Vec<v1::ListOffsetsPartitionReply> {
         let request = v1::ListOffsetsRequest {
             partitions,
+            shared_with_source: self.shared_with_source,
             ..Default::default()
         };
         let call = async {

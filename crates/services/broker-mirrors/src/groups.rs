@@ -60,7 +60,7 @@ impl GroupCopier {
             answered_at: Mutex::new(broker.clock().mono()),
             mirror,
             broker,
-            ends,
+            ends: ends.shared_with_source(),
             followed: Mutex::default(),
             listed: Mutex::default(),
             configs_unsupported_at: Mutex::default(),

@@ -159,6 +159,11 @@ impl ReverseCopy {
         self.end
     }
 
+    /// The logs are proven to be equal before this offset.
+    pub fn confirmed_end(&self) -> Offset {
+        self.confirmed_end
+    }
+
     pub(crate) fn has_timer(&self, log: &CopyPosition) -> bool {
         self.reverts || self.needs_location || self.confirmed_at.is_none() || self.end < log.end
     }

@@ -1,11 +1,11 @@
 //! Decides which offsets of a group to commit here, and which to commit at the source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strom_types::{GroupSide, Mono, Offset};
 
-use super::{GroupFacts, GroupHere, GroupMode, GroupTracker, PartitionRole, SourceCommit};
+use super::{GroupFacts, GroupHere, GroupMode, GroupTracker, SourceCommit};
 
 /// Copies are written again after this time, or they would expire here.
 const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
@@ -16,8 +16,8 @@ pub struct OffsetCopy<K> {
     pub commits: BTreeMap<K, Offset>,
     /// The end of a partition is unknown, so its offset is left out.
     pub lacks_ends: bool,
-    /// The copy of a partition still ends before the group's offset.
-    pub lacks_records: bool,
+    /// The partitions whose records are not known to be here up to the group's offset.
+    pub uncopied: BTreeSet<K>,
 }
 
 impl<K: Ord + Clone> GroupTracker<K> {
@@ -44,8 +44,8 @@ impl<K: Ord + Clone> GroupTracker<K> {
         })
     }
 
-    /// No offset lies after the end of its partition, since a consumer could not begin there. `is_last` is for the copy
-    /// right before the group begins here.
+    /// No offset lies after the end of the records that both clusters are known to have. `is_last` is for the copy right
+    /// before the group begins here.
     pub fn copy(
         &self,
         now: Mono,
@@ -56,20 +56,24 @@ impl<K: Ord + Clone> GroupTracker<K> {
         let mut copy = OffsetCopy {
             commits: BTreeMap::new(),
             lacks_ends: false,
-            lacks_records: false,
+            uncopied: BTreeSet::new(),
         };
         for (key, commit, source) in self.differing_positions(now, facts) {
             let Some(&end) = ends.get(key) else {
                 copy.lacks_ends = true;
                 continue;
             };
-            copy.lacks_records |= commit.role == PartitionRole::Following && source > end;
+            copy.uncopied.extend((source > end).then(|| key.clone()));
             let (wanted, before) = (source.min(end), self.known_position(key, commit.role));
             let is_due = match facts.here.offsets.get(key) {
                 None => true,
-                Some(&here) if wanted > here => true,
+                // If the source's offset is copied already, a client without membership was reset here.
+                Some(&here) if wanted > here => {
+                    is_last || before != Some(source) || self.uncopied.contains(key)
+                }
                 Some(&here) if wanted == here => self.is_stale(now),
-                Some(&here) if is_last && commit.may_have_misled(here) => true,
+                // A new leader has not confirmed its reverse copy yet.
+                Some(&here) if here <= source => false,
                 // The group has read the records in between here. Only a reset at the source sets it back.
                 Some(_) if facts.here.side == GroupSide::Returned => {
                     before.is_some_and(|before| source < before)
@@ -89,25 +93,28 @@ impl<K: Ord + Clone> GroupTracker<K> {
         // Otherwise a reset in a partition that was left out would be forgotten.
         if !copy.lacks_ends {
             self.record_source(&facts.source.offsets);
+            self.uncopied.clone_from(&copy.uncopied);
             if self.is_stale(now) {
                 self.refreshed_at = Some(now);
             }
         }
     }
 
-    /// The partitions whose ends at the source [`unsent`](Self::unsent) needs.
+    /// The partitions whose ends [`unsent`](Self::unsent) needs.
     pub fn changed(&self, here: &GroupHere<K>) -> Vec<K> {
         let offsets = here.offsets.iter().filter(|_| here.side == GroupSide::Here);
         let changed = offsets.filter(|(key, offset)| self.sent.get(*key) != Some(*offset));
         changed.map(|(key, _)| key.clone()).collect()
     }
 
-    /// The offsets that the source may lack. None of them lies after the source's end, where a consumer would lose its
-    /// position. Such an offset follows the end until it is reached.
-    pub fn unsent(&self, here: &GroupHere<K>, source_ends: &BTreeMap<K, Offset>) -> BTreeMap<K, Offset> {
+    /// The offsets that the source may lack. None of them lies after the end of the records that both clusters are known
+    /// to have, where a consumer would lose its position. Such an offset follows the end until it is reached.
+    pub fn unsent(&self, here: &GroupHere<K>, ends: &BTreeMap<K, Offset>) -> BTreeMap<K, Offset> {
         let unsent = self.changed(here).into_iter().filter_map(|key| {
-            let wanted = *here.offsets.get(&key)?.min(source_ends.get(&key)?);
-            (self.sent.get(&key) != Some(&wanted)).then_some((key, wanted))
+            let (offset, sent) = (*here.offsets.get(&key)?, self.sent.get(&key).copied());
+            let wanted = offset.min(*ends.get(&key)?);
+            // The end steps back when the partition gets another leader.
+            (wanted == offset || sent < Some(wanted)).then_some((key, wanted))
         });
         unsent.collect()
     }

@@ -45,10 +45,4 @@ impl SourceCommit {
     pub(super) fn position_here(self) -> Option<Offset> {
         self.role.position_here(self.offset)
     }
-
-    /// Whether an offset of this cluster may be a copy from before the divergence was found. The group has then read
-    /// the source's records up to it, and not those of this cluster.
-    pub(super) fn may_have_misled(self, here: Offset) -> bool {
-        matches!(self.role, PartitionRole::Diverged(equal_end) if equal_end < here && here <= self.offset)
-    }
 }

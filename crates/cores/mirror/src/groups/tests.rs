@@ -62,10 +62,9 @@ fn check(tracker: &mut Tracker, seconds: u64, facts: &GroupFacts<u8>) -> Result<
 fn copy(tracker: &mut Tracker, facts: &GroupFacts<u8>, end: Offset, is_last: bool) -> Option<Offset> {
     assert_eq!(tracker.observe(at(0), facts), GroupStep::Copy);
     let copy = tracker.copy(at(0), facts, &BTreeMap::from([(0, end)]), is_last);
-    let SourceCommit { offset, role } = facts.source.offsets[&0];
     assert_eq!(
-        copy.lacks_records,
-        role == PartitionRole::Following && offset > end
+        copy.uncopied.contains(&0),
+        facts.source.offsets[&0].position_here() > Some(end)
     );
     tracker.record_copy(at(0), facts, &copy);
     copy.commits.get(&0).copied()
@@ -193,6 +192,8 @@ fn offsets_follow_the_source_up_to_the_end_of_the_copy() {
         (Some(80), 90, 80, false, None),
         (Some(80), 90, 95, false, Some(90)),
         (Some(90), 90, 95, false, None),
+        // A client here was reset.
+        (Some(0), 90, 95, false, None),
         // A client here is ahead.
         (Some(93), 90, 95, false, None),
         (Some(93), 90, 95, true, Some(90)),
@@ -272,20 +273,33 @@ fn records_that_only_the_source_has_do_not_move_a_group() {
             "a client here is ahead"
         );
         assert_eq!(copy(&mut tracker, &facts(Returned, 300, 120), 500, true), None);
-        let step = |here| Tracker::default().observe(at(0), &facts(Here, here, 400));
-        assert_eq!([step(100), step(99)], [GroupStep::Keep, GroupStep::HandBack]);
+        assert_eq!(tracker.observe(at(0), &facts(Here, 100, 400)), GroupStep::Keep);
+        let reset = Tracker::default().observe(at(0), &facts(Here, 0, 400));
+        assert_eq!(reset, GroupStep::Keep, "it was never sent to the source");
     }
 }
 
 #[test]
-fn an_offset_that_was_copied_before_a_divergence_was_found_is_set_back() {
+fn offsets_wait_on_both_sides_until_a_new_leader_has_confirmed_the_reverse_copy() {
     for side in [Source, Returned] {
-        let (mut tracker, facts) = (Tracker::default(), group(Forwarding, side, Some(100), 103));
-        assert_eq!(copy(&mut tracker, &facts, 500, false), Some(103));
-        let diverged = with_role(
-            PartitionRole::Diverged(100),
-            group(Forwarding, side, Some(103), 103),
-        );
-        assert_eq!(copy(&mut tracker, &diverged, 500, true), Some(100));
+        let facts = |here| {
+            with_role(
+                PartitionRole::CopiedBack,
+                group(Forwarding, side, Some(here), 150),
+            )
+        };
+        let mut tracker = Tracker::default();
+        assert_eq!(copy(&mut tracker, &facts(100), 10, true), None);
+        assert_eq!(copy(&mut tracker, &facts(100), 120, false), Some(120));
     }
+    let mut tracker = Tracker::default();
+    assert_eq!(send(&mut tracker, 100, 5, 100), Some(100));
+    assert_eq!(send(&mut tracker, 150, 100, 10), None);
+    assert_eq!(send(&mut tracker, 150, 100, 200), Some(150));
+}
+
+#[test]
+fn a_group_that_has_run_here_with_other_topics_gets_its_offsets() {
+    let trial = group(ReadOnly, Here, None, 40);
+    assert_eq!(Tracker::default().observe(at(0), &trial), GroupStep::HandBack);
 }

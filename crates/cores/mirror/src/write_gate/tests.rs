@@ -96,7 +96,20 @@ fn batches_that_the_source_cannot_recognize_are_not_pipelined() {
     bench.gate.push(header(None), "b");
     assert_eq!(bench.forward(), [""; 0]);
     bench.answer(0, Ok(0));
+    assert_eq!(bench.forward(), [""; 0], "the copy may be slow");
+    bench.gate.take_copied(EPOCH, 2, |_| None);
     assert_eq!(bench.forward(), ["b"]);
+}
+
+#[test]
+fn a_new_leader_shares_only_the_offsets_before_the_promotion() {
+    let mut gate = Bench::forwarding(&[]).gate;
+    gate.set_role(MirrorRole::Promoted(10), EPOCH);
+    gate.set_copied_back(EPOCH, 50);
+    assert_eq!(gate.shared_end(), 50);
+    gate.open(LeaderEpoch(4), MirrorRules::default());
+    gate.set_copied_back(EPOCH, 60);
+    assert_eq!(gate.shared_end(), 10);
 }
 
 #[test]
@@ -148,4 +161,14 @@ fn a_write_is_not_sent_after_its_client_may_have_given_up() {
     assert_eq!(bench.gate.take_refused(), []);
     bench.gate.expire(Mono(7));
     assert_eq!(bench.gate.take_refused(), [("waiting", TRY_AGAIN)]);
+}
+
+#[test]
+fn a_write_that_is_never_copied_does_not_block_later_ones() {
+    let mut bench = Bench::forwarding(&[(None, "lost")]);
+    bench.forward();
+    bench.answer(0, Ok(0));
+    bench.gate.expire(Mono(7));
+    bench.gate.push(header(None), "next");
+    assert_eq!(bench.forward(), ["next"]);
 }

@@ -111,6 +111,11 @@ impl Partition {
         self.inner.lock().mirror.role() == MirrorRole::Forwarding
     }
 
+    /// See [`WriteGate::shared_end`].
+    pub fn shared_end(&self) -> Offset {
+        self.inner.lock().mirror.gate.shared_end()
+    }
+
     /// Checks a client's batch, and returns the leader epoch and where the batch goes.
     pub(super) fn admit_write(
         &self,
@@ -169,6 +174,12 @@ impl MirrorLog<'_> {
         inner.mirror.gate.expire(self.partition.clock().mono());
         let released = inner.mirror.change(|gate| gate.hold(self.leader_epoch, holds));
         self.partition.append_released(inner, released);
+    }
+
+    /// See [`WriteGate::set_copied_back`].
+    pub fn set_copied_back(&self, end: Offset) {
+        let mirror = &mut self.partition.inner.lock().mirror;
+        mirror.gate.set_copied_back(self.leader_epoch, end);
     }
 
     /// Fails unless this replica could append a write in this leadership now.

@@ -81,6 +81,8 @@ impl Copier {
         }
         if let (Some(position), Some(reverse)) = (copy.position(), copy.core.reverse()) {
             let end = reverse.on_reply(now, &position, outcome.reply);
+            let confirmed_end = reverse.confirmed_end();
+            copy.log().set_copied_back(confirmed_end);
             self.end_reverse_copy(outcome.key, end);
         }
         self.changed.insert(outcome.key);

@@ -84,7 +84,7 @@ impl GroupCopier {
                 "the leaders of its partitions do not answer".to_owned(),
             ));
         }
-        if copy.lacks_records {
+        if !copy.uncopied.is_empty() {
             return Err(GroupWait::Topics);
         }
         match self

@@ -23,7 +23,7 @@ impl GroupCopier {
         is_last: bool,
     ) -> Result<OffsetCopy<TopicPartition>, String> {
         let now = self.now();
-        let ends = self.local_ends(&tracker.differing(now, facts)).await;
+        let ends = self.shared_ends(&tracker.differing(now, facts)).await;
         let copy = tracker.copy(now, facts, &ends, is_last);
         if !copy.commits.is_empty() {
             let written = self.write(group, &copy.commits, source).await;
@@ -33,9 +33,8 @@ impl GroupCopier {
         Ok(copy)
     }
 
-    /// Leaves out partitions whose leaders do not answer. The ends must be newer than the roles of the partitions, or a
-    /// promotion could hide missing records.
-    async fn local_ends(&self, keys: &[TopicPartition]) -> Offsets {
+    /// Where the records end that both clusters are known to have. Leaves out partitions whose leaders do not answer.
+    pub(super) async fn shared_ends(&self, keys: &[TopicPartition]) -> Offsets {
         let requests = keys.iter().map(|key| EndRequest {
             topic: &key.topic,
             partition: key.partition,

@@ -53,7 +53,7 @@ impl GroupCopier {
         let (coordinators, roles) = (self.broker.coordinators(), self.roles());
         let mut names = LocalGroup::names(coordinators).await;
         names.retain(|name| self.mirror.group_filter.selects(name) && !failures.contains_key(name));
-        let (mut changed, mut topics) = (Vec::new(), BTreeSet::new());
+        let (mut changed, mut partitions) = (Vec::new(), BTreeSet::new());
         for (name, local) in LocalGroup::read_all(coordinators, names).await {
             let followed = self.followed.lock().entry(name.clone()).or_default().clone();
             // A group that is being compared must not delay the other groups.
@@ -61,15 +61,20 @@ impl GroupCopier {
                 Ok(followed) => followed.tracker.changed(&copied_back(&roles, &local)),
                 Err(_) => Vec::new(),
             };
-            topics.extend(keys.iter().map(|key| key.topic.to_string()));
             changed.extend((!keys.is_empty()).then_some(name));
+            partitions.extend(keys);
         }
         // The periodic copy reports a source that does not answer.
-        let topics = Vec::from_iter(topics);
+        let topics = Vec::from_iter(BTreeSet::from_iter(
+            partitions.iter().map(|key| key.topic.to_string()),
+        ));
         let Ok(topics) = client.existing_topics(&topics).await else {
             return;
         };
-        let ends = client.available_end_offsets(&topics).await;
+        let source_ends = client.available_end_offsets(&topics).await;
+        let shared_ends = self.shared_ends(&Vec::from_iter(partitions)).await.into_iter();
+        let ends = shared_ends.filter_map(|(key, end)| Some((end.min(*source_ends.get(&key)?), key)));
+        let ends = Offsets::from_iter(ends.map(|(end, key)| (key, end)));
         for names in changed.chunks(CONCURRENT_MAX) {
             let commits = names
                 .iter()

@@ -128,6 +128,9 @@ impl BrokerControl for Control {
             let answer = |(want, remote): (&v1::ListOffsetsPartition, Result<_, ErrorCode>)| {
                 let partition = this.partition(want.key.as_ref())?;
                 let mut found = partition.list_offset(offset_lookup(&request, want), remote?)?;
+                if request.shared_with_source {
+                    found.offset = found.offset.min(partition.shared_end());
+                }
                 if let Some(from) = want.read_from.filter(|_| Instant::now() < until) {
                     let remote = this.broker.remote_reads().timestamp_at(&partition, from);
                     found.timestamp =

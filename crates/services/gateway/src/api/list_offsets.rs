@@ -72,6 +72,7 @@ async fn handle(call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse 
             read_committed,
             partitions,
             timeout_ms,
+            shared_with_source: false,
         };
         let reply = broker.control(limit, |mut stub| async move { stub.list_offsets(request).await });
         Ok(reply.await?.partitions)

@@ -69,6 +69,7 @@ fn header((_, batch): &Write) -> WriteHeader {
         producer: batch.producer,
         records: batch.records.into(),
         bytes: 1,
+        expires_at: Some(Mono(u64::MAX)),
         ..WriteHeader::default()
     }
 }

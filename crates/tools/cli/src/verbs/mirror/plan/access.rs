@@ -43,8 +43,8 @@ pub(super) async fn advise(source: &SourceCluster, here: &Client, mirror: &str, 
     );
     if let Ok(quotas) = &of_source {
         let throttles = throttles(quotas, source.user.as_deref(), &format!("strom-mirror-{mirror}"));
-        advice.note(
-            "quotas of the source can slow down the copy and forwarded writes",
+        advice.task(
+            "these quotas slow down the mirror; with --forward-writes, exempt its user, or forwarded writes can time out",
             &throttles,
         );
     }
