@@ -34,6 +34,8 @@ pub(super) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::AlterPartitionReassignments
             | ApiKey::OffsetCommit
             | ApiKey::InitProducerId
+            // The coordinator recognizes the transaction by its epoch (KIP-890).
+            | ApiKey::EndTxn
             // Every action leads to a state.
             | ApiKey::AlterMirror
             | ApiKey::DescribeMirrors

@@ -1,0 +1,116 @@
+//! Looks up the topics that dead letters come from, and reads their records.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use strom_types::Offset;
+
+use super::letter::Obstacle;
+use super::outbox::OriginalTopic;
+use super::progress::PendingWrite;
+use crate::record_reader::{RecordReader, StoredRecord, stored_range};
+use crate::{Client, KafkaError, TopicPartition};
+
+/// Kafka's default of `max.message.bytes`, for users that may not describe the topic's configs.
+const MESSAGE_BYTES_DEFAULT: usize = 1_048_588;
+
+pub(super) struct OriginalTopics<'a> {
+    client: &'a Client,
+    /// `None` if the topic does not exist.
+    topics: BTreeMap<Arc<str>, Option<OriginalTopic>>,
+    ranges: BTreeMap<TopicPartition, Range<Offset>>,
+    /// Brokers write letters in batches for one partition, so the next record is usually in the last fetch.
+    reader: Option<RecordReader<'a>>,
+}
+
+impl<'a> OriginalTopics<'a> {
+    pub(super) fn new(client: &'a Client) -> Self {
+        OriginalTopics {
+            client,
+            topics: BTreeMap::new(),
+            ranges: BTreeMap::new(),
+            reader: None,
+        }
+    }
+
+    /// The topic as it was at the first call, or `None` if it or the partition did not exist.
+    pub(super) async fn destination(
+        &mut self,
+        key: &TopicPartition,
+    ) -> Result<Option<OriginalTopic>, KafkaError> {
+        if !self.topics.contains_key(&key.topic) {
+            let topic = describe(self.client, &key.topic).await?;
+            self.topics.insert(Arc::clone(&key.topic), topic);
+        }
+        let topic = self.topics.get(&key.topic).copied().flatten();
+        Ok(topic.filter(|topic| usize::try_from(key.partition).is_ok_and(|index| index < topic.partitions)))
+    }
+
+    /// The record at this offset. It may be aborted, because share groups can read such records.
+    pub(super) async fn read(
+        &mut self,
+        key: &TopicPartition,
+        offset: Offset,
+    ) -> Result<Result<StoredRecord, Obstacle>, KafkaError> {
+        let range = match self.ranges.get(key) {
+            Some(range) => range.clone(),
+            None => stored_range(self.client, key).await?,
+        };
+        self.ranges.insert(key.clone(), range.clone());
+        if offset >= range.end {
+            return Ok(Err(Obstacle::TopicRecreated));
+        }
+        if offset < range.start {
+            return Ok(Err(Obstacle::RecordDeleted));
+        }
+        let reader = self.reader.take().filter(|reader| reader.key() == key);
+        let mut reader = reader.unwrap_or_else(|| RecordReader::new(self.client, key.clone(), range, false));
+        reader.seek(offset);
+        let next = match reader.next_record().await {
+            Err(KafkaError::Records(..)) => return Ok(Err(Obstacle::RecordUnreadable)),
+            next => next?,
+        };
+        self.reader = Some(reader);
+        // If compaction has removed the record, the next one follows.
+        let original = next.filter(|next| next.record.offset == offset);
+        Ok(original.ok_or(Obstacle::RecordDeleted))
+    }
+
+    /// Number of records that a transaction has written to the partition, even if it was aborted.
+    pub(super) async fn count_written(&mut self, write: &PendingWrite) -> Result<usize, KafkaError> {
+        let key = TopicPartition::new(&write.topic, write.partition);
+        if self.destination(&key).await?.is_none() {
+            return Ok(0);
+        }
+        let stored = stored_range(self.client, &key).await?;
+        let mut reader = RecordReader::new(self.client, key, stored.start.max(write.from)..stored.end, false);
+        let mut count = 0;
+        while count < write.origins.len() {
+            let Some(batch) = reader.next_batch().await? else {
+                break;
+            };
+            if batch.header.producer_id.0 == write.producer_id {
+                count += usize::try_from(batch.header.record_count).unwrap_or(0);
+            }
+        }
+        Ok(count)
+    }
+}
+
+async fn describe(client: &Client, name: &str) -> Result<Option<OriginalTopic>, KafkaError> {
+    let topic = match client.topic(name).await {
+        Err(error) if error.is_unknown_topic() => return Ok(None),
+        topic => topic?,
+    };
+    let names = [topic.name];
+    let limit = client.topics_config(&names, "max.message.bytes").await?;
+    let policy = client.topics_config(&names, "cleanup.policy").await?;
+    let limit = limit.get(name).and_then(|limit| limit.parse().ok());
+    Ok(Some(OriginalTopic {
+        id: topic.id,
+        partitions: topic.partitions.len(),
+        message_bytes_max: limit.unwrap_or(MESSAGE_BYTES_DEFAULT),
+        is_compacted: policy.get(name).is_some_and(|policy| policy.contains("compact")),
+    }))
+}
