@@ -5,6 +5,7 @@
 mod backups;
 mod behaviour;
 mod certificates;
+mod command_line;
 mod mirrors;
 mod mtls;
 mod restore_points;
