@@ -1,5 +1,7 @@
 //! End-to-end tests of share groups (KIP-932).
 
+mod redrive;
+
 use std::collections::BTreeSet;
 
 use strom_cluster::codes::*;

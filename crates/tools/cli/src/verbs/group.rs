@@ -4,6 +4,7 @@ mod delete;
 mod delete_offsets;
 mod describe;
 mod list;
+mod redrive;
 mod reset;
 
 use clap::{Args, Subcommand};
@@ -33,6 +34,7 @@ enum GroupVerb {
     #[command(visible_alias = "rm")]
     Delete(delete::DeleteArgs),
     DeleteOffsets(delete_offsets::DeleteOffsetsArgs),
+    Redrive(redrive::RedriveArgs),
 }
 
 pub(crate) async fn run(args: GroupArgs, output: &mut Output) -> Result<(), Error> {
@@ -44,6 +46,7 @@ pub(crate) async fn run(args: GroupArgs, output: &mut Output) -> Result<(), Erro
         GroupVerb::Reset(args) => reset::run(&args, &client, output).await,
         GroupVerb::Delete(args) => delete::run(&args, &client, output).await,
         GroupVerb::DeleteOffsets(args) => delete_offsets::run(&args, &client, output).await,
+        GroupVerb::Redrive(args) => Box::pin(redrive::run(&args, &client, output)).await,
     };
     with_similar_name(&client, result).await
 }
