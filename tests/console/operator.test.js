@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { launch, open, waitForText, assertNoErrors } from "./browser.js";
+import { go, launch, open, waitForText, assertNoErrors } from "./browser.js";
 
 let page;
 before(async () => (page = await launch()));
@@ -111,6 +111,23 @@ test("resets offsets after a preview", async (t) => {
       ["inventory", 1, 0],
     ],
   );
+  assertNoErrors();
+});
+
+test("sends dead letters back after a preview", async (t) => {
+  const server = await open(t, page, "healthy", "groups");
+  const group = server.cluster.groups.get("warehouse");
+  group.deadLetters = { records: 12, deleted: 1 };
+  await go(page, "groups/warehouse/redrive");
+  await waitForText(page, "All other consumers of orders get these records again.");
+  const send = page.getByRole("button", { name: "Send 12 records back" });
+  assert.ok(await send.isDisabled());
+  await page.getByLabel("Leave out 1 dead letter").check();
+  await send.click();
+  await waitForText(page, "Sent 12 records back");
+  assert.deepEqual(group.redrivenUntil, { 0: 13 });
+  await page.getByRole("button", { name: "Check for more" }).click();
+  await waitForText(page, "There are no new dead letters");
   assertNoErrors();
 });
 

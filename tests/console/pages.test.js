@@ -73,7 +73,7 @@ const OF_A_TOPIC = [
   "/delete-records",
   "/delete",
 ];
-const OF_A_GROUP = ["", "/reset"];
+const OF_A_GROUP = ["", "/reset", "/redrive"];
 const OF_A_SUBJECT = ["", "?version=1", "?with=none", "/new", "/delete", "/delete?permanent=true"];
 const OF_A_CONNECTOR = ["", "/settings"];
 
@@ -123,3 +123,23 @@ for (const scene of Object.keys(SCENES).filter((scene) => !["many", "login", "si
     }
   });
 }
+
+test("the preview of dead letters shows their effect, and those that cannot be sent", async (t) => {
+  const server = await startMock("healthy");
+  t.after(() => server.close());
+  globalThis.fetch = (url, options) => request(server.url + url, options);
+  await loadSession();
+  server.cluster.groups.get("warehouse").deadLetters = { records: 12, deleted: 1 };
+  const route = parse("groups/warehouse/redrive");
+  const { page: definition, parameters } = find(PAGES, route.path);
+  const text = await new Promise((resolve) => {
+    const page = new Page(definition, { ...route, parameters }, () => {
+      const shown = textOf(definition.view(page));
+      if (!page.state.preview.pending) resolve(shown);
+    });
+    page.start();
+  });
+  assert.match(text, /All other consumers of orders get these records again/);
+  assert.match(text, /1 dead letter cannot be sent back/);
+  assert.match(text, /Send 12 records back .*Some dead letters cannot be sent back/);
+});

@@ -42,6 +42,7 @@ const CHANGES = {
   },
   "brokers/:/cordon": (cluster, { cordoned }, id) => void cluster.cordoned[cordoned ? "add" : "delete"](Number(id)),
   "group/reset": resetGroup,
+  "group/redrive": redrive,
   "group/delete": (cluster, { group }) => void cluster.groups.delete(group),
   reassignments: reassign,
   "reassignments/cancel": (cluster, { partitions }) => {
@@ -118,6 +119,30 @@ function createTopic(cluster, { name, partitions, replicas, configs, execute }) 
     partitions: partitions ?? 3,
     replicas: replicas ?? 3,
     restored_from: source && `${source}@${time}`,
+  };
+}
+
+/** A group's `deadLetters` are the numbers of letters that can and cannot be sent back. */
+function redrive(cluster, { group: id, execute, skip_unsendable, until }) {
+  const group = cluster.groups.get(id);
+  if (!group) throw new RequestError(404, "not_found", `group ${id} has no dead-letter topic`);
+  const { records, deleted } = group.deadLetters ?? { records: 12, deleted: 0 };
+  if (execute && deleted > 0 && !skip_unsendable) throw new RequestError(409, "conflict", "cannot be sent back");
+  if (execute) Object.assign(group, { deadLetters: { records: 0, deleted: 0 }, redrivenUntil: until });
+  const message = "there is no copy, and the original record was deleted";
+  const examples = [{ partition: 0, offset: 3 }];
+  return {
+    group: id,
+    dead_letter_topic: `dlq.${id}`,
+    executed: Boolean(execute),
+    complete: true,
+    records,
+    topics: records > 0 ? [{ topic: "orders", records }] : [],
+    duplicates: 0,
+    expired: 0,
+    unsendable: deleted > 0 ? [{ reason: "record_deleted", message, letters: deleted, examples }] : [],
+    notes: records > 0 ? ["All other consumers of orders get these records again."] : [],
+    until: { 0: records + deleted },
   };
 }
 

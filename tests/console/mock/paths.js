@@ -22,6 +22,7 @@ export const PATHS = [
   "groups",
   "groups/billing",
   "groups/warehouse/reset",
+  "groups/warehouse/redrive",
   "clients",
   "moves",
   "schemas",

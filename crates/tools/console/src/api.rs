@@ -19,6 +19,7 @@ mod payload_input;
 mod produce;
 mod quotas;
 mod reassignments;
+mod redrive;
 mod selected_format;
 mod slow_requests;
 mod subject_changes;
@@ -101,6 +102,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         .route("/api/group", get(groups::describe))
         .route("/api/group/partitions", get(groups::partitions))
         .route("/api/group/reset", post(groups::reset))
+        .route("/api/group/redrive", post(redrive::redrive))
         .route("/api/group/delete", post(groups::delete))
         .route(
             "/api/reassignments",

@@ -19,6 +19,17 @@ fn reset(execute: bool) -> Value {
 }
 
 #[tokio::test]
+async fn a_redrive_needs_a_dead_letter_topic_and_permission() {
+    let broker = start(records()).await;
+    let mut browser = Browser::open(config(&broker.address));
+    for (execute, expected) in [(false, "not_found"), (true, "read_only")] {
+        let request = json!({"group": "audit", "execute": execute});
+        let (_, refused) = browser.post("/api/group/redrive", request).await;
+        assert_eq!(refused["error"], expected, "{refused}");
+    }
+}
+
+#[tokio::test]
 async fn a_reset_has_a_dry_run_and_needs_permission() {
     let broker = start(records()).await;
     let mut browser = Browser::open(config(&broker.address));

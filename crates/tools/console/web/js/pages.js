@@ -23,6 +23,7 @@ import { newTopicPage } from "./pages/new-topic.js";
 import { partitionsPage } from "./pages/partitions.js";
 import { producePage } from "./pages/produce.js";
 import { quotasPage } from "./pages/quotas.js";
+import { redrivePage } from "./pages/redrive.js";
 import { resetPage } from "./pages/reset.js";
 import { restorePage } from "./pages/restore.js";
 import { rightsPage } from "./pages/rights.js";
@@ -52,6 +53,7 @@ export const PAGES = [
   ["groups", groupsPage],
   ["groups/:group", groupPage],
   ["groups/:group/reset", resetPage],
+  ["groups/:group/redrive", redrivePage],
   ["clients", clientsPage],
   ["moves", movesPage],
   ["mirrors", mirrorsPage],

@@ -67,6 +67,7 @@ function actions(page, group) {
     location.hash = address(["groups"]);
   };
   return [
+    isShared(group) && actionLink("Send dead letters back …", ["groups", group.group, "redrive"]),
     actionLink("Reset offsets …", ["groups", group.group, "reset"], {
       permitted: allowed(group.rights, "read"),
     }),
