@@ -1,5 +1,6 @@
 //! `strom produce`: writes lines of standard input as records.
 
+mod json;
 mod line;
 mod summary;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
-use serde::Serialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use strom_http_clients::RestError;
 use strom_http_clients::connect::{ConnectCluster, HIDDEN, Setting};
 
@@ -100,25 +100,27 @@ fn parse(text: &str) -> Result<(String, Settings), String> {
     Ok((name.to_owned(), settings.collect()))
 }
 
-/// Like Kafka Connect, it accepts numbers and booleans.
+#[derive(Deserialize)]
+struct ConnectorFile {
+    name: String,
+    config: BTreeMap<String, Box<RawValue>>,
+}
+
+/// Like Kafka Connect, it accepts numbers and booleans. They stay as they are written.
 fn parse_json(text: &str) -> Result<(String, Settings), String> {
-    let document: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    let name = document.get("name").and_then(Value::as_str);
-    let config = document.get("config").and_then(Value::as_object);
-    let (Some(name), Some(config)) = (name, config) else {
-        return Err(r#"expected {"name": "…", "config": {…}}"#.to_owned());
-    };
+    let ConnectorFile { name, config } = serde_json::from_str(text)
+        .map_err(|error| format!(r#"{error}; expected {{"name": "…", "config": {{…}}}}"#))?;
     let mut settings = Settings::new();
     for (key, value) in config {
-        let value = match value {
-            Value::String(text) => text.clone(),
-            Value::Number(_) | Value::Bool(_) => value.to_string(),
-            _ => return Err(format!("{key}: expected a string")),
+        let json = value.get();
+        let value = match json.starts_with(['"', '{', '[']) || json == "null" {
+            true => serde_json::from_str(json).map_err(|_| format!("{key}: expected a string"))?,
+            false => json.to_owned(),
         };
-        settings.insert(key.clone(), value);
+        settings.insert(key, value);
     }
-    settings.insert("name".to_owned(), name.to_owned());
-    Ok((name.to_owned(), settings))
+    settings.insert("name".to_owned(), name.clone());
+    Ok((name, settings))
 }
 
 /// Replaces hidden values with the current ones.
@@ -224,6 +226,13 @@ mod tests {
         ] {
             assert!(parse(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn numbers_keep_every_digit() {
+        let text = r#"{"name": "a", "config": {"id": 23958446825181076828, "version": 2.10}}"#;
+        let expected = settings(&[("id", "23958446825181076828"), ("name", "a"), ("version", "2.10")]);
+        assert_eq!(parse(text), Ok(("a".to_owned(), expected)));
     }
 
     #[test]

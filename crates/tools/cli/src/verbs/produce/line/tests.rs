@@ -75,6 +75,29 @@ fn json_lines_are_parsed() {
     }
 }
 
+#[test]
+fn numbers_keep_every_digit() {
+    for json in [
+        "23958446825181076828",
+        "19.90",
+        "-0",
+        "1E400",
+        r#"{"a":[0.10000000000000000001]}"#,
+    ] {
+        for headers in [
+            format!(r#"{{"h":{json}}}"#),
+            format!(r#"[{{"key":"h","value":{json}}}]"#),
+        ] {
+            let line = format!(r#"{{"key": {json}, "value": {json} , "headers": {headers}}}"#);
+            let record = read(&["--json"], &line).unwrap();
+            assert_eq!((record.key, record.value), (bytes(json), bytes(json)));
+            assert_eq!(record.headers, [(b"h".to_vec(), bytes(json))]);
+        }
+    }
+    let spaced = read(&["--json"], r#"{"value": { "z \" \\" : [ 1.0, " " ], "a": 2 }}"#);
+    assert_eq!(spaced.unwrap().value, bytes(r#"{"z \" \\":[1.0," "],"a":2}"#));
+}
+
 /// `produce -J` reads what `consume -J` prints.
 #[test]
 fn output_of_consume_is_parsed() {

@@ -1,0 +1,121 @@
+//! Parses the lines of `strom produce --json`.
+//!
+//! Keys, values and headers are copied as text. `serde_json::Value` would round their numbers.
+
+use std::fmt;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+
+use super::line::{Header, Line};
+
+/// All or some fields that `consume --json` prints.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct JsonLine {
+    key: Option<Box<RawValue>>,
+    key_base64: Option<String>,
+    value: Option<Box<RawValue>>,
+    value_base64: Option<String>,
+    headers: Option<JsonHeaders>,
+    partition: Option<i32>,
+    timestamp: Option<i64>,
+    /// `consume` prints topic and offset. They are ignored here.
+    #[serde(rename = "topic")]
+    _topic: Option<String>,
+    #[serde(rename = "offset")]
+    _offset: Option<i64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct JsonHeader {
+    key: String,
+    key_base64: Option<String>,
+    value: Option<Box<RawValue>>,
+    value_base64: Option<String>,
+}
+
+/// A list of headers, or an object, which is shorter to write. An untagged enum cannot contain a `RawValue`.
+struct JsonHeaders(Vec<JsonHeader>);
+
+impl<'de> Deserialize<'de> for JsonHeaders {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        json.deserialize_any(JsonHeaders(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for JsonHeaders {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object or a list of headers")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Self, A::Error> {
+        while let Some(header) = list.next_element()? {
+            self.0.push(header);
+        }
+        Ok(self)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some((key, value)) = map.next_entry()? {
+            self.0.push(JsonHeader {
+                key,
+                key_base64: None,
+                value,
+                value_base64: None,
+            });
+        }
+        Ok(self)
+    }
+}
+
+pub(super) fn parse_json(line: &[u8]) -> Result<Line, String> {
+    let read: JsonLine = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    let headers = read.headers.into_iter().flat_map(|headers| headers.0);
+    Ok(Line {
+        key: field(read.key.as_deref(), read.key_base64.as_deref())?,
+        value: field(read.value.as_deref(), read.value_base64.as_deref())?,
+        headers: headers.map(header).collect::<Result<_, String>>()?,
+        partition: read.partition,
+        timestamp: read.timestamp,
+    })
+}
+
+fn header(json: JsonHeader) -> Result<Header, String> {
+    let name = field(None, json.key_base64.as_deref())?;
+    let value = field(json.value.as_deref(), json.value_base64.as_deref())?;
+    Ok((name.unwrap_or_else(|| json.key.into_bytes()), value))
+}
+
+/// The bytes in base64 if they are set. Otherwise the characters of a string, or the JSON of another value.
+fn field(value: Option<&RawValue>, encoded: Option<&str>) -> Result<Option<Vec<u8>>, String> {
+    let bytes = match (encoded, value.map(RawValue::get)) {
+        (Some(text), _) => STANDARD
+            .decode(text)
+            .map_err(|error| format!("{text:?} is not valid base64: {error}"))?,
+        (None, Some(json)) if json.starts_with('"') => serde_json::from_str::<String>(json)
+            .map_err(|_| "a string has half of a surrogate pair (\\ud800 to \\udfff)".to_owned())?
+            .into_bytes(),
+        (None, Some(json)) => compact(json),
+        (None, None) => return Ok(None),
+    };
+    Ok(Some(bytes))
+}
+
+/// Removes the spaces between the tokens of valid JSON.
+fn compact(json: &str) -> Vec<u8> {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let mut bytes = json.as_bytes().to_vec();
+    bytes.retain(|&byte| {
+        is_in_string ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        is_in_string || !byte.is_ascii_whitespace()
+    });
+    bytes
+}
