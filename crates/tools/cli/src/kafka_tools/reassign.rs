@@ -115,7 +115,13 @@ fn failed(message: impl Into<String>) -> Error {
 fn read<T: DeserializeOwned>(path: Option<&PathBuf>) -> Result<T, Error> {
     let path = path.ok_or_else(|| Error::Usage("the JSON file is missing".to_owned()))?;
     let text = text_file::read(path, "the JSON file")?;
-    serde_json::from_str(&text).map_err(|error| Error::Usage(format!("{}: {error}", path.display())))
+    serde_json::from_str(&text).map_err(|error| {
+        Error::Usage(format!(
+            "{}: {}",
+            path.display(),
+            text_file::json_error(&text, &error)
+        ))
+    })
 }
 
 async fn replicas(client: &Client, topics: BTreeSet<String>) -> Result<Replicas, KafkaError> {

@@ -188,15 +188,17 @@ async fn an_invalid_line_is_named_and_earlier_lines_are_written() {
     let ran = strom(
         &broker.address,
         "produce orders -a 1 -K :",
-        "a:1\nb:2\nnone\nc:3\n",
+        "a:1\n\nb:2\nnone\nc:3\n",
     )
     .await;
-    assert_eq!(ran.code, ExitCode::Usage);
+    assert_eq!(ran.code, ExitCode::Failed);
     assert!(
-        ran.err.contains("line 3: no key separator") && ran.err.contains("2 of 2 records"),
+        ran.err.contains("line 4: no key separator") && ran.err.contains("2 of 2 records"),
         "{}",
         ran.err
     );
+    let ran = strom(&broker.address, "produce orders -a 1 -K :", "\nnone\n").await;
+    assert_eq!(ran.code, ExitCode::Usage, "nothing was written");
     let ran = strom(&broker.address, "produce orders -a 1 -p 5", "a\n").await;
     assert_eq!(ran.code, ExitCode::Usage);
     assert!(

@@ -12,7 +12,7 @@ use strom_records::{Codec, Compression, NewRecord};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use self::line::{parse, read_lines};
+use self::line::{is_skipped, parse, read_lines};
 use self::summary::{Summary, Tally};
 use crate::args::partition_selection::no_partition;
 use crate::args::{ByteSize, ConnectionArgs, Delay, KeyValue, TopicName};
@@ -105,7 +105,7 @@ pub(crate) fn codec(name: &str) -> Result<Codec, String> {
 }
 
 pub(crate) async fn run(args: ProduceArgs, output: &mut Output) -> Result<(), Error> {
-    let lines = read_lines(output.take_input());
+    let lines = read_lines(output.take_input(), &args);
     produce(args, lines, output).await
 }
 
@@ -151,7 +151,11 @@ async fn produce(
             "{} of {number} records were written before this error:",
             tally.records
         ));
-        return Err(error);
+        // The exit code of a usage error means that nothing was changed.
+        return Err(match error {
+            Error::Usage(message) if tally.records > 0 => Error::Failed { message, hint: None },
+            other => other,
+        });
     }
     let summary = Summary {
         topic: args.topic.get().to_owned(),
@@ -184,7 +188,7 @@ async fn pump(
     number: &mut u64,
     on_delivery: &mut impl FnMut(DeliveredBatch),
 ) -> Result<(), Error> {
-    let mut failure = None;
+    let (mut failure, mut line_number) = (None, 0_u64);
     loop {
         tokio::select! {
             biased;
@@ -197,7 +201,11 @@ async fn pump(
                         break;
                     }
                 };
-                if let Err(error) = push(args, line, producer, *number + 1) {
+                line_number += 1;
+                if is_skipped(&line, args) {
+                    continue;
+                }
+                if let Err(error) = push(args, line, producer, line_number) {
                     failure = Some(error);
                     break;
                 }

@@ -1,6 +1,5 @@
 //! `strom user`: manages users who log in with a password (SCRAM).
 
-use std::io::BufRead;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -16,6 +15,7 @@ use crate::kafka::passwords::{generate_password, read_password};
 use crate::kafka::users::{Credential, NewCredential, mechanism_name};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
+use crate::text_file::{Content, Lines};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -274,17 +274,13 @@ fn password_from(file: &Path, output: &mut Output) -> Result<String, Error> {
     if file != Path::new("-") {
         return Ok(read_password(file)?);
     }
-    let mut line = Vec::new();
-    output
-        .take_input()
-        .read_until(b'\n', &mut line)
+    let line = Lines::new(output.take_input(), Content::Text)
+        .and_then(|mut lines| lines.read())
         .map_err(|source| Error::Input {
             what: "cannot read the password from standard input".to_owned(),
             source,
         })?;
-    // In UTF-16, this reads only the first byte of the line break.
-    let line = line.strip_suffix(b"\n").unwrap_or(&line);
-    Ok(decode_text(line).trim_end_matches('\r').to_owned())
+    Ok(decode_text(&line.unwrap_or_default()).into_owned())
 }
 
 #[cfg(test)]

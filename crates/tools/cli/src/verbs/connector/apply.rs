@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use strom_config::parse_properties;
 use strom_http_clients::RestError;
 use strom_http_clients::connect::{ConnectCluster, HIDDEN, Setting};
 
 use super::failure;
 use crate::args::Confirmation;
 use crate::exit::Error;
-use crate::kafka::Properties;
 use crate::output::{Block, Output, View};
 use crate::text_file;
 
@@ -90,14 +90,10 @@ fn parse(text: &str) -> Result<(String, Settings), String> {
     if text.trim_start().starts_with('{') {
         return parse_json(text);
     }
-    let properties = Properties::parse(text);
-    let name = properties
-        .get("name")
-        .ok_or("expected JSON, or properties with name=…")?;
-    let settings = properties
-        .iter()
-        .map(|(key, value)| (key.to_owned(), value.to_owned()));
-    Ok((name.to_owned(), settings.collect()))
+    let properties = parse_properties(text.as_bytes()).map_err(|error| error.to_string())?;
+    let settings: Settings = properties.into_iter().collect();
+    let name = settings.get("name").cloned();
+    Ok((name.ok_or("expected JSON, or properties with name=…")?, settings))
 }
 
 #[derive(Deserialize)]
@@ -108,8 +104,9 @@ struct ConnectorFile {
 
 /// Like Kafka Connect, it accepts numbers and booleans. They stay as they are written.
 fn parse_json(text: &str) -> Result<(String, Settings), String> {
-    let ConnectorFile { name, config } = serde_json::from_str(text)
-        .map_err(|error| format!(r#"{error}; expected {{"name": "…", "config": {{…}}}}"#))?;
+    let ConnectorFile { name, config } = serde_json::from_str(text).map_err(|error| {
+        text_file::json_error(text, &error) + r#"; expected {"name": "…", "config": {…}}"#
+    })?;
     let mut settings = Settings::new();
     for (key, value) in config {
         let json = value.get();
@@ -217,6 +214,7 @@ mod tests {
             ("x", "true"),
         ]);
         assert_eq!(parse(text), Ok(("a".to_owned(), expected)));
+        assert!(!parse("name=a\npath=C:\\users\n").unwrap_err().contains("name=…"));
         for text in [
             "{",
             "[]",

@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use super::line::{Header, Line};
+use crate::text_file::json_error;
 
 /// All or some fields that `consume --json` prints.
 #[derive(Deserialize)]
@@ -76,7 +77,19 @@ impl<'de> Visitor<'de> for JsonHeaders {
 }
 
 pub(super) fn parse_json(line: &[u8]) -> Result<Line, String> {
-    let read: JsonLine = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    let text = str::from_utf8(line).map_err(|_| {
+        "the text is not UTF-8; convert the file, for example with `iconv -f WINDOWS-1252 -t UTF-8`"
+            .to_owned()
+    })?;
+    // Files that were concatenated can each start with a byte order mark.
+    let text = text.trim_start_matches('\u{feff}');
+    if text.trim_start().starts_with('[') {
+        return Err("expected one object on each line, not a list; `jq -c '.[]'` converts it".to_owned());
+    }
+    let read: JsonLine = serde_json::from_str(text).map_err(|error| match error.is_eof() {
+        true => "the object does not end on this line; `jq -c .` puts each object on one line".to_owned(),
+        false => json_error(text, &error).replace(" at line 1 column ", " at column "),
+    })?;
     let headers = read.headers.into_iter().flat_map(|headers| headers.0);
     Ok(Line {
         key: field(read.key.as_deref(), read.key_base64.as_deref())?,

@@ -6,37 +6,41 @@ use tokio::sync::mpsc;
 
 use super::ProduceArgs;
 use super::json::parse_json;
+use crate::text_file::{Content, Lines};
 
 /// Lines that may be buffered before the producer.
 const LINES_AHEAD: usize = 1024;
 
 /// Reads lines on a separate thread, since standard input has no async interface.
-pub(super) fn read_lines(mut input: impl BufRead + Send + 'static) -> mpsc::Receiver<io::Result<Vec<u8>>> {
+pub(super) fn read_lines(
+    input: impl BufRead + Send + 'static,
+    args: &ProduceArgs,
+) -> mpsc::Receiver<io::Result<Vec<u8>>> {
+    let content = match args.json || args.key_separator.is_some() {
+        true => Content::Text,
+        false => Content::Bytes,
+    };
     let (sender, receiver) = mpsc::channel(LINES_AHEAD);
     std::thread::spawn(move || {
-        loop {
-            let mut line = Vec::new();
-            let read = input.read_until(b'\n', &mut line);
-            let item = match read {
-                Ok(0) => return,
-                Ok(_) => {
-                    if line.ends_with(b"\n") {
-                        line.pop();
-                        if line.ends_with(b"\r") {
-                            line.pop();
-                        }
-                    }
-                    Ok(line)
-                }
-                Err(error) => Err(error),
-            };
-            let failed = item.is_err();
-            if sender.blocking_send(item).is_err() || failed {
-                return;
-            }
+        if let Err(error) = send_lines(input, content, &sender) {
+            let _ = sender.blocking_send(Err(error));
         }
     });
     receiver
+}
+
+fn send_lines(
+    input: impl BufRead,
+    content: Content,
+    sender: &mpsc::Sender<io::Result<Vec<u8>>>,
+) -> io::Result<()> {
+    let mut lines = Lines::new(input, content)?;
+    while let Some(line) = lines.read()? {
+        if sender.blocking_send(Ok(line)).is_err() {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// The name and the value of a header.
@@ -50,6 +54,12 @@ pub(super) struct Line {
     pub(super) headers: Vec<Header>,
     pub(super) partition: Option<i32>,
     pub(super) timestamp: Option<i64>,
+}
+
+/// Whether the line has no record. Without `--json` and `--key-separator`, a blank line is a value like any other.
+pub(super) fn is_skipped(line: &[u8], args: &ProduceArgs) -> bool {
+    let lacks = |separator: &String| find(line, separator.as_bytes()).is_none();
+    line.trim_ascii().is_empty() && (args.json || args.key_separator.as_ref().is_some_and(lacks))
 }
 
 pub(super) fn parse(line: Vec<u8>, args: &ProduceArgs) -> Result<Line, String> {

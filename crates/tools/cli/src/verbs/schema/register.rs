@@ -15,6 +15,7 @@ use super::failure;
 use crate::args::Confirmation;
 use crate::exit::Error;
 use crate::output::{Block, Output, View};
+use crate::text_file::json_error;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct SchemaFile {
@@ -101,8 +102,9 @@ impl SchemaFile {
             && let Err(error) = serde_json::from_str::<IgnoredAny>(&schema)
         {
             return Err(Error::Usage(format!(
-                "{}: invalid JSON: {error}",
-                self.file.display()
+                "{}: invalid JSON: {}",
+                self.file.display(),
+                json_error(&schema, &error)
             )));
         }
         Ok(NewSchema {

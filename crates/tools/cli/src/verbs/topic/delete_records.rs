@@ -115,6 +115,7 @@ pub(super) async fn run(args: &DeleteRecordsArgs, client: &Client, output: &mut 
 fn read_offsets(path: &Path) -> Result<Offsets, Error> {
     let text = text_file::read(path, "the offsets")?;
     let file: OffsetsFile = serde_json::from_str(&text).map_err(|error| {
+        let error = text_file::json_error(&text, &error);
         let example = r#"{"partitions": [{"topic": "orders", "partition": 0, "offset": 100}]}"#;
         Error::Usage(format!("{}: {error}; expected {example}", path.display()))
     })?;

@@ -76,6 +76,26 @@ fn json_lines_are_parsed() {
 }
 
 #[test]
+fn errors_in_json_lines_name_the_cause() {
+    for (line, cause) in [
+        (&b"{\"value\":\"Z\xfcrich\"}"[..], "not UTF-8"),
+        (b"[{\"value\":1}]", "not a list"),
+        (b"{", "does not end on this line"),
+        (b"{\"value\":NaN}", "at column 10: JSON has no NaN"),
+    ] {
+        let message = parse(line.to_vec(), &args(&["--json"])).unwrap_err();
+        assert!(message.contains(cause), "{message}");
+    }
+}
+
+#[test]
+fn blank_lines_are_skipped_where_they_cannot_be_records() {
+    let is_record = |flags: &[&str], line: &str| !is_skipped(line.as_bytes(), &args(flags));
+    assert!(!is_record(&["--json"], " \t") && !is_record(&["-K", ":"], " "));
+    assert!(is_record(&[], "") && is_record(&["-K", "\t"], "\t"));
+}
+
+#[test]
 fn numbers_keep_every_digit() {
     for json in [
         "23958446825181076828",
@@ -114,7 +134,7 @@ fn output_of_consume_is_parsed() {
 
 #[tokio::test]
 async fn lines_may_end_with_a_newline_or_crlf_or_the_input() {
-    let mut lines = read_lines(io::Cursor::new(b"a\nb\r\n\nlast".to_vec()));
+    let mut lines = read_lines(io::Cursor::new(b"a\nb\r\n\nlast".to_vec()), &args(&[]));
     let mut seen = Vec::new();
     while let Some(line) = lines.recv().await {
         seen.push(String::from_utf8(line.unwrap()).unwrap());
