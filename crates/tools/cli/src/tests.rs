@@ -18,6 +18,7 @@ mod mirror_clusters;
 mod mirror_plan;
 mod mistakes;
 mod producer;
+mod record_copy;
 mod scripted_cluster;
 mod security;
 mod services;

@@ -195,6 +195,8 @@ struct JsonRecord<'a> {
 #[derive(Serialize)]
 struct JsonHeader {
     key: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_base64: Option<String>,
     value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
@@ -216,6 +218,7 @@ pub(super) fn write_item(output: &mut Output, at: &TopicPartition, record: &Reco
         let (value, value_base64) = text_of(header.value.as_ref());
         JsonHeader {
             key: String::from_utf8_lossy(&header.key).into_owned(),
+            key_base64: text_of(Some(&header.key)).1,
             value: value.map(str::to_owned),
             value_base64,
         }
