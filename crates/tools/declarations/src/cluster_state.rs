@@ -11,6 +11,9 @@ use uuid::Uuid;
 
 use crate::declarations::{Declarations, Limits};
 
+/// Names the backup that a topic was restored from. It cannot be changed.
+pub(crate) const RESTORE_TOPIC: &str = "strom.restore.topic";
+
 /// A type of resources that can be fetched and exported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExportedKind {
@@ -35,7 +38,7 @@ pub struct ClusterState {
 #[derive(Clone, Debug, Default)]
 pub struct TopicState {
     pub id: Uuid,
-    /// Kafka's internal topics, and topics whose names start with two underscores, where tools store their state.
+    /// Whether the cluster creates the topic for itself.
     pub is_internal: bool,
     pub partitions: usize,
     /// The largest number of replicas of a partition.
@@ -49,7 +52,7 @@ impl TopicState {
         let replicas = view.partitions.values().map(|partition| partition.replicas.len());
         TopicState {
             id: view.id,
-            is_internal: view.internal || view.name.starts_with("__"),
+            is_internal: view.internal,
             partitions: view.partitions.len(),
             replicas: replicas.max().unwrap_or(0),
             configs,

@@ -10,12 +10,18 @@ use strom_kafka_client::quotas::{QuotaEntity, entity_name};
 use strom_security::acl::{AclBinding, WILDCARD};
 
 pub use self::prune::PruneKind;
-use crate::cluster_state::{ClusterState, TopicState};
+use crate::cluster_state::{ClusterState, RESTORE_TOPIC, TopicState};
 use crate::declarations::{Declarations, Limits, Login, Topic};
 use crate::fields::{Location, WithLocation};
 use crate::plan::{Action, Call, Change, FieldChange, Plan, Step};
 
 const HIDDEN: &str = "(hidden)";
+/// Configs that are never reset. Reassignments set the throttles while they run.
+const UNPRUNED_CONFIGS: [&str; 3] = [
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+    RESTORE_TOPIC,
+];
 
 /// Everything that a plan depends on.
 pub struct Comparison<'a> {
@@ -123,7 +129,10 @@ impl Comparison<'_> {
                 alterations.push((ConfigChange::Set, key.clone(), Some(wanted.clone())));
             }
         }
-        let others = present.configs.iter();
+        let others = present
+            .configs
+            .iter()
+            .filter(|(key, _)| !UNPRUNED_CONFIGS.contains(&key.as_str()));
         for (key, has) in others.filter(|(key, _)| !topic.value.configs.contains_key(*key)) {
             if self.prunes(PruneKind::Configs) {
                 fields.push(field(key, Some(has.clone()), None));
@@ -161,7 +170,7 @@ impl Comparison<'_> {
             None if is_there => {}
             None => plan.refusals.push(login.location.wrong(format!(
                 "user {user} is new and needs a password: write password: ${{VARIABLE}} or passwordFile: PATH below \
-                 authentication"
+                 authentication, or first run `strom user add`"
             ))),
         }
     }

@@ -23,6 +23,8 @@ pub const TOPIC: &str = "KafkaTopic";
 pub const USER: &str = "KafkaUser";
 /// Strimzi has only quotas of users. Kafka also has quotas of clients and IP addresses.
 pub(crate) const QUOTA: &str = "KafkaQuota";
+/// Strimzi has only ACLs of users. Kafka also stores those of other principals, such as `Group:admins`.
+pub(crate) const ACL: &str = "KafkaAcl";
 /// The kinds of lists that `kubectl get -o yaml` prints.
 const LISTS: [&str; 3] = ["List", "KafkaTopicList", "KafkaUserList"];
 
@@ -37,9 +39,10 @@ pub struct Declarations {
     pub(crate) users: BTreeMap<String, WithLocation<Login>>,
     pub(crate) acls: BTreeMap<AclBinding, Location>,
     pub(crate) quotas: BTreeMap<QuotaEntity, WithLocation<Limits>>,
-    /// Whether ACLs are accepted that Strimzi accepts, although they look like mistakes: with an operation that does
-    /// not apply to the resource, or with a name for the cluster.
-    accepts_any_acl: bool,
+    /// What was skipped, and what looks like a mistake. Each note starts with its location.
+    pub notes: Vec<String>,
+    /// Whether the files contain a list or a resource of a known kind, even if that declares nothing.
+    pub has_resources: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -85,18 +88,16 @@ impl Declarations {
         Ok(())
     }
 
-    /// What one resource of Kubernetes declares. Errors name the field. All ACLs that Strimzi accepts are accepted.
+    /// What one resource of Kubernetes declares. Errors name the field.
     pub fn of_resource(kind: &str, name: &str, spec: &Value) -> Result<Self, Error> {
         let document = json!({"kind": kind, "metadata": {"name": name}, "spec": spec});
-        let mut declared = Declarations {
-            accepts_any_acl: true,
-            ..Declarations::default()
-        };
+        let mut declared = Declarations::default();
         declared.add_field(Field::new(&Arc::from(kind), &Node::from_json(&document, "")))?;
         Ok(declared)
     }
 
     fn add_field(&mut self, field: Field<'_>) -> Result<(), Error> {
+        self.has_resources = true;
         if field.is_list() {
             return field
                 .items()?
@@ -115,7 +116,7 @@ impl Declarations {
             let items = named("items").map_or_else(|| Ok(Vec::new()), |(_, items)| items.items())?;
             return items.into_iter().try_for_each(|item| self.add_field(item));
         }
-        let known = [TOPIC, USER, QUOTA];
+        let known = [TOPIC, USER, QUOTA, ACL];
         if !known.iter().any(|known| is(known)) {
             return Err(kind.location().wrong(format!("kind {}", unknown(name, &known))));
         }
@@ -124,6 +125,8 @@ impl Declarations {
             self.add_topic(&resource)
         } else if is(USER) {
             users::add(self, &resource)
+        } else if is(ACL) {
+            users::add_principal(self, &resource)
         } else {
             quotas::add(self, &resource)
         }
@@ -183,13 +186,6 @@ impl Declarations {
 
     pub fn has_topic(&self, name: &str) -> bool {
         self.topics.contains_key(name)
-    }
-
-    /// Whether a declared topic sets this config.
-    pub fn sets_config(&self, key: &str) -> bool {
-        self.topics
-            .values()
-            .any(|topic| topic.value.configs.contains_key(key))
     }
 
     pub fn is_empty(&self) -> bool {

@@ -2,25 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Map, Number, Value, json};
+use serde_json::{Map, Value, json};
 use strom_kafka_client::quotas::{self, QuotaEntity};
+use strom_security::Principal;
 use strom_security::acl::{AclBinding, CLUSTER_NAME, PatternType, Permission, ResourceType, WILDCARD};
 use strom_security::scram::ScramMechanism;
 
-use crate::cluster_state::{ClusterState, TopicState};
-use crate::declarations::quotas::{DEFAULT, OF_ADDRESSES, OF_CLIENTS, PARTS};
-use crate::declarations::{Limits, QUOTA, TOPIC, USER};
+use crate::cluster_state::{ClusterState, RESTORE_TOPIC, TopicState};
+use crate::declarations::quotas::{OF_ADDRESSES, OF_CLIENTS, PARTS, escaped};
+use crate::declarations::{ACL, Limits, QUOTA, TOPIC, USER};
 
 const API_VERSION: &str = "kafka.strimzi.io/v1";
 
 impl ClusterState {
-    /// The resources that declare this state. Internal topics, passwords, and ACLs of principals that are not users are
-    /// left out.
+    /// The resources that declare this state. Internal topics and passwords are left out.
     pub fn export(&self) -> Vec<Value> {
         let topics = self.topics.iter().filter(|(_, topic)| !topic.is_internal);
         let mut resources: Vec<Value> = topics.map(|(name, topic)| of_topic(name, topic)).collect();
         let of_one_user = |entity: &QuotaEntity| match entity.as_slice() {
-            [(kind, Some(name))] if kind == quotas::USER && name != DEFAULT => Some(name.clone()),
+            [(kind, Some(name))] if kind == quotas::USER => Some(name.clone()),
             _ => None,
         };
         let rules = self.acls.iter().filter(|acl| acl.principal.is_user());
@@ -28,6 +28,9 @@ impl ClusterState {
         users.extend(self.credentials.iter().map(|credential| credential.user.clone()));
         users.extend(self.quotas.keys().filter_map(of_one_user));
         resources.extend(users.iter().map(|name| of_user(name, self)));
+        let principals: BTreeSet<&Principal> = self.acls.iter().map(|acl| &acl.principal).collect();
+        let principals = principals.into_iter().filter(|principal| !principal.is_user());
+        resources.extend(principals.map(|principal| of_principal(principal, self)));
         let others = self
             .quotas
             .iter()
@@ -47,7 +50,7 @@ fn of_topic(name: &str, topic: &TopicState) -> Value {
     spec.insert("replicas".to_owned(), topic.replicas.into());
     let mut configs = topic.configs.clone();
     // A topic that is created with this config gets the records of a backup.
-    configs.remove("strom.restore.topic");
+    configs.remove(RESTORE_TOPIC);
     if !configs.is_empty() {
         spec.insert("config".to_owned(), json!(configs));
     }
@@ -84,6 +87,14 @@ fn of_user(name: &str, current: &ClusterState) -> Value {
         spec.insert("quotas".to_owned(), named(limits));
     }
     resource(USER, name, spec)
+}
+
+fn of_principal(principal: &Principal, current: &ClusterState) -> Value {
+    let rules = grouped(current.acls.iter().filter(|acl| acl.principal == *principal));
+    let mut spec = Map::new();
+    spec.insert("principal".to_owned(), principal.as_str().into());
+    spec.insert("acls".to_owned(), rules.into());
+    resource(ACL, principal.as_str(), spec)
 }
 
 /// Combines ACLs that differ only in their operation.
@@ -126,7 +137,7 @@ fn of_quota(entity: &QuotaEntity, limits: &Limits) -> Value {
             .iter()
             .find(|(_, known)| known == kind)
             .map_or(kind.as_str(), |(field, _)| field);
-        spec.insert(field.to_owned(), name.as_deref().unwrap_or(DEFAULT).into());
+        spec.insert(field.to_owned(), escaped(name.as_deref()).into());
     }
     spec.insert("quotas".to_owned(), named(limits));
     resource(QUOTA, &quotas::entity_name(entity), spec)
@@ -140,8 +151,8 @@ fn named(limits: &Limits) -> Value {
             .find(|(_, in_kafka)| in_kafka == limit)
             .map_or(limit.as_str(), |(name, _)| name);
         // Formatting as text first makes whole numbers integers in JSON.
-        let number: Option<Number> = value.to_string().parse().ok();
-        (name.to_owned(), number.map_or(Value::Null, Value::Number))
+        let whole: Option<u64> = value.to_string().parse().ok();
+        (name.to_owned(), whole.map_or(Value::from(*value), Value::from))
     };
     Value::Object(limits.iter().map(pair).collect())
 }

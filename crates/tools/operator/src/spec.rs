@@ -13,12 +13,6 @@ use crate::kubernetes::Object;
 use crate::status::{Failure, Reason};
 use crate::task::{declared_topic, user_names};
 
-/// Reassignments set these configs while they run.
-const THROTTLES: [&str; 2] = [
-    "leader.replication.throttled.replicas",
-    "follower.replication.throttled.replicas",
-];
-
 /// The fields of a `KafkaUser`. Files of `strom apply` have more, with which a resource could read files and
 /// environment variables of the operator, or change another user.
 #[derive(Debug, Default, Deserialize)]
@@ -179,10 +173,7 @@ fn declarations(kind: ResourceKind, resource: &Object) -> Result<Declarations, F
 /// The changes after which the topic `name` has exactly what is declared. Without a declaration, it is deleted.
 pub(crate) fn topic_plan(name: &str, declared: &Declarations, cluster: &ClusterState) -> Plan {
     let mut current = ClusterState::default();
-    if let Some(mut topic) = cluster.topics.get(name).cloned() {
-        topic
-            .configs
-            .retain(|key, _| !THROTTLES.contains(&key.as_str()) || declared.sets_config(key));
+    if let Some(topic) = cluster.topics.get(name).cloned() {
         current.topics.insert(name.to_owned(), topic);
     }
     let comparison = Comparison {

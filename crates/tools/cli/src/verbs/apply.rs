@@ -1,6 +1,8 @@
 //! `strom apply`: changes topics, users, ACLs and quotas to match declarations in files.
 
 mod files;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 
@@ -222,22 +224,24 @@ async fn apply(args: &ApplyArgs, mut plan: Plan, client: &Client, output: &mut O
 async fn export(only: &[ExportChoice], client: &Client, output: &mut Output) -> Result<(), Error> {
     let wants = |kind: ExportedKind| only.is_empty() || only.iter().any(|choice| choice.kind() == kind);
     let current = ClusterState::fetch_all(client, wants).await?;
+    print_export(&current, output)
+}
+
+fn print_export(current: &ClusterState, output: &mut Output) -> Result<(), Error> {
     let resources = current.export();
-    if output.format == Format::Json {
-        // A JSON file can contain only one value.
+    if output.format != Format::Json {
+        output.format = Format::Yaml;
+    }
+    if output.format == Format::Json || resources.is_empty() {
+        // A JSON file can contain only one value. An empty file would look like a failed export.
         output.item(&resources)?;
     } else {
-        output.format = Format::Yaml;
         for resource in &resources {
             output.item(resource)?;
         }
     }
-    let others = current.acls.iter().filter(|acl| !acl.principal.is_user()).count();
-    if others > 0 {
-        output.note(&format!(
-            "left out: {} of principals that are not users",
-            quantity(others, "ACL")
-        ));
+    if !current.credentials.is_empty() {
+        output.note("passwords cannot be exported; to create the users elsewhere, add password or passwordFile to each");
     }
     output.flush()
 }

@@ -60,7 +60,11 @@ impl Comparison<'_> {
             }
         }
         if self.prunes(PruneKind::Topics) {
-            let topics = current.topics.iter().filter(|(_, topic)| !topic.is_internal);
+            // Tools store their state in topics whose names start with two underscores.
+            let topics = current
+                .topics
+                .iter()
+                .filter(|(name, topic)| !topic.is_internal && !name.starts_with("__"));
             for (name, _) in topics.filter(|(name, _)| !declared.topics.contains_key(*name)) {
                 plan.changes
                     .push(delete("topic", name.clone(), Call::DeleteTopic(name.clone())));

@@ -19,7 +19,23 @@ pub(crate) const OF_ADDRESSES: [(&str, &str); 1] = [("connectionCreationRate", "
 /// The fields that select clients, and Kafka's names for them.
 pub(crate) const PARTS: [(&str, &str); 3] = [("clientId", CLIENT_ID), ("ip", IP), ("user", USER)];
 /// Selects all clients without a quota of their own.
-pub(crate) const DEFAULT: &str = "<default>";
+const DEFAULT: &str = "<default>";
+
+/// The text for the name of a user or client. A client can be named `<default>`, too, which is written `\<default>`.
+pub(crate) fn escaped(name: Option<&str>) -> String {
+    match name {
+        None => DEFAULT.to_owned(),
+        Some(name) if name.trim_start_matches('\\') == DEFAULT => format!("\\{name}"),
+        Some(name) => name.to_owned(),
+    }
+}
+
+fn unescaped(text: &str) -> Option<&str> {
+    match text.trim_start_matches('\\') == DEFAULT {
+        true => text.strip_prefix('\\'),
+        false => Some(text),
+    }
+}
 
 pub(super) fn add(declared: &mut Declarations, resource: &Fields<'_>) -> Result<(), Error> {
     let spec = resource
@@ -28,10 +44,7 @@ pub(super) fn add(declared: &mut Declarations, resource: &Fields<'_>) -> Result<
     let mut entity = Vec::new();
     for (field, kind) in PARTS {
         if let Some(name) = spec.text(field)? {
-            entity.push((
-                kind.to_owned(),
-                Some(name.to_owned()).filter(|name| name != DEFAULT),
-            ));
+            entity.push((kind.to_owned(), unescaped(name).map(str::to_owned)));
         }
     }
     let is_address = entity.iter().any(|(kind, _)| kind == IP);

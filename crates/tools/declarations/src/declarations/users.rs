@@ -68,6 +68,14 @@ pub(super) fn add(declared: &mut Declarations, resource: &Fields<'_>) -> Result<
     Ok(())
 }
 
+/// Adds the ACLs of a principal of any type.
+pub(super) fn add_principal(declared: &mut Declarations, resource: &Fields<'_>) -> Result<(), Error> {
+    let spec = resource.require("spec")?.fields(&["principal", "acls"])?;
+    let principal: Principal = spec.require("principal")?.parsed()?;
+    let mut rules = spec.require("acls")?.items()?.into_iter();
+    rules.try_for_each(|rule| add_rules(declared, &principal, rule))
+}
+
 fn login(kind: Field<'_>, fields: &Fields<'_>) -> Result<Login, Error> {
     let text = kind.text()?;
     let mechanism = ScramMechanism::from_name(&text.to_ascii_uppercase()).ok_or_else(|| {
@@ -126,9 +134,9 @@ fn add_rules(declared: &mut Declarations, principal: &Principal, field: Field<'_
         .fields(&["type", "name", "patternType"])?;
     let resource_type: ResourceType = resource.require("type")?.parsed()?;
     let resource_name = match (resource_type, resource.text("name")?) {
-        (ResourceType::Cluster, _) if declared.accepts_any_acl => CLUSTER_NAME,
+        // Strimzi ignores the name of the cluster.
+        (ResourceType::Cluster, _) => CLUSTER_NAME,
         (_, Some(name)) => name,
-        (ResourceType::Cluster, None) => CLUSTER_NAME,
         (_, None) => return Err(resource.location.wrong("name is missing; '*' selects all")),
     };
     let pattern_type = match resource.get("patternType") {
@@ -144,12 +152,14 @@ fn add_rules(declared: &mut Declarations, principal: &Principal, field: Field<'_
     for field in operations {
         let operation: Operation = field.parsed()?;
         let fitting = resource_type.operations();
-        if !declared.accepts_any_acl && operation != Operation::All && !fitting.contains(&operation) {
+        // Kafka stores such ACLs, so an export can contain them.
+        if operation != Operation::All && !fitting.contains(&operation) {
             let names: Vec<&str> = fitting.iter().map(|operation| operation.name()).collect();
             let known = names.join(", ");
-            let what =
-                format!("{operation} does not apply to a {resource_type}; its operations are ALL, {known}");
-            return Err(field.location().wrong(what));
+            declared.notes.push(format!(
+                "{}: {operation} has no effect on a {resource_type}; its operations are ALL, {known}",
+                field.location()
+            ));
         }
         let rule = AclBinding {
             resource_type,

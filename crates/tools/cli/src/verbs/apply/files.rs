@@ -33,7 +33,10 @@ pub(super) fn read(paths: &[PathBuf], output: &mut Output) -> Result<Declaration
             add(&mut declared, path, &mut open(path)?, output)?;
         }
     }
-    if declared.is_empty() {
+    for note in &declared.notes {
+        output.note(note);
+    }
+    if !declared.has_resources {
         let what = "the files declare no topic, user or quota; `strom apply --export` prints examples";
         return Err(Error::Usage(what.to_owned()));
     }
