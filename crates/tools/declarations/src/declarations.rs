@@ -1,9 +1,10 @@
 //! The resources that the files declare, validated as far as possible without a cluster.
 
+mod files;
 pub(crate) mod quotas;
 mod users;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -13,9 +14,9 @@ use strom_kafka_client::units::config_value as config_value_of;
 use strom_security::acl::AclBinding;
 use strom_security::scram::ScramMechanism;
 
-use crate::document::{Node, Position, documents};
+use crate::document::Node;
 use crate::error::Error;
-use crate::fields::{Field, Fields, Location, WithLocation, same_word, unknown};
+use crate::fields::{Field, Fields, Location, WithLocation};
 
 /// The `kind` of topics.
 pub const TOPIC: &str = "KafkaTopic";
@@ -25,8 +26,6 @@ pub const USER: &str = "KafkaUser";
 pub(crate) const QUOTA: &str = "KafkaQuota";
 /// Strimzi has only ACLs of users. Kafka also stores those of other principals, such as `Group:admins`.
 pub(crate) const ACL: &str = "KafkaAcl";
-/// The kinds of lists that `kubectl get -o yaml` prints.
-const LISTS: [&str; 3] = ["List", "KafkaTopicList", "KafkaUserList"];
 
 /// Fields of all resources. Kubernetes sets `status`.
 const OF_RESOURCES: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
@@ -39,6 +38,9 @@ pub struct Declarations {
     pub(crate) users: BTreeMap<String, WithLocation<Login>>,
     pub(crate) acls: BTreeMap<AclBinding, Location>,
     pub(crate) quotas: BTreeMap<QuotaEntity, WithLocation<Limits>>,
+    /// Topics and users whose resources were skipped. They are not pruned.
+    pub(crate) skipped_topics: BTreeSet<String>,
+    pub(crate) skipped_users: BTreeSet<String>,
     /// What was skipped, and what looks like a mistake. Each note starts with its location.
     pub notes: Vec<String>,
     /// Whether the files contain a list or a resource of a known kind, even if that declares nothing.
@@ -71,64 +73,24 @@ pub(crate) enum Secret {
 pub(crate) type Limits = BTreeMap<String, f64>;
 
 impl Declarations {
-    /// Adds the YAML or JSON documents of a file. Each is a resource or a list of resources. Errors name the `file`,
-    /// and paths of password files are relative to it.
-    pub fn add_file(&mut self, file: &str, text: &str) -> Result<(), Error> {
-        let file: Arc<str> = file.into();
-        let documents = documents(text).map_err(|error| {
-            let location = Location {
-                file: Arc::clone(&file),
-                position: Position::Line(error.line),
-            };
-            location.wrong(error.what)
-        })?;
-        for document in &documents {
-            self.add_field(Field::new(&file, document))?;
-        }
-        Ok(())
-    }
-
     /// What one resource of Kubernetes declares. Errors name the field.
     pub fn of_resource(kind: &str, name: &str, spec: &Value) -> Result<Self, Error> {
         let document = json!({"kind": kind, "metadata": {"name": name}, "spec": spec});
         let mut declared = Declarations::default();
-        declared.add_field(Field::new(&Arc::from(kind), &Node::from_json(&document, "")))?;
+        declared.add_resource(
+            kind,
+            Field::new(&Arc::from(kind), &Node::from_json(&document, "")),
+        )?;
         Ok(declared)
     }
 
-    fn add_field(&mut self, field: Field<'_>) -> Result<(), Error> {
-        self.has_resources = true;
-        if field.is_list() {
-            return field
-                .items()?
-                .into_iter()
-                .try_for_each(|item| self.add_field(item));
-        }
-        let entries = field.entries()?;
-        let named = |name: &str| entries.iter().find(|(entry, _)| same_word(&entry.key, name));
-        let Some((_, kind)) = named("kind") else {
-            let what = format!("kind is missing: expected {TOPIC}, {USER} or {QUOTA}");
-            return Err(field.location().wrong(what));
-        };
-        let name = kind.text()?;
-        let is = |known: &str| same_word(name, known);
-        if LISTS.iter().any(|known| is(known)) {
-            let items = named("items").map_or_else(|| Ok(Vec::new()), |(_, items)| items.items())?;
-            return items.into_iter().try_for_each(|item| self.add_field(item));
-        }
-        let known = [TOPIC, USER, QUOTA, ACL];
-        if !known.iter().any(|known| is(known)) {
-            return Err(kind.location().wrong(format!("kind {}", unknown(name, &known))));
-        }
+    fn add_resource(&mut self, kind: &str, field: Field<'_>) -> Result<(), Error> {
         let resource = field.fields(&OF_RESOURCES)?;
-        if is(TOPIC) {
-            self.add_topic(&resource)
-        } else if is(USER) {
-            users::add(self, &resource)
-        } else if is(ACL) {
-            users::add_principal(self, &resource)
-        } else {
-            quotas::add(self, &resource)
+        match kind {
+            TOPIC => self.add_topic(&resource),
+            USER => users::add(self, &resource),
+            ACL => users::add_principal(self, &resource),
+            _ => quotas::add(self, &resource),
         }
     }
 

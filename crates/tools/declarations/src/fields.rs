@@ -96,6 +96,26 @@ impl<'a> Field<'a> {
         }
     }
 
+    /// The field with this key, if this is a map that has it.
+    pub(crate) fn child(&self, key: &str) -> Option<Field<'a>> {
+        let mut entries = self.entries().ok()?.into_iter();
+        entries
+            .find(|(entry, _)| same_word(&entry.key, key))
+            .map(|(_, field)| field)
+    }
+
+    /// The text below a path of keys, if there is one.
+    pub(crate) fn text_at(&self, path: &[&str]) -> Option<&'a str> {
+        path.iter()
+            .try_fold(*self, |field, key| field.child(key))?
+            .text()
+            .ok()
+    }
+
+    pub(crate) fn is_null(&self) -> bool {
+        self.node.is_null()
+    }
+
     /// The entries of a map that may have only these keys. `topicName` and `topic_name` are the same key.
     pub(crate) fn fields(&self, known: &[&'static str]) -> Result<Fields<'a>, Error> {
         let mut fields = Vec::new();
@@ -115,13 +135,15 @@ impl<'a> Field<'a> {
     }
 }
 
-pub(crate) fn unknown(key: &str, known: &[&str]) -> String {
+/// The known name that `key` is most likely a typo of.
+pub(crate) fn similar<'a>(key: &str, known: &[&'a str]) -> Option<&'a str> {
     let lower: Vec<String> = known.iter().map(|name| name.to_ascii_lowercase()).collect();
-    let near = suggest(key, lower.iter().map(String::as_str));
-    let near = known
-        .iter()
-        .find(|name| near.is_some_and(|near| name.eq_ignore_ascii_case(near)));
-    match near {
+    let near = suggest(key, lower.iter().map(String::as_str))?;
+    known.iter().copied().find(|name| name.eq_ignore_ascii_case(near))
+}
+
+pub(crate) fn unknown(key: &str, known: &[&str]) -> String {
+    match similar(key, known) {
         Some(near) => format!("{key} is unknown; did you mean {near}?"),
         None => format!("{key} is unknown; expected {}", known.join(", ")),
     }

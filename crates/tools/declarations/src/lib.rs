@@ -3,7 +3,7 @@
 //! `strom apply` and the operator take the same steps:
 //!
 //! 1. [`Declarations`] are parsed from files or from a resource of Kubernetes. Each value keeps its location for
-//!    errors.
+//!    errors. [`Management`] and [`TopicClaim`] decide which resources are skipped.
 //! 2. [`ClusterState`] is fetched from the cluster.
 //! 3. [`Comparison`] creates the [`Plan`]. It does no I/O.
 //! 4. [`Plan::validate`] lets the cluster validate the whole plan. Callers change nothing if the plan has refusals.
@@ -20,10 +20,14 @@ mod error;
 mod execute;
 mod export;
 mod fields;
+mod ownership;
 mod plan;
 
 pub use cluster_state::{ClusterState, ExportedKind, TopicState};
 pub use comparison::{Comparison, PruneKind};
 pub use declarations::{Declarations, TOPIC, USER};
 pub use error::Error;
+pub use ownership::{
+    CLUSTER_LABEL, ClaimError, Management, TopicClaim, TopicOwners, topic_owners, user_names,
+};
 pub use plan::{Change, Plan};

@@ -1,10 +1,8 @@
-//! Strimzi's kinds of resources, and the label that assigns a resource to a cluster.
+//! Strimzi's kinds of resources.
 
 use strom_declarations::{TOPIC, USER};
 
 use crate::kubernetes::CustomKind;
-
-pub(crate) const CLUSTER_LABEL: &str = "strimzi.io/cluster";
 
 /// A kind of resources that the operator applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use strom_declarations::USER;
+use strom_declarations::{CLUSTER_LABEL, USER};
 
-use crate::kind::CLUSTER_LABEL;
 use crate::kubernetes::{ByteString, Object, OwnerReference, Secret};
 use crate::spec::{SecretKey, SecretSpec};
 use crate::status::{Failure, Reason};

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::Value;
-use strom_declarations::{ClusterState, Comparison, Declarations, Plan, PruneKind};
+use strom_declarations::{ClusterState, Comparison, Declarations, Plan, PruneKind, user_names};
 use strom_kafka_client::quotas::USER;
 use strom_security::Principal;
 
 use crate::kind::ResourceKind;
 use crate::kubernetes::Object;
 use crate::status::{Failure, Reason};
-use crate::task::{declared_topic, user_names};
+use crate::task::declared_topic;
 
 /// The fields of a `KafkaUser`. Files of `strom apply` have more, with which a resource could read files and
 /// environment variables of the operator, or change another user.

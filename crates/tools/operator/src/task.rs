@@ -1,15 +1,14 @@
 //! Decides what to do with each resource, from the metadata and status of all resources.
 
-use std::collections::HashMap;
-
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
+use strom_declarations::{
+    CLUSTER_LABEL, ClaimError, Management, TopicClaim, TopicOwners, topic_owners, user_names,
+};
 
-use crate::kind::{CLUSTER_LABEL, ResourceKind};
+use crate::kind::ResourceKind;
 use crate::kubernetes::Object;
 use crate::status::{Failure, Reason};
-
-const MANAGED: &str = "strimzi.io/managed";
-const PAUSED: &str = "strimzi.io/pause-reconciliation";
 
 /// Which resources the operator applies, and what it must not change.
 #[derive(Debug)]
@@ -38,11 +37,6 @@ pub(crate) enum Task {
     Refuse(Failure),
 }
 
-/// The names of a `KafkaUser` in Kafka: without and with a certificate.
-pub(crate) fn user_names(name: &str) -> [String; 2] {
-    [name.to_owned(), format!("CN={name}")]
-}
-
 impl Policy {
     /// Contains the cluster, because the operators of several clusters can share a namespace.
     pub(crate) fn finalizer(&self) -> String {
@@ -62,7 +56,7 @@ impl Policy {
     pub(crate) fn tasks(&self, kind: ResourceKind, resources: &[Object]) -> Vec<Task> {
         let owners = match kind {
             ResourceKind::Topics => self.topic_owners(resources),
-            ResourceKind::Users => HashMap::new(),
+            ResourceKind::Users => TopicOwners::new(),
         };
         let task = |resource: &Object| {
             if !self.selects(resource) {
@@ -70,9 +64,9 @@ impl Policy {
             } else if resource.is_terminating() {
                 let name = self.name_to_delete(kind, resource, &owners);
                 name.map_or(Task::Abandon, |name| Task::Delete(name.to_owned()))
-            } else if is_unmanaged(resource) {
+            } else if management(resource) == Management::Unmanaged {
                 Task::ReportUnmanaged
-            } else if is_paused(resource) {
+            } else if management(resource) == Management::Paused {
                 Task::ReportPaused
             } else {
                 let name = match kind {
@@ -85,36 +79,21 @@ impl Policy {
         resources.iter().map(task).collect()
     }
 
-    /// The resource that manages each topic: the one that has already applied it, or else the oldest one. An unmanaged
-    /// resource comes last. It only protects its topic from being deleted.
-    fn topic_owners<'a>(&self, resources: &'a [Object]) -> HashMap<&'a str, &'a Object> {
-        let mut candidates: Vec<&Object> = resources.iter().collect();
-        candidates.retain(|resource| self.selects(resource) && !resource.is_terminating());
-        candidates.sort_by_key(|&resource| {
-            let created = &resource.metadata.creation_timestamp;
-            (
-                is_unmanaged(resource),
-                applied_topic(resource).is_none(),
-                created,
-                resource.name(),
-            )
-        });
-        let mut owners = HashMap::new();
-        for resource in candidates {
-            let topic = applied_topic(resource).unwrap_or_else(|| declared_topic(resource));
-            owners.entry(topic).or_insert(resource);
-        }
-        owners
+    fn topic_owners<'a>(&self, resources: &'a [Object]) -> TopicOwners<'a> {
+        let candidates = resources
+            .iter()
+            .filter(|resource| self.selects(resource) && !resource.is_terminating());
+        topic_owners(candidates.map(claim).collect())
     }
 
     fn name_to_delete<'a>(
         &self,
         kind: ResourceKind,
         resource: &'a Object,
-        owners: &HashMap<&str, &Object>,
+        owners: &TopicOwners<'_>,
     ) -> Option<&'a str> {
         let was_applied = resource.finalizers().contains(&self.finalizer());
-        if !was_applied || !self.deletes(kind) || is_unmanaged(resource) || is_paused(resource) {
+        if !was_applied || !self.deletes(kind) || management(resource) != Management::Managed {
             return None;
         }
         match kind {
@@ -134,25 +113,21 @@ impl Policy {
     }
 }
 
-fn topic_to_apply<'a>(resource: &'a Object, owners: &HashMap<&str, &Object>) -> Result<&'a str, Failure> {
-    let topic = declared_topic(resource);
-    if let Some(applied) = applied_topic(resource).filter(|applied| *applied != topic) {
-        return Err(Reason::NotSupported.because(format!(
-            "topic {applied} cannot be renamed to {topic}; restore spec.topicName, and create another KafkaTopic"
-        )));
+fn claim(resource: &Object) -> TopicClaim<'_, Option<&Time>> {
+    TopicClaim {
+        resource: resource.name(),
+        created: resource.metadata.creation_timestamp.as_ref(),
+        management: management(resource),
+        declared: declared_topic(resource),
+        applied: applied_topic(resource),
     }
-    if topic.starts_with("__") {
-        return Err(Reason::NotSupported.because(format!(
-            "topic {topic} is internal, because its name starts with __; delete this KafkaTopic"
-        )));
-    }
-    match owners.get(topic).filter(|owner| owner.name() != resource.name()) {
-        Some(owner) => Err(Reason::ResourceConflict.because(format!(
-            "topic {topic} is managed by the KafkaTopic {}",
-            owner.name()
-        ))),
-        None => Ok(topic),
-    }
+}
+
+fn topic_to_apply<'a>(resource: &'a Object, owners: &TopicOwners<'_>) -> Result<&'a str, Failure> {
+    claim(resource).check(owners).map_err(|error| match error {
+        ClaimError::Conflict { .. } => Reason::ResourceConflict.because(error),
+        ClaimError::Renamed { .. } | ClaimError::Internal(_) => Reason::NotSupported.because(error),
+    })
 }
 
 pub(crate) fn declared_topic(resource: &Object) -> &str {
@@ -164,14 +139,6 @@ fn applied_topic(resource: &Object) -> Option<&str> {
     resource.status.get("topicName")?.as_str()
 }
 
-fn is_unmanaged(resource: &Object) -> bool {
-    resource
-        .annotation(MANAGED)
-        .is_some_and(|value| value.eq_ignore_ascii_case("false"))
-}
-
-fn is_paused(resource: &Object) -> bool {
-    resource
-        .annotation(PAUSED)
-        .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+fn management(resource: &Object) -> Management {
+    Management::of(|key| resource.annotation(key))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strom_kafka_client::quotas::entity_name;
+use strom_kafka_client::quotas::{USER, entity_name};
 use strom_kafka_client::users::mechanism_name;
 
 use super::{Comparison, change, rule};
@@ -28,7 +28,12 @@ impl Comparison<'_> {
     pub(super) fn remove_others(&self, plan: &mut Plan) {
         let (declared, current) = (self.declared, self.current);
         let principals: BTreeSet<_> = declared.acls.keys().map(|acl| &acl.principal).collect();
-        for acl in current.acls.iter().filter(|acl| !declared.acls.contains_key(acl)) {
+        let is_skipped = |user: &str| declared.skipped_users.contains(user);
+        let acls = current
+            .acls
+            .iter()
+            .filter(|acl| !(acl.principal.is_user() && is_skipped(acl.principal.name())));
+        for acl in acls.filter(|acl| !declared.acls.contains_key(acl)) {
             if self.prunes(PruneKind::Acls) {
                 plan.changes
                     .push(delete("acl", rule(acl), Call::DeleteAcl(acl.clone())));
@@ -38,7 +43,9 @@ impl Comparison<'_> {
         }
         if self.prunes(PruneKind::Quotas) {
             for (entity, limits) in &current.quotas {
-                if !declared.quotas.contains_key(entity) {
+                let is_of_skipped_user =
+                    matches!(entity.as_slice(), [(kind, Some(user))] if kind == USER && is_skipped(user));
+                if !declared.quotas.contains_key(entity) && !is_of_skipped_user {
                     let call = Call::Limit {
                         entity: entity.clone(),
                         limits: limits.keys().map(|limit| (limit.clone(), None)).collect(),
@@ -49,7 +56,7 @@ impl Comparison<'_> {
         }
         if self.prunes(PruneKind::Users) {
             for has in &current.credentials {
-                if !declared.users.contains_key(&has.user) {
+                if !declared.users.contains_key(&has.user) && !is_skipped(&has.user) {
                     let call = Call::RemovePassword {
                         user: has.user.clone(),
                         mechanism: has.mechanism,
@@ -65,7 +72,8 @@ impl Comparison<'_> {
                 .topics
                 .iter()
                 .filter(|(name, topic)| !topic.is_internal && !name.starts_with("__"));
-            for (name, _) in topics.filter(|(name, _)| !declared.topics.contains_key(*name)) {
+            let is_named = |name: &str| declared.has_topic(name) || declared.skipped_topics.contains(name);
+            for (name, _) in topics.filter(|(name, _)| !is_named(name)) {
                 plan.changes
                     .push(delete("topic", name.clone(), Call::DeleteTopic(name.clone())));
             }

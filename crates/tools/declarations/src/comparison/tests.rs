@@ -10,9 +10,7 @@ use super::*;
 use crate::error::Error;
 
 fn declared(text: &str) -> Result<Declarations, Error> {
-    let mut declared = Declarations::default();
-    declared.add_file("a.yaml", text)?;
-    Ok(declared)
+    Declarations::of_files(&[("a.yaml".to_owned(), text.to_owned())])
 }
 
 fn plan(text: &str, current: &ClusterState, prune: &[PruneKind]) -> Plan {

@@ -16,23 +16,23 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 
 pub(super) fn read(paths: &[PathBuf], output: &mut Output) -> Result<Declarations, Error> {
-    let mut declared = Declarations::default();
+    let mut files = Vec::new();
     for path in paths {
         if path.is_dir() {
             for file in files_in(path)? {
-                add(&mut declared, &file, &mut open(&file)?, output)?;
+                files.push(name_and_text(&file, &mut open(&file)?, output)?);
             }
         } else if path == Path::new("-") {
-            add(
-                &mut declared,
+            files.push(name_and_text(
                 Path::new("stdin"),
                 &mut output.take_input(),
                 output,
-            )?;
+            )?);
         } else {
-            add(&mut declared, path, &mut open(path)?, output)?;
+            files.push(name_and_text(path, &mut open(path)?, output)?);
         }
     }
+    let declared = Declarations::of_files(&files)?;
     for note in &declared.notes {
         output.note(note);
     }
@@ -74,12 +74,7 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>, Error> {
     Ok(files)
 }
 
-fn add(
-    declared: &mut Declarations,
-    path: &Path,
-    source: &mut dyn Read,
-    output: &mut Output,
-) -> Result<(), Error> {
+fn name_and_text(path: &Path, source: &mut dyn Read, output: &mut Output) -> Result<(String, String), Error> {
     let mut bytes = Vec::new();
     source
         .take(FILE_BYTES_MAX + 1)
@@ -94,6 +89,5 @@ fn add(
     if is_guessed(&bytes) {
         output.note(&format!("{file} is not UTF-8 and is read as ISO-8859-1"));
     }
-    declared.add_file(&file, &decode_text(&bytes))?;
-    Ok(())
+    Ok((file, decode_text(&bytes).into_owned()))
 }
