@@ -3,6 +3,7 @@
 mod files;
 pub(crate) mod quotas;
 mod users;
+mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -10,10 +11,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use strom_kafka_client::quotas::{QuotaEntity, entity_name};
-use strom_kafka_client::units::config_value as config_value_of;
 use strom_security::acl::AclBinding;
 use strom_security::scram::ScramMechanism;
 
+use self::values::{config_text, whole_number};
 use crate::document::Node;
 use crate::error::Error;
 use crate::fields::{Field, Fields, Location, WithLocation};
@@ -87,14 +88,14 @@ impl Declarations {
     fn add_resource(&mut self, kind: &str, field: Field<'_>) -> Result<(), Error> {
         let resource = field.fields(&OF_RESOURCES)?;
         match kind {
-            TOPIC => self.add_topic(&resource),
+            TOPIC => self.add_topic(&resource, files::is_for_operator(field)),
             USER => users::add(self, &resource),
             ACL => users::add_principal(self, &resource),
             _ => quotas::add(self, &resource),
         }
     }
 
-    fn add_topic(&mut self, resource: &Fields<'_>) -> Result<(), Error> {
+    fn add_topic(&mut self, resource: &Fields<'_>, is_for_operator: bool) -> Result<(), Error> {
         let (mut topic, mut name) = (Topic::default(), None);
         if let Some(spec) = resource.get("spec") {
             let spec = spec.fields(&OF_TOPICS)?;
@@ -105,6 +106,15 @@ impl Declarations {
                 .get("config")
                 .map_or_else(|| Ok(Vec::new()), |config| config.entries())?
             {
+                // Kubernetes removes fields without a value, so the operator never sees them.
+                if value.is_null() && is_for_operator {
+                    self.notes.push(format!(
+                        "{}: skipped {}, which has no value",
+                        value.location(),
+                        entry.key
+                    ));
+                    continue;
+                }
                 topic
                     .configs
                     .insert(entry.key.clone(), config_value(&entry.key, value)?);
@@ -175,10 +185,11 @@ fn once(what: &str, before: Option<Location>, now: &Location) -> Result<(), Erro
 
 fn at_least_one<T>(field: Field<'_>) -> Result<WithLocation<T>, Error>
 where
-    T: std::str::FromStr<Err: std::fmt::Display> + From<u8> + PartialOrd,
+    T: std::str::FromStr<Err: std::fmt::Display> + From<u8> + TryFrom<i64> + PartialOrd,
 {
-    let value: T = field.parsed()?;
-    if value < T::from(1) {
+    let whole = whole_number(field.text()?).and_then(|number| T::try_from(number).ok());
+    let value: T = whole.map_or_else(|| field.parsed(), Ok)?;
+    if value < T::from(1_u8) {
         return Err(field.location().wrong("expected a number of at least 1"));
     }
     let location = field.location();
@@ -201,7 +212,7 @@ fn config_value(key: &str, field: Field<'_>) -> Result<WithLocation<String>, Err
                  \"\" for an empty value"
             ))
         };
-        config_value_of(key, field.text().map_err(without)?).into_owned()
+        config_text(key, field.text().map_err(without)?)
     };
     let location = field.location();
     Ok(WithLocation { location, value })

@@ -1,11 +1,15 @@
 //! Parses YAML and JSON into a tree whose nodes know their position.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
 
 const DEPTH_MAX: usize = 32;
+/// The parser numbers anchors from 1.
+const NO_ANCHOR: usize = 0;
+/// Aliases can expand a small file to a huge one.
+const COPIED_BYTES_MAX: usize = 64 << 20;
 
 /// Where a node is in its document.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,13 +20,13 @@ pub(crate) enum Position {
     Path(Arc<str>),
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) position: Position,
     pub(crate) value: Value,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
     /// The text as written, so that `1e3` stays unchanged. A quoted `null` is a string.
     Scalar {
@@ -33,7 +37,7 @@ pub(crate) enum Value {
     Map(Vec<Entry>),
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) key: String,
     pub(crate) position: Position,
@@ -103,40 +107,41 @@ impl Node {
 pub(crate) fn documents(text: &str) -> Result<Vec<Node>, SyntaxError> {
     let mut documents = Vec::new();
     let mut open: Vec<OpenNode> = Vec::new();
+    let (mut anchors, mut copied_bytes) = (HashMap::<usize, Value>::new(), 0);
     for event in Parser::new_from_str(text) {
         let (event, span) =
             event.map_err(|error| syntax_error_at(text, error.marker().line(), error.info()))?;
         let line = span.start.line();
-        let (line, value) = match event {
-            Event::Scalar(text, style, ..) => {
+        let (line, anchor, value) = match event {
+            Event::Scalar(text, style, anchor, _) => {
                 let is_quoted = style != ScalarStyle::Plain;
                 let text = text.into_owned();
-                (line, Value::Scalar { text, is_quoted })
+                (line, anchor, Value::Scalar { text, is_quoted })
             }
             Event::SequenceStart(..) | Event::MappingStart(..) if open.len() == DEPTH_MAX => {
                 return Err(syntax_error(line, format!("more than {DEPTH_MAX} nested levels")));
             }
-            Event::SequenceStart(..) => {
-                open.push(OpenNode::new(line, Value::List(Vec::new())));
+            Event::SequenceStart(anchor, _) => {
+                open.push(OpenNode::new(line, anchor, Value::List(Vec::new())));
                 continue;
             }
-            Event::MappingStart(..) => {
-                open.push(OpenNode::new(line, Value::Map(Vec::new())));
+            Event::MappingStart(anchor, _) => {
+                open.push(OpenNode::new(line, anchor, Value::Map(Vec::new())));
                 continue;
             }
             Event::SequenceEnd | Event::MappingEnd => match open.pop() {
-                Some(done) => (done.line, done.value),
+                Some(done) => (done.line, done.anchor, done.finish()?),
                 None => continue,
             },
-            // Aliases can expand a small file to a huge one.
-            Event::Alias(_) => {
-                return Err(syntax_error(
-                    line,
-                    "aliases (*name) are not supported; write the value instead",
-                ));
-            }
+            Event::Alias(anchor) => match anchors.get(&anchor) {
+                Some(value) => (line, NO_ANCHOR, copy(value, open.len(), &mut copied_bytes, line)?),
+                None => return Err(syntax_error(line, "this value contains itself")),
+            },
             _ => continue,
         };
+        if anchor != NO_ANCHOR {
+            anchors.insert(anchor, copy(&value, open.len(), &mut copied_bytes, line)?);
+        }
         let position = Position::Line(line);
         let done = Node { position, value };
         match open.last_mut() {
@@ -148,6 +153,34 @@ pub(crate) fn documents(text: &str) -> Result<Vec<Node>, SyntaxError> {
     Ok(documents)
 }
 
+/// Copies a value to or from an anchor at this depth, within the limits of a file.
+fn copy(value: &Value, depth: usize, copied_bytes: &mut usize, line: usize) -> Result<Value, SyntaxError> {
+    let bytes = size(value, DEPTH_MAX - depth);
+    *copied_bytes +=
+        bytes.ok_or_else(|| syntax_error(line, format!("more than {DEPTH_MAX} nested levels")))?;
+    if *copied_bytes > COPIED_BYTES_MAX {
+        return Err(syntax_error(
+            line,
+            "the aliases (*name) expand to more than 64 MiB",
+        ));
+    }
+    Ok(value.clone())
+}
+
+/// The bytes that a value uses in memory. `None` if it has more nested levels than `levels`.
+fn size(value: &Value, levels: usize) -> Option<usize> {
+    let of_child = |node: &Node| size(&node.value, levels.checked_sub(1)?);
+    let bytes: Option<usize> = match value {
+        Value::Scalar { text, .. } => Some(text.len()),
+        Value::List(items) => items.iter().map(of_child).sum(),
+        Value::Map(entries) => entries
+            .iter()
+            .map(|entry| Some(entry.key.len() + of_child(&entry.value)?))
+            .sum(),
+    };
+    Some(size_of::<Entry>() + bytes?)
+}
+
 fn syntax_error(line: usize, what: impl Into<String>) -> SyntaxError {
     SyntaxError {
         line,
@@ -155,7 +188,7 @@ fn syntax_error(line: usize, what: impl Into<String>) -> SyntaxError {
     }
 }
 
-/// The message of the parser, or a clearer one if the cause is a tab.
+/// The message of the parser, or a clearer one for common causes.
 fn syntax_error_at(text: &str, line: usize, message: &str) -> SyntaxError {
     let source = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
     let indentation = source.len() - source.trim_start().len();
@@ -165,12 +198,25 @@ fn syntax_error_at(text: &str, line: usize, message: &str) -> SyntaxError {
     {
         return syntax_error(line, "this line is indented with a tab; YAML allows only spaces");
     }
+    if source.starts_with("```") {
+        return syntax_error(line, "remove the code fence of Markdown");
+    }
+    // The parser takes such a line for text, and fails only later.
+    let has_no_break_space =
+        |source: &str| source.contains(":\u{a0}") || source.trim_start_matches(' ').starts_with('\u{a0}');
+    if let Some(index) = text.lines().take(line).position(has_no_break_space) {
+        return syntax_error(
+            index + 1,
+            "this line has a no-break space; YAML needs ordinary spaces",
+        );
+    }
     syntax_error(line, format!("invalid YAML: {message}"))
 }
 
 /// A list or a map that is not complete yet.
 struct OpenNode {
     line: usize,
+    anchor: usize,
     value: Value,
     /// The key whose value comes next.
     key: Option<(String, Position)>,
@@ -178,13 +224,37 @@ struct OpenNode {
 }
 
 impl OpenNode {
-    fn new(line: usize, value: Value) -> Self {
+    fn new(line: usize, anchor: usize, value: Value) -> Self {
         OpenNode {
             line,
+            anchor,
             value,
             key: None,
             keys: HashSet::new(),
         }
+    }
+
+    /// Replaces the merge key `<<` with the entries of its maps. Keys that are already set take precedence.
+    fn finish(mut self) -> Result<Value, SyntaxError> {
+        if let Value::Map(entries) = &mut self.value
+            && let Some(at) = entries.iter().position(|entry| entry.key == "<<")
+        {
+            let maps: Vec<Value> = match entries.remove(at).value.value {
+                Value::List(maps) => maps.into_iter().map(|map| map.value).collect(),
+                map => vec![map],
+            };
+            for map in maps {
+                let Value::Map(merged) = map else {
+                    return Err(syntax_error(self.line, "<< must have a map or a list of maps"));
+                };
+                entries.extend(
+                    merged
+                        .into_iter()
+                        .filter(|entry| self.keys.insert(entry.key.clone())),
+                );
+            }
+        }
+        Ok(self.value)
     }
 
     fn add(&mut self, node: Node, line: usize) -> Result<(), SyntaxError> {
@@ -260,7 +330,9 @@ mod tests {
         for (text, line, cause) in [
             ("a:\n\tb: 1\n", 2, "tab"),
             ("a: 1\na: 2\n", 2, "set twice"),
-            ("a: &x 1\nb: *x\n", 2, "aliases"),
+            ("a: &x [*x]\n", 1, "contains itself"),
+            ("```yaml\na: 1\n```\n", 1, "Markdown"),
+            ("a:\u{a0}1\nb: 2\n", 1, "no-break space"),
             ("? [a]\n: b\n", 1, "a key must be a string"),
         ] {
             let error = documents(text).expect_err(text);
@@ -272,6 +344,24 @@ mod tests {
         }
         let deep = "[".repeat(DEPTH_MAX + 1) + &"]".repeat(DEPTH_MAX + 1);
         assert!(documents(&deep).is_err_and(|error| error.what.contains("levels")));
+    }
+
+    #[test]
+    fn aliases_are_expanded_within_limits() {
+        assert_eq!(
+            read("a: &x {b: 1, c: &y 2}\nd: {<<: [*x], b: *y}\n"),
+            ["{a@1:{b@1:1 c@1:2} d@2:{b@2:2 c@1:2}}"]
+        );
+        let large = format!(
+            "a: &x {}\nb: [{}]\n",
+            "x".repeat(100_000),
+            ["*x"; 1000].join(", ")
+        );
+        assert!(documents(&large).is_err_and(|error| error.what.contains("64 MiB")));
+        let deep: String = (1..50)
+            .map(|level| format!("- &x{level} [*x{}]\n", level - 1))
+            .collect();
+        assert!(documents(&format!("- &x0 a\n{deep}")).is_err_and(|error| error.what.contains("levels")));
     }
 
     #[test]

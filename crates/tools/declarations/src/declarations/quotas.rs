@@ -3,6 +3,7 @@
 use strom_kafka_client::quotas::{CLIENT_ID, IP, USER};
 use strom_kafka_client::units::QuotaValue;
 
+use super::values::whole_number;
 use super::{Declarations, Limits};
 use crate::error::Error;
 use crate::fields::{Field, Fields};
@@ -68,7 +69,10 @@ pub(super) fn limits(field: Field<'_>, is_address: bool) -> Result<Limits, Error
     let names: Vec<&'static str> = known.iter().map(|(name, _)| *name).collect();
     let mut limits = Limits::new();
     for (name, field) in field.fields(&names)?.iter() {
-        let QuotaValue(value) = field.parsed()?;
+        let value = match whole_number(field.text()?) {
+            Some(number) => number as f64,
+            None => field.parsed::<QuotaValue>()?.0,
+        };
         if value < 0.0 {
             return Err(field.location().wrong("expected a number of at least 0"));
         }

@@ -126,3 +126,34 @@ fn all_invalid_resources_are_reported_at_once() {
         "a.yaml:1: metadata is missing\na.yaml:3: spec is missing"
     );
 }
+
+#[test]
+fn rendered_values_mean_the_same_as_in_kubernetes() {
+    let text = "
+kind: KafkaTopic
+metadata: {name: a, labels: {strimzi.io/cluster: main}}
+spec:
+  partitions: 3.0
+  config: {<<: &defaults {retention.ms: 6.048e+08, segment.ms: 1}, segment.ms: null, preallocate: off}
+";
+    let spec =
+        serde_json::json!({"partitions": 3, "config": {"retention.ms": 6.048e8, "preallocate": false}});
+    let planned = |declared: &Declarations| {
+        let comparison = Comparison {
+            declared,
+            current: &ClusterState::default(),
+            prune: &[],
+            set_passwords: false,
+        };
+        comparison.plan().lines()
+    };
+    let of_operator = Declarations::of_resource(TOPIC, "a", &spec).unwrap();
+    assert_eq!(planned(&read(text).unwrap()), planned(&of_operator));
+    let without_operator = read(&text.replace("strimzi.io/cluster", "team"));
+    assert!(
+        without_operator
+            .unwrap_err()
+            .to_string()
+            .contains("segment.ms has no value")
+    );
+}
