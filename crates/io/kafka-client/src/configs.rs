@@ -255,24 +255,6 @@ impl Client {
         Ok(found.filter_map(value).collect())
     }
 
-    /// The configs that are set on the topics themselves, by topic and key. Leaves out topics that were deleted or that
-    /// the caller may not describe.
-    pub async fn topics_own_configs(
-        &self,
-        topics: &[String],
-    ) -> Result<BTreeMap<String, BTreeMap<String, String>>, KafkaError> {
-        let found = self.topics_configs(topics, None).await?.into_iter();
-        let own = |(topic, entries): (String, Result<Vec<ConfigEntry>, KafkaError>)| {
-            let entries = entries.ok()?.into_iter();
-            let own = entries.filter(|entry| entry.source == source_name(TOPIC_SOURCE));
-            Some((
-                topic,
-                own.filter_map(|entry| Some((entry.key, entry.value?))).collect(),
-            ))
-        };
-        Ok(found.filter_map(own).collect())
-    }
-
     /// Configs of many topics, by topic, or the error of that topic. Leaves out topics that were deleted. `keys` is
     /// `None` for all configs.
     pub async fn topics_configs(

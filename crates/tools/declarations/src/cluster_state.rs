@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strom_config::{Scope, SourceConfig, registry};
+use strom_kafka_client::configs::ConfigEntry;
 use strom_kafka_client::quotas::QuotaEntity;
 use strom_kafka_client::users::Credential;
 use strom_kafka_client::{Client, KafkaError, TopicView};
@@ -45,17 +47,31 @@ pub struct TopicState {
     pub replicas: usize,
     /// The configs that are set for this topic.
     pub configs: BTreeMap<String, String>,
+    /// Configs of older Kafka versions that the cluster does not report, even after it has accepted them.
+    pub retired_configs: BTreeSet<&'static str>,
 }
 
 impl TopicState {
-    fn of(view: &TopicView, configs: BTreeMap<String, String>) -> Self {
+    fn of(view: &TopicView, entries: &[ConfigEntry]) -> Self {
+        let own = entries
+            .iter()
+            .map(SourceConfig::from)
+            .filter(|config| config.is_own);
+        let retired = registry().all_retired().filter(|key| key.scope == Scope::Topic);
+        let is_reported = |name: &str| entries.iter().any(|entry| entry.key == name);
         let replicas = view.partitions.values().map(|partition| partition.replicas.len());
         TopicState {
             id: view.id,
             is_internal: view.internal,
             partitions: view.partitions.len(),
             replicas: replicas.max().unwrap_or(0),
-            configs,
+            configs: own
+                .filter_map(|config| Some((config.key.to_owned(), config.value?.to_owned())))
+                .collect(),
+            retired_configs: retired
+                .map(|key| key.name)
+                .filter(|name| !is_reported(name))
+                .collect(),
         }
     }
 }
@@ -125,10 +141,13 @@ async fn topics(
         .map(|topic| topic.name.clone())
         .filter(|name| with_configs(name))
         .collect();
-    let mut configs = client.topics_own_configs(&names).await?;
+    let mut configs = client.topics_configs(&names, None).await?;
     let topic = |view: &TopicView| {
-        let own = configs.remove(&view.name).unwrap_or_default();
-        (view.name.clone(), TopicState::of(view, own))
+        let entries = configs
+            .remove(&view.name)
+            .and_then(Result::ok)
+            .unwrap_or_default();
+        (view.name.clone(), TopicState::of(view, &entries))
     };
     Ok(all.iter().map(topic).collect())
 }

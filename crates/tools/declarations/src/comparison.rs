@@ -2,11 +2,12 @@
 
 mod prune;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use strom_kafka_client::acls::name_of;
 use strom_kafka_client::configs::{Alteration, ConfigChange};
-use strom_kafka_client::quotas::{QuotaEntity, entity_name};
+use strom_kafka_client::quotas::{IP, QuotaEntity, entity_name};
 use strom_security::acl::{AclBinding, WILDCARD};
 
 pub use self::prune::PruneKind;
@@ -124,7 +125,8 @@ impl Comparison<'_> {
         let mut alterations = Vec::new();
         for (key, wanted) in &topic.value.configs {
             let (has, wanted) = (present.configs.get(key), &wanted.value);
-            if !has.is_some_and(|has| is_same(has, wanted)) {
+            if !has.is_some_and(|has| is_same(has, wanted)) && !present.retired_configs.contains(key.as_str())
+            {
                 fields.push(field(key, has.cloned(), Some(wanted.clone())));
                 alterations.push((ConfigChange::Set, key.clone(), Some(wanted.clone())));
             }
@@ -177,6 +179,7 @@ impl Comparison<'_> {
 
     fn limit(&self, entity: &QuotaEntity, limits: &WithLocation<Limits>, plan: &mut Plan) {
         let none = Limits::new();
+        let entity = same_entity(&self.current.quotas, entity).unwrap_or(entity);
         let present = self.current.quotas.get(entity).unwrap_or(&none);
         let (mut fields, mut changes) = (Vec::new(), Vec::new());
         for (limit, wanted) in &limits.value {
@@ -283,6 +286,21 @@ fn rule(acl: &AclBinding) -> String {
         WILDCARD => name_of(acl),
         host => format!("{} from {host}", name_of(acl)),
     }
+}
+
+/// The key of `quotas` that selects the same clients. Servers may normalize an address: `0:0:0:0:0:0:0:1` to `::1`.
+fn same_entity<'a, T>(quotas: &'a BTreeMap<QuotaEntity, T>, entity: &QuotaEntity) -> Option<&'a QuotaEntity> {
+    if let Some((equal, _)) = quotas.get_key_value(entity) {
+        return Some(equal);
+    }
+    let address = |entity: &QuotaEntity| match entity.as_slice() {
+        [(kind, Some(name))] if kind == IP => {
+            name.parse::<IpAddr>().ok().map(|address| address.to_canonical())
+        }
+        _ => None,
+    };
+    let wanted = address(entity)?;
+    quotas.keys().find(|other| address(other) == Some(wanted))
 }
 
 /// Whether two values are equal. Servers may normalize a value: `TRUE` to `true`, `b, a` to `a,b`, `010` to `10`.

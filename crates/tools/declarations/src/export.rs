@@ -181,13 +181,12 @@ mod tests {
     fn a_restored_topic_is_declared_without_its_origin() {
         let configs = [("strom.restore.topic", "orders"), ("retention.ms", "-1")];
         let topic = TopicState {
-            id: Default::default(),
-            is_internal: false,
             partitions: 1,
             replicas: 1,
             configs: configs
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .into(),
+            ..TopicState::default()
         };
         let declared = of_topic("copy", &topic);
         assert_eq!(declared["spec"]["config"], json!({"retention.ms": "-1"}));

@@ -157,6 +157,16 @@ async fn a_rejected_change_prevents_all_changes() {
 }
 
 #[tokio::test]
+async fn a_config_that_the_cluster_does_not_report_is_no_difference() {
+    let (broker, _) = broker().await;
+    let (_folder, path) = file(
+        "kind: KafkaTopic\nmetadata: {name: orders}\nspec: {config: {message.format.version: 2.8-IV1}}\n",
+    );
+    let ran = apply(&broker, &format!("-f {path} --dry-run --exit-code")).await;
+    assert_eq!(ran.code, ExitCode::Ok, "{}{}", ran.out, ran.err);
+}
+
+#[tokio::test]
 async fn files_without_declarations_are_rejected() {
     let (broker, _) = broker().await;
     let (folder, _path) = file("# nothing\n");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use strom_kafka_client::quotas::{USER, entity_name};
 use strom_kafka_client::users::mechanism_name;
 
-use super::{Comparison, change, rule};
+use super::{Comparison, change, rule, same_entity};
 use crate::declarations::Declarations;
 use crate::error::Error;
 use crate::plan::{Action, Call, Change, Plan, Step};
@@ -45,7 +45,7 @@ impl Comparison<'_> {
             for (entity, limits) in &current.quotas {
                 let is_of_skipped_user =
                     matches!(entity.as_slice(), [(kind, Some(user))] if kind == USER && is_skipped(user));
-                if !declared.quotas.contains_key(entity) && !is_of_skipped_user {
+                if same_entity(&declared.quotas, entity).is_none() && !is_of_skipped_user {
                     let call = Call::Limit {
                         entity: entity.clone(),
                         limits: limits.keys().map(|limit| (limit.clone(), None)).collect(),

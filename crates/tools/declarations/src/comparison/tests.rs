@@ -1,7 +1,5 @@
 //! Plans for declarations and an existing cluster.
 
-use std::collections::BTreeMap;
-
 use strom_kafka_client::users::Credential;
 use strom_security::acl::{Operation, PatternType, Permission, ResourceType};
 use strom_security::scram::ScramMechanism;
@@ -163,6 +161,18 @@ fn an_empty_value_is_not_the_default() {
         configs.insert("cleanup.policy".to_owned(), String::new());
         assert!(shown(&plan(&text, &current, &[]))[0].starts_with("nothing to change"));
     }
+}
+
+#[test]
+fn an_address_matches_in_another_spelling() {
+    let mut current = ClusterState::default();
+    let address = vec![("ip".to_owned(), Some("::1".to_owned()))];
+    current.quotas.insert(
+        address,
+        Limits::from([("connection_creation_rate".to_owned(), 5.0)]),
+    );
+    let text = "kind: KafkaQuota\nspec: {ip: '0:0:0:0:0:0:0:1', quotas: {connectionCreationRate: 5}}";
+    assert!(plan(text, &current, &[PruneKind::Quotas]).changes.is_empty());
 }
 
 #[test]
