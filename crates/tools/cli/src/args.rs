@@ -195,6 +195,13 @@ pub(crate) struct Confirmation {
     pub(crate) yes: bool,
 }
 
+/// Lets scripts pass `--yes` to every command that changes a cluster, also if it asks no question.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct NoConfirmation {
+    #[arg(long = "yes", short = 'y', hide = true)]
+    _yes: bool,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 
 use super::fake_broker::{Answer, FakeBroker};
 use super::golden::answer;
-use super::{strom, strom_at_terminal};
+use super::{parse_words, strom, strom_at_terminal};
 use crate::ExitCode;
 
 #[tokio::test]
@@ -94,4 +94,22 @@ async fn a_missing_login_is_recognized_at_once() {
         begun.elapsed().as_secs() < 25,
         "each command has a timeout of 30 s"
     );
+}
+
+#[test]
+fn commands_that_ask_no_question_accept_yes() {
+    for line in [
+        "topic create a",
+        "topic restore a",
+        "acl add --allow-principal User:a --topic a",
+        "mirror create a",
+        "mirror alter a --standby true",
+        "produce a",
+        "bench produce",
+        "bench latency",
+    ] {
+        for flag in ["--yes", "-y"] {
+            assert!(parse_words(&format!("{line} {flag}")).is_ok(), "{line} {flag}");
+        }
+    }
 }

@@ -10,7 +10,7 @@ mod report;
 use clap::{Args, Subcommand};
 use strom_types::ErrorCode;
 
-use crate::args::{ConnectionArgs, KeyValue};
+use crate::args::{ConnectionArgs, KeyValue, NoConfirmation};
 use crate::exit::Error;
 use crate::kafka::topic_changes::{NewTopic, create_topic, delete_topic};
 use crate::kafka::{Client, KafkaError};
@@ -50,6 +50,8 @@ struct BenchTopic {
     /// Delete the topic afterwards if this command has created it
     #[arg(long)]
     delete_topic: bool,
+    #[command(flatten)]
+    _confirmation: NoConfirmation,
 }
 
 impl BenchTopic {

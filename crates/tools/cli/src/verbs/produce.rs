@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use self::line::{is_skipped, parse, read_lines};
 use self::summary::{Summary, Tally};
 use crate::args::partition_selection::no_partition;
-use crate::args::{ByteSize, ConnectionArgs, Delay, KeyValue, TopicName};
+use crate::args::{ByteSize, ConnectionArgs, Delay, KeyValue, NoConfirmation, TopicName};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::hints::similar_name::with_similar_name;
@@ -74,6 +74,8 @@ pub struct ProduceArgs {
     no_idempotence: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
+    #[command(flatten)]
+    _confirmation: NoConfirmation,
 }
 
 /// The replicas that must have a record before it is acknowledged.

@@ -7,6 +7,7 @@ use strom_security::acl::{
 };
 
 use super::resources::{Resources, principal};
+use crate::args::NoConfirmation;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
@@ -46,6 +47,8 @@ pub(crate) struct AddArgs {
     /// Type of the resource names: literal, or prefixed for all names that start with them
     #[arg(long, value_name = "TYPE", default_value = "literal")]
     resource_pattern_type: PatternType,
+    #[command(flatten)]
+    _confirmation: NoConfirmation,
 }
 
 pub(super) async fn run(args: &AddArgs, client: &Client, output: &mut Output) -> Result<(), Error> {

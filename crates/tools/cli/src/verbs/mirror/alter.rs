@@ -2,6 +2,7 @@
 
 use clap::{ArgAction, Args};
 
+use crate::args::NoConfirmation;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::mirrors::{MirrorAction, MirroredNames};
@@ -19,6 +20,8 @@ pub(crate) struct AlterArgs {
     /// Whether the mirror is a standby
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, required = true)]
     standby: bool,
+    #[command(flatten)]
+    _confirmation: NoConfirmation,
 }
 
 pub(super) async fn run(args: &AlterArgs, client: &Client, output: &mut Output) -> Result<(), Error> {

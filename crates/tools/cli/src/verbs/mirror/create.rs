@@ -3,6 +3,7 @@
 use clap::Args;
 
 use super::names::MirroredArgs;
+use crate::args::NoConfirmation;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::mirrors::MirrorAction;
@@ -28,6 +29,8 @@ pub(crate) struct CreateArgs {
     /// Let groups begin here only when the topics that they read are failed over or promoted
     #[arg(long, conflicts_with = "forward_writes")]
     pub(super) standby: bool,
+    #[command(flatten)]
+    _confirmation: NoConfirmation,
 }
 
 pub(super) async fn run(args: &CreateArgs, client: &Client, output: &mut Output) -> Result<(), Error> {

@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 use strom_types::{ErrorCode, kafka_uuid};
 
-use crate::args::{KeyValue, TopicNames};
+use crate::args::{KeyValue, NoConfirmation, TopicNames};
 use crate::changes::outcome::report_failures;
 use crate::exit::Error;
 use crate::kafka::topic_changes::{NewTopic, create_topic};
@@ -31,6 +31,8 @@ pub(crate) struct CreateArgs {
     /// Validate the topics without creating them
     #[arg(long, visible_alias = "validate-only")]
     dry_run: bool,
+    #[command(flatten)]
+    _confirmation: NoConfirmation,
 }
 
 #[derive(Debug, Serialize)]

@@ -10,7 +10,7 @@ use strom_kafka_codec::messages::describe_log_dirs_request::DescribableLogDirTop
 use strom_types::{ErrorCode, quantity};
 use tokio::time::{Instant, sleep};
 
-use crate::args::{KeyValue, TimeSpan};
+use crate::args::{KeyValue, NoConfirmation, TimeSpan};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
 use crate::kafka::topic_changes::{NewTopic, create_topic};
@@ -55,6 +55,8 @@ pub(crate) struct RestoreArgs {
     /// Check the restore point without creating the topic
     #[arg(long, visible_alias = "validate-only")]
     dry_run: bool,
+    #[command(flatten)]
+    _confirmation: NoConfirmation,
 }
 
 #[derive(Serialize)]
