@@ -245,7 +245,7 @@ impl KafkaError {
             ),
             Self::Indeterminate { .. } => Some("check whether it happened before you try again"),
             Self::Unsupported { .. } => Some("`strom api-versions` shows what the server supports"),
-            Self::Server { code, .. } => Some(hints::hint(*code)),
+            Self::Server { code, subject, .. } => Some(hints::hint(*code, subject)),
             Self::Timeout { last: Some(last), .. } => last.hint(),
             Self::Timeout { last: None, .. } => Some(
                 "check with `strom cluster health` that a majority of the controllers is up, or try a longer --timeout",

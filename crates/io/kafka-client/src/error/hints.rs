@@ -2,12 +2,25 @@
 
 use strom_types::ErrorCode as E;
 
-pub(super) fn hint(code: E) -> &'static str {
-    topic_hint(code)
+/// `subject` says what the request was about, such as `user alice`.
+pub(super) fn hint(code: E, subject: &str) -> &'static str {
+    missing_resource_hint(code, subject)
+        .or_else(|| topic_hint(code))
         .or_else(|| coordinator_hint(code))
         .or_else(|| security_hint(code))
         .or_else(|| node_hint(code))
         .unwrap_or("see the server's log for details")
+}
+
+/// Users and mirrors share an error code.
+fn missing_resource_hint(code: E, subject: &str) -> Option<&'static str> {
+    Some(match code {
+        E::ResourceNotFound if subject.starts_with("user ") => "`strom user list` shows all users",
+        E::ResourceNotFound if subject.contains("mirror") => {
+            "`strom mirror describe` shows all mirrors and their topics"
+        }
+        _ => return None,
+    })
 }
 
 fn topic_hint(code: E) -> Option<&'static str> {
@@ -81,7 +94,6 @@ fn security_hint(code: E) -> Option<&'static str> {
             "set sasl.mechanism in --command-config to one that the listener accepts"
         }
         E::SecurityDisabled => "set authorizer.class.name in the configuration of the cluster to use ACLs",
-        E::ResourceNotFound => "`strom user list` shows all users",
         E::PolicyViolation => "a policy of the cluster forbids it; ask its administrator",
         E::ThrottlingQuotaExceeded => "`strom quota describe` shows the limits; try again in a moment",
         _ => return None,
@@ -106,4 +118,20 @@ fn node_hint(code: E) -> Option<&'static str> {
         }
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hint_lists_the_type_of_resource_that_is_missing() {
+        for (subject, command) in [
+            ("describing mirrors", "strom mirror"),
+            ("mirror user", "strom mirror"),
+            ("user mirror", "strom user"),
+        ] {
+            assert!(hint(E::ResourceNotFound, subject).contains(command), "{subject}");
+        }
+    }
 }
