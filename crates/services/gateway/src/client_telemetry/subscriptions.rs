@@ -139,6 +139,10 @@ impl Subscriptions {
 
 /// FNV-1a, so that all gateways agree whatever their version is.
 fn subscription_id(metrics: &[String], interval_ms: i32, id: Uuid) -> i32 {
+    // A client without metrics never sends this id. With any other one, librdkafka logs its new instance id.
+    if metrics.is_empty() {
+        return 0;
+    }
     let names = metrics.iter().flat_map(|name| name.bytes().chain([0]));
     let bytes = names.chain(interval_ms.to_be_bytes()).chain(id.into_bytes());
     let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| {
@@ -241,6 +245,7 @@ mod tests {
         let together: &[&[(&str, &str)]] = &[&[("metrics", "b,a")]];
         let other: &[&[(&str, &str)]] = &[&[("metrics", "ba")]];
         let faster: &[&[(&str, &str)]] = &[&[("metrics", "b,a"), ("interval.ms", "100")]];
+        assert_eq!(id(&[], "x", 1), 0, "librdkafka stays quiet");
         // Gateways of all versions must return this number.
         assert_eq!(id(both, "x", 1), -1_938_575_242);
         assert_eq!(id(together, "y", 1), id(both, "x", 1));
