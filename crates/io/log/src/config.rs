@@ -36,8 +36,8 @@ pub struct LogDirConfig {
     pub node_id: i32,
     /// The index of a new directory. An existing directory remembers its own.
     pub directory_index: DirectoryIndex,
-    /// Appends are refused if the file system has less free space than this. By default, at most a tenth of a small
-    /// disk is reserved.
+    /// Appends are refused if the file system has less free space than this, except those of groups and those that end
+    /// transactions. By default, at most a tenth of a small disk is reserved.
     pub disk_reserve_bytes: u64,
     /// Limit for appended bytes that wait to be written to their segments, for all logs together.
     pub queue_bytes_max: usize,

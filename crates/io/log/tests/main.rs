@@ -8,6 +8,7 @@ mod compaction_model;
 mod copied;
 mod crash;
 mod dirs;
+mod disk_reserve;
 mod faults;
 mod file_handles;
 mod gaps;

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use strom_cluster::codes::*;
+use strom_cluster::group;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::*;
 use strom_cluster::until;
@@ -98,6 +99,29 @@ async fn a_leader_with_a_full_disk_hands_over_leadership() {
     let mut raw = RawClient::connect(&bootstrap).await;
     let read = read_all(&mut raw, "t", 0, 0).await;
     assert_eq!(read[0], (0, "first".to_owned()));
+}
+
+#[tokio::test]
+async fn a_group_starts_and_commits_when_all_disks_are_full() {
+    let cluster = Cluster::builder()
+        .wiring(Wiring::Grpc)
+        .brokers(3)
+        .setting("offsets.topic.num.partitions", "1")
+        .setting("offsets.topic.replication.factor", "3")
+        .setting("default.replication.factor", "3")
+        .setting("min.insync.replicas", "3")
+        .setting("group.initial.rebalance.delay.ms", "0")
+        .setting("strom.disk.reserve.bytes", &i64::MAX.to_string())
+        .allow_log(FULL)
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "t", 1, &[]).await;
+    let mut member = group::Member::new("archiver");
+    assert_eq!(member.join(&mut raw).await.error_code, NONE);
+    let synced = member.sync(&mut raw, &[(member.id.as_str(), b"a")]).await;
+    assert_eq!(synced.error_code, NONE);
+    assert_eq!(member.commit(&mut raw, "t", 0, "").await, NONE);
 }
 
 async fn the_reserve_can_be_changed_at_run_time(wiring: Wiring) {

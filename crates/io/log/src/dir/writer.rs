@@ -215,6 +215,7 @@ impl Writer {
 
     fn stall(&self, log: &Arc<Log>, disk_is_full: bool) {
         if disk_is_full {
+            self.dir.record_space(0, 0);
             self.dir.set_full(true);
         } else {
             log.record_handle_shortage();
@@ -264,9 +265,17 @@ impl Writer {
     }
 
     pub(crate) fn measure_space(&self, stalled: bool) {
+        // Read first, so that bytes that are appended or written meanwhile count twice rather than not at all.
+        let (appended, queued) = (self.dir.appended_bytes(), self.dir.queued_bytes() as u64);
         let available = self.dir.storage.available_bytes();
+        let disk_reserve = self.dir.disk_reserve();
         // Bytes that are only in memory will need space, too.
-        let reserve = self.dir.disk_reserve() + self.dir.queued_bytes() as u64;
+        let reserve = disk_reserve.saturating_add(queued);
+        let free = available
+            .as_ref()
+            .map_or(u64::MAX, |available| available.saturating_sub(queued));
+        let limit = if stalled { 0 } else { appended.saturating_add(free) };
+        self.dir.record_space(limit, disk_reserve);
         *self.space.lock() = Some(Space {
             seen_at: Instant::now(),
             room: available

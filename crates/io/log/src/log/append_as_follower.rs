@@ -6,6 +6,7 @@ use strom_types::Offset;
 
 use super::append_as_leader::marker_of;
 use super::mutate::{MutationStep, RemainingWork};
+use super::shared::append_priority::AppendPriority;
 use super::{Log, LogFiles, LogState};
 use crate::config::{AppendInfo, FollowerAppend};
 use crate::error::{AppendError, LogError};
@@ -69,6 +70,11 @@ impl CheckedRecords {
 
     fn append(self, files: &LogFiles, state: &mut LogState) -> Result<AppendInfo, AppendError> {
         let CheckedRecords { records, batches, by } = self;
+        files.dir.admit(records.len(), || {
+            let has_only_markers = batches.iter().all(|(batch, _)| batch.header.is_control());
+            let has_open_transaction = state.producers.oldest_transaction_ms().is_some();
+            AppendPriority::of_follower(&files.topic, has_only_markers, has_open_transaction)
+        })?;
         let base_offset = state.offsets.end;
         state.check_order(&batches)?;
         // Adjacent batches become one entry of the tail, unless a segment ends between them.
@@ -116,7 +122,7 @@ impl Log {
     /// gaps. Either all are appended or none. The caller checks their CRCs, because the replica must know of bad
     /// batches before it decides on an append.
     pub fn append_as_follower(&self, records: &Bytes, by: FollowerAppend) -> Result<AppendInfo, AppendError> {
-        self.files.dir.admit(records.len())?;
+        self.files.dir.check_alive()?;
         let records = CheckedRecords::new(records, by)?;
         let mut state = self.appendable()?;
         let info = records.append(&self.files, &mut state)?;
@@ -161,8 +167,7 @@ impl Log {
         let mut state = self.opened()?;
         let start = state.offsets.start;
         state.end_at(LogPosition::start_of(records.base_offset()));
-        let admitted = self.files.dir.admit(records.records.len());
-        if let Err(error) = admitted.and_then(|()| records.append(&self.files, &mut state)) {
+        if let Err(error) = records.append(&self.files, &mut state) {
             tracing::debug!(partition = %self.files.id, %error, "the first records were refused");
             state.end_at(LogPosition::start_of(start));
         }

@@ -5,6 +5,7 @@ use strom_locks::MutexGuard;
 use strom_records::{Batch, BatchHeader, ControlMarker, HEADER_LEN, TimestampType};
 use strom_types::{Offset, WallMs};
 
+use super::shared::append_priority::AppendPriority;
 use super::{Log, LogFiles, LogState};
 use crate::aborted;
 use crate::config::{AppendInfo, LeaderAppend};
@@ -68,7 +69,8 @@ impl CheckedBatch {
             return Ok(duplicate(&meta, by, state.offsets.start));
         }
         // Checked last: a retry of a batch that is already in the log must not be refused.
-        files.dir.admit(batch.len())?;
+        let priority = || AppendPriority::of_leader(&files.topic, header.is_control());
+        files.dir.admit(batch.len(), priority)?;
         let stamped = if by.log_append_time {
             header.with_max_timestamp(TimestampType::LogAppendTime, by.now.0)
         } else {

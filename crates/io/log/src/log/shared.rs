@@ -1,5 +1,6 @@
 //! What the logs of a directory share: storage, queues, limits, and whether the directory has failed.
 
+pub(crate) mod append_priority;
 pub(crate) mod deleted_segments;
 pub(crate) mod epoch_journal;
 mod flush_deadlines;
@@ -28,6 +29,7 @@ use crate::format::oldest_segments::{OldestSegment, OldestSegments};
 use crate::log::Log;
 use crate::storage::Storage;
 use crate::wal::Wal;
+use append_priority::AppendPriority;
 use deleted_segments::DeletedSegments;
 use epoch_journal::{EpochJournal, EpochJournalFile};
 use flush_deadlines::FlushDeadlines;
@@ -96,7 +98,12 @@ struct DiskSpace {
     queued_bytes: AtomicUsize,
     /// Bytes appended since the directory was opened.
     appended_bytes: AtomicU64,
+    /// The value of `appended_bytes` at which no space is left, according to the last measurement.
+    appended_bytes_max: AtomicU64,
+    /// The configured reserve.
     reserve: AtomicU64,
+    /// The reserve for a disk of this size, at the last measurement.
+    measured_reserve: AtomicU64,
     is_full: AtomicBool,
 }
 
@@ -175,7 +182,9 @@ impl DirShared {
             space: DiskSpace {
                 queued_bytes: AtomicUsize::new(0),
                 appended_bytes: AtomicU64::new(0),
+                appended_bytes_max: AtomicU64::new(u64::MAX),
                 reserve: AtomicU64::new(config.disk_reserve_bytes),
+                measured_reserve: AtomicU64::new(0),
                 is_full: AtomicBool::new(false),
             },
             watchdog: Watchdog::default(),
@@ -198,10 +207,21 @@ impl DirShared {
         }
     }
 
-    /// Checks whether `bytes` more may be appended now.
-    pub(crate) fn admit(&self, bytes: usize) -> Result<(), AppendError> {
+    /// Checks whether `bytes` more may be appended now. `priority` is called only if the disk is full.
+    pub(crate) fn admit(
+        &self,
+        bytes: usize,
+        priority: impl FnOnce() -> AppendPriority,
+    ) -> Result<(), AppendError> {
         self.check_alive()?;
-        if self.space.is_full.load(Ordering::Relaxed) {
+        let reserve = self.space.measured_reserve.load(Ordering::Relaxed);
+        let limit = self.space.appended_bytes_max.load(Ordering::Relaxed);
+        let free = limit.saturating_sub(self.appended_bytes());
+        if free < reserve {
+            // Producers could otherwise fill the whole reserve before the next measurement.
+            self.set_full(true);
+        }
+        if self.is_full() && !priority().may_leave(free.saturating_sub(bytes as u64), reserve) {
             return Err(AppendError::DiskFull);
         }
         let queued = self.space.queued_bytes.load(Ordering::Relaxed);
@@ -284,6 +304,14 @@ impl DirShared {
 
     pub(crate) fn set_disk_reserve(&self, bytes: u64) {
         self.space.reserve.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Records a measurement of the disk. No space is left when [`Self::appended_bytes`] reaches `appended_bytes_max`.
+    pub(crate) fn record_space(&self, appended_bytes_max: u64, reserve: u64) {
+        self.space
+            .appended_bytes_max
+            .store(appended_bytes_max, Ordering::Relaxed);
+        self.space.measured_reserve.store(reserve, Ordering::Relaxed);
     }
 
     pub(crate) fn is_full(&self) -> bool {
