@@ -21,6 +21,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 const PURE: &[&str] = &[
     "cores",
     "base/config",
+    "base/java-regex",
     "base/kafka-codec",
     "base/records",
     "base/security",

@@ -4,7 +4,6 @@ pub mod acl;
 pub mod authorizer;
 pub mod delegation_token;
 pub mod jaas;
-mod java_regex;
 pub mod oauth_bearer;
 pub mod plain;
 mod principal;

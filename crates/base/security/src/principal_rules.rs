@@ -6,10 +6,9 @@
 //! pattern, which may be shorter than the name if the pattern has no `$`: `CN=(.*?),O=.*?` with `$1` maps
 //! `CN=bob,O=Example` to `bobExample`.
 
-use regex::{Captures, Regex};
+use regex::Regex;
+use strom_java_regex::JavaRegex;
 use thiserror::Error;
-
-use crate::java_regex::{replace_all, translated};
 
 #[derive(Clone, Debug)]
 pub struct PrincipalRules(Vec<Rule>);
@@ -22,11 +21,9 @@ enum Rule {
 
 #[derive(Clone, Debug)]
 struct Replace {
-    /// The pattern for the whole name.
-    whole: Regex,
-    /// The pattern for occurrences in the name.
-    pattern: Regex,
-    /// The pattern for the whole name in earlier releases, which did not translate Java's syntax.
+    pattern: JavaRegex,
+    /// The pattern for the whole name in earlier releases, which did not translate Java's syntax. `None` if they
+    /// refused it.
     former: Option<Regex>,
     replacement: Vec<ReplacementPart>,
     case: Case,
@@ -77,16 +74,33 @@ impl PrincipalRules {
         Ok(PrincipalRules(rules))
     }
 
-    /// `None` if no rule matches. Authentication then fails.
+    /// `None` if no rule matches. Authentication then fails. It also fails if a rule reaches the limit on backtracking,
+    /// because a later rule could give the client a name with more permissions.
     pub fn name(&self, distinguished_name: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| match rule {
-            Rule::Default => Some(distinguished_name.to_owned()),
-            Rule::Replace(rule) => rule.name(distinguished_name),
-        })
+        for rule in &self.0 {
+            let Rule::Replace(rule) = rule else {
+                return Some(distinguished_name.to_owned());
+            };
+            if rule.pattern.matches(distinguished_name).ok()? {
+                let name = rule
+                    .pattern
+                    .replace_all(distinguished_name, |groups| rule.replaced(groups));
+                return Some(rule.cased(name.ok()?));
+            }
+        }
+        None
     }
 
-    /// The name in earlier releases, which always replaced the whole distinguished name.
+    /// The name in earlier releases, which always replaced the whole distinguished name. There is none if they
+    /// could not start with these rules.
     pub fn former_name(&self, distinguished_name: &str) -> Option<String> {
+        if self
+            .0
+            .iter()
+            .any(|rule| matches!(rule, Rule::Replace(rule) if rule.former.is_none()))
+        {
+            return None;
+        }
         self.0.iter().find_map(|rule| match rule {
             Rule::Default => Some(distinguished_name.to_owned()),
             Rule::Replace(rule) => rule.former_name(distinguished_name),
@@ -111,15 +125,11 @@ impl Rule {
             (_, Some(rest)) => (Case::Upper, rest),
             _ => (Case::Keep, rest),
         };
-        let compile =
-            |pattern: &str| Regex::new(pattern).map_err(|error| InvalidRule::Pattern(error.to_string()));
-        let of_java = translated(pattern);
-        let found = compile(&of_java)?;
+        let compiled = JavaRegex::new(pattern).map_err(|error| InvalidRule::Pattern(error.to_string()))?;
         let rule = Replace {
-            whole: compile(&format!("^(?:{of_java})$"))?,
             former: Regex::new(&format!("^(?:{pattern})$")).ok(),
-            replacement: replacement_parts(replacement, &found),
-            pattern: found,
+            replacement: replacement_parts(replacement, &compiled),
+            pattern: compiled,
             case,
         };
         Ok((Rule::Replace(Box::new(rule)), rest))
@@ -127,27 +137,21 @@ impl Rule {
 }
 
 impl Replace {
-    fn name(&self, distinguished_name: &str) -> Option<String> {
-        self.whole.is_match(distinguished_name).then(|| {
-            let replace = |groups: &Captures<'_>, out: &mut String| self.replace(groups, out);
-            self.cased(replace_all(&self.pattern, distinguished_name, replace))
-        })
-    }
-
     fn former_name(&self, distinguished_name: &str) -> Option<String> {
-        let groups = self.former.as_ref()?.captures(distinguished_name)?;
-        let mut name = String::new();
-        self.replace(&groups, &mut name);
-        Some(self.cased(name))
+        let found = self.former.as_ref()?.captures(distinguished_name)?;
+        let groups: Vec<&str> = found
+            .iter()
+            .map(|group| group.map_or("", |group| group.as_str()))
+            .collect();
+        Some(self.cased(self.replaced(&groups)))
     }
 
-    fn replace(&self, groups: &Captures<'_>, out: &mut String) {
-        for part in &self.replacement {
-            out.push_str(match part {
-                ReplacementPart::Text(text) => text,
-                ReplacementPart::Group(number) => groups.get(*number).map_or("", |group| group.as_str()),
-            });
-        }
+    fn replaced(&self, groups: &[&str]) -> String {
+        let parts = self.replacement.iter().map(|part| match part {
+            ReplacementPart::Text(text) => text.as_str(),
+            ReplacementPart::Group(number) => groups.get(*number).copied().unwrap_or_default(),
+        });
+        parts.collect()
     }
 
     fn cased(&self, name: String) -> String {
@@ -172,8 +176,8 @@ fn field(text: &str) -> Option<(&str, &str)> {
 
 /// `$1` or `${name}` stands for a group if the pattern has such a group. `$12` means group 1 and the text `2` if there
 /// is no group 12.
-fn replacement_parts(replacement: &str, pattern: &Regex) -> Vec<ReplacementPart> {
-    let groups = pattern.captures_len() - 1;
+fn replacement_parts(replacement: &str, pattern: &JavaRegex) -> Vec<ReplacementPart> {
+    let groups = pattern.group_count();
     let mut parts = Vec::new();
     let mut text = String::new();
     let mut chars = replacement.chars().peekable();
@@ -186,7 +190,7 @@ fn replacement_parts(replacement: &str, pattern: &Regex) -> Vec<ReplacementPart>
         if c == '$' && chars.peek() == Some(&'{') {
             let rest: String = chars.clone().skip(1).collect();
             let name = rest.split_once('}').map(|(name, _)| name);
-            group = name.and_then(|name| pattern.capture_names().position(|known| known == Some(name)));
+            group = name.and_then(|name| pattern.group_number(name));
             if let (Some(_), Some(name)) = (group, name) {
                 chars.nth(name.chars().count() + 1);
             }
@@ -262,6 +266,26 @@ mod tests {
         assert_eq!(former(rules, "CN=bob,O=Example").as_deref(), Some("bob"));
         assert_eq!(former("RULE:.*/admin/", "CN=bob").as_deref(), Some("admin"));
         assert_eq!(former("", "CN=bob"), None);
+    }
+
+    #[test]
+    fn rules_may_look_around() {
+        let rules = "RULE:^CN=((?!admin)[^,]+).*$/$1/,DEFAULT";
+        assert_eq!(name(rules, "CN=sr,O=Acme").as_deref(), Some("sr"));
+        assert_eq!(name(rules, "CN=admin,O=Acme").as_deref(), Some("CN=admin,O=Acme"));
+        assert_eq!(
+            PrincipalRules::parse(rules).unwrap().former_name("CN=sr,O=Acme"),
+            None
+        );
+        let rules = "RULE:^.*(?<=CN=)(?<name>[^,]++).*$/${name}/U";
+        assert_eq!(name(rules, "O=Acme,CN=sr").as_deref(), Some("SR"));
+    }
+
+    #[test]
+    fn no_later_rule_applies_after_too_much_backtracking() {
+        let rules = r"RULE:(a|b|ab)*\1c/x/,DEFAULT";
+        assert_eq!(name(rules, "abxc").as_deref(), Some("abxc"));
+        assert_eq!(name(rules, &("ab".repeat(40) + "xc")), None);
     }
 
     #[test]
