@@ -5,6 +5,7 @@ use regex_automata::nfa::thompson::{Compiler, NFA, WhichCaptures};
 use regex_automata::{Anchored, Input};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Hir, Look};
+use strom_java_regex::JavaRegex;
 
 use crate::effective::Effective;
 use crate::error::ConfigError;
@@ -15,6 +16,9 @@ pub const ALL_METRICS: &str = "*";
 
 /// Memory for one compiled pattern. It also limits the time for matching.
 const PATTERN_BYTES_MAX: usize = 64 << 10;
+/// Limits for patterns that may backtrack. Clients choose the values, and longer values do not match.
+const JAVA_PATTERN_BYTES_MAX: usize = 1 << 10;
+const JAVA_VALUE_BYTES_MAX: usize = 1 << 10;
 
 /// A property by which a subscription selects clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,6 +54,28 @@ impl ClientProperty {
     }
 }
 
+#[derive(Debug)]
+enum Pattern {
+    /// Matches in linear time.
+    Linear(PikeVM),
+    /// Has syntax that only Java knows, such as look-around.
+    Java(JavaRegex),
+}
+
+impl Pattern {
+    fn matches(&self, value: &str) -> bool {
+        match self {
+            Pattern::Linear(pattern) => {
+                let whole = Input::new(value).anchored(Anchored::Yes);
+                pattern.is_match(&mut pattern.create_cache(), whole)
+            }
+            Pattern::Java(pattern) => {
+                value.len() <= JAVA_VALUE_BYTES_MAX && pattern.matches(value) == Ok(true)
+            }
+        }
+    }
+}
+
 /// A valid subscription, ready to be compared with clients.
 #[derive(Debug)]
 pub struct ClientMetricsSubscription {
@@ -58,7 +84,7 @@ pub struct ClientMetricsSubscription {
     /// Between 100 ms and an hour.
     pub interval_ms: i32,
     /// At most one for each property.
-    patterns: Vec<(ClientProperty, PikeVM)>,
+    patterns: Vec<(ClientProperty, Pattern)>,
 }
 
 impl ClientMetricsSubscription {
@@ -82,16 +108,21 @@ impl ClientMetricsSubscription {
 
     /// Whether all patterns match the whole values of a client's properties.
     pub fn selects(&self, property: impl Fn(ClientProperty) -> String) -> bool {
-        self.patterns.iter().all(|(name, pattern)| {
-            let value = property(*name);
-            let whole = Input::new(&value).anchored(Anchored::Yes);
-            pattern.is_match(&mut pattern.create_cache(), whole)
-        })
+        self.patterns
+            .iter()
+            .all(|(name, pattern)| pattern.matches(&property(*name)))
+    }
+
+    /// Whether a pattern has syntax that only Java knows. Earlier releases ignore such a subscription.
+    pub fn has_java_syntax(&self) -> bool {
+        self.patterns
+            .iter()
+            .any(|(_, pattern)| matches!(pattern, Pattern::Java(_)))
     }
 }
 
 /// Compiles the last pattern of each property. As in Kafka, it replaces those before it.
-fn compile_last(texts: &[String]) -> Result<Vec<(ClientProperty, PikeVM)>, ConfigError> {
+fn compile_last(texts: &[String]) -> Result<Vec<(ClientProperty, Pattern)>, ConfigError> {
     let illegal = |text: &str| ConfigError::Conflict(format!("Illegal client matching pattern: {text}"));
     let mut last: Vec<(ClientProperty, &str, &str)> = Vec::new();
     for text in texts {
@@ -116,20 +147,27 @@ fn parse(text: &str) -> Option<(ClientProperty, &str)> {
     is_valid.then_some((property, pattern))
 }
 
-/// Matching takes linear time, so look-around and backreferences are not supported.
-fn compile(pattern: &str) -> Option<PikeVM> {
+fn compile(pattern: &str) -> Option<Pattern> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return None;
     }
     let mut parser = ParserBuilder::new().unicode(false).utf8(false).build();
-    let parsed = parser.parse(pattern).ok()?;
+    let parsed = match parser.parse(pattern) {
+        Ok(parsed) => parsed,
+        Err(_) if pattern.len() > JAVA_PATTERN_BYTES_MAX => return None,
+        Err(_) => {
+            return JavaRegex::with_size_limit(pattern, PATTERN_BYTES_MAX)
+                .ok()
+                .map(Pattern::Java);
+        }
+    };
     let config = NFA::config()
         .utf8(false)
         .which_captures(WhichCaptures::None)
         .nfa_size_limit(Some(PATTERN_BYTES_MAX));
     let whole = Hir::concat(vec![Hir::look(Look::Start), parsed, Hir::look(Look::End)]);
     let compiled = Compiler::new().configure(config).build_from_hir(&whole);
-    PikeVM::new_from_nfa(compiled.ok()?).ok()
+    PikeVM::new_from_nfa(compiled.ok()?).ok().map(Pattern::Linear)
 }
 
 #[cfg(test)]
@@ -166,16 +204,27 @@ mod tests {
             "client_source_port=\\d+,client_source_address=10\\.0\\..*",
             "client_instance_id=A+g",
             "client_id=(audit|billing)-[0-9]",
+            "client_id=(?!audit).*",
+            "client_software_version=\\Q4.3.\\E\\p{Digit}",
         ] {
             assert!(selects(yes), "{yes}");
         }
         for no in [
             "client_id=billing",
             "client_id=illing-1",
+            "client_id=(?!billing).*",
             "client_id=billing-1,client_source_port=1",
         ] {
             assert!(!selects(no), "{no}");
         }
+    }
+
+    #[test]
+    fn values_that_take_too_long_to_match_are_not_selected() {
+        let subscription = subscription(&[("match", r"client_id=(a|b|ab)*\1c|.*")]).unwrap();
+        assert!(subscription.selects(|_| "abx".to_owned()));
+        assert!(!subscription.selects(|_| "ab".repeat(40) + "x"));
+        assert!(!subscription.selects(|_| "x".repeat(JAVA_VALUE_BYTES_MAX + 1)));
     }
 
     #[test]

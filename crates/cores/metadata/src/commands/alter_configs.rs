@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use strom_config::{
-    AlterOp, ConfigError, ConfigMap, Scope, alter, registry, validate_broker, validate_client_metrics,
-    validate_cluster_default, validate_group, validate_topic,
+    AlterOp, ClientMetricsSubscription, ConfigError, ConfigMap, Scope, alter, registry, validate_broker,
+    validate_client_metrics, validate_cluster_default, validate_group, validate_topic,
 };
 use strom_proto::v1;
 use strom_proto::v1::ConfigResourceType;
@@ -14,6 +14,7 @@ use strom_types::{BrokerId, ErrorCode};
 use super::{CommandError, Context, Reply, broken, refuse, tiered_storage};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
+use crate::features::{JAVA_PATTERNS_LEVEL, STROM_VERSION};
 use crate::image::{ConfigResource, Image, ImageError, config_record};
 use crate::topic_settings::{ClusterConfigs, DURABILITY, MIN_ISR, RESTORE_TOPIC, UNCLEAN_ELECTION};
 
@@ -222,6 +223,14 @@ fn check(
         ConfigResource::Topic(_) if changed.contains_key(RESTORE_TOPIC) => invalid(format!(
             "{RESTORE_TOPIC} can only be set when a topic is created."
         )),
+        ConfigResource::ClientMetrics(_)
+            if image.feature_level() < JAVA_PATTERNS_LEVEL
+                && ClientMetricsSubscription::new(after).is_ok_and(|new| new.has_java_syntax()) =>
+        {
+            invalid(format!(
+                "Patterns with look-around or other syntax of Java need {STROM_VERSION} {JAVA_PATTERNS_LEVEL}."
+            ))
+        }
         ConfigResource::Broker(id) => match [MIN_ISR, DURABILITY]
             .iter()
             .find(|key| changed.contains_key(**key))

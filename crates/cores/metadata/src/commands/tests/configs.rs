@@ -284,6 +284,15 @@ fn every_kind_of_resource_is_stored() {
     }
 }
 
+#[test]
+fn patterns_that_older_gateways_ignore_wait_for_their_level() {
+    let pattern = [("match", Kind::Set, Some("client_id=(?!audit).*"))];
+    for (level, expected) in [(8, ErrorCode::InvalidConfig), (9, ErrorCode::None)] {
+        let mut world = World::with_active(&[1]).at_level(level);
+        assert_eq!(alter(&mut world, Type::ClientMetrics, "m", &pattern), expected);
+    }
+}
+
 /// Brokers that get replicas of new partitions.
 fn chosen(world: &World) -> BTreeSet<i32> {
     let placed = Placement::of(&world.image).place(20, 1).expect("places");
