@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use regex::Regex;
+use strom_java_regex::{BacktrackLimit, JavaRegex};
 
 use crate::exit::Error;
 use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs};
@@ -23,8 +23,8 @@ const SPECIAL: [(&str, i64); 6] = [
 #[derive(Args, Clone, Debug)]
 pub(super) struct GetOffsets {
     /// Topic, or a regular expression for several topics
-    #[arg(long, value_parser = pattern, conflicts_with = "topic_partitions")]
-    topic: Option<Regex>,
+    #[arg(long, value_parser = JavaRegex::new, conflicts_with = "topic_partitions")]
+    topic: Option<JavaRegex>,
     #[arg(
         long,
         value_name = "N,N",
@@ -46,14 +46,10 @@ pub(super) struct GetOffsets {
 /// Partitions of the topics that a pattern matches.
 #[derive(Clone, Debug)]
 struct Rule {
-    topic: Regex,
+    topic: JavaRegex,
     from: i32,
     /// Exclusive.
     to: i32,
-}
-
-fn pattern(text: &str) -> Result<Regex, regex::Error> {
-    Regex::new(&format!("^(?:{text})$"))
 }
 
 fn rule(text: &str) -> Result<Rule, String> {
@@ -72,7 +68,7 @@ fn rule(text: &str) -> Result<Rule, String> {
             (only, only.saturating_add(1))
         }
     };
-    let topic = pattern(topic).map_err(|error| error.to_string())?;
+    let topic = JavaRegex::new(topic).map_err(|error| error.to_string())?;
     Ok(Rule { topic, from, to })
 }
 
@@ -83,15 +79,21 @@ fn timestamp(text: &str) -> Result<i64, String> {
 }
 
 impl GetOffsets {
-    fn wants(&self, key: &TopicPartition) -> bool {
+    fn wants(&self, key: &TopicPartition) -> Result<bool, BacktrackLimit> {
         let partition = key.partition;
         if self.topic_partitions.is_empty() {
-            return self.topic.as_ref().is_none_or(|topic| topic.is_match(&key.topic))
-                && (self.partitions.is_empty() || self.partitions.contains(&partition));
+            let has_topic = self
+                .topic
+                .as_ref()
+                .map_or(Ok(true), |topic| topic.matches(&key.topic))?;
+            return Ok(has_topic && (self.partitions.is_empty() || self.partitions.contains(&partition)));
         }
-        let matches =
-            |rule: &Rule| rule.topic.is_match(&key.topic) && (rule.from..rule.to).contains(&partition);
-        self.topic_partitions.iter().any(matches)
+        for rule in &self.topic_partitions {
+            if (rule.from..rule.to).contains(&partition) && rule.topic.matches(&key.topic)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub(super) async fn run(&self, client: &Client, output: &mut Output) -> Result<(), Error> {
@@ -99,10 +101,15 @@ impl GetOffsets {
         let shown = topics
             .iter()
             .filter(|topic| !(self.exclude_internal_topics && topic.internal));
-        let keys: BTreeSet<TopicPartition> = shown
-            .flat_map(|topic| topic.keys())
-            .filter(|key| self.wants(key))
-            .collect();
+        let mut keys = BTreeSet::new();
+        for key in shown.flat_map(|topic| topic.keys()) {
+            let too_slow = |error: BacktrackLimit| {
+                Error::Usage(format!("Cannot match the topic {}: {error}", key.topic))
+            };
+            if self.wants(&key).map_err(too_slow)? {
+                keys.insert(key);
+            }
+        }
         if keys.is_empty() {
             return Err(Error::Failed {
                 message: "Could not match any topic-partitions with the specified filters".to_owned(),
@@ -143,12 +150,15 @@ mod tests {
             let all = ["a", "ab"]
                 .iter()
                 .flat_map(|topic| (0..4).map(|n| TopicPartition::new(topic, n)));
-            let chosen = all.filter(|key| args.wants(key)).map(|key| key.to_string());
+            let chosen = all
+                .filter(|key| args.wants(key).unwrap())
+                .map(|key| key.to_string());
             chosen.collect::<Vec<_>>().join(" ")
         };
         assert_eq!(chosen("--topic a --time -2"), "a-0 a-1 a-2 a-3");
         assert_eq!(chosen("--topic a.* --partitions 0,3"), "a-0 a-3 ab-0 ab-3");
         assert_eq!(chosen("--topic-partitions a:1,ab:2-"), "a-1 ab-2 ab-3");
+        assert_eq!(chosen("--topic (?!ab).* --partitions 0"), "a-0");
         assert_eq!(chosen("--topic-partitions :-1"), "a-0 ab-0");
         assert_eq!(chosen("--topic-partitions a:1-3"), "a-1 a-2");
         assert!(Tool::try_parse_from(["kafka-get-offsets", "--time", "soon"]).is_err());
