@@ -48,6 +48,7 @@ mod group_descriptions;
 mod heartbeat;
 mod init_producer_id;
 mod join_group;
+mod keystore_reload;
 mod leave_group;
 mod list_config_resources;
 mod list_groups;

@@ -111,11 +111,15 @@ impl App {
             .into_iter()
             .map(|listener| bound_listener(listener, &config.settings))
             .collect::<Result<_, _>>()?;
-        for listener in &listeners {
-            if let Some(tls) = listener.security.tls().cloned() {
-                let certificates = metrics.certificates();
-                certificates.watch(&listener.address.name, move || tls.expires());
-            }
+        let tls: Vec<_> = listeners
+            .iter()
+            .filter_map(|listener| listener.security.tls().cloned())
+            .collect();
+        for tls in &tls {
+            let shown = tls.clone();
+            metrics
+                .certificates()
+                .watch(tls.listener(), move || shown.expires());
         }
         let authorizer = config.authorizer()?;
         let is_open = |listener: &BoundListener| listener.security.protocol() == SecurityProtocol::Plaintext;
@@ -123,6 +127,7 @@ impl App {
             has_audit: authorizer.is_some() || !listeners.iter().all(is_open),
             metrics: Metrics::new(&metrics, clock.clone()),
             authorizer,
+            tls,
             client_telemetry: ClientTelemetry::new(
                 clock.clone(),
                 config.telemetry_bytes_max,

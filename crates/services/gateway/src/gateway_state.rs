@@ -33,6 +33,7 @@ use crate::produce_order::ProduceOrder;
 use crate::quotas::Quotas;
 use crate::record_traffic::RecordTraffic;
 use crate::slow_requests::SlowRequests;
+use crate::tls::ListenerTls;
 
 pub(crate) struct GatewayState {
     config: GatewayConfig,
@@ -53,6 +54,7 @@ pub(crate) struct GatewayState {
     quotas: Quotas,
     record_traffic: Arc<RecordTraffic>,
     permits: HandshakePermits,
+    tls: Vec<Arc<ListenerTls>>,
     clients: ConnectedClients,
     message_conversion: MessageConversion,
     client_telemetry: Arc<ClientTelemetry>,
@@ -73,6 +75,8 @@ pub(crate) struct GatewayParts {
     pub metrics: Metrics,
     pub past_traces: PastTraces,
     pub client_telemetry: ClientTelemetry,
+    /// One for each listener with TLS.
+    pub tls: Vec<Arc<ListenerTls>>,
     /// `None` = every client may do everything.
     pub authorizer: Option<Authorizer>,
     /// Whether some clients must authenticate, so that audit events can name them.
@@ -108,6 +112,7 @@ impl GatewayState {
             ignored_configs: IgnoredConfigs::default(),
             bad_input: BadInputLog::default(),
             permits: HandshakePermits::default(),
+            tls: parts.tls,
             clients: ConnectedClients::default(),
             message_conversion: MessageConversion::default(),
             client_telemetry: Arc::new(parts.client_telemetry),
@@ -120,6 +125,13 @@ impl GatewayState {
 
     pub(crate) fn config(&self) -> &GatewayConfig {
         &self.config
+    }
+
+    pub(crate) fn listener_tls(&self, listener: &str) -> Option<Arc<ListenerTls>> {
+        self.tls
+            .iter()
+            .find(|tls| tls.listener().eq_ignore_ascii_case(listener))
+            .cloned()
     }
 
     pub(crate) fn clock(&self) -> &Clock {

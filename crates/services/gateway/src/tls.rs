@@ -91,6 +91,10 @@ impl ListenerTls {
         })
     }
 
+    pub(crate) fn listener(&self) -> &str {
+        &self.listener
+    }
+
     /// When the certificate expires, in seconds since the Unix epoch.
     pub(crate) fn expires(&self) -> Option<i64> {
         self.current.load().expires
@@ -130,11 +134,7 @@ impl ListenerTls {
             }
             let this = self.clone();
             match tokio::task::spawn_blocking(move || this.reload()).await {
-                Ok(Ok(false)) => last_problem.clear(),
-                Ok(Ok(true)) => info!(
-                    listener = self.listener,
-                    "the listener's certificates were renewed"
-                ),
+                Ok(Ok(_)) => last_problem.clear(),
                 Ok(Err((key, problem))) => {
                     if problem != last_problem {
                         warn!(
@@ -154,7 +154,7 @@ impl ListenerTls {
     }
 
     /// Reads the files, and returns whether they have changed.
-    fn reload(&self) -> Result<bool, Problem> {
+    pub(crate) fn reload(&self) -> Result<bool, Problem> {
         let stores = self.sources.read()?;
         if self.current.load().stores == stores {
             return Ok(false);
@@ -171,12 +171,16 @@ impl ListenerTls {
             config,
             expires,
         }));
+        info!(
+            listener = self.listener,
+            "the listener's certificates were renewed"
+        );
         Ok(true)
     }
 }
 
 /// The configuration key, and what is wrong with its value.
-type Problem = (&'static str, String);
+pub(crate) type Problem = (&'static str, String);
 
 /// Returns the TLS configuration and when its certificate expires.
 fn server_config(

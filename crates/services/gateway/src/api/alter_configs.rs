@@ -17,6 +17,7 @@ use strom_types::ErrorCode;
 
 use super::admin::{ADMIN_TIMEOUT, ApiError, Deadline, change, send_valid};
 use super::call::unary;
+use super::keystore_reload::{reload_stores, without_reloads};
 use super::list_config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, acl_resource};
 use super::{Call, Start};
 
@@ -115,12 +116,10 @@ async fn alter(call: &Call, changes: Vec<Change>, validate_only: bool) -> Vec<(i
         .iter()
         .map(|change| (change.resource_type, change.resource_name.clone()))
         .collect();
-    let resources = changes.into_iter().map(|change| {
-        let (resource_type, name) = acl_resource(change.resource_type, &change.resource_name);
-        let allowed = call.check(Operation::AlterConfigs, resource_type, name);
-        allowed.map_err(|code| ApiError::refused(code, code.name()))?;
-        resource(change)
-    });
+    let mut resources = Vec::with_capacity(changes.len());
+    for change in changes {
+        resources.push(prepare(call, change).await);
+    }
     let answers = send_valid(resources, |resources| send(call, resources, validate_only)).await;
     named
         .into_iter()
@@ -130,6 +129,17 @@ async fn alter(call: &Call, changes: Vec<Change>, validate_only: bool) -> Vec<(i
             (resource_type, name, outcome)
         })
         .collect()
+}
+
+/// Checks a change, and carries out the part that the controllers do not store.
+async fn prepare(call: &Call, change: Change) -> Result<v1::AlterConfigsResource, ApiError> {
+    let (resource_type, name) = acl_resource(change.resource_type, &change.resource_name);
+    let allowed = call.check(Operation::AlterConfigs, resource_type, name);
+    allowed.map_err(|code| ApiError::refused(code, code.name()))?;
+    let resource = resource(change)?;
+    // Also if the client only validates: the gateway would load changed files within seconds anyway.
+    reload_stores(call, &resource).await?;
+    Ok(resource)
 }
 
 fn resource(change: Change) -> Result<v1::AlterConfigsResource, ApiError> {
@@ -181,7 +191,7 @@ async fn send(
 ) -> Result<Vec<Result<(), ApiError>>, ApiError> {
     let deadline = Deadline::after(ADMIN_TIMEOUT);
     let request = v1::AlterConfigsRequest {
-        resources: resources.clone(),
+        resources: resources.iter().map(without_reloads).collect(),
         validate_only,
     };
     // A retry could undo a change that another client made in between.

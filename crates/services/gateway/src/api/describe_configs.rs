@@ -84,22 +84,31 @@ async fn static_configs_of(
     let ids: BTreeSet<BrokerId> = named
         .filter_map(|resource| broker(image, &resource.resource_name).ok())
         .collect();
-    let lookups = ids.into_iter().map(|id| async move {
-        let no_answer = || {
-            let message =
-                format!("Broker {id} does not answer. Only the broker itself can return its configuration.");
-            ApiError::refused(ErrorCode::BrokerNotAvailable, message)
-        };
-        let Some(broker) = call.gateway.brokers().get(image, id) else {
-            return (id, Err(no_answer()));
-        };
-        let reply = broker.control(LOOKUP_TIMEOUT, |mut stub| async move {
-            stub.describe_config(v1::DescribeConfigRequest {}).await
-        });
-        let values = reply.await.map(|reply| reply.static_values);
-        (id, values.map_err(|_| no_answer()))
-    });
+    let lookups = ids
+        .into_iter()
+        .map(|id| async move { (id, static_config_of(call, image, id).await) });
     join_all(lookups).await.into_iter().collect()
+}
+
+/// Requests a broker's static configuration. Secrets have empty values.
+pub(super) async fn static_config_of(
+    call: &Call,
+    image: &Image,
+    id: BrokerId,
+) -> Result<ConfigMap, ApiError> {
+    let no_answer = || {
+        let message =
+            format!("Broker {id} does not answer. Only the broker itself can return its configuration.");
+        ApiError::refused(ErrorCode::BrokerNotAvailable, message)
+    };
+    let Some(broker) = call.gateway.brokers().get(image, id) else {
+        return Err(no_answer());
+    };
+    let reply = broker.control(LOOKUP_TIMEOUT, |mut stub| async move {
+        stub.describe_config(v1::DescribeConfigRequest {}).await
+    });
+    let values = reply.await.map(|reply| reply.static_values);
+    values.map_err(|_| no_answer())
 }
 
 fn entries(

@@ -234,6 +234,7 @@ impl BrokerControl for FakeBroker {
             ("node.id", id.clone()),
             ("broker.rack", format!("rack-{id}")),
             ("log.dirs", format!("/data-{id}")),
+            ("ssl.keystore.location", format!("/keystore-{id}")),
         ];
         Ok(Response::new(v1::DescribeConfigReply {
             static_values: values.map(|(name, value)| (name.to_owned(), value)).into(),

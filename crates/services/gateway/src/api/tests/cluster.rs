@@ -36,10 +36,12 @@ use crate::brokers::Brokers;
 use crate::client_telemetry::ClientTelemetry;
 use crate::config::GatewayConfig;
 use crate::gateway_state::{GatewayParts, GatewayState};
+use crate::listener_settings::ListenerSettings;
 use crate::login::Login;
 use crate::metrics::Metrics;
 use crate::net::{Address, ConnectionInfo, Reply, RequestFailure};
 use crate::read_position::ReadPosition;
+use crate::tls::ListenerTls;
 
 pub(super) const BASE_PORT: u16 = 19_000;
 
@@ -264,7 +266,14 @@ impl Cluster {
         tuned(&mut config);
         let authorizer = config.authorizer().unwrap();
         let metrics = strom_runtime::Metrics::new(&clock, build);
+        // A listener with TLS exists if the presets have a keystore for it.
+        let tls = ListenerTls::from_settings(&ListenerSettings::new(
+            &config.settings,
+            "SSL",
+            strom_runtime::SecurityProtocol::Ssl,
+        ));
         let gateway = Arc::new(GatewayState::new(GatewayParts {
+            tls: tls.into_iter().map(Arc::new).collect(),
             has_audit: authorizer.is_some(),
             authorizer,
             client_telemetry: ClientTelemetry::new(

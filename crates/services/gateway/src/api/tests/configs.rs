@@ -299,3 +299,53 @@ async fn resources_are_listed() {
     };
     assert_eq!(cluster.send(1, &odd).await.error_code, 35);
 }
+
+/// Writes a keystore whose certificate expires in `year`.
+fn write_keystore(path: &str, year: i32) {
+    let mut params = rcgen::CertificateParams::new(vec!["server.test".to_owned()]).unwrap();
+    params.not_after = rcgen::date_time_ymd(year, 1, 1);
+    let key = rcgen::KeyPair::generate().unwrap();
+    let certificate = params.self_signed(&key).unwrap();
+    std::fs::write(path, key.serialize_pem() + &certificate.pem()).unwrap();
+}
+
+#[tokio::test]
+async fn setting_the_location_of_a_keystore_again_reloads_it() {
+    const LOCATION: &str = "listener.name.ssl.ssl.keystore.location";
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("keystore.pem");
+    let path = path.to_str().unwrap();
+    write_keystore(path, 2090);
+    let cluster = Cluster::empty(&[("ssl.keystore.location", path)]).await;
+    let expires = || cluster.gateway.listener_tls("ssl").unwrap().expires();
+    let first = expires();
+
+    write_keystore(path, 2091);
+    let reload = [
+        (LOCATION, 0, Some(path)),
+        ("listener.name.ssl.ssl.keystore.type", 0, Some("PEM")),
+        ("log.cleaner.threads", 0, Some("2")),
+    ];
+    assert_eq!(altered(&cluster, &set(4, "1", &reload)).await, 0);
+    let second = expires();
+    assert!(second > first);
+    let stored = described(&cluster, &describe(4, "1", Some(&["log.cleaner.threads"]))).await;
+    assert_eq!(only(&stored).0, Some("2"));
+
+    for (broker, key, value, code) in [
+        ("2", LOCATION, "/keystore-2", 0),
+        ("1", "listener.name.internal.ssl.keystore.location", path, 0),
+        ("1", LOCATION, "/keystore-2", 42),
+        ("1", "listener.name.ssl.ssl.keystore.password", "new", 42),
+        ("1", "ssl.keystore.location", path, 42),
+        ("", LOCATION, path, 42),
+        ("9", LOCATION, path, 42),
+    ] {
+        let request = set(4, broker, &[(key, 0, Some(value))]);
+        assert_eq!(altered(&cluster, &request).await, code, "{broker} {key}={value}");
+    }
+
+    std::fs::write(path, "half a file").unwrap();
+    assert_eq!(altered(&cluster, &set(4, "1", &reload)).await, 42);
+    assert_eq!(expires(), second);
+}
