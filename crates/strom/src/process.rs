@@ -46,6 +46,7 @@ async fn serve(
     config.settings.log();
     precedence.log();
     let environment = Environment {
+        log_filter: telemetry.log_filter(),
         past_traces: telemetry.past_traces(),
         metrics_exporter: telemetry.metrics_exporter(),
         ..Environment::new(config.roles(), control)

@@ -15,6 +15,7 @@ pub enum Source {
     DynamicDefaultBroker,
     StaticBroker,
     Default,
+    BrokerLogger,
     ClientMetrics,
     Group,
 }
@@ -28,6 +29,7 @@ impl Source {
             Source::DynamicDefaultBroker => 3,
             Source::StaticBroker => 4,
             Source::Default => 5,
+            Source::BrokerLogger => 6,
             Source::ClientMetrics => 7,
             Source::Group => 8,
         }

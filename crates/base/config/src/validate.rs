@@ -7,6 +7,7 @@ use crate::effective::Effective;
 use crate::error::ConfigError;
 use crate::key::{Effect, Key, Update};
 use crate::layers::{BrokerLayers, ConfigMap};
+use crate::loggers::{LOGGER_PREFIX, validate_logger};
 use crate::registry::{listener_base, registry};
 use crate::scope::Scope;
 
@@ -55,7 +56,15 @@ pub fn validate_topic_defaults(layers: BrokerLayers<'_>) -> Result<(), ConfigErr
 /// Validates a change of a broker's dynamic configs (`DynamicBrokerConfig.validateConfigs`). Unlike Kafka, which stores
 /// unknown names for its plugins, this refuses them. Returns the keys without effect.
 pub fn validate_broker(changed: &ConfigMap) -> Result<Vec<&'static str>, ConfigError> {
-    let keys = dynamic_keys(changed)?;
+    let mut configs = ConfigMap::new();
+    for (name, value) in changed {
+        if let Some(logger) = name.strip_prefix(LOGGER_PREFIX) {
+            validate_logger(logger, Some(value))?;
+        } else {
+            configs.insert(name.clone(), value.clone());
+        }
+    }
+    let keys = dynamic_keys(&configs)?;
     Ok(without_effect(&keys))
 }
 

@@ -3,6 +3,7 @@
 //! A wrong setting here never stops the process. It causes a warning, and the rest is used.
 
 mod collector;
+mod log_filter;
 mod metrics_exporter;
 mod moved_modules;
 mod past_traces;
@@ -22,11 +23,11 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry};
 
 pub use collector::Collector;
+pub use log_filter::LogFilter;
 pub use metrics_exporter::MetricsExporter;
 pub use past_traces::{PastSpan, PastTraces};
 
 use self::collector::Signal;
-use self::moved_modules::with_current_names;
 use self::past_traces::RootSampler;
 use crate::config::Settings;
 use crate::trace_context::SPANS;
@@ -37,7 +38,8 @@ pub const AUDIT: &str = "strom::audit";
 
 /// How long sending the last traces may delay the end of the process.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
-const DEFAULT_FILTER: &str = "info";
+/// The log filter if none is configured.
+pub const DEFAULT_FILTER: &str = "info";
 const TRACER: &str = "strom";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -110,9 +112,14 @@ impl TelemetryConfig {
 pub struct TelemetryGuard {
     traces: Option<SdkTracerProvider>,
     metrics: MetricsExporter,
+    log_filter: LogFilter,
 }
 
 impl TelemetryGuard {
+    pub fn log_filter(&self) -> LogFilter {
+        self.log_filter.clone()
+    }
+
     /// Returns a sender for traces that are created after the fact.
     pub fn past_traces(&self) -> PastTraces {
         let tracer = self.traces.as_ref().map(|provider| provider.tracer(TRACER));
@@ -153,12 +160,12 @@ pub fn init(config: &TelemetryConfig) -> Result<TelemetryGuard, AlreadySet> {
 type Layers = Vec<Box<dyn Layer<Registry> + Send + Sync>>;
 
 fn build(config: &TelemetryConfig, problems: &mut Vec<String>) -> (Layers, TelemetryGuard) {
-    let filter = EnvFilter::try_new(with_current_names(&config.filter)).unwrap_or_else(|error| {
+    let (filter, log_filter) = LogFilter::new(&config.filter).unwrap_or_else(|error| {
         problems.push(format!(
             "the log filter {:?} is invalid, using {DEFAULT_FILTER} instead: {error}",
             config.filter
         ));
-        EnvFilter::new(DEFAULT_FILTER)
+        LogFilter::new(DEFAULT_FILTER).expect("the default filter is valid")
     });
     let log = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let log: Box<dyn Layer<Registry> + Send + Sync> = match config.format {
@@ -208,6 +215,7 @@ fn build(config: &TelemetryConfig, problems: &mut Vec<String>) -> (Layers, Telem
     let guard = TelemetryGuard {
         traces: provider,
         metrics: metrics.unwrap_or_default(),
+        log_filter,
     };
     (layers, guard)
 }

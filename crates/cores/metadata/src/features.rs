@@ -65,6 +65,9 @@ pub const DEAD_LETTER_FAILURES_LEVEL: i32 = 9;
 /// Subscriptions to client metrics may have patterns in Java's own syntax. Older gateways would ignore them.
 pub(crate) const JAVA_PATTERNS_LEVEL: i32 = 9;
 
+/// Log levels can be changed at run time. Older processes would ignore them.
+pub(crate) const LOG_LEVELS_LEVEL: i32 = 9;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

@@ -10,6 +10,7 @@ mod election;
 mod features;
 mod image;
 mod liveness;
+mod log_levels;
 mod name_filter;
 mod partition_change;
 mod placement;
@@ -40,6 +41,7 @@ pub use image::{
     RestoredCluster, TopicImage, TopicRestore, UnknownConfigResource, UserCredentials,
 };
 pub use liveness::{replica_is_online, restoring_broker};
+pub use log_levels::log_directives_of;
 pub use name_filter::NameFilter;
 pub use partition_change::{ChangedPartition, PartitionChange, change_partition};
 pub use placement::{Placement, PlacementError};

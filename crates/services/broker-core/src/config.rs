@@ -18,6 +18,8 @@ const SHARES_MAX: usize = 4;
 pub struct BrokerConfig {
     /// The static configuration. The cluster's dynamic configs override it.
     pub settings: Settings,
+    /// The log filter of the process, which `RUST_LOG` may have set. `None` = that of the settings.
+    pub log_filter: Option<String>,
     pub broker_id: BrokerId,
     /// Id of the expected cluster. `None` = any.
     pub cluster_id: Option<String>,
@@ -59,6 +61,7 @@ impl BrokerConfig {
         let shares = data_dirs.len().clamp(1, SHARES_MAX);
         BrokerConfig {
             settings: settings.clone(),
+            log_filter: None,
             broker_id,
             cluster_id: settings.text("strom.cluster.id"),
             rack: settings.text("broker.rack"),
@@ -104,6 +107,11 @@ impl BrokerConfig {
             if key.is_none_or(|key| key.is_sensitive()) {
                 value.clear();
             }
+        }
+        if let Some(filter) = &self.log_filter
+            && self.log_filter != self.settings.text("strom.log.level")
+        {
+            values.insert("strom.log.level".to_owned(), filter.clone());
         }
         for name in ["node.id", "broker.id"] {
             values.insert(name.to_owned(), self.broker_id.to_string());

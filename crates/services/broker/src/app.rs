@@ -19,7 +19,7 @@ use strom_broker_core::partition::TransactionCoordinators;
 use strom_broker_core::replication::Replication;
 use strom_broker_core::transactions::TransactionTasks;
 use strom_broker_mirrors::BrokerMirrors;
-use strom_grpc_client::{ControllerClient, MetadataChange, MetadataWatcher, Peers};
+use strom_grpc_client::{ControllerClient, MetadataCache, MetadataChange, MetadataWatcher, Peers};
 use strom_proto::splice::SplicedServer;
 use strom_proto::v1::broker_control_server::BrokerControlServer;
 use strom_proto::v1::broker_mirrors_server::BrokerMirrorsServer;
@@ -95,6 +95,10 @@ pub struct App {
 }
 
 impl App {
+    pub fn metadata(&self) -> MetadataCache {
+        self.broker.metadata().clone()
+    }
+
     /// The broker's services, for a gRPC server or for callers in this process.
     pub fn routes(&self) -> Routes {
         let control = Control::new(self.broker.clone(), self.backup.clone(), self.mirrors.clone());

@@ -141,6 +141,10 @@ impl App {
         &self.cluster_id
     }
 
+    pub fn metadata(&self) -> MetadataLog {
+        self.log.clone()
+    }
+
     /// Lets this controller join a running quorum.
     pub fn admission(&self) -> Admission {
         self.admission.clone()

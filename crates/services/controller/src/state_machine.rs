@@ -77,7 +77,7 @@ impl MetadataLog {
     }
 
     /// Notifies about each applied entry.
-    pub(crate) fn changes(&self) -> watch::Receiver<MetadataOffset> {
+    pub fn changes(&self) -> watch::Receiver<MetadataOffset> {
         self.shared.index.subscribe()
     }
 

@@ -153,6 +153,10 @@ impl App {
         })
     }
 
+    pub fn metadata(&self) -> MetadataCache {
+        self.metadata.clone()
+    }
+
     /// Serves until shutdown.
     pub async fn run(self, shutdown: Shutdown) -> Result<(), RunError> {
         let App {

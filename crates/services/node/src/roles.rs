@@ -1,15 +1,18 @@
 //! Starts the roles in the order of their dependencies, and connects them with each other.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use strom_broker::BrokerConfig;
 use strom_controller::ControllerConfig;
 use strom_gateway::{GatewayConfig, KafkaListener};
 use strom_grpc_client::{ControllerClient, Peers};
+use strom_metadata::{Image, log_directives_of};
 use strom_proto::access;
 use strom_runtime::{CallerGuard, GrpcListener, InternalTls, OnFailure, Services, TaskGroup};
-use strom_types::NodeId;
+use strom_types::{BrokerId, MetadataOffset, NodeId};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tonic::service::Routes;
 use tracing::info;
@@ -37,6 +40,7 @@ pub(crate) struct RoleStarter {
     environment: Environment,
     peers: Peers,
     services: Services,
+    broker_id: Option<BrokerId>,
 }
 
 /// Breaks the reference cycle between the roles and the transports through which they call each other, when it is
@@ -55,6 +59,7 @@ impl RoleStarter {
     pub(crate) fn new(config: NodeConfig, environment: Environment) -> Self {
         RoleStarter {
             peers: Peers::of_node(config.tls.clone(), environment.control.clone()),
+            broker_id: config.broker.as_ref().map(|broker| broker.broker_id),
             config,
             environment,
             services: Services::default(),
@@ -125,6 +130,10 @@ impl RoleStarter {
         };
         self.peers.serve_local(LOCAL_CONTROLLER, app.routes());
         self.services.add(strom_controller::SERVICES, &app.routes());
+        if self.broker_id.is_none() {
+            let metadata = app.metadata();
+            self.follow_log_levels(stage, metadata.changes(), move || Arc::new(metadata.image()));
+        }
         let admission = app.admission();
         self.on_control_threads(|| {
             stage.spawn("controller", OnFailure::Shutdown, move |stop| app.run(stop));
@@ -149,7 +158,8 @@ impl RoleStarter {
         start()
     }
 
-    async fn broker(&self, config: BrokerConfig, stage: &TaskGroup) -> Result<(), NodeError> {
+    async fn broker(&self, mut config: BrokerConfig, stage: &TaskGroup) -> Result<(), NodeError> {
+        config.log_filter = self.environment.log_filter.configured().map(str::to_owned);
         let configured = self.config.controllers.clone();
         let known_file = KnownControllersFile::read(&self.config.data_dir);
         let controller = self.controllers(known_file.after_configured(&configured));
@@ -172,6 +182,8 @@ impl RoleStarter {
         let app = strom_broker::App::build(config, environment, shutdown).await?;
         self.peers.serve_local(LOCAL_BROKER, app.routes());
         self.services.add(strom_broker::SERVICES, &app.routes());
+        let metadata = app.metadata();
+        self.follow_log_levels(stage, metadata.changes(), move || metadata.image());
         stage.spawn("broker", OnFailure::Shutdown, move |stop| app.run(stop));
         Ok(())
     }
@@ -193,8 +205,37 @@ impl RoleStarter {
             controller: self.controllers(self.config.controllers.clone()),
         };
         let app = strom_gateway::App::build(config, listeners, environment)?;
+        if self.broker_id.is_none() {
+            let metadata = app.metadata();
+            self.follow_log_levels(stage, metadata.changes(), move || metadata.image());
+        }
         stage.spawn("gateway", OnFailure::Shutdown, move |stop| app.run(stop));
         Ok(())
+    }
+
+    /// Applies the log levels that operators set at run time to the log of this process.
+    fn follow_log_levels(
+        &self,
+        stage: &TaskGroup,
+        mut changes: watch::Receiver<MetadataOffset>,
+        image: impl Fn() -> Arc<Image> + Send + 'static,
+    ) {
+        let (filter, broker) = (self.environment.log_filter.clone(), self.broker_id);
+        stage.spawn("log levels", OnFailure::Log, move |stop| async move {
+            let mut applied = String::new();
+            loop {
+                let directives = log_directives_of(&image(), broker);
+                if directives != applied {
+                    filter.extend(&directives);
+                    applied = directives;
+                }
+                tokio::select! {
+                    () = stop.cancelled() => break,
+                    changed = changes.changed() => if changed.is_err() { break },
+                }
+            }
+            Ok::<(), Infallible>(())
+        });
     }
 
     fn controllers(&self, endpoints: Vec<String>) -> ControllerClient {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use strom_config::{
-    AlterOp, ClientMetricsSubscription, ConfigError, ConfigMap, Scope, alter, registry, validate_broker,
-    validate_client_metrics, validate_cluster_default, validate_group, validate_topic,
+    AlterOp, ClientMetricsSubscription, ConfigError, ConfigMap, LOGGER_PREFIX, Scope, alter, registry,
+    validate_broker, validate_client_metrics, validate_cluster_default, validate_group, validate_topic,
 };
 use strom_proto::v1;
 use strom_proto::v1::ConfigResourceType;
@@ -14,7 +14,7 @@ use strom_types::{BrokerId, ErrorCode};
 use super::{CommandError, Context, Reply, broken, refuse, tiered_storage};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
-use crate::features::{JAVA_PATTERNS_LEVEL, STROM_VERSION};
+use crate::features::{JAVA_PATTERNS_LEVEL, LOG_LEVELS_LEVEL, STROM_VERSION};
 use crate::image::{ConfigResource, Image, ImageError, config_record};
 use crate::topic_settings::{ClusterConfigs, DURABILITY, MIN_ISR, RESTORE_TOPIC, UNCLEAN_ELECTION};
 
@@ -133,8 +133,8 @@ fn after(
     let mut named = BTreeSet::new();
     let mut after = before.clone();
     if change.replace_all {
-        // This key cannot change, so a request without it does not remove it.
-        after.retain(|key, _| key == DURABILITY);
+        // The durability cannot change, and to clients the log levels are another resource.
+        after.retain(|key, _| key == DURABILITY || key.starts_with(LOGGER_PREFIX));
     }
     for op in &change.ops {
         if !named.insert(op.key.as_str()) {
@@ -229,6 +229,14 @@ fn check(
         {
             invalid(format!(
                 "Patterns with look-around or other syntax of Java need {STROM_VERSION} {JAVA_PATTERNS_LEVEL}."
+            ))
+        }
+        ConfigResource::Broker(_)
+            if image.feature_level() < LOG_LEVELS_LEVEL
+                && changed.keys().any(|key| key.starts_with(LOGGER_PREFIX)) =>
+        {
+            invalid(format!(
+                "Changing log levels needs {STROM_VERSION} {LOG_LEVELS_LEVEL}."
             ))
         }
         ConfigResource::Broker(id) => match [MIN_ISR, DURABILITY]

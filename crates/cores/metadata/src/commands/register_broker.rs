@@ -12,6 +12,7 @@ use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::{BrokerExit, Event};
 use crate::features::{SEVERAL_LOG_DIRS, STROM_VERSION};
 use crate::image::{BrokerImage, Image, ImageError, LogDirectory, PartitionState};
+use crate::log_levels::reset_log_levels;
 
 /// Placeholder for the index of the entry, which is known only after the commit.
 pub(super) const PENDING_EPOCH: i64 = -1;
@@ -50,6 +51,7 @@ pub(super) fn register_broker(
     builder
         .push(Record::Broker(record))
         .and_then(|()| {
+            reset_log_levels(builder, new.id)?;
             let lost = |index| context.bulk_change(builder, Event::DirectoryLost(new.id, index), None);
             replaced.into_iter().try_for_each(lost)?;
             context.bulk_change(builder, Event::BrokerLeft(new.id, broker_exit), None)?;

@@ -1,6 +1,6 @@
 //! IncrementalAlterConfigs (key 44) and AlterConfigs (key 33): change dynamic configurations.
 
-use strom_config::Scope;
+use strom_config::{LOGGER_PREFIX, Scope, validate_logger};
 use strom_grpc_client::RetrySafety;
 use strom_kafka_codec::messages::alter_configs_response::AlterConfigsResourceResponse as PlainResponse;
 use strom_kafka_codec::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
@@ -112,6 +112,22 @@ async fn plain(call: Call, request: AlterConfigsRequest) -> AlterConfigsResponse
 
 /// Returns the result of each change, in order.
 async fn alter(call: &Call, changes: Vec<Change>, validate_only: bool) -> Vec<(i8, ByteStr, ApiError)> {
+    // To the controllers, a broker and its loggers are the same resource, which may appear only once in a request.
+    let is_logger = |change: &Change| change.resource_type == BROKER_LOGGER;
+    let order: Vec<bool> = changes.iter().map(is_logger).collect();
+    let (loggers, others): (Vec<Change>, Vec<Change>) = changes.into_iter().partition(is_logger);
+    let mut others = alter_together(call, others, validate_only).await.into_iter();
+    let mut loggers = alter_together(call, loggers, validate_only).await.into_iter();
+    let next = |of_logger: bool| if of_logger { loggers.next() } else { others.next() };
+    order.into_iter().filter_map(next).collect()
+}
+
+/// Like [`alter`], with one request to the controllers.
+async fn alter_together(
+    call: &Call,
+    changes: Vec<Change>,
+    validate_only: bool,
+) -> Vec<(i8, ByteStr, ApiError)> {
     let named: Vec<(i8, ByteStr)> = changes
         .iter()
         .map(|change| (change.resource_type, change.resource_name.clone()))
@@ -149,9 +165,10 @@ fn resource(change: Change) -> Result<v1::AlterConfigsResource, ApiError> {
         BROKER => ConfigResourceType::Broker,
         CLIENT_METRICS => ConfigResourceType::ClientMetrics,
         GROUP => ConfigResourceType::Group,
-        BROKER_LOGGER => {
-            let message = "Single loggers have no level. Set the log filter when you start the process.";
-            return Err(ApiError::refused(ErrorCode::InvalidConfig, message));
+        // As in Kafka, only IncrementalAlterConfigs changes loggers.
+        BROKER_LOGGER if !change.replace_all => {
+            check_log_levels(&change)?;
+            ConfigResourceType::Broker
         }
         other => return invalid(format!("Unknown resource type {other}")),
     };
@@ -160,6 +177,11 @@ fn resource(change: Change) -> Result<v1::AlterConfigsResource, ApiError> {
     if !nulls.is_empty() {
         return invalid(format!("Null value not supported for : {}", nulls.join(",")));
     }
+    let prefix = if change.resource_type == BROKER_LOGGER {
+        LOGGER_PREFIX
+    } else {
+        ""
+    };
     let mut ops = Vec::with_capacity(change.ops.len());
     for op in change.ops {
         let kind = match op.kind {
@@ -170,7 +192,7 @@ fn resource(change: Change) -> Result<v1::AlterConfigsResource, ApiError> {
             other => return invalid(format!("Unknown operation type {other} on {}", op.key)),
         };
         ops.push(v1::ConfigOp {
-            key: String::from(op.key),
+            key: format!("{prefix}{}", op.key),
             kind: kind.into(),
             value: op.value.map(String::from),
         });
@@ -181,6 +203,27 @@ fn resource(change: Change) -> Result<v1::AlterConfigsResource, ApiError> {
         ops,
         replace_all: change.replace_all,
     })
+}
+
+/// The rules of Kafka's `RuntimeLoggerManager`.
+fn check_log_levels(change: &Change) -> Result<(), ApiError> {
+    let invalid = |message: &str| Err(ApiError::refused(ErrorCode::InvalidRequest, message));
+    if change.resource_name.as_str().is_empty() {
+        return invalid("Log levels are set for one broker. Name its id.");
+    }
+    for op in &change.ops {
+        let level = match op.kind {
+            SET => op.value.as_deref(),
+            DELETE if op.key.as_str() == "root" => {
+                return invalid("Removing the log level of the root logger is not allowed");
+            }
+            DELETE => None,
+            _ => return invalid("Only SET and DELETE are allowed for the BROKER_LOGGER resource"),
+        };
+        validate_logger(op.key.as_str(), level)
+            .map_err(|error| ApiError::refused(ErrorCode::InvalidConfig, error.to_string()))?;
+    }
+    Ok(())
 }
 
 /// Returns one result for each resource, in order.

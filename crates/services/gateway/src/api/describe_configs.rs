@@ -7,7 +7,7 @@ use futures::future::join_all;
 use itertools::Itertools;
 use strom_config::{
     ConfigMap, Entry, Kind, Source, describe_broker, describe_client_metrics, describe_cluster_default,
-    describe_group, describe_topic,
+    describe_group, describe_loggers, describe_topic,
 };
 use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResource;
 use strom_kafka_codec::messages::describe_configs_response::{
@@ -17,6 +17,7 @@ use strom_kafka_codec::messages::{DescribeConfigsRequest, DescribeConfigsRespons
 use strom_kafka_codec::{ByteStr, Decoder};
 use strom_metadata::{ConfigResource, Image};
 use strom_proto::v1;
+use strom_runtime::telemetry::DEFAULT_FILTER;
 use strom_security::acl::Operation;
 use strom_types::{BrokerId, ErrorCode, validate_topic_name};
 
@@ -80,7 +81,7 @@ async fn static_configs_of(
 ) -> StaticConfigs {
     let named = resources
         .iter()
-        .filter(|resource| resource.resource_type == BROKER);
+        .filter(|resource| matches!(resource.resource_type, BROKER | BROKER_LOGGER));
     let ids: BTreeSet<BrokerId> = named
         .filter_map(|resource| broker(image, &resource.resource_name).ok())
         .collect();
@@ -118,6 +119,12 @@ fn entries(
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<Entry>, ApiError> {
     let name = resource.resource_name.as_str();
+    let static_config = |id: BrokerId| {
+        static_configs
+            .get(&id)
+            .cloned()
+            .unwrap_or_else(|| Ok(ConfigMap::new()))
+    };
     match resource.resource_type {
         TOPIC => {
             let legal = validate_topic_name(name);
@@ -136,14 +143,20 @@ fn entries(
         BROKER if name.is_empty() => Ok(describe_cluster_default(layers.view().dynamic_default)),
         BROKER => {
             let id = broker(image, name)?;
-            let values = static_configs
-                .get(&id)
-                .cloned()
-                .unwrap_or_else(|| Ok(ConfigMap::new()))?;
+            let values = static_config(id)?;
             Ok(describe_broker(Layers::of_broker(image, id, values).view()))
         }
-        // Single loggers have no level.
-        BROKER_LOGGER => broker(image, name).map(|_| Vec::new()),
+        BROKER_LOGGER => {
+            let id = broker(image, name)?;
+            let values = static_config(id)?;
+            let filter = values
+                .get("strom.log.level")
+                .map_or(DEFAULT_FILTER, String::as_str);
+            Ok(describe_loggers(
+                filter,
+                &image.config_map(&ConfigResource::Broker(id)),
+            ))
+        }
         CLIENT_METRICS if name.is_empty() => {
             Err(invalid("Client metrics subscription name must not be empty"))
         }

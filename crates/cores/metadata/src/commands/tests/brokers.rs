@@ -9,7 +9,7 @@ use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, TopicIdPartition};
 use uuid::Uuid;
 
 /// The registration of a new process of broker `id`, with the directory of `TestBroker`.
-fn registration(id: i32, incarnation: u128) -> v1::RegisterBrokerRequest {
+pub(super) fn registration(id: i32, incarnation: u128) -> v1::RegisterBrokerRequest {
     v1::RegisterBrokerRequest {
         cluster_id: "cluster".into(),
         broker_id: id,

@@ -3,6 +3,7 @@
 use super::super::{BrokerChange, Command, Reply};
 use super::code;
 use crate::image::{ConfigResource, LogDirectory};
+use crate::log_directives_of;
 use crate::placement::Placement;
 use crate::testing::World;
 use crate::v1;
@@ -291,6 +292,30 @@ fn patterns_that_older_gateways_ignore_wait_for_their_level() {
         let mut world = World::with_active(&[1]).at_level(level);
         assert_eq!(alter(&mut world, Type::ClientMetrics, "m", &pattern), expected);
     }
+}
+
+#[test]
+fn log_levels_last_until_their_broker_restarts() {
+    let debug = [("strom.logger.kafka.controller", Kind::Set, Some("DEBUG"))];
+    let mut world = World::with_active(&[1, 2]).at_level(8);
+    assert_eq!(
+        alter(&mut world, Type::Broker, "1", &debug),
+        ErrorCode::InvalidConfig
+    );
+    let mut world = world.at_level(9);
+    assert_eq!(alter(&mut world, Type::Broker, "1", &debug), ErrorCode::None);
+    let replaced = run(&mut world, vec![resource(Type::Broker, "1", &[], true)], false);
+    assert_eq!(replaced, [ErrorCode::None]);
+    let directives =
+        |world: &World| [Some(1), Some(2), None].map(|id| log_directives_of(&world.image, id.map(BrokerId)));
+    assert_eq!(
+        directives(&world),
+        [",strom_controller=debug", "", ",strom_controller=debug"]
+    );
+
+    let restart = Command::RegisterBroker(super::brokers::registration(1, 77));
+    world.run(restart).expect("registers");
+    assert_eq!(directives(&world), ["", "", ""]);
 }
 
 /// Brokers that get replicas of new partitions.

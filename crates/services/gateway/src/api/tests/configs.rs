@@ -349,3 +349,52 @@ async fn setting_the_location_of_a_keystore_again_reloads_it() {
     assert_eq!(altered(&cluster, &set(4, "1", &reload)).await, 42);
     assert_eq!(expires(), second);
 }
+
+#[tokio::test]
+async fn log_levels_are_shown_and_changed_for_one_broker() {
+    const LOGGER: &str = "kafka.server.ReplicaManager";
+    let cluster = Cluster::empty(&[]).await.at_level(9).await;
+    let level = async |broker: &str| {
+        let result = described(&cluster, &describe(8, broker, Some(&[LOGGER]))).await;
+        let (level, source, _) = only(&result);
+        assert_eq!(source, 6);
+        level.unwrap().to_owned()
+    };
+    let mut both = set(8, "1", &[(LOGGER, 0, Some("DEBUG"))]);
+    both.resources
+        .extend(set(4, "1", &[("log.cleaner.threads", 0, Some("2"))]).resources);
+    let response = cluster.send(1, &both).await;
+    let results: Vec<_> = response
+        .responses
+        .iter()
+        .map(|one| (one.resource_type, one.error_code))
+        .collect();
+    assert_eq!(results, [(8, 0), (4, 0)]);
+    assert_eq!(level("1").await, "DEBUG");
+    assert_eq!(level("2").await, "INFO");
+    let broker = described(&cluster, &describe(4, "1", None)).await;
+    assert!(
+        broker
+            .configs
+            .iter()
+            .all(|config| !config.name.as_str().contains(LOGGER))
+    );
+
+    for (broker, op, code) in [
+        ("1", ("no.such.logger", 0, Some("DEBUG")), 40),
+        ("1", (LOGGER, 0, Some("LOUD")), 40),
+        ("1", (LOGGER, 2, Some("DEBUG")), 42),
+        ("1", ("root", 1, None), 42),
+        ("", ("root", 0, Some("WARN")), 42),
+        ("9", ("root", 0, Some("WARN")), 42),
+        ("1", ("root", 0, Some("WARN")), 0),
+        ("1", (LOGGER, 1, Some("")), 0),
+    ] {
+        assert_eq!(
+            altered(&cluster, &set(8, broker, &[op])).await,
+            code,
+            "{broker} {op:?}"
+        );
+    }
+    assert_eq!(level("1").await, "WARN");
+}
