@@ -24,6 +24,7 @@ const TOPICS_PER_REQUEST: usize = 1000;
 pub enum ResourceKind {
     Topic,
     Broker,
+    BrokerLogger,
     ClientMetrics,
     Group,
 }
@@ -33,6 +34,7 @@ impl ResourceKind {
         match self {
             Self::Topic => 2,
             Self::Broker => 4,
+            Self::BrokerLogger => 8,
             Self::ClientMetrics => 16,
             Self::Group => 32,
         }
@@ -42,6 +44,7 @@ impl ResourceKind {
         match self {
             Self::Topic => "topic",
             Self::Broker => "broker",
+            Self::BrokerLogger => "broker-logger",
             Self::ClientMetrics => "client-metrics",
             Self::Group => "group",
         }
@@ -78,10 +81,12 @@ impl Resource {
         }
     }
 
-    /// Only the broker itself knows its static configs. Every broker knows all other configs.
+    /// Only the broker itself knows its static configs and its loggers. Every broker knows all other configs.
     fn target(&self) -> Target<'static> {
         match self.kind {
-            ResourceKind::Broker => self.name.parse().map_or(Target::Any, Target::Broker),
+            ResourceKind::Broker | ResourceKind::BrokerLogger => {
+                self.name.parse().map_or(Target::Any, Target::Broker)
+            }
             _ => Target::Any,
         }
     }

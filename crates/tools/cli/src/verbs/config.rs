@@ -66,6 +66,7 @@ enum EntityType {
     Brokers,
     Groups,
     ClientMetrics,
+    BrokerLoggers,
 }
 
 impl Entity {
@@ -86,6 +87,7 @@ impl Entity {
             Some(EntityType::Brokers) => ResourceKind::Broker,
             Some(EntityType::Groups) => ResourceKind::Group,
             Some(EntityType::ClientMetrics) => ResourceKind::ClientMetrics,
+            Some(EntityType::BrokerLoggers) => ResourceKind::BrokerLogger,
         };
         match &self.entity_name {
             Some(name) => of(kind, name.clone()),
