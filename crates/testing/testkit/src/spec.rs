@@ -74,7 +74,7 @@ impl ProcessSpec {
     /// Starts the roles and runs until the shutdown.
     pub(crate) async fn run(self, environment: Environment) -> Result<(), RunError> {
         let node = Node::bind(self.node_config()?, environment).await?;
-        Ok(node.run().await?)
+        Ok(Box::pin(node.run()).await?)
     }
 
     fn node_config(&self) -> Result<NodeConfig, RunError> {
