@@ -25,7 +25,7 @@ class ShareGroup(Workload):
     def __init__(self, run: Run) -> None:
         super().__init__(run)
         self.polls: Polls = []
-        self.leaving, self.consuming = threading.Event(), threading.Lock()
+        self.leaving, self.consuming, self.producing = threading.Event(), threading.Lock(), threading.Lock()
 
     def configure(self) -> None:
         self.run.nodes.settings |= {
@@ -55,8 +55,10 @@ class ShareGroup(Workload):
         self.run.spawn(self.name, self.consume, self.leaving)
 
     def add_job(self, partition: int, size: int = 200) -> None:
-        key = b"key-%d" % self.rng.randrange(200)
-        send(self.producer, self.run.ledger.add(self.topic, partition, key, size, self.name))
+        # Two threads add jobs, which must be sent in the order of their ids.
+        with self.producing:
+            key = b"key-%d" % self.rng.randrange(200)
+            send(self.producer, self.run.ledger.add(self.topic, partition, key, size, self.name))
 
     def produce(self) -> None:
         while not self.run.stopping.wait(0.25):
