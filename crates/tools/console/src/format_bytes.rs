@@ -19,16 +19,21 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     text
 }
 
-/// Text if the bytes are printable, otherwise `0x` and hexadecimal digits.
+/// Text if the bytes are printable, otherwise `0x` and hexadecimal digits. Text that looks like the second form gets
+/// that form too.
 pub(crate) fn printable_or_hex(bytes: &[u8]) -> String {
-    let text = printable(bytes).map(str::to_owned);
+    let text = printable(bytes).filter(|text| from_prefixed_hex(text).is_none());
+    let text = text.map(str::to_owned);
     text.unwrap_or_else(|| format!("0x{}", hex(bytes)))
 }
 
 /// The bytes of a text in the form of [`printable_or_hex`].
 pub(crate) fn from_printable_or_hex(text: &str) -> Vec<u8> {
-    let digits = text.strip_prefix("0x").and_then(from_hex);
-    digits.unwrap_or_else(|| text.as_bytes().to_vec())
+    from_prefixed_hex(text).unwrap_or_else(|| text.as_bytes().to_vec())
+}
+
+pub(crate) fn from_prefixed_hex(text: &str) -> Option<Vec<u8>> {
+    text.strip_prefix("0x").and_then(from_hex)
 }
 
 pub(crate) fn from_hex(digits: &str) -> Option<Vec<u8>> {
@@ -49,7 +54,7 @@ mod tests {
 
     #[test]
     fn binary_data_can_be_written_as_text() {
-        for bytes in [&b""[..], b"abc", b"\x00\xff"] {
+        for bytes in [&b""[..], b"abc", b"\x00\xff", b"0x41", b"0x"] {
             assert_eq!(from_printable_or_hex(&printable_or_hex(bytes)), bytes);
         }
         assert_eq!(from_printable_or_hex("0xz"), b"0xz");

@@ -161,7 +161,7 @@ impl Deserializer {
         let read = match decoded.json {
             None => self.mask(payload),
             Some(json) => {
-                let hidden = self.masks.hide_in_decoded(json);
+                let hidden = self.masks.hide_in_decoded(&json);
                 Payload {
                     masked: hidden.as_ref().is_none_or(|(_, fields)| *fields > 0),
                     shown: hidden.map(|(json, _)| json),

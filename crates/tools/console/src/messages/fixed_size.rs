@@ -3,6 +3,7 @@
 use uuid::Uuid;
 
 use super::format::Format;
+use crate::decimal::parse_float;
 
 /// Significant digits of a decimal number that a person or program would write. Other binary data has more.
 const DOUBLE_DIGITS_MAX: usize = 10;
@@ -37,8 +38,8 @@ pub(crate) fn encode(format: Format, text: &str) -> Result<Vec<u8>, &'static str
         Format::Short => text.parse().ok().map(|number: i16| number.to_be_bytes().into()),
         Format::Integer => text.parse().ok().map(|number: i32| number.to_be_bytes().into()),
         Format::Long => text.parse().ok().map(|number: i64| number.to_be_bytes().into()),
-        Format::Float => text.parse().ok().map(|number: f32| number.to_be_bytes().into()),
-        Format::Double => text.parse().ok().map(|number: f64| number.to_be_bytes().into()),
+        Format::Float => parse_float::<f32>(text).map(|number| number.to_be_bytes().into()),
+        Format::Double => parse_float::<f64>(text).map(|number| number.to_be_bytes().into()),
         Format::Uuid => text.parse().ok().map(|uuid: Uuid| uuid.as_bytes().to_vec()),
         _ => return Err("this format can only be read"),
     };
@@ -48,7 +49,7 @@ pub(crate) fn encode(format: Format, text: &str) -> Result<Vec<u8>, &'static str
         Format::Integer => "expected a whole number with 32 bits",
         Format::Long => "expected a whole number with 64 bits",
         Format::Uuid => "expected a UUID, such as 6b6e2c1e-6f57-4a47-8f61-0e1f6f3f0a11",
-        _ => "expected a number",
+        _ => "expected a number in the range of this type",
     })
 }
 
@@ -100,6 +101,8 @@ mod tests {
             assert!(encode(format, "x").unwrap_err().starts_with("expected"));
         }
         assert!(encode(Format::Short, "40000").is_err());
+        assert!(encode(Format::Float, "1e39").is_err());
+        assert!(encode(Format::Double, "1e-999").is_err());
         assert!(encode(Format::Hex, "ff").is_err());
     }
 

@@ -4,9 +4,10 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use crate::config::Mask;
+use crate::exact_json::json_tokens;
 
-const HIDDEN: &str = "***";
-/// Parsed JSON needs many times its size in memory.
+const HIDDEN: &str = "\"***\"";
+/// Limits the work for one message.
 const JSON_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
@@ -46,38 +47,52 @@ impl MaskedFields {
         if bytes.len() > JSON_MAX {
             return None;
         }
-        let mut json: Value = serde_json::from_slice(bytes).ok()?;
-        match self.hide(&mut json) {
-            0 => Some(bytes.clone()),
-            _ => serde_json::to_vec(&json).ok().map(Bytes::from),
-        }
+        let (shown, hidden) = self.hide(std::str::from_utf8(bytes).ok()?)?;
+        Some(if hidden == 0 { bytes.clone() } else { shown })
     }
 
     /// Masks the fields of a decoded message, and returns how many there were.
-    pub(crate) fn hide_in_decoded(&self, mut json: Value) -> Option<(Bytes, usize)> {
-        // The text may itself be JSON with a masked field.
-        if json.is_string() && !self.0.is_empty() {
+    pub(crate) fn hide_in_decoded(&self, json: &Value) -> Option<(Bytes, usize)> {
+        let text = serde_json::to_string(json).ok()?;
+        if self.0.is_empty() {
+            return Some((text.into(), 0));
+        }
+        // A text may itself be JSON with a masked field. In an Avro union, it can be inside the name of its branch.
+        let branch = json.as_object().filter(|fields| fields.len() == 1);
+        let branch = branch.and_then(|fields| fields.get("string").or(fields.get("bytes")));
+        if branch.unwrap_or(json).is_string() {
             return None;
         }
-        let hidden = self.hide(&mut json);
-        Some((serde_json::to_vec(&json).ok()?.into(), hidden))
+        self.hide(&text)
     }
 
-    /// Returns the number of masked fields.
-    fn hide(&self, json: &mut Value) -> usize {
-        match json {
-            Value::Array(items) => items.iter_mut().map(|item| self.hide(item)).sum(),
-            Value::Object(fields) => {
-                let fields = fields.iter_mut().map(|(name, value)| {
-                    if !self.0.contains(name) {
-                        return self.hide(value);
-                    }
-                    *value = Value::from(HIDDEN);
-                    1
-                });
-                fields.sum()
+    /// Also returns the number of masked fields. Copies the other tokens, so that numbers keep their digits.
+    fn hide(&self, json: &str) -> Option<(Bytes, usize)> {
+        let mut tokens = json_tokens(json).ok()?;
+        let (mut shown, mut hidden, mut previous) = (String::new(), 0, "");
+        while let Some(token) = tokens.next() {
+            shown.push_str(token);
+            if token == ":" && self.0.contains(&serde_json::from_str::<String>(previous).ok()?) {
+                skip_value(&mut tokens);
+                shown.push_str(HIDDEN);
+                hidden += 1;
             }
-            _ => 0,
+            previous = token;
+        }
+        Some((shown.into(), hidden))
+    }
+}
+
+fn skip_value<'a>(tokens: impl Iterator<Item = &'a str>) {
+    let mut depth = 0_usize;
+    for token in tokens {
+        match token {
+            "{" | "[" => depth += 1,
+            "}" | "]" => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        if depth == 0 {
+            return;
         }
     }
 }
@@ -107,11 +122,22 @@ mod tests {
         assert_eq!(hide("orders", "[1,  2]").unwrap(), "[1,  2]");
         assert_eq!(hide("people", "email=a@b.example"), None);
         assert!(Masks::new(Vec::new()).of_topic("people").is_empty());
-        let decoded = |json| masks.of_topic("people").hide_in_decoded(json);
+        let decoded = |json: Value| masks.of_topic("people").hide_in_decoded(&json);
         assert_eq!(
             decoded(json!([{"email": 1}])).unwrap(),
             (r#"[{"email":"***"}]"#.into(), 1)
         );
         assert_eq!(decoded(json!(r#"{"email": 1}"#)), None);
+        assert_eq!(decoded(json!({"string": r#"{"email": 1}"#})), None);
+    }
+
+    #[test]
+    fn other_fields_stay_as_they_were_written() {
+        let masks = MaskedFields(vec!["card".to_owned()]);
+        let text = r#"{"a": 19.90, "b": {"c\u0061rd": [[7], {}]}, "b": 23958446825181076828}"#;
+        assert_eq!(
+            masks.hide_in(&Bytes::from(text)).unwrap(),
+            r#"{"a":19.90,"b":{"c\u0061rd":"***"},"b":23958446825181076828}"#
+        );
     }
 }

@@ -5,17 +5,23 @@ mod logical;
 mod parser;
 #[cfg(test)]
 mod tests;
+mod union;
 
 use serde_json::{Map, Value};
 use strom_records::take_varlong;
 
-use self::logical::{decimal, time, uuid};
-use self::parser::{Node, Parser, RecordField};
+use self::logical::{DecimalType, time, uuid};
+use self::parser::{Branch, Node, Parser, RecordField};
+use self::union::{TYPE_FIELD, cost, has_fields, named_branch};
 use super::decode_budget::{DecodeBudget, double, single};
 use super::encode_error::EncodeError;
 use super::registry::Source;
 use super::schema::DecodeError;
-use crate::format_bytes::printable_or_hex;
+use crate::exact_json::ExactJson;
+use crate::format_bytes::{hex, printable_or_hex};
+
+/// Limits the work to find out which values of a message are ambiguous. Beyond it, all values name their branch.
+const UNION_COST_MAX: usize = 50_000_000;
 
 #[derive(Debug)]
 pub(crate) struct AvroSchema {
@@ -48,13 +54,14 @@ impl AvroSchema {
         // If a whole message has the type bytes, Confluent's serializers write it without the length prefix.
         match self.nodes.get(self.root) {
             Some(Node::Bytes) => return Ok(raw(payload)),
-            Some(Node::Decimal { scale, len: None }) => return Ok(decimal_or_raw(payload, *scale)),
+            Some(Node::Decimal(kind)) if kind.len.is_none() => return Ok(decimal(payload, *kind).into()),
             _ => {}
         }
         let mut reader = Reader {
             nodes: &self.nodes,
             rest: payload,
             budget: DecodeBudget::new(),
+            union_cost: 0,
         };
         let value = reader.value(self.root, 0);
         let value = value.filter(|_| reader.rest.is_empty());
@@ -62,7 +69,7 @@ impl AvroSchema {
     }
 
     /// Encodes JSON in the form of [`decode`](Self::decode).
-    pub(super) fn encode(&self, json: &Value) -> Result<Vec<u8>, EncodeError> {
+    pub(super) fn encode(&self, json: &ExactJson) -> Result<Vec<u8>, EncodeError> {
         encoder::encode(&self.nodes, self.root, json)
     }
 }
@@ -71,6 +78,7 @@ struct Reader<'a> {
     nodes: &'a [Node],
     rest: &'a [u8],
     budget: DecodeBudget,
+    union_cost: usize,
 }
 
 impl<'a> Reader<'a> {
@@ -115,23 +123,22 @@ impl<'a> Reader<'a> {
             Node::Fixed(len) => raw(self.take(*len)?),
             Node::Time(kind) => time(*kind, self.number()?),
             Node::Uuid => uuid(self.array()?),
-            Node::Decimal { scale, len } => {
-                let bytes = match len {
-                    Some(len) => self.take(*len)?,
+            Node::Decimal(kind) => {
+                let bytes = match kind.len {
+                    Some(len) => self.take(len)?,
                     None => self.bytes()?,
                 };
-                decimal_or_raw(bytes, *scale)
+                let text = decimal(bytes, *kind);
+                self.budget.take(text.len(), depth)?;
+                Value::from(text)
             }
             Node::Enum(symbols) => {
                 let symbol = symbols.get(self.index()?)?;
                 self.budget.take(symbol.len(), depth)?;
                 Value::from(symbol.as_str())
             }
-            Node::Union(branches) => {
-                let branch = *branches.get(self.index()?)?;
-                self.value(branch, depth + 1)?
-            }
-            Node::Record(fields) => {
+            Node::Union(branches) => self.union(branches, depth)?,
+            Node::Record { fields, .. } => {
                 let mut record = Map::new();
                 for RecordField { name, node, .. } in fields {
                     self.budget.take(name.len(), depth)?;
@@ -159,6 +166,46 @@ impl<'a> Reader<'a> {
         })
     }
 
+    fn union(&mut self, branches: &[Branch], depth: usize) -> Option<Value> {
+        let index = self.index()?;
+        let branch = branches.get(index)?;
+        let value = self.value(branch.node, depth + 1)?;
+        if !self.is_ambiguous(branches, index, &value) {
+            return Some(value);
+        }
+        self.budget.take(branch.name.len(), depth)?;
+        let name = branch.name.to_string();
+        Some(Value::Object(match (self.nodes.get(branch.node)?, value) {
+            (Node::Record { .. }, Value::Object(fields)) => {
+                let name = (TYPE_FIELD.to_owned(), Value::from(name));
+                std::iter::once(name).chain(fields).collect()
+            }
+            (_, value) => Map::from_iter([(name, value)]),
+        }))
+    }
+
+    /// Whether the plain value of the branch `index` could be taken for a value of another branch.
+    fn is_ambiguous(&mut self, branches: &[Branch], index: usize, value: &Value) -> bool {
+        let nodes = self.nodes;
+        let is_only_optional = matches!(branches, [a, b] if &*a.name == "null" || &*b.name == "null");
+        if value.is_null() || value.is_array() || (is_only_optional && !value.is_object()) {
+            return false;
+        }
+        if self.union_cost > UNION_COST_MAX {
+            return true;
+        }
+        self.union_cost += branches.iter().map(|branch| cost(nodes, branch)).sum::<usize>();
+        let json = outline(value);
+        let Some(object) = json.as_object() else {
+            return encoder::branch_of(nodes, branches, &json).is_some_and(|found| found != index);
+        };
+        let is_similar = |(other, branch): (usize, &Branch)| match nodes.get(branch.node) {
+            Some(Node::Map(_)) => other < index,
+            _ => other != index && has_fields(nodes, branch, object),
+        };
+        named_branch(branches, &json).is_some() || branches.iter().enumerate().any(is_similar)
+    }
+
     /// Arrays and maps are encoded as blocks of items. Each block starts with a count, and 0 ends the list. After a
     /// negative count comes the size of the block in bytes.
     fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
@@ -177,8 +224,27 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn decimal_or_raw(bytes: &[u8], scale: usize) -> Value {
-    decimal(bytes, scale).map_or_else(|| raw(bytes), Value::from)
+/// A value without the contents of its fields, except for `@type`. These contents do not select a branch.
+fn outline(value: &Value) -> ExactJson {
+    let field = |(name, value): (&String, &Value)| {
+        let value = if name == TYPE_FIELD {
+            outline(value)
+        } else {
+            ExactJson::Null
+        };
+        (name.clone(), value)
+    };
+    match value {
+        Value::Null | Value::Array(_) => ExactJson::Null,
+        Value::Bool(value) => ExactJson::Boolean(*value),
+        Value::Number(number) => ExactJson::Number(number.to_string()),
+        Value::String(text) => ExactJson::Text(text.clone()),
+        Value::Object(fields) => ExactJson::Object(fields.iter().map(field).collect()),
+    }
+}
+
+fn decimal(bytes: &[u8], kind: DecimalType) -> String {
+    kind.decode(bytes).unwrap_or_else(|| format!("0x{}", hex(bytes)))
 }
 
 fn raw(bytes: &[u8]) -> Value {

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::exact_json::ExactJson;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EncodeError {
     /// Such as `items[0].price`. Empty for the whole message.
@@ -15,6 +17,14 @@ impl EncodeError {
             field: String::new(),
             reason: reason.into(),
         }
+    }
+
+    pub(super) fn expected(what: &str, found: &ExactJson) -> Self {
+        Self::new(format!("expected {what}, not {}", found.summary()))
+    }
+
+    pub(super) fn out_of_range(number: &ExactJson) -> Self {
+        Self::new(format!("{} is outside the range of this type", number.summary()))
     }
 
     pub(super) fn in_field(field: String, reason: impl Into<String>) -> Self {

@@ -9,6 +9,7 @@ use super::encode_error::EncodeError;
 use super::json_schema::JsonSchema;
 use super::protobuf::ProtobufSchema;
 use super::registry::{Definition, SchemaError};
+use crate::exact_json::ExactJson;
 
 /// Decoded messages need many times their size in memory.
 const ENCODED_MAX: usize = 1 << 20;
@@ -88,13 +89,12 @@ impl Schema {
         json: &str,
         message_type: Option<&str>,
     ) -> Result<Vec<u8>, EncodeError> {
-        let value = serde_json::from_str(json);
-        let value: Value =
-            value.map_err(|error| EncodeError::new(format!("this is not valid JSON: {error}")))?;
+        let invalid = |error: serde_json::Error| EncodeError::new(format!("this is not valid JSON: {error}"));
+        let value = || serde_json::from_str::<Value>(json).map_err(invalid);
         match self {
-            Schema::Avro(schema) => schema.encode(&value),
-            Schema::Protobuf(schema) => schema.encode(&value, message_type),
-            Schema::Json(schema) => schema.check(&value).map(|()| json.as_bytes().to_vec()),
+            Schema::Avro(schema) => schema.encode(&ExactJson::parse(json).map_err(invalid)?),
+            Schema::Protobuf(schema) => schema.encode(&value()?, message_type),
+            Schema::Json(schema) => schema.check(&value()?).map(|()| json.as_bytes().to_vec()),
         }
     }
 

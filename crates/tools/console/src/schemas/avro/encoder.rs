@@ -1,12 +1,16 @@
 //! Encodes JSON in Avro's binary encoding.
 
-use serde_json::Value;
+use std::str::FromStr;
+
 use strom_records::put_varlong;
 use uuid::Uuid;
 
-use super::logical::{decimal_bytes, parse_time};
-use super::parser::{Node, RecordField};
-use crate::format_bytes::from_printable_or_hex;
+use super::logical::{DecimalType, parse_time};
+use super::parser::{Branch, Node, RecordField};
+use super::union::{TYPE_FIELD, is_nullable, named_branch, rounding};
+use crate::decimal::parse_float;
+use crate::exact_json::ExactJson;
+use crate::format_bytes::{from_prefixed_hex, from_printable_or_hex};
 use crate::schemas::encode_error::EncodeError;
 
 /// Limits the work for unions, whose branches are tried one after the other.
@@ -14,22 +18,21 @@ const STEPS_MAX: usize = 1_000_000;
 /// More than JSON can have. Default values can contain themselves.
 const DEPTH_MAX: usize = 200;
 
-pub(super) fn encode(nodes: &[Node], root: usize, json: &Value) -> Result<Vec<u8>, EncodeError> {
-    let mut encoder = Encoder {
-        nodes,
-        steps_left: STEPS_MAX,
-        depth: 0,
-        is_default: false,
-        encoded: Vec::new(),
-    };
+pub(super) fn encode(nodes: &[Node], root: usize, json: &ExactJson) -> Result<Vec<u8>, EncodeError> {
+    let mut encoder = Encoder::new(nodes);
     // If a whole message has the type bytes, Confluent's serializers write it without the length prefix.
     match nodes.get(root) {
         Some(Node::Bytes) => return encoder.bytes(json),
-        Some(Node::Decimal { scale, len: None }) => return encoder.decimal(json, *scale, None),
+        Some(Node::Decimal(kind)) if kind.len.is_none() => return encoder.decimal(json, *kind),
         _ => {}
     }
     encoder.value(root, json)?;
     Ok(encoder.encoded)
+}
+
+/// The index of the branch that `json` would be written with.
+pub(super) fn branch_of(nodes: &[Node], branches: &[Branch], json: &ExactJson) -> Option<usize> {
+    Encoder::new(nodes).union(branches, json).ok()
 }
 
 struct Encoder<'a> {
@@ -42,6 +45,16 @@ struct Encoder<'a> {
 }
 
 impl<'a> Encoder<'a> {
+    fn new(nodes: &'a [Node]) -> Self {
+        Encoder {
+            nodes,
+            steps_left: STEPS_MAX,
+            depth: 0,
+            is_default: false,
+            encoded: Vec::new(),
+        }
+    }
+
     fn put_number(&mut self, number: i64) {
         put_varlong(&mut self.encoded, number);
     }
@@ -56,7 +69,18 @@ impl<'a> Encoder<'a> {
         self.encoded.extend(bytes);
     }
 
-    fn value(&mut self, node: usize, json: &Value) -> Result<(), EncodeError> {
+    fn put_fixed(&mut self, bytes: &[u8], len: usize) -> Result<(), EncodeError> {
+        if bytes.len() != len {
+            return Err(EncodeError::new(format!(
+                "expected {len} bytes, not {}",
+                bytes.len()
+            )));
+        }
+        self.encoded.extend(bytes);
+        Ok(())
+    }
+
+    fn value(&mut self, node: usize, json: &ExactJson) -> Result<(), EncodeError> {
         let nodes = self.nodes;
         self.steps_left = self.steps_left.saturating_sub(1);
         let Some(node) = nodes
@@ -67,8 +91,8 @@ impl<'a> Encoder<'a> {
         };
         self.depth += 1;
         let written = match node {
-            Node::Union(branches) => self.union(branches, json),
-            Node::Record(fields) => self.record(fields, json),
+            Node::Union(branches) => self.union(branches, json).map(drop),
+            Node::Record { name, fields } => self.record(name, fields, json),
             Node::Array(items) => self.array(*items, json),
             Node::Map(values) => self.map(*values, json),
             Node::Null
@@ -84,60 +108,65 @@ impl<'a> Encoder<'a> {
         written
     }
 
-    fn number(&mut self, node: &Node, json: &Value) -> Result<(), EncodeError> {
+    fn number(&mut self, node: &Node, json: &ExactJson) -> Result<(), EncodeError> {
         match node {
-            Node::Null => json.as_null().ok_or_else(|| expected("null", json))?,
+            Node::Null if json.is_null() => {}
+            Node::Null => return Err(EncodeError::expected("null", json)),
             Node::Boolean => {
-                let value = json.as_bool().ok_or_else(|| expected("true or false", json))?;
+                let value = json
+                    .as_bool()
+                    .ok_or_else(|| EncodeError::expected("true or false", json))?;
                 self.encoded.push(value.into());
             }
             // Numbers with more digits than a float can have are rounded.
-            Node::Float => self.encoded.extend((float(json)? as f32).to_le_bytes()),
-            Node::Double => self.encoded.extend(float(json)?.to_le_bytes()),
+            Node::Float => self.encoded.extend(float::<f32>(json)?.to_le_bytes()),
+            Node::Double => self.encoded.extend(float::<f64>(json)?.to_le_bytes()),
             Node::Time(kind) => {
-                let number = json.as_i64().or_else(|| parse_time(*kind, json.as_str()?));
-                self.put_number(number.ok_or_else(|| expected(kind.example(), json))?);
+                let number = json
+                    .as_integer::<i64>()
+                    .or_else(|| parse_time(*kind, json.as_str()?));
+                let number = number.filter(|number| kind.can_hold(*number));
+                self.put_number(number.ok_or_else(|| EncodeError::expected(&kind.example(), json))?);
             }
             Node::Int => {
-                let number = json.as_i64().and_then(|number| i32::try_from(number).ok());
-                let number = number.ok_or_else(|| expected("a whole number with 32 bits", json))?;
+                let number = json.as_integer::<i32>();
+                let number =
+                    number.ok_or_else(|| EncodeError::expected("a whole number with 32 bits", json))?;
                 self.put_number(number.into());
             }
             _ => {
-                let number = json.as_i64();
-                self.put_number(number.ok_or_else(|| expected("a whole number with 64 bits", json))?);
+                let number = json.as_integer::<i64>();
+                self.put_number(
+                    number.ok_or_else(|| EncodeError::expected("a whole number with 64 bits", json))?,
+                );
             }
         }
         Ok(())
     }
 
-    fn text_or_bytes(&mut self, node: &Node, json: &Value) -> Result<(), EncodeError> {
+    fn text_or_bytes(&mut self, node: &Node, json: &ExactJson) -> Result<(), EncodeError> {
         match node {
             Node::Fixed(len) => {
                 let bytes = self.bytes(json)?;
-                if bytes.len() != *len {
-                    return Err(EncodeError::new(format!(
-                        "expected {len} bytes, not {}",
-                        bytes.len()
-                    )));
-                }
-                self.encoded.extend(bytes);
+                self.put_fixed(&bytes, *len)?;
             }
             Node::Uuid => {
                 let uuid: Option<Uuid> = json.as_str().and_then(|text| text.parse().ok());
-                self.encoded
-                    .extend(uuid.ok_or_else(|| expected("a UUID", json))?.as_bytes());
+                self.encoded.extend(
+                    uuid.ok_or_else(|| EncodeError::expected("a UUID", json))?
+                        .as_bytes(),
+                );
             }
-            Node::Decimal { scale, len } => {
-                let bytes = self.decimal(json, *scale, *len)?;
-                match len {
-                    Some(_) => self.encoded.extend(bytes),
+            Node::Decimal(kind) => {
+                let bytes = self.decimal(json, *kind)?;
+                match kind.len {
+                    Some(len) => self.put_fixed(&bytes, len)?,
                     None => self.put_bytes(&bytes),
                 }
             }
             Node::Enum(symbols) => {
                 let index = symbols.iter().position(|symbol| json.as_str() == Some(symbol));
-                let one_of = || expected(&format!("one of {}", symbols.join(", ")), json);
+                let one_of = || EncodeError::expected(&format!("one of {}", symbols.join(", ")), json);
                 self.put_len(index.ok_or_else(one_of)?);
             }
             Node::Bytes => {
@@ -149,33 +178,52 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    /// Writes the first branch that fits.
-    fn union(&mut self, branches: &[usize], json: &Value) -> Result<(), EncodeError> {
+    /// Writes the branch that `json` names, or else the first one that fits, and returns its index.
+    fn union(&mut self, branches: &[Branch], json: &ExactJson) -> Result<usize, EncodeError> {
+        let named = named_branch(branches, json).filter(|_| !self.is_default);
+        let mut plain: Vec<_> = branches.iter().enumerate().collect();
+        plain.sort_by_key(|(_, branch)| rounding(self.nodes, branch, json));
+        let plain = plain.into_iter().map(|(index, _)| (index, json));
         let start = self.encoded.len();
-        let mut failure = expected("null", json);
-        for (index, branch) in branches.iter().enumerate() {
+        let mut failure = None;
+        for (index, value) in named.into_iter().chain(plain) {
+            let Some(branch) = branches.get(index) else { break };
             self.put_len(index);
-            match self.value(*branch, json) {
-                Ok(()) => return Ok(()),
-                // The most useful reason is that of the last branch, because the first one is usually null.
-                Err(error) => failure = error,
+            match self.value(branch.node, value) {
+                Ok(()) => return Ok(index),
+                // The most useful reason is that of the named branch, or else of the last one. The first is often null.
+                Err(error) if named.is_none() || failure.is_none() => failure = Some(error),
+                Err(_) => {}
             }
             self.encoded.truncate(start);
         }
-        Err(failure)
+        Err(failure.unwrap_or_else(|| EncodeError::expected("null", json)))
     }
 
-    fn record(&mut self, fields: &'a [RecordField], json: &Value) -> Result<(), EncodeError> {
-        let object = json.as_object().ok_or_else(|| expected("an object", json))?;
-        let is_known = |name: &&String| fields.iter().any(|field| field.name == **name);
-        if let Some(unknown) = object.keys().find(|name| !is_known(name)) {
+    fn record(
+        &mut self,
+        full_name: &str,
+        fields: &'a [RecordField],
+        json: &ExactJson,
+    ) -> Result<(), EncodeError> {
+        let object = json
+            .as_object()
+            .ok_or_else(|| EncodeError::expected("an object", json))?;
+        if let Some(other) = object
+            .get(TYPE_FIELD)
+            .filter(|name| name.as_str() != Some(full_name))
+        {
+            return Err(EncodeError::expected(full_name, other).inside(TYPE_FIELD));
+        }
+        let is_known = |name: &str| name == TYPE_FIELD || fields.iter().any(|field| field.name == name);
+        if let Some(unknown) = object.keys().find(|name| !is_known(name.as_str())) {
             return Err(EncodeError::new("the schema does not have this field").inside(unknown));
         }
         for RecordField { name, node, default } in fields {
             let written = match (object.get(name), default) {
                 (Some(value), _) => self.value(*node, value),
                 (None, Some(default)) => self.default(*node, default),
-                (None, None) if self.is_nullable(*node) => self.value(*node, &Value::Null),
+                (None, None) if is_nullable(self.nodes, *node) => self.value(*node, &ExactJson::Null),
                 (None, None) => Err(EncodeError::new("this field is missing")),
             };
             written.map_err(|error| error.inside(name))?;
@@ -183,24 +231,18 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    fn default(&mut self, node: usize, default: &Value) -> Result<(), EncodeError> {
+    fn default(&mut self, node: usize, default: &ExactJson) -> Result<(), EncodeError> {
         let outer = std::mem::replace(&mut self.is_default, true);
         let written = self.value(node, default);
         self.is_default = outer;
         written
     }
 
-    fn is_nullable(&self, node: usize) -> bool {
-        let is_null = |node: &usize| matches!(self.nodes.get(*node), Some(Node::Null));
-        match self.nodes.get(node) {
-            Some(Node::Union(branches)) => branches.iter().any(is_null),
-            _ => is_null(&node),
-        }
-    }
-
     /// Arrays and maps are written as one block, followed by an empty one.
-    fn array(&mut self, items: usize, json: &Value) -> Result<(), EncodeError> {
-        let array = json.as_array().ok_or_else(|| expected("a list", json))?;
+    fn array(&mut self, items: usize, json: &ExactJson) -> Result<(), EncodeError> {
+        let array = json
+            .as_array()
+            .ok_or_else(|| EncodeError::expected("a list", json))?;
         if !array.is_empty() {
             self.put_len(array.len());
         }
@@ -211,8 +253,10 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    fn map(&mut self, values: usize, json: &Value) -> Result<(), EncodeError> {
-        let object = json.as_object().ok_or_else(|| expected("an object", json))?;
+    fn map(&mut self, values: usize, json: &ExactJson) -> Result<(), EncodeError> {
+        let object = json
+            .as_object()
+            .ok_or_else(|| EncodeError::expected("an object", json))?;
         if !object.is_empty() {
             self.put_len(object.len());
         }
@@ -224,7 +268,7 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    fn bytes(&self, json: &Value) -> Result<Vec<u8>, EncodeError> {
+    fn bytes(&self, json: &ExactJson) -> Result<Vec<u8>, EncodeError> {
         let text = text(json)?;
         if !self.is_default {
             return Ok(from_printable_or_hex(text));
@@ -235,47 +279,32 @@ impl<'a> Encoder<'a> {
             .ok_or_else(|| EncodeError::new("the default value is invalid"))
     }
 
-    fn decimal(&self, json: &Value, scale: usize, len: Option<usize>) -> Result<Vec<u8>, EncodeError> {
+    fn decimal(&self, json: &ExactJson, kind: DecimalType) -> Result<Vec<u8>, EncodeError> {
         if self.is_default {
             return self.bytes(json);
         }
-        let text = match json {
-            Value::Number(number) => Some(number.to_string()),
-            Value::String(text) => Some(text.clone()),
-            _ => None,
-        };
-        let bytes = text.and_then(|text| decimal_bytes(&text, scale, len));
+        let text = json.as_number().or(json.as_str());
+        let bytes = text.and_then(|text| kind.encode(text).or_else(|| from_prefixed_hex(text)));
         bytes.ok_or_else(|| {
-            expected(
-                &format!("a number with at most {scale} digits after the point"),
-                json,
-            )
+            let (before, after) = (kind.precision.saturating_sub(kind.scale), kind.scale);
+            let what = format!("a number with at most {after} digits after the point and {before} before it");
+            EncodeError::expected(&what, json)
         })
     }
 }
 
-fn text(json: &Value) -> Result<&str, EncodeError> {
-    json.as_str().ok_or_else(|| expected("a text", json))
+fn text(json: &ExactJson) -> Result<&str, EncodeError> {
+    json.as_str().ok_or_else(|| EncodeError::expected("a text", json))
 }
 
 /// Infinity and NaN are texts in JSON.
-fn float(json: &Value) -> Result<f64, EncodeError> {
-    let special = match json.as_str() {
-        Some("NaN") => Some(f64::NAN),
-        Some("Infinity") => Some(f64::INFINITY),
-        Some("-Infinity") => Some(f64::NEG_INFINITY),
-        _ => None,
-    };
-    json.as_f64()
+fn float<F: FromStr + Into<f64> + Copy>(json: &ExactJson) -> Result<F, EncodeError> {
+    let special = json
+        .as_str()
+        .filter(|text| matches!(*text, "NaN" | "Infinity" | "-Infinity"));
+    let text = json
+        .as_number()
         .or(special)
-        .ok_or_else(|| expected("a number", json))
-}
-
-fn expected(what: &str, json: &Value) -> EncodeError {
-    let found = match json {
-        Value::Array(_) => "a list".to_owned(),
-        Value::Object(_) => "an object".to_owned(),
-        scalar => scalar.to_string().chars().take(100).collect(),
-    };
-    EncodeError::new(format!("expected {what}, not {found}"))
+        .ok_or_else(|| EncodeError::expected("a number", json))?;
+    parse_float(text).ok_or_else(|| EncodeError::out_of_range(json))
 }

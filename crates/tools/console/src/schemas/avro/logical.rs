@@ -1,14 +1,17 @@
 //! Avro's logical types: dates, times, UUIDs and decimals.
 
+use num_bigint::{BigInt, Sign};
 use prost_reflect::prost_types::Timestamp;
 use serde_json::Value;
 use uuid::Uuid;
 
 use super::parser::Node;
+use crate::decimal::{DIGITS_MAX, Decimal};
+use crate::exact_json::ExactJson;
 
 const DAY_SECONDS: i64 = 86_400;
-/// Maximum number of bytes that a decimal of a fixed size has in addition to its digits.
-const PADDING_MAX: usize = 1000;
+/// Longer decimals are shown as bytes. These bytes hold fewer than [`DIGITS_MAX`] digits.
+const DECIMAL_BYTES_MAX: usize = 4096;
 
 /// A type for dates or times. The number is the number of units per second.
 #[derive(Clone, Copy, Debug)]
@@ -24,28 +27,35 @@ pub(super) enum Time {
 }
 
 impl Time {
-    /// What users can enter.
-    pub(super) fn example(self) -> &'static str {
+    /// Whether the underlying type can hold the number. That of dates and of times in milliseconds is `int`.
+    pub(super) fn can_hold(self, number: i64) -> bool {
+        !matches!(self, Time::Date | Time::OfDay(1_000)) || i32::try_from(number).is_ok()
+    }
+
+    /// What users can enter, with as many digits as the type can hold.
+    pub(super) fn example(self) -> String {
+        let fraction = |units: i64| units / 4;
         match self {
-            Time::Date => "a date such as 2024-02-29",
-            Time::OfDay(_) => "a time such as 13:05:07",
-            Time::Instant(_) => "a time such as 2024-02-29T13:05:07Z",
-            Time::Local(_) => "a time such as 2024-02-29T13:05:07",
+            Time::Date => "a date such as 2024-02-29".to_owned(),
+            Time::OfDay(units) => format!("a time such as 13:05:07.{}", fraction(units)),
+            Time::Instant(units) => format!("a time such as 2024-02-29T13:05:07.{}Z", fraction(units)),
+            Time::Local(units) => format!("a time such as 2024-02-29T13:05:07.{}", fraction(units)),
         }
     }
 }
 
 /// The logical type of `json`, whose underlying type is `kind`. Unknown logical types are shown as their underlying
 /// type.
-pub(super) fn logical(kind: &str, json: &Value) -> Option<Node> {
+pub(super) fn logical(kind: &str, json: &ExactJson) -> Option<Node> {
     let name = json.get("logicalType")?.as_str()?;
     Some(match (kind, name) {
         ("bytes" | "fixed", "decimal") => {
-            let scale = json.get("scale").and_then(Value::as_u64).unwrap_or(0);
-            Node::Decimal {
-                scale: usize::try_from(scale).ok()?,
+            let size = |name: &str| json.get(name).and_then(ExactJson::as_integer::<usize>);
+            Node::Decimal(DecimalType {
+                precision: size("precision").unwrap_or(DIGITS_MAX),
+                scale: size("scale").unwrap_or(0),
                 len: None,
-            }
+            })
         }
         ("fixed", "uuid") => Node::Uuid,
         ("int", "date") => Node::Time(Time::Date),
@@ -98,7 +108,7 @@ pub(super) fn time(kind: Time, number: i64) -> Value {
     })
 }
 
-/// Parses a date or time in the form of [`time`].
+/// Parses a date or time in the form of [`time`]. Returns `None` if the type would lose digits of it.
 pub(super) fn parse_time(kind: Time, text: &str) -> Option<i64> {
     let (text, units) = match kind {
         Time::Date => (format!("{text}T00:00:00Z"), 1),
@@ -109,9 +119,11 @@ pub(super) fn parse_time(kind: Time, text: &str) -> Option<i64> {
     let Timestamp { seconds, nanos } = text.parse().ok()?;
     match kind {
         Time::Date => Some(seconds.div_euclid(DAY_SECONDS)),
-        _ => seconds
-            .checked_mul(units)?
-            .checked_add(i64::from(nanos) / (1_000_000_000 / units)),
+        _ => {
+            let nanos = i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
+            let unit = i128::from(1_000_000_000 / units);
+            i64::try_from(nanos / unit).ok().filter(|_| nanos % unit == 0)
+        }
     }
 }
 
@@ -119,56 +131,40 @@ pub(super) fn uuid(bytes: [u8; 16]) -> Value {
     Value::from(Uuid::from_bytes(bytes).to_string())
 }
 
-/// Formats a big-endian integer with `scale` digits after the decimal point. Returns `None` if it has more than 38
-/// digits.
-pub(super) fn decimal(bytes: &[u8], scale: usize) -> Option<String> {
-    let is_negative = *bytes.first()? >= 0x80;
-    let padding = if is_negative { 0xff } else { 0 };
-    let bytes = match bytes.len().checked_sub(size_of::<i128>()) {
-        None | Some(0) => bytes,
-        Some(more) => {
-            let (front, rest) = bytes.split_at_checked(more)?;
-            let is_padding = front.iter().all(|byte| *byte == padding);
-            let keeps_sign = rest.first().is_some_and(|byte| (*byte >= 0x80) == is_negative);
-            (is_padding && keeps_sign).then_some(rest)?
-        }
-    };
-    if scale > 38 {
-        return None;
-    }
-    let start = if is_negative { -1_i128 } else { 0 };
-    let number = bytes
-        .iter()
-        .fold(start, |number, byte| (number << 8) | i128::from(*byte));
-    let digits = format!("{:0width$}", number.unsigned_abs(), width = scale + 1);
-    let (whole, part) = digits.split_at_checked(digits.len() - scale)?;
-    let sign = if is_negative { "-" } else { "" };
-    let point = if scale > 0 { "." } else { "" };
-    Some(format!("{sign}{whole}{point}{part}"))
+/// A big-endian integer of `precision` digits, of which `scale` come after the decimal point.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DecimalType {
+    pub(super) precision: usize,
+    pub(super) scale: usize,
+    /// The size of the underlying `fixed`, or `None` for `bytes`.
+    pub(super) len: Option<usize>,
 }
 
-/// The opposite of [`decimal`]: a big-endian integer, with `len` bytes or as few as possible. Returns `None` if the number
-/// has more than `scale` digits after the decimal point, or does not fit.
-pub(super) fn decimal_bytes(text: &str, scale: usize, len: Option<usize>) -> Option<Vec<u8>> {
-    let (whole, part) = text.split_once('.').unwrap_or((text, ""));
-    let part = part.trim_end_matches('0');
-    let zeros = scale.checked_sub(part.len()).filter(|zeros| *zeros <= 38)?;
-    if !part.bytes().all(|digit| digit.is_ascii_digit()) {
-        return None;
+impl DecimalType {
+    /// Returns `None` if the bytes are empty or too long.
+    pub(super) fn decode(self, bytes: &[u8]) -> Option<String> {
+        if bytes.is_empty() || bytes.len() > DECIMAL_BYTES_MAX || self.scale > DIGITS_MAX {
+            return None;
+        }
+        let number = BigInt::from_signed_bytes_be(bytes);
+        let digits = format!("{:0width$}", number.magnitude(), width = self.scale + 1);
+        let (whole, fraction) = digits.split_at_checked(digits.len() - self.scale)?;
+        let sign = if number.sign() == Sign::Minus { "-" } else { "" };
+        let point = if self.scale > 0 { "." } else { "" };
+        Some(format!("{sign}{whole}{point}{fraction}"))
     }
-    let number: i128 = format!("{whole}{part}{}", "0".repeat(zeros)).parse().ok()?;
-    let padding = if number < 0 { 0xff } else { 0 };
-    let bytes = number.to_be_bytes();
-    // The first byte of the number must keep its sign.
-    let is_padding =
-        |pair: &[u8]| matches!(pair, [first, second] if *first == padding && (second ^ padding) < 0x80);
-    let spare = bytes.windows(2).take_while(|pair| is_padding(pair)).count();
-    let shortest = bytes.get(spare..)?;
-    let front = match len {
-        Some(len) => len
-            .checked_sub(shortest.len())
-            .filter(|front| *front <= PADDING_MAX)?,
-        None => 0,
-    };
-    Some([vec![padding; front].as_slice(), shortest].concat())
+
+    /// Returns `None` if the text is not a number, or has too many digits.
+    pub(super) fn encode(self, text: &str) -> Option<Vec<u8>> {
+        let number = Decimal::parse(text)?.scaled(i64::try_from(self.scale).ok()?, self.precision)?;
+        let shortest = number.to_signed_bytes_be();
+        let len = self.len.unwrap_or(shortest.len());
+        if len > DECIMAL_BYTES_MAX {
+            return None;
+        }
+        let padding = if number.sign() == Sign::Minus { 0xff } else { 0 };
+        let mut bytes = vec![padding; len.checked_sub(shortest.len())?];
+        bytes.extend(shortest);
+        Some(bytes)
+    }
 }

@@ -1,10 +1,10 @@
 //! Parses Avro schemas from JSON.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
-use serde_json::Value;
-
-use super::logical::{Time, logical};
+use super::logical::{DecimalType, Time, logical};
+use crate::exact_json::ExactJson;
 
 /// A type. It refers to other types by their index in the list.
 #[derive(Debug)]
@@ -20,18 +20,24 @@ pub(super) enum Node {
     Bytes,
     Fixed(usize),
     Enum(Vec<String>),
-    Union(Vec<usize>),
-    Record(Vec<RecordField>),
+    Union(Vec<Branch>),
+    Record {
+        name: Arc<str>,
+        fields: Vec<RecordField>,
+    },
     Array(usize),
     Map(usize),
     Time(Time),
     /// A UUID of 16 bytes. A UUID in text form is a `Text`.
     Uuid,
-    /// Encoded as `bytes`, or as `fixed` with this length.
-    Decimal {
-        scale: usize,
-        len: Option<usize>,
-    },
+    Decimal(DecimalType),
+}
+
+#[derive(Debug)]
+pub(super) struct Branch {
+    /// The full name of a named type. For other types, their kind, such as `long` or `array`.
+    pub(super) name: Arc<str>,
+    pub(super) node: usize,
 }
 
 #[derive(Debug)]
@@ -39,12 +45,14 @@ pub(super) struct RecordField {
     pub(super) name: String,
     pub(super) node: usize,
     /// Written if a new message does not have this field.
-    pub(super) default: Option<Value>,
+    pub(super) default: Option<ExactJson>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Parser {
     pub(super) nodes: Vec<Node>,
+    /// The name of each node as a [`Branch`].
+    names: Vec<Arc<str>>,
     /// Named types by their full name.
     named: HashMap<String, usize>,
 }
@@ -53,7 +61,7 @@ impl Parser {
     /// Adds a schema and returns its index. It can refer to types of the schemas before it.
     pub(super) fn add(&mut self, text: &str) -> Result<usize, String> {
         // Older schemas can be the plain name of a type, without quotes.
-        let json = serde_json::from_str(text).unwrap_or_else(|_| Value::from(text.trim()));
+        let json = ExactJson::parse(text).unwrap_or_else(|_| ExactJson::Text(text.trim().to_owned()));
         self.node(&json, "")
     }
 
@@ -62,22 +70,29 @@ impl Parser {
         named.map(|(name, _)| name.clone())
     }
 
-    fn push(&mut self, node: Node) -> usize {
+    fn push(&mut self, node: Node, name: &str) -> usize {
+        self.names.push(Arc::from(name));
         self.nodes.push(node);
         self.nodes.len() - 1
     }
 
-    fn node(&mut self, json: &Value, namespace: &str) -> Result<usize, String> {
+    fn node(&mut self, json: &ExactJson, namespace: &str) -> Result<usize, String> {
         match json {
-            Value::String(name) => self.by_name(name, namespace),
-            Value::Array(branches) => {
-                let branches = branches.iter().map(|branch| self.node(branch, namespace));
+            ExactJson::Text(name) => self.by_name(name, namespace),
+            ExactJson::Array(branches) => {
+                let branches = branches.iter().map(|branch| self.branch(branch, namespace));
                 let branches = branches.collect::<Result<_, _>>()?;
-                Ok(self.push(Node::Union(branches)))
+                Ok(self.push(Node::Union(branches), "union"))
             }
-            Value::Object(_) => self.complex(json, namespace),
+            ExactJson::Object(_) => self.complex(json, namespace),
             _ => Err("a type must be a name, an array or an object".to_owned()),
         }
+    }
+
+    fn branch(&mut self, json: &ExactJson, namespace: &str) -> Result<Branch, String> {
+        let node = self.node(json, namespace)?;
+        let name = self.names.get(node).cloned().unwrap_or_default();
+        Ok(Branch { name, node })
     }
 
     fn by_name(&mut self, name: &str, namespace: &str) -> Result<usize, String> {
@@ -96,10 +111,10 @@ impl Parser {
                 return known.ok_or_else(|| format!("unknown type {name}"));
             }
         };
-        Ok(self.push(node))
+        Ok(self.push(node, name))
     }
 
-    fn complex(&mut self, json: &Value, namespace: &str) -> Result<usize, String> {
+    fn complex(&mut self, json: &ExactJson, namespace: &str) -> Result<usize, String> {
         let part = |name: &str| json.get(name).ok_or_else(|| format!("a type has no {name}"));
         let kind = part("type")?;
         let Some(kind) = kind.as_str() else {
@@ -114,26 +129,32 @@ impl Parser {
                 None => return self.by_name(name, namespace),
             },
         };
-        Ok(self.push(node))
+        Ok(self.push(node, kind))
     }
 
     /// A named type, which other types can refer to.
-    fn named(&mut self, kind: &str, json: &Value, namespace: &str) -> Result<usize, String> {
-        let name = json.get("name").and_then(Value::as_str);
+    fn named(&mut self, kind: &str, json: &ExactJson, namespace: &str) -> Result<usize, String> {
+        let name = json.get("name").and_then(ExactJson::as_str);
         let name = name.ok_or_else(|| format!("a {kind} has no name"))?;
-        let namespace = json.get("namespace").and_then(Value::as_str).unwrap_or(namespace);
+        let namespace = json
+            .get("namespace")
+            .and_then(ExactJson::as_str)
+            .unwrap_or(namespace);
         let full = full_name(name, namespace);
         let namespace = full
             .rsplit_once('.')
             .map_or("", |(namespace, _)| namespace)
             .to_owned();
         // Add the name before parsing the fields, because these can refer to the type itself.
-        let at = self.push(Node::Null);
+        let at = self.push(Node::Null, &full);
         self.named.insert(full.clone(), at);
         let node = match kind {
             "enum" => json.get("symbols").and_then(symbols),
             "fixed" => json.get("size").and_then(|size| fixed(size, json)),
-            _ => Some(self.record(json, &namespace)?),
+            _ => Some(Node::Record {
+                name: Arc::from(full.as_str()),
+                fields: self.fields(json, &namespace)?,
+            }),
         };
         let node = node.ok_or_else(|| format!("{full} is incomplete"))?;
         if let Some(place) = self.nodes.get_mut(at) {
@@ -142,18 +163,18 @@ impl Parser {
         Ok(at)
     }
 
-    fn record(&mut self, json: &Value, namespace: &str) -> Result<Node, String> {
-        let fields = json.get("fields").and_then(Value::as_array);
+    fn fields(&mut self, json: &ExactJson, namespace: &str) -> Result<Vec<RecordField>, String> {
+        let fields = json.get("fields").and_then(ExactJson::as_array);
         let fields = fields.ok_or("a record has no fields")?.iter().map(|field| {
-            let name = field.get("name").and_then(Value::as_str);
-            let node = self.node(field.get("type").unwrap_or(&Value::Null), namespace)?;
+            let name = field.get("name").and_then(ExactJson::as_str);
+            let node = self.node(field.get("type").unwrap_or(&ExactJson::Null), namespace)?;
             Ok::<_, String>(RecordField {
                 name: name.ok_or("a field has no name")?.to_owned(),
                 node,
                 default: field.get("default").cloned(),
             })
         });
-        fields.collect::<Result<_, _>>().map(Node::Record)
+        fields.collect()
     }
 }
 
@@ -164,7 +185,7 @@ fn full_name(name: &str, namespace: &str) -> String {
     }
 }
 
-fn symbols(json: &Value) -> Option<Node> {
+fn symbols(json: &ExactJson) -> Option<Node> {
     let symbols = json
         .as_array()?
         .iter()
@@ -172,13 +193,13 @@ fn symbols(json: &Value) -> Option<Node> {
     symbols.collect::<Option<_>>().map(Node::Enum)
 }
 
-fn fixed(size: &Value, json: &Value) -> Option<Node> {
-    let len = usize::try_from(size.as_u64()?).ok()?;
+fn fixed(size: &ExactJson, json: &ExactJson) -> Option<Node> {
+    let len: usize = size.as_integer()?;
     Some(match logical("fixed", json) {
-        Some(Node::Decimal { scale, .. }) => Node::Decimal {
-            scale,
+        Some(Node::Decimal(kind)) => Node::Decimal(DecimalType {
             len: Some(len),
-        },
+            ..kind
+        }),
         Some(Node::Uuid) if len == 16 => Node::Uuid,
         _ => Node::Fixed(len),
     })

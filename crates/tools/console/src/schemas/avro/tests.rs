@@ -25,6 +25,17 @@ fn schema(text: &str) -> Result<AvroSchema, String> {
     }])
 }
 
+fn encode(schema: &AvroSchema, json: &Value) -> Result<Vec<u8>, EncodeError> {
+    schema.encode(&ExactJson::parse(&json.to_string()).unwrap())
+}
+
+/// Enters a message, and returns how it is shown.
+fn shown(text: &str, json: &str) -> Result<String, EncodeError> {
+    let schema = schema(text).unwrap();
+    let encoded = schema.encode(&ExactJson::parse(json).unwrap())?;
+    Ok(schema.decode(&encoded).unwrap().to_string())
+}
+
 fn refused(text: &str, payload: &[u8]) -> DecodeError {
     schema(text).unwrap().decode(payload).unwrap_err()
 }
@@ -126,7 +137,7 @@ fn times_out_of_range_stay_numbers() {
 fn json_is_encoded_like_it_is_shown() {
     let schema = schema(ORDER).unwrap();
     let json = schema.decode(ENCODED).unwrap();
-    let encoded = schema.encode(&json).unwrap();
+    let encoded = encode(&schema, &json).unwrap();
     assert_eq!(schema.decode(&encoded).unwrap(), json);
     for price in [
         json!("0.00"),
@@ -136,7 +147,7 @@ fn json_is_encoded_like_it_is_shown() {
         json!(-3),
     ] {
         let order = json!({"id": 1, "to": null, "lines": [], "price": price});
-        let decoded = schema.decode(&schema.encode(&order).unwrap()).unwrap();
+        let decoded = schema.decode(&encode(&schema, &order).unwrap()).unwrap();
         let number = |value: &Value| value.to_string().trim_matches('"').parse::<f64>().unwrap();
         assert_eq!(number(&decoded["price"]), number(&price));
     }
@@ -161,16 +172,16 @@ fn mistakes_in_new_messages_name_the_field() {
         (
             "price",
             json!("1.234"),
-            "price: expected a number with at most 2 digits after the point, not \"1.234\"",
+            "price: expected a number with at most 2 digits after the point and 7 before it, not \"1.234\"",
         ),
         ("totl", json!(5), "totl: the schema does not have this field"),
     ] {
         let mut order = json!({"id": 1, "to": null, "lines": [], "price": "1.00"});
         order[field] = value;
-        assert_eq!(schema.encode(&order).unwrap_err().to_string(), reason);
+        assert_eq!(encode(&schema, &order).unwrap_err().to_string(), reason);
     }
     assert_eq!(
-        schema.encode(&json!([])).unwrap_err().to_string(),
+        encode(&schema, &json!([])).unwrap_err().to_string(),
         "expected an object, not a list"
     );
 }
@@ -183,7 +194,7 @@ fn missing_fields_get_their_default() {
         {"name": "raw", "type": "bytes", "default": "\u00ff"},
         {"name": "note", "type": ["null", "string"]}]}"#;
     let schema = schema(text).unwrap();
-    let decode = |json| schema.decode(&schema.encode(&json).unwrap()).unwrap();
+    let decode = |json| schema.decode(&encode(&schema, &json).unwrap()).unwrap();
     assert_eq!(
         decode(json!({})),
         json!({"count": 3, "day": "1970-01-02", "raw": "0xff", "note": null})
@@ -194,6 +205,72 @@ fn missing_fields_get_their_default() {
         name: String::new(),
         text: endless.to_owned(),
     }]);
-    let refused = endless.unwrap().encode(&json!({})).unwrap_err().to_string();
+    let refused = encode(&endless.unwrap(), &json!({})).unwrap_err().to_string();
     assert!(refused.ends_with("the message is too complex for this schema"));
+}
+
+const EVENT: &str = r#"["null",
+    {"type": "record", "name": "shop.Placed", "fields": [{"name": "order", "type": "string"}]},
+    {"type": "record", "name": "shop.Cancelled", "fields": [{"name": "order", "type": "string"}]},
+    {"type": "record", "name": "shop.Paid", "fields": [{"name": "cents", "type": "long"}]}]"#;
+
+#[test]
+fn similar_records_in_a_union_show_their_type() {
+    let cancelled = r#"{"@type":"shop.Cancelled","order":"A"}"#;
+    for (entered, expected) in [
+        (cancelled, cancelled),
+        (r#"{"shop.Cancelled": {"order": "A"}}"#, cancelled),
+        (r#"{"order": "A"}"#, r#"{"@type":"shop.Placed","order":"A"}"#),
+        (r#"{"shop.Paid": {"cents": 5}}"#, r#"{"cents":5}"#),
+    ] {
+        assert_eq!(shown(EVENT, entered).unwrap(), expected);
+    }
+    let wrong = shown(EVENT, r#"{"shop.Cancelled": {"order": 5}}"#).unwrap_err();
+    assert_eq!(wrong.to_string(), "order: expected a text, not 5");
+    assert!(shown(EVENT, r#"{"@type": "shop.Canceled", "order": "A"}"#).is_err());
+    assert!(shown(EVENT, r#"{"@type": "shop.Paid", "order": "A"}"#).is_err());
+}
+
+#[test]
+fn other_values_name_their_branch_only_if_they_are_ambiguous() {
+    let map = r#"["null", {"type": "map", "values": "string"}, "string"]"#;
+    for (text, entered, expected) in [
+        (r#"["null", "string"]"#, r#"{"string": "a"}"#, r#""a""#),
+        (r#"["int", "long"]"#, "5", "5"),
+        (r#"["int", "long"]"#, r#"{"long": 5}"#, r#"{"long":5}"#),
+        (r#"["int", "long"]"#, r#"{"long": 5000000000}"#, "5000000000"),
+        (r#"["string", "bytes"]"#, r#"{"bytes": "a"}"#, r#"{"bytes":"a"}"#),
+        // A branch that would round the number is the last choice.
+        (r#"["float", "double"]"#, "0.123456789012", "0.123456789012"),
+        (r#"["double", "long"]"#, "9007199254740993", "9007199254740993"),
+        (map, r#"{"string": "a"}"#, r#""a""#),
+        (map, r#"{"map": {"string": "a"}}"#, r#"{"map":{"string":"a"}}"#),
+        (map, r#"{"@type": "a"}"#, r#"{"@type":"a"}"#),
+    ] {
+        assert_eq!(shown(text, entered).unwrap(), expected, "{text}");
+    }
+}
+
+#[test]
+fn numbers_keep_all_digits_or_are_refused() {
+    let wide = r#"{"type": "bytes", "logicalType": "decimal", "precision": 76, "scale": 40}"#;
+    let number = format!("-{}.{}", "9".repeat(36), "1234567890".repeat(4));
+    assert_eq!(shown(wide, &number).unwrap(), format!("\"{number}\""));
+    let price =
+        r#"{"type": "fixed", "name": "P", "size": 8, "logicalType": "decimal", "precision": 4, "scale": 2}"#;
+    assert_eq!(shown(price, "1.99e1").unwrap(), r#""19.90""#);
+    for (text, entered) in [
+        (price, "100"),
+        (price, "1.0000000000000000000001"),
+        (r#""float""#, "1e39"),
+        (r#""double""#, "1e-999"),
+        (r#""long""#, "9223372036854775808"),
+        (r#"{"type": "int", "logicalType": "date"}"#, "2147483648"),
+        (
+            r#"{"type": "long", "logicalType": "timestamp-millis"}"#,
+            r#""2024-02-29T13:05:07.0001Z""#,
+        ),
+    ] {
+        assert!(shown(text, entered).is_err(), "{entered}");
+    }
 }
