@@ -27,11 +27,8 @@ impl EncodeError {
         Self::new(format!("{} is outside the range of this type", number.summary()))
     }
 
-    pub(super) fn in_field(field: String, reason: impl Into<String>) -> Self {
-        EncodeError {
-            field,
-            ..Self::new(reason)
-        }
+    pub(super) fn unknown_type(name: &str) -> Self {
+        Self::new(format!("the schema does not have the message type {name}"))
     }
 
     /// The same mistake, seen from the object that contains the field `name`.

@@ -1,6 +1,7 @@
 //! Converts Protobuf messages to JSON and back, with the source text of their `.proto` files.
 
 mod common_types;
+mod encoder;
 mod json;
 mod options;
 #[cfg(test)]
@@ -20,6 +21,7 @@ use self::options::without_options;
 use super::encode_error::EncodeError;
 use super::registry::Source;
 use super::schema::{DecodeError, REGISTRY_HEADER_LEN};
+use crate::exact_json::ExactJson;
 
 const FILES_MAX: usize = 200;
 /// Maximum nesting of message types.
@@ -52,11 +54,11 @@ impl ProtobufSchema {
                 is_compiled,
             );
             message_types.extend(messages.values().cloned());
-            files.push(without_options(file));
+            files.push(file);
         }
         add_missing(&mut files)?;
         let mut pool = DescriptorPool::new();
-        pool.add_file_descriptor_protos(files)
+        pool.add_file_descriptor_protos(files.into_iter().map(without_options))
             .map_err(|error| error.to_string())?;
         Ok(ProtobufSchema {
             pool,
@@ -93,18 +95,9 @@ impl ProtobufSchema {
     }
 
     /// Encodes JSON in Protobuf's standard mapping.
-    pub(super) fn encode(&self, json: &Value, name: Option<&str>) -> Result<Vec<u8>, EncodeError> {
+    pub(super) fn encode(&self, json: &ExactJson, name: Option<&str>) -> Result<Vec<u8>, EncodeError> {
         let descriptor = self.message_type(name).ok_or_else(|| unknown_type(name))?;
-        let mut track = serde_path_to_error::Track::new();
-        let reader = serde_path_to_error::Deserializer::new(json, &mut track);
-        match DynamicMessage::deserialize(descriptor, reader) {
-            Ok(message) => Ok(message.encode_to_vec()),
-            Err(error) => {
-                let field = track.path().to_string();
-                let field = if field == "." { String::new() } else { field };
-                Err(EncodeError::in_field(field, error.to_string()))
-            }
-        }
+        encoder::encode_message(&descriptor, json, 0)
     }
 
     /// The index path that serializers for registries write before a message of this type.
@@ -136,10 +129,10 @@ impl ProtobufSchema {
 }
 
 fn unknown_type(name: Option<&str>) -> EncodeError {
-    EncodeError::new(match name {
-        Some(name) => format!("the schema does not have the message type {name}"),
-        None => "the schema has no message type".to_owned(),
-    })
+    match name {
+        Some(name) => EncodeError::unknown_type(name),
+        None => EncodeError::new("the schema has no message type"),
+    }
 }
 
 /// Returns the name of the message type and the decoded message.

@@ -93,7 +93,9 @@ impl Schema {
         let value = || serde_json::from_str::<Value>(json).map_err(invalid);
         match self {
             Schema::Avro(schema) => schema.encode(&ExactJson::parse(json).map_err(invalid)?),
-            Schema::Protobuf(schema) => schema.encode(&value()?, message_type),
+            Schema::Protobuf(schema) => {
+                schema.encode(&ExactJson::parse(json).map_err(invalid)?, message_type)
+            }
             Schema::Json(schema) => schema.check(&value()?).map(|()| json.as_bytes().to_vec()),
         }
     }

@@ -56,18 +56,12 @@ fn messages_of_confluent_serializers_are_decoded_and_encoded() {
         let decoded = schema
             .decode(payload, &[])
             .unwrap_or_else(|error| panic!("{}: {error}", one.name));
-        assert_eq!(decoded.json.unwrap(), one.json, "{}", one.name);
+        let shown = decoded.json.unwrap();
+        assert_eq!(shown, one.json, "{}", one.name);
         assert_eq!(decoded.kind, kind);
-        let encoded = schema.encode(&one.json.to_string(), decoded.name.as_deref());
+        let encoded = schema.encode(&shown.to_string(), decoded.name.as_deref());
         let encoded = encoded.unwrap_or_else(|error| panic!("{}: {error}", one.name));
-        match kind {
-            // Protobuf's maps have no defined order.
-            SchemaKind::Protobuf => {
-                let again = schema.decode(&encoded, &[]).unwrap();
-                assert_eq!(again.json.unwrap(), one.json, "{}", one.name);
-            }
-            _ => assert_eq!(encoded, payload, "{}", one.name),
-        }
+        assert_eq!(encoded, payload, "{}", one.name);
         // Truncated messages must not cause a panic. Their result does not matter.
         for len in 0..payload.len() {
             let _ = schema.decode(&payload[..len], &[]);

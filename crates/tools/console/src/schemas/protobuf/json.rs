@@ -1,19 +1,36 @@
 //! Protobuf's JSON mapping. 64-bit integers become strings, and bytes become base64. Fields with default values are
 //! included.
 
-use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost_reflect::prost_types::{Duration, Timestamp};
-use prost_reflect::{DynamicMessage, Kind, MapKey, ReflectMessage, Value as Protobuf};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage, Value as Protobuf};
 use serde_json::{Map, Value};
 
+use super::options::{has_presence, map_fields};
 use crate::schemas::decode_budget::{DecodeBudget, double, single};
 
 /// The mapping supports times in the years 1 to 9999, and durations of the same length.
 const TIME_SECONDS: RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 const DURATION_SECONDS: RangeInclusive<i64> = -315_576_000_000..=315_576_000_000;
+const NANOS: RangeInclusive<i32> = 0..=999_999_999;
+
+pub(super) const NULL_VALUE: &str = "google.protobuf.NullValue";
+/// Google's types that have the JSON form of their only field.
+pub(super) const WRAPPERS: [&str; 11] = [
+    "Struct",
+    "ListValue",
+    "DoubleValue",
+    "FloatValue",
+    "Int64Value",
+    "UInt64Value",
+    "Int32Value",
+    "UInt32Value",
+    "BoolValue",
+    "StringValue",
+    "BytesValue",
+];
 
 pub(super) struct Writer<'a> {
     masked: &'a [String],
@@ -36,7 +53,7 @@ impl<'a> Writer<'a> {
         }
         let mut object = Map::new();
         for field in message.descriptor().fields() {
-            let is_optional = field.supports_presence() || field.is_list() || field.is_map();
+            let is_optional = has_presence(&field) || field.is_list();
             if is_optional && !message.has_field(&field) {
                 continue;
             }
@@ -48,8 +65,25 @@ impl<'a> Writer<'a> {
                 field.json_name()
             };
             self.budget.take(name.len(), depth)?;
-            let value = self.value(&message.get_field(&field), &field.kind(), depth + 1)?;
+            let value = self.field(message, &field, depth + 1)?;
             object.insert(name.to_owned(), value);
+        }
+        Some(Value::Object(object))
+    }
+
+    fn field(&mut self, message: &DynamicMessage, field: &FieldDescriptor, depth: usize) -> Option<Value> {
+        let value = message.get_field(field);
+        let Some((key_field, value_field)) = map_fields(field) else {
+            return self.value(&value, &field.kind(), depth);
+        };
+        let mut object = Map::new();
+        for entry in value.as_list()? {
+            let entry = entry.as_message()?;
+            let key = match self.field(entry, &key_field, depth + 1)? {
+                Value::String(key) => key,
+                key => key.to_string(),
+            };
+            object.insert(key, self.field(entry, &value_field, depth + 1)?);
         }
         Some(Value::Object(object))
     }
@@ -72,13 +106,14 @@ impl<'a> Writer<'a> {
                 let values = values.iter().map(|value| self.value(value, kind, depth + 1));
                 Value::Array(values.collect::<Option<_>>()?)
             }
-            Protobuf::Map(values) => self.map(values, kind, depth + 1)?,
+            // The schema has lists of entries instead.
+            Protobuf::Map(_) => return None,
         })
     }
 
     fn symbol(&mut self, number: i32, kind: &Kind, depth: usize) -> Option<Value> {
         let kind = kind.as_enum()?;
-        if kind.full_name() == "google.protobuf.NullValue" {
+        if kind.full_name() == NULL_VALUE {
             return Some(Value::Null);
         }
         let Some(symbol) = kind.get_value(number) else {
@@ -86,25 +121,6 @@ impl<'a> Writer<'a> {
         };
         self.budget.take(symbol.name().len(), depth)?;
         Some(Value::from(symbol.name()))
-    }
-
-    /// Sorts the entries, because the encoding has no defined order.
-    fn map(&mut self, values: &HashMap<MapKey, Protobuf>, kind: &Kind, depth: usize) -> Option<Value> {
-        let kind = kind.as_message()?.map_entry_value_field().kind();
-        let mut values: Vec<_> = values.iter().collect();
-        values.sort_unstable_by_key(|(key, _)| *key);
-        let pairs = values.into_iter().map(|(key, value)| {
-            let key = match key {
-                MapKey::Bool(key) => key.to_string(),
-                MapKey::I32(key) => key.to_string(),
-                MapKey::I64(key) => key.to_string(),
-                MapKey::U32(key) => key.to_string(),
-                MapKey::U64(key) => key.to_string(),
-                MapKey::String(key) => key.clone(),
-            };
-            Some((key, self.value(value, &kind, depth)?))
-        });
-        pairs.collect::<Option<Map<_, _>>>().map(Value::Object)
     }
 
     /// Google's well-known types, which have a special form in JSON.
@@ -115,27 +131,24 @@ impl<'a> Writer<'a> {
         match name {
             "Timestamp" => {
                 let (seconds, nanos) = (field(1)?.as_i64()?, field(2)?.as_i32()?);
-                let is_known = TIME_SECONDS.contains(&seconds);
+                let is_known = TIME_SECONDS.contains(&seconds) && NANOS.contains(&nanos);
                 is_known.then(|| Value::from(Timestamp { seconds, nanos }.to_string()))
             }
             "Duration" => {
                 let (seconds, nanos) = (field(1)?.as_i64()?, field(2)?.as_i32()?);
-                let is_known = DURATION_SECONDS.contains(&seconds);
-                is_known.then(|| Value::from(Duration { seconds, nanos }.to_string()))
+                let has_one_sign = seconds.signum() * i64::from(nanos.signum()) >= 0;
+                let is_known = DURATION_SECONDS.contains(&seconds) && NANOS.contains(&nanos.saturating_abs());
+                (is_known && has_one_sign).then(|| Value::from(Duration { seconds, nanos }.to_string()))
             }
             "Any" => self.any(message, depth),
             "Value" => {
                 let set = descriptor.fields().find(|field| message.has_field(field));
                 match set {
-                    Some(field) => self.value(&message.get_field(&field), &field.kind(), depth + 1),
+                    Some(field) => self.field(message, &field, depth + 1),
                     None => Some(Value::Null),
                 }
             }
-            "Struct" | "ListValue" | "DoubleValue" | "FloatValue" | "Int64Value" | "UInt64Value"
-            | "Int32Value" | "UInt32Value" | "BoolValue" | "StringValue" | "BytesValue" => {
-                let kind = descriptor.get_field(1)?.kind();
-                self.value(field(1)?.as_ref(), &kind, depth + 1)
-            }
+            _ if WRAPPERS.contains(&name) => self.field(message, &descriptor.get_field(1)?, depth + 1),
             _ => None,
         }
     }
@@ -148,8 +161,13 @@ impl<'a> Writer<'a> {
         let descriptor = message.descriptor().parent_pool().get_message_by_name(name)?;
         let inner = DynamicMessage::decode(descriptor, bytes.clone()).ok()?;
         let mut object = Map::from_iter([("@type".to_owned(), Value::from(url))]);
+        // These can have fields named `@type` or `value` themselves.
+        let has_any_names = matches!(
+            name.strip_prefix("google.protobuf."),
+            Some("Any" | "Struct" | "Value")
+        );
         match self.message(&inner, depth + 1)? {
-            Value::Object(fields) => object.extend(fields),
+            Value::Object(fields) if !has_any_names => object.extend(fields),
             value => object.extend([("value".to_owned(), value)]),
         }
         Some(Value::Object(object))

@@ -18,6 +18,13 @@ fn decode(text: &str, payload: &[u8], masked: &[&str]) -> Result<Value, DecodeEr
     decoded.map(|(_, json)| json)
 }
 
+fn encode(text: &str, json: &str) -> Result<Vec<u8>, String> {
+    let encoded = schema(text)
+        .unwrap()
+        .encode(&ExactJson::parse(json).unwrap(), None);
+    encoded.map_err(|error| error.to_string())
+}
+
 #[test]
 fn explicit_map_entries_are_supported() {
     let text = r#"syntax = "proto3"; package p;
@@ -115,4 +122,58 @@ fn invalid_schemas_are_rejected() {
         assert!(schema(text).is_err(), "{text:.50}");
     }
     assert_eq!(decode("", &[0], &[]), Err(DecodeError::Mismatch));
+}
+
+const ORDER: &str = r#"syntax = "proto3"; import "google/protobuf/field_mask.proto";
+    message Order { int64 order_id = 1; float weight = 2; map<bool, int32> counts = 3; bytes raw = 4;
+        oneof payment { string card = 5; bool cash = 6; } repeated Order parts = 7; google.protobuf.FieldMask mask = 8; }"#;
+
+#[test]
+fn all_forms_of_the_mapping_are_accepted() {
+    for (json, expected) in [
+        (r#"{"order_id": 1e2, "weight": null}"#, &b"\x08\x64"[..]),
+        (
+            r#"{"orderId": 9007199254740993.0}"#,
+            b"\x08\x81\x80\x80\x80\x80\x80\x80\x10",
+        ),
+        (r#"{"weight": "-0.0", "orderId": "0"}"#, b"\x15\0\0\0\x80"),
+        (
+            r#"{"counts": {"true": 1, "false": 0}}"#,
+            b"\x1a\x04\x08\x01\x10\x01\x1a\x04\x08\0\x10\0",
+        ),
+        (r#"{"cash": false, "raw": "_w"}"#, b"\x22\x01\xff\x30\0"),
+        (r#"{"mask": "a.bC"}"#, b"\x42\x07\x0a\x05a.b_c"),
+    ] {
+        assert_eq!(encode(ORDER, json).unwrap(), expected, "{json}");
+    }
+}
+
+#[test]
+fn mistakes_in_new_messages_name_the_field() {
+    for (json, reason) in [
+        (
+            r#"{"orderId": 9223372036854775808}"#,
+            "orderId: 9223372036854775808 is outside the range of this type",
+        ),
+        (
+            r#"{"parts": [{"weight": "1e39"}]}"#,
+            r#"parts[0].weight: "1e39" is outside the range of this type"#,
+        ),
+        (
+            r#"{"counts": {"true": 1.5}}"#,
+            "counts.true: expected a whole number, not 1.5",
+        ),
+        (
+            r#"{"card": "7", "cash": true}"#,
+            "cash: only one field of payment can be set",
+        ),
+        (r#"{"totl": 5}"#, "totl: the schema does not have this field"),
+    ] {
+        assert_eq!(encode(ORDER, json).unwrap_err(), reason);
+    }
+    let endless = "syntax = \"proto3\"; package google.protobuf; message Struct { Struct a = 1; }";
+    assert_eq!(
+        encode(endless, "{}").unwrap_err(),
+        "the message is nested too deeply"
+    );
 }
