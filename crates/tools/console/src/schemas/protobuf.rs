@@ -1,6 +1,7 @@
 //! Converts Protobuf messages to JSON and back, with the source text of their `.proto` files.
 
 mod common_types;
+mod editions;
 mod encoder;
 mod json;
 mod options;
@@ -16,6 +17,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
 use serde_json::Value;
 use strom_records::{put_varlong, take_varlong};
 
+use self::editions::{as_proto2, as_proto3_text, decode_with_features};
 use self::json::Writer;
 use self::options::without_options;
 use super::encode_error::EncodeError;
@@ -165,12 +167,20 @@ fn take_index_path(rest: &mut &[u8]) -> Option<Vec<i64>> {
 /// Parses a schema. Some serializers register compiled schemas in base64 instead of text, and registries return them
 /// unchanged.
 fn file(source: &Source) -> Result<(FileDescriptorProto, bool), String> {
-    let error = match protox_parse::parse(&source.name, &source.text) {
+    let edition = as_proto3_text(&source.text);
+    let error = match protox_parse::parse(&source.name, edition.as_deref().unwrap_or(&source.text)) {
+        Ok(file) if edition.is_some() => return Ok((as_proto2(file), false)),
         Ok(file) => return Ok((file, false)),
         Err(error) => error.to_string(),
     };
     let compiled = BASE64_STANDARD.decode(&source.text).ok();
-    let file = compiled.and_then(|bytes| FileDescriptorProto::decode(bytes.as_slice()).ok());
+    let file = compiled.and_then(|bytes| {
+        let file = FileDescriptorProto::decode(bytes.as_slice()).ok()?;
+        match file.syntax() {
+            "editions" => decode_with_features(&bytes).map(as_proto2),
+            _ => Some(file),
+        }
+    });
     let named = |file| FileDescriptorProto {
         name: Some(source.name.clone()),
         ..file

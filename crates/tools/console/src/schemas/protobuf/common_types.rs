@@ -3,11 +3,12 @@
 use prost_reflect::prost_types::FileDescriptorProto;
 
 /// The path of a file, and its definitions.
-const FILES: [(&str, &str); 19] = [
+const FILES: [(&str, &str); 20] = [
     (
         "confluent/type/decimal.proto",
         "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
     ),
+    ("confluent/type/variant.proto", "message Variant { bytes metadata = 1; bytes value = 2; }"),
     // Clients in Go use this path for the same file.
     (
         "confluent/types/decimal.proto",

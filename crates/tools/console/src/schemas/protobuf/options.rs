@@ -37,7 +37,15 @@ pub(super) fn map_fields(field: &FieldDescriptor) -> Option<(FieldDescriptor, Fi
 
 /// Whether a field that is set to its default value differs from one that is not set.
 pub(super) fn has_presence(field: &FieldDescriptor) -> bool {
-    field.supports_presence()
+    let is_removed = field.field_descriptor_proto().proto3_optional == Some(false);
+    (field.supports_presence() && !is_removed) || (!field.is_list() && field.kind().as_message().is_some())
+}
+
+/// Marks a field for [`has_presence`], because proto2 has no fields without presence. Compilers never write this value.
+pub(super) fn remove_presence(field: &mut FieldDescriptorProto) {
+    if field.oneof_index.is_none() {
+        field.proto3_optional = Some(false);
+    }
 }
 
 pub(super) fn without_options(file: FileDescriptorProto) -> FileDescriptorProto {
@@ -82,7 +90,7 @@ fn packed_option(options: &FieldOptions) -> Option<FieldOptions> {
 }
 
 /// Also detects an explicit `map_entry` option, which some registries add when they convert compiled schemas to text.
-fn is_map_entry(message: &DescriptorProto) -> bool {
+pub(super) fn is_map_entry(message: &DescriptorProto) -> bool {
     let Some(options) = &message.options else {
         return false;
     };

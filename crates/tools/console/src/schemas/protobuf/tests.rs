@@ -53,7 +53,8 @@ fn common_types_are_built_in() {
     let text = r#"syntax = "proto3";
         import "google/type/date.proto";
         import "confluent/types/decimal.proto";
-        message A { google.type.Date day = 1; confluent.type.Decimal price = 2; }"#;
+        import "confluent/type/variant.proto";
+        message A { google.type.Date day = 1; confluent.type.Decimal price = 2; confluent.type.Variant more = 3; }"#;
     let date = [0x0a, 7, 0x08, 0xea, 0x0f, 0x10, 1, 0x18, 31];
     let price = [0x12, 7, 0x0a, 1, 5, 0x10, 9, 0x18, 2];
     assert_eq!(
@@ -176,4 +177,45 @@ fn mistakes_in_new_messages_name_the_field() {
         encode(endless, "{}").unwrap_err(),
         "the message is nested too deeply"
     );
+}
+
+const EDITION: &str = r#"// Orders. edition = "1";
+    edition = '2024'; package shop; import option "rules.proto";
+    option features = { field_presence: IMPLICIT };
+    export message Order {
+        int32 implicit = 1;
+        double explicit = 2 [features.field_presence = EXPLICIT, default = -inf];
+        repeated int32 packed = 3;
+        repeated int32 expanded = 4 [features.repeated_field_encoding = EXPANDED];
+        Order delimited = 5 [features.message_encoding = DELIMITED];
+        map<int32, State> states = 6;
+        reserved old, older; reserved 10 to max; /* local enum */
+        local enum State { option features.enum_type = CLOSED; SENT = 1; }
+    }"#;
+/// The same fields as in `EDITION`, compiled by protoc for edition 2023.
+const COMPILED_EDITION: &str = "CgdvLnByb3RvEgRzaG9wIo8CCgVPcmRlchIQCghpbXBsaWNpdBgBIAEoBRIdCghleHBsaWNpdBgCIAEoAToELWluZkIFqgECCAESDgoGcGFja2VkGAMgAygFEhcKCGV4cGFuZGVkGAQgAygFQgWqAQIYAhIlCglkZWxpbWl0ZWQYBSABKAsyCy5zaG9wLk9yZGVyQgWqAQIoAhInCgZzdGF0ZXMYBiADKAsyFy5zaG9wLk9yZGVyLlN0YXRlc0VudHJ5GkAKC1N0YXRlc0VudHJ5EgsKA2tleRgBIAEoBRIgCgV2YWx1ZRgCIAEoDjIRLnNob3AuT3JkZXIuU3RhdGU6AjgBIhoKBVN0YXRlEgcKA05FVxAAEggKBFNFTlQQAUIFkgMCCAJiCGVkaXRpb25zcOgH";
+
+#[test]
+fn features_of_editions_select_the_encoding() {
+    for text in [EDITION, COMPILED_EDITION] {
+        for (json, bytes) in [
+            (json!({"implicit": 0}), &b""[..]),
+            (json!({"implicit": 0, "explicit": 0.0}), b"\x11\0\0\0\0\0\0\0\0"),
+            (
+                json!({"implicit": 0, "packed": [1, 2], "expanded": [1, 2]}),
+                b"\x1a\x02\x01\x02\x20\x01\x20\x02",
+            ),
+            (
+                json!({"implicit": 0, "delimited": {"implicit": 7}}),
+                b"\x2b\x08\x07\x2c",
+            ),
+            (
+                json!({"implicit": 0, "states": {"0": "SENT"}}),
+                b"\x32\x04\x08\0\x10\x01",
+            ),
+        ] {
+            assert_eq!(encode(text, &json.to_string()).unwrap(), bytes, "{json}");
+            assert_eq!(decode(text, &[&[0][..], bytes].concat(), &[]), Ok(json));
+        }
+    }
 }
