@@ -17,7 +17,9 @@ mod tests;
 
 pub(crate) use encode_error::EncodeError;
 pub(crate) use registry::registry_error;
-pub(crate) use schema::{DecodeError, DecodedMessage, REGISTRY_HEADER_LEN, Schema, SchemaKind};
+pub(crate) use schema::{
+    DecodeError, DecodedMessage, EncodedMessage, REGISTRY_HEADER_LEN, Schema, SchemaKind,
+};
 pub(crate) use schema_id::SchemaId;
 pub(crate) use self_describing::{decode_cbor, decode_message_pack};
 pub(crate) use store::{Schemas, WaitBudget};

@@ -15,7 +15,7 @@ use crate::app::App;
 use crate::error::{ApiError, ErrorKind};
 use crate::format_bytes::from_printable_or_hex;
 use crate::messages::{Format, SelectedFormat, encode_fixed_size, read_one};
-use crate::schemas::{EncodeError, Schema};
+use crate::schemas::{EncodeError, EncodedMessage, Schema};
 use crate::user::User;
 
 /// A message that is sent again.
@@ -81,6 +81,7 @@ impl PayloadInput {
         app: &App,
         user: &User,
         original: Option<Option<&Bytes>>,
+        warnings: &mut Vec<String>,
     ) -> Result<Option<Bytes>, ApiError> {
         let bytes = match self {
             PayloadInput::Text(text) => text.into_bytes(),
@@ -88,7 +89,7 @@ impl PayloadInput {
                 .decode(text)
                 .map_err(|error| ApiError::bad_request(format!("base64: {error}")))?,
             PayloadInput::Formatted { text, format } => {
-                formatted(text, selected_format(app, &format)?).await?
+                formatted(text, selected_format(app, &format)?, warnings).await?
             }
             PayloadInput::Registered {
                 json,
@@ -100,7 +101,7 @@ impl PayloadInput {
                 SubjectAccess::of(app, user).await?.check(&subject)?;
                 let registered = app.schemas()?.registered(&subject, version).await?;
                 let schema = Schema::of(&registered.definition)?;
-                let encoded = encode(move || schema.encode(&json, message_type.as_deref())).await?;
+                let encoded = encode(move || schema.encode(&json, message_type.as_deref()), warnings).await?;
                 [&[0][..], &registered.id.to_be_bytes(), &encoded].concat()
             }
             PayloadInput::Original => {
@@ -112,7 +113,11 @@ impl PayloadInput {
     }
 }
 
-async fn formatted(text: String, format: SelectedFormat) -> Result<Vec<u8>, ApiError> {
+async fn formatted(
+    text: String,
+    format: SelectedFormat,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<u8>, ApiError> {
     match format {
         SelectedFormat::Automatic | SelectedFormat::Fixed(Format::Text) => Ok(text.into_bytes()),
         SelectedFormat::Fixed(Format::Hex) => Ok(from_printable_or_hex(&text)),
@@ -122,18 +127,25 @@ async fn formatted(text: String, format: SelectedFormat) -> Result<Vec<u8>, ApiE
         },
         SelectedFormat::Fixed(format) => encode_fixed_size(format, &text).map_err(ApiError::bad_request),
         SelectedFormat::Schema(schema, message_type) => {
-            encode(move || schema.encode_plain(&text, message_type.as_deref())).await
+            encode(
+                move || schema.encode_plain(&text, message_type.as_deref()),
+                warnings,
+            )
+            .await
         }
     }
 }
 
 /// Encoding a large message takes long, so it must not block the runtime.
 async fn encode(
-    work: impl FnOnce() -> Result<Vec<u8>, EncodeError> + Send + 'static,
+    work: impl FnOnce() -> Result<EncodedMessage, EncodeError> + Send + 'static,
+    warnings: &mut Vec<String>,
 ) -> Result<Vec<u8>, ApiError> {
     let encoded = spawn_blocking(work).await;
     let encoded = encoded.map_err(|_| ApiError::bad_request("the message cannot be encoded"))?;
-    encoded.map_err(|error| ApiError::bad_request(error.to_string()))
+    let encoded = encoded.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    warnings.extend(encoded.warning);
+    Ok(encoded.bytes)
 }
 
 /// The headers to write. `None` keeps those of the message that is sent again.
@@ -142,6 +154,7 @@ pub(super) async fn headers(
     user: &User,
     headers: Option<Vec<HeaderInput>>,
     original: Option<&Record>,
+    warnings: &mut Vec<String>,
 ) -> Result<Vec<RecordHeader>, ApiError> {
     let Some(headers) = headers else {
         return Ok(original.map(|record| record.headers.to_vec()).unwrap_or_default());
@@ -149,7 +162,7 @@ pub(super) async fn headers(
     let mut read = Vec::new();
     for HeaderInput { name, value } in headers {
         let value = match value {
-            Some(value) => value.bytes(app, user, None).await?,
+            Some(value) => value.bytes(app, user, None, warnings).await?,
             None => None,
         };
         read.push(RecordHeader {

@@ -53,6 +53,8 @@ pub(super) struct ProduceResult {
     offset: Option<Offset>,
     /// Total size of key, value and headers.
     size: usize,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 pub(super) async fn produce(
@@ -69,9 +71,10 @@ pub(super) async fn produce(
     };
     let original_key = source.as_ref().map(|source| source.key.as_ref());
     let original_value = source.as_ref().map(|source| source.value.as_ref());
-    let key = bytes(&app, &user, new.key, original_key, "key").await?;
-    let value = bytes(&app, &user, new.value, original_value, "value").await?;
-    let headers = headers(&app, &user, new.headers, source.as_ref()).await;
+    let mut warnings = Vec::new();
+    let key = bytes(&app, &user, new.key, original_key, "key", &mut warnings).await?;
+    let value = bytes(&app, &user, new.value, original_value, "value", &mut warnings).await?;
+    let headers = headers(&app, &user, new.headers, source.as_ref(), &mut warnings).await;
     let headers = headers.map_err(|error| error.in_field("headers"))?;
     let headers: Vec<(&[u8], Option<&[u8]>)> = headers
         .iter()
@@ -94,6 +97,7 @@ pub(super) async fn produce(
         partition: (new.execute || !is_random).then_some(partition),
         offset,
         size: size(&record),
+        warnings,
     }))
 }
 
@@ -103,10 +107,11 @@ async fn bytes(
     input: Option<PayloadInput>,
     original: Option<Option<&Bytes>>,
     field: &'static str,
+    warnings: &mut Vec<String>,
 ) -> Result<Option<Bytes>, ApiError> {
     match input {
         Some(input) => {
-            let bytes = input.bytes(app, user, original).await;
+            let bytes = input.bytes(app, user, original, warnings).await;
             bytes.map_err(|error| error.in_field(field))
         }
         None => Ok(None),

@@ -16,7 +16,7 @@ use self::union::{TYPE_FIELD, cost, has_fields, named_branch};
 use super::decode_budget::{DecodeBudget, double, single};
 use super::encode_error::EncodeError;
 use super::registry::Source;
-use super::schema::DecodeError;
+use super::schema::{DecodeError, EncodedMessage};
 use crate::exact_json::ExactJson;
 use crate::format_bytes::{hex, printable_or_hex};
 
@@ -69,7 +69,7 @@ impl AvroSchema {
     }
 
     /// Encodes JSON in the form of [`decode`](Self::decode).
-    pub(super) fn encode(&self, json: &ExactJson) -> Result<Vec<u8>, EncodeError> {
+    pub(super) fn encode(&self, json: &ExactJson) -> Result<EncodedMessage, EncodeError> {
         encoder::encode(&self.nodes, self.root, json)
     }
 }

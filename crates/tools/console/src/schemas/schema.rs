@@ -36,6 +36,19 @@ pub(crate) struct DecodedMessage {
     pub(crate) name: Option<String>,
 }
 
+#[derive(Debug)]
+pub(crate) struct EncodedMessage {
+    pub(crate) bytes: Vec<u8>,
+    /// Why the message may not be what the user intended.
+    pub(crate) warning: Option<String>,
+}
+
+impl From<Vec<u8>> for EncodedMessage {
+    fn from(bytes: Vec<u8>) -> Self {
+        EncodedMessage { bytes, warning: None }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub(crate) enum DecodeError {
     #[error("the message does not match the schema")]
@@ -75,10 +88,14 @@ impl Schema {
 
     /// Encodes JSON text as the part of a message after the schema id. `message_type` selects one of the message types in a
     /// Protobuf schema. The default is the first one.
-    pub(crate) fn encode(&self, json: &str, message_type: Option<&str>) -> Result<Vec<u8>, EncodeError> {
+    pub(crate) fn encode(
+        &self,
+        json: &str,
+        message_type: Option<&str>,
+    ) -> Result<EncodedMessage, EncodeError> {
         let encoded = self.encode_plain(json, message_type)?;
         match self {
-            Schema::Protobuf(schema) => Ok([schema.index_path(message_type)?, encoded].concat()),
+            Schema::Protobuf(schema) => Ok([schema.index_path(message_type)?, encoded.bytes].concat().into()),
             _ => Ok(encoded),
         }
     }
@@ -88,15 +105,15 @@ impl Schema {
         &self,
         json: &str,
         message_type: Option<&str>,
-    ) -> Result<Vec<u8>, EncodeError> {
+    ) -> Result<EncodedMessage, EncodeError> {
         let invalid = |error: serde_json::Error| EncodeError::new(format!("this is not valid JSON: {error}"));
-        let value = || serde_json::from_str::<Value>(json).map_err(invalid);
+        let value = ExactJson::parse(json).map_err(invalid)?;
         match self {
-            Schema::Avro(schema) => schema.encode(&ExactJson::parse(json).map_err(invalid)?),
-            Schema::Protobuf(schema) => {
-                schema.encode(&ExactJson::parse(json).map_err(invalid)?, message_type)
-            }
-            Schema::Json(schema) => schema.check(&value()?).map(|()| json.as_bytes().to_vec()),
+            Schema::Avro(schema) => schema.encode(&value),
+            Schema::Protobuf(schema) => schema.encode(&value, message_type).map(EncodedMessage::from),
+            Schema::Json(schema) => schema
+                .check(&serde_json::from_str(json).map_err(invalid)?)
+                .map(|()| json.as_bytes().to_vec().into()),
         }
     }
 

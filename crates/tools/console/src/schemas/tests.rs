@@ -61,7 +61,7 @@ fn messages_of_confluent_serializers_are_decoded_and_encoded() {
         assert_eq!(decoded.kind, kind);
         let encoded = schema.encode(&shown.to_string(), decoded.name.as_deref());
         let encoded = encoded.unwrap_or_else(|error| panic!("{}: {error}", one.name));
-        assert_eq!(encoded, payload, "{}", one.name);
+        assert_eq!(encoded.bytes, payload, "{}", one.name);
         // Truncated messages must not cause a panic. Their result does not matter.
         for len in 0..payload.len() {
             let _ = schema.decode(&payload[..len], &[]);

@@ -121,7 +121,8 @@ mod tests {
         assert_eq!(schema.message_types(), ["Place", "Order"]);
         let encoded = schema
             .encode_plain(r#"{"to": {"city": "Oslo"}, "id": "5"}"#, None)
-            .unwrap();
+            .unwrap()
+            .bytes;
         assert_eq!(encoded, b"\x0a\x06\x0a\x04Oslo\x10\x05");
         let decode = |bytes: &[u8], name| {
             uploaded

@@ -7,27 +7,34 @@ use uuid::Uuid;
 
 use super::logical::{DecimalType, parse_time};
 use super::parser::{Branch, Node, RecordField};
-use super::union::{TYPE_FIELD, is_nullable, named_branch, rounding};
+use super::union::{TYPE_FIELD, has_fields, is_nullable, named_branch, rounding};
 use crate::decimal::parse_float;
 use crate::exact_json::ExactJson;
 use crate::format_bytes::{from_prefixed_hex, from_printable_or_hex};
 use crate::schemas::encode_error::EncodeError;
+use crate::schemas::schema::EncodedMessage;
 
 /// Limits the work for unions, whose branches are tried one after the other.
 const STEPS_MAX: usize = 1_000_000;
 /// More than JSON can have. Default values can contain themselves.
 const DEPTH_MAX: usize = 200;
 
-pub(super) fn encode(nodes: &[Node], root: usize, json: &ExactJson) -> Result<Vec<u8>, EncodeError> {
+pub(super) fn encode(nodes: &[Node], root: usize, json: &ExactJson) -> Result<EncodedMessage, EncodeError> {
     let mut encoder = Encoder::new(nodes);
     // If a whole message has the type bytes, Confluent's serializers write it without the length prefix.
     match nodes.get(root) {
-        Some(Node::Bytes) => return encoder.bytes(json),
-        Some(Node::Decimal(kind)) if kind.len.is_none() => return encoder.decimal(json, *kind),
+        Some(Node::Bytes) => return Ok(encoder.bytes(json)?.into()),
+        Some(Node::Decimal(kind)) if kind.len.is_none() => return Ok(encoder.decimal(json, *kind)?.into()),
         _ => {}
     }
     encoder.value(root, json)?;
-    Ok(encoder.encoded)
+    let warning = encoder.ambiguity.map(|(written, other)| {
+        format!("A record has the fields of both {written} and {other}, and becomes {written}. To select its type, add a field such as \"{TYPE_FIELD}\": \"{other}\".")
+    });
+    Ok(EncodedMessage {
+        bytes: encoder.encoded,
+        warning,
+    })
 }
 
 /// The index of the branch that `json` would be written with.
@@ -42,6 +49,8 @@ struct Encoder<'a> {
     /// Whether this is the default value of a field. Bytes in it have the form of Avro's specification.
     is_default: bool,
     encoded: Vec<u8>,
+    /// The name of a branch that was written, and of a later one with the same fields.
+    ambiguity: Option<(&'a str, &'a str)>,
 }
 
 impl<'a> Encoder<'a> {
@@ -52,6 +61,7 @@ impl<'a> Encoder<'a> {
             depth: 0,
             is_default: false,
             encoded: Vec::new(),
+            ambiguity: None,
         }
     }
 
@@ -179,23 +189,33 @@ impl<'a> Encoder<'a> {
     }
 
     /// Writes the branch that `json` names, or else the first one that fits, and returns its index.
-    fn union(&mut self, branches: &[Branch], json: &ExactJson) -> Result<usize, EncodeError> {
+    fn union(&mut self, branches: &'a [Branch], json: &ExactJson) -> Result<usize, EncodeError> {
         let named = named_branch(branches, json).filter(|_| !self.is_default);
         let mut plain: Vec<_> = branches.iter().enumerate().collect();
         plain.sort_by_key(|(_, branch)| rounding(self.nodes, branch, json));
         let plain = plain.into_iter().map(|(index, _)| (index, json));
-        let start = self.encoded.len();
+        let (start, ambiguity) = (self.encoded.len(), self.ambiguity);
         let mut failure = None;
         for (index, value) in named.into_iter().chain(plain) {
             let Some(branch) = branches.get(index) else { break };
             self.put_len(index);
             match self.value(branch.node, value) {
-                Ok(()) => return Ok(index),
+                Ok(()) => {
+                    let plain = json.as_object().filter(|_| named.is_none() && !self.is_default);
+                    let mut later = branches.iter().skip(index + 1);
+                    if let Some(object) = plain
+                        && let Some(other) = later.find(|other| has_fields(self.nodes, other, object))
+                    {
+                        self.ambiguity = Some((&*branch.name, &*other.name));
+                    }
+                    return Ok(index);
+                }
                 // The most useful reason is that of the named branch, or else of the last one. The first is often null.
                 Err(error) if named.is_none() || failure.is_none() => failure = Some(error),
                 Err(_) => {}
             }
             self.encoded.truncate(start);
+            self.ambiguity = ambiguity;
         }
         Err(failure.unwrap_or_else(|| EncodeError::expected("null", json)))
     }

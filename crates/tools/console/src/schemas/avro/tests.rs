@@ -26,13 +26,15 @@ fn schema(text: &str) -> Result<AvroSchema, String> {
 }
 
 fn encode(schema: &AvroSchema, json: &Value) -> Result<Vec<u8>, EncodeError> {
-    schema.encode(&ExactJson::parse(&json.to_string()).unwrap())
+    Ok(schema
+        .encode(&ExactJson::parse(&json.to_string()).unwrap())?
+        .bytes)
 }
 
 /// Enters a message, and returns how it is shown.
 fn shown(text: &str, json: &str) -> Result<String, EncodeError> {
     let schema = schema(text).unwrap();
-    let encoded = schema.encode(&ExactJson::parse(json).unwrap())?;
+    let encoded = schema.encode(&ExactJson::parse(json).unwrap())?.bytes;
     Ok(schema.decode(&encoded).unwrap().to_string())
 }
 
@@ -229,6 +231,19 @@ fn similar_records_in_a_union_show_their_type() {
     assert_eq!(wrong.to_string(), "order: expected a text, not 5");
     assert!(shown(EVENT, r#"{"@type": "shop.Canceled", "order": "A"}"#).is_err());
     assert!(shown(EVENT, r#"{"@type": "shop.Paid", "order": "A"}"#).is_err());
+}
+
+#[test]
+fn an_ambiguous_record_causes_a_warning() {
+    let schema = schema(EVENT).unwrap();
+    let warning = |json: &str| schema.encode(&ExactJson::parse(json).unwrap()).unwrap().warning;
+    let ambiguous = warning(r#"{"order": "A"}"#).unwrap();
+    assert!(
+        ambiguous.contains("both shop.Placed and shop.Cancelled"),
+        "{ambiguous}"
+    );
+    assert_eq!(warning(r#"{"@type": "shop.Placed", "order": "A"}"#), None);
+    assert_eq!(warning(r#"{"cents": 5}"#), None);
 }
 
 #[test]

@@ -76,7 +76,7 @@ function produceForm(page, source) {
     checkbox(page, "tombstone", "No value (tombstone): log compaction then deletes the key", source?.value === null),
     headersField(page, source, error),
     !isFieldError && failureOf(page, "write"),
-    !isFieldError && plan && showPreview(plan, (plan) => h("p", { class: "quiet" }, summary(plan, target))),
+    !isFieldError && plan && showPreview(plan, (plan) => [...warnings(plan), h("p", { class: "quiet" }, summary(plan, target))]),
     page.state.written && written(page.state.written),
     h("div", { class: "buttons" }, submitButton(page, "write", source ? "Send" : "Write", { refused: refusal(page, plan, wrong, missing) })),
   );
@@ -181,6 +181,8 @@ function headersField(page, source, error) {
 
 const summary = ({ partition, size }, topic) =>
   `This writes ${bytes(size)} to ${partition === null ? "any partition" : `partition ${partition}`} of ${visible(topic)}.`;
+
+const warnings = (plan) => (plan.warnings ?? []).map((warning) => notice("warn", visible(warning)));
 
 const written = ({ topic, partition, offset }) =>
   notice(
