@@ -1,5 +1,6 @@
 //! Decimal numbers with any number of digits.
 
+use std::cmp::Ordering;
 use std::str::FromStr;
 
 use num_bigint::BigInt;
@@ -8,7 +9,7 @@ use num_bigint::BigInt;
 pub(crate) const DIGITS_MAX: usize = 10_000;
 
 /// The number `digits` × 10^`exponent`. Equal numbers have equal fields.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Decimal {
     is_negative: bool,
     /// Has no zeros at either end, so it is empty for zero.
@@ -49,6 +50,38 @@ impl Decimal {
         }
         let sign = if self.is_negative { "-" } else { "" };
         format!("{sign}{}{}", self.digits, "0".repeat(zeros)).parse().ok()
+    }
+
+    pub(crate) fn is_integer(&self) -> bool {
+        self.exponent >= 0
+    }
+
+    /// Returns `None` if `step` is zero, or the numbers have too many digits.
+    pub(crate) fn is_multiple_of(&self, step: &Self) -> Option<bool> {
+        let divisor = step
+            .scaled(-step.exponent, DIGITS_MAX)
+            .filter(|divisor| *divisor != BigInt::ZERO)?;
+        if !self.digits.is_empty() && self.exponent < step.exponent {
+            return Some(false);
+        }
+        Some(self.scaled(-step.exponent, DIGITS_MAX)? % divisor == BigInt::ZERO)
+    }
+
+    pub(crate) fn compare(&self, other: &Self) -> Ordering {
+        let sign = |number: &Self| (!number.is_negative, !number.digits.is_empty());
+        let absolute = (self.magnitude(), &self.digits).cmp(&(other.magnitude(), &other.digits));
+        let order = if self.is_negative {
+            absolute.reverse()
+        } else {
+            absolute
+        };
+        sign(self).cmp(&sign(other)).then(order)
+    }
+
+    /// The position of the first digit, counted from the decimal point.
+    fn magnitude(&self) -> i64 {
+        self.exponent
+            .saturating_add(i64::try_from(self.digits.len()).unwrap_or(i64::MAX))
     }
 }
 

@@ -1,34 +1,42 @@
-//! Checks messages with JSON Schema.
+//! Checks messages with JSON Schema, drafts 4 to 2020-12.
+//!
+//! The check must not be stricter than the serializers of applications. So numbers are compared as decimals, `format`
+//! is only an annotation, and a rule that cannot be checked is skipped with a warning.
 
-use std::error::Error;
+mod documents;
+mod numbers;
+#[cfg(test)]
+mod tests;
 
-use boon::{Compiler, Draft, InstanceToken, Schemas, UrlLoader, ValidationError};
-use serde_json::Value;
+use std::collections::HashSet;
+use std::sync::Arc;
 
+use jsonschema::ValidationError;
+use jsonschema::error::ValidationErrorKind;
+use jsonschema::paths::LocationSegment;
+
+use self::documents::Documents;
+use self::numbers::Numbers;
 use super::encode_error::EncodeError;
 use super::registry::Source;
+use crate::exact_json::ExactJson;
 
-/// The address of a schema without an `$id`. References can be relative to it.
-const ADDRESS: &str = "registry:///schema";
+/// The library's errors can quote long parts of the schema.
+const REASON_CHARS_MAX: usize = 300;
 
 #[derive(Debug)]
 pub(crate) struct JsonSchema {
     title: Option<String>,
-    /// The name of each schema and its text. The references come first, and the schema itself is last.
-    sources: Vec<(String, String)>,
+    /// The references come first, and the schema itself is last.
+    sources: Vec<Source>,
 }
 
 impl JsonSchema {
     pub(super) fn new(sources: &[Source]) -> Self {
-        let own = sources
-            .last()
-            .and_then(|own| serde_json::from_str(&own.text).ok());
-        let title = own.and_then(|own: Value| Some(own.get("title")?.as_str()?.to_owned()));
-        let sources = sources.iter();
-        let sources = sources.map(|source| (source.name.clone(), source.text.clone()));
+        let own = sources.last().and_then(|own| ExactJson::parse(&own.text).ok());
         JsonSchema {
-            title,
-            sources: sources.collect(),
+            title: own.and_then(|own| Some(own.get("title")?.as_str()?.to_owned())),
+            sources: sources.to_vec(),
         }
     }
 
@@ -36,91 +44,84 @@ impl JsonSchema {
         self.title.as_deref()
     }
 
-    pub(super) fn check(&self, json: &Value) -> Result<(), EncodeError> {
-        let invalid =
-            |error: &dyn std::fmt::Display| EncodeError::new(format!("the schema cannot be used: {error:#}"));
-        let text = self.sources.last().map_or("", |(_, text)| text);
-        let schema = serde_json::from_str(text).map_err(|error| invalid(&error))?;
-        let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
-        // The default of Confluent's serializers.
-        compiler.set_default_draft(Draft::V7);
-        compiler.use_loader(Box::new(References(self.sources.clone())));
-        compiler
-            .add_resource(ADDRESS, schema)
-            .map_err(|error| invalid(&error))?;
-        let root = compiler
-            .compile(ADDRESS, &mut schemas)
-            .map_err(|error| invalid(&error))?;
-        schemas
-            .validate(json, root)
-            .map_err(|error| first_mistake(&error))
-    }
-}
-
-/// Only knows the references from the registry. Schemas cannot refer to files or web servers.
-struct References(Vec<(String, String)>);
-
-impl UrlLoader for References {
-    fn load(&self, url: &str) -> Result<Value, Box<dyn Error>> {
-        let is_wanted = |name: &str| !name.is_empty() && (url == name || url.ends_with(&format!("/{name}")));
-        let found = self.0.iter().find(|(name, _)| is_wanted(name));
-        let (_, text) = found.ok_or("the registry has no such reference")?;
-        Ok(serde_json::from_str(text)?)
-    }
-}
-
-/// A mistake has the mistakes in its parts as causes. The first of them is the most specific one.
-fn first_mistake(error: &ValidationError<'_, '_>) -> EncodeError {
-    if let Some(cause) = error.causes.first() {
-        return first_mistake(cause);
-    }
-    let tokens = error.instance_location.tokens.iter().rev();
-    tokens.fold(
-        EncodeError::new(error.kind.to_string()),
-        |error, token| match token {
-            InstanceToken::Prop(name) => error.inside(name),
-            InstanceToken::Item(index) => error.at(*index),
-        },
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    const ORDER: &str = r#"{"title": "Order", "type": "object", "required": ["id"], "properties": {
-        "id": {"type": "integer"}, "items": {"type": "array", "items": {"$ref": "item.json"}}}}"#;
-    const ITEM: &str = r#"{"type": "object", "properties": {"price": {"type": "number", "minimum": 0}}}"#;
-
-    fn schema(own: &str) -> JsonSchema {
-        let source = |name: &str, text: &str| Source {
-            name: name.to_owned(),
-            text: text.to_owned(),
+    /// Returns a warning if a rule could not be checked.
+    pub(super) fn check(&self, json: &ExactJson) -> Result<Option<String>, EncodeError> {
+        let mut numbers = Numbers::default();
+        let message = numbers.convert(json);
+        let mut parsed = Vec::new();
+        for source in &self.sources {
+            let document = ExactJson::parse(&source.text);
+            let document =
+                document.map_err(|error| EncodeError::new(format!("the schema cannot be used: {error}")))?;
+            parsed.push((source.name.as_str(), numbers.convert(&document)));
+        }
+        let numbers = Arc::new(numbers);
+        let warning = |what: &str| format!("The console cannot check {what}. The message may not match it.");
+        let compiled = match Documents::new(parsed, Arc::clone(&numbers)).compile() {
+            Ok(compiled) => compiled,
+            Err(error) => {
+                return Ok(Some(warning(&format!(
+                    "this schema ({})",
+                    reason(&error, &numbers)
+                ))));
+            }
         };
-        JsonSchema::new(&[source("item.json", ITEM), source("", own)])
+        // Inside `not`, `oneOf` and `if`, a rule that holds can cause an error. So errors must occur both ways.
+        let place =
+            |error: &ValidationError<'_>| format!("{} {}", error.schema_path(), error.instance_path());
+        let confirmed: Option<HashSet<String>> = compiled.if_skipped_fail.as_ref().map(|validator| {
+            validator
+                .iter_errors(&message)
+                .map(|error| place(&error))
+                .collect()
+        });
+        let mut skipped = compiled.first_skipped;
+        for error in compiled.if_skipped_hold.iter_errors(&message) {
+            if matches!(error.kind(), ValidationErrorKind::BacktrackLimitExceeded { .. }) {
+                skipped = Some(format!("the rule at {}", error.schema_path()));
+            } else if confirmed
+                .as_ref()
+                .is_none_or(|places| places.contains(&place(&error)))
+            {
+                return Err(mistake(&error, &numbers));
+            }
+        }
+        Ok(skipped.as_deref().map(warning))
     }
+}
 
-    #[test]
-    fn mistakes_name_the_field() {
-        let order = schema(ORDER);
-        assert_eq!(order.title().unwrap(), "Order");
-        assert_eq!(order.check(&json!({"id": 1, "items": [{"price": 5}]})), Ok(()));
-        let mistake = |json| order.check(&json).unwrap_err().to_string();
-        assert!(mistake(json!({"id": 1, "items": [{}, {"price": "5"}]})).starts_with("items[1].price: "));
-        assert!(mistake(json!({"id": "x"})).starts_with("id: "));
-        assert!(mistake(json!({})).contains("'id'"));
+fn mistake(error: &ValidationError<'_>, numbers: &Numbers) -> EncodeError {
+    let depth = |error: &ValidationError<'_>| error.instance_path().segments().count();
+    // The alternative that fails deepest in the message is probably the intended one.
+    if let ValidationErrorKind::AnyOf { context } | ValidationErrorKind::OneOfNotValid { context } =
+        error.kind()
+        && let Some(cause) = context.iter().flatten().rev().max_by_key(|cause| depth(cause))
+        && depth(cause) > depth(error)
+    {
+        return mistake(cause, numbers);
     }
+    let inner = match error.kind() {
+        ValidationErrorKind::Required { property } => {
+            EncodeError::new("this field is missing").inside(property.as_str().unwrap_or_default())
+        }
+        _ => EncodeError::new(reason(error, numbers)),
+    };
+    error
+        .instance_path()
+        .iter()
+        .rev()
+        .fold(inner, |inner, step| match step {
+            LocationSegment::Property(name) => inner.inside(&name),
+            LocationSegment::Index(index) => inner.at(index),
+        })
+}
 
-    #[test]
-    fn schemas_cannot_refer_to_files() {
-        let file = schema(r#"{"$ref": "file:///etc/hostname"}"#);
-        let refused = file.check(&json!(1)).unwrap_err().to_string();
-        assert!(
-            refused.contains("the registry has no such reference"),
-            "{refused}"
-        );
-        assert!(schema("<html>").check(&json!(1)).is_err());
-    }
+fn reason(error: &ValidationError<'_>, numbers: &Numbers) -> String {
+    let text: String = error
+        .masked_with("the value")
+        .to_string()
+        .chars()
+        .take(REASON_CHARS_MAX)
+        .collect();
+    numbers.restore(&text)
 }

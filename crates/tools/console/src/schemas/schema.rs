@@ -106,14 +106,15 @@ impl Schema {
         json: &str,
         message_type: Option<&str>,
     ) -> Result<EncodedMessage, EncodeError> {
-        let invalid = |error: serde_json::Error| EncodeError::new(format!("this is not valid JSON: {error}"));
-        let value = ExactJson::parse(json).map_err(invalid)?;
+        let value = ExactJson::parse(json);
+        let value = value.map_err(|error| EncodeError::new(format!("this is not valid JSON: {error}")))?;
         match self {
             Schema::Avro(schema) => schema.encode(&value),
             Schema::Protobuf(schema) => schema.encode(&value, message_type).map(EncodedMessage::from),
-            Schema::Json(schema) => schema
-                .check(&serde_json::from_str(json).map_err(invalid)?)
-                .map(|()| json.as_bytes().to_vec().into()),
+            Schema::Json(schema) => Ok(EncodedMessage {
+                warning: schema.check(&value)?,
+                bytes: json.as_bytes().to_vec(),
+            }),
         }
     }
 
