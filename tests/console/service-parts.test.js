@@ -99,6 +99,17 @@ test("settings are read from JSON and properties", () => {
   for (const text of ["", "[1]", "hello"]) assert.equal(parseSettings(text), null, text);
 });
 
+test("numbers in settings and schemas keep their digits", () => {
+  const settings = parseSettings('{"max": 9223372036854775807, "rate": 19.90, "a 1": "2"}');
+  assert.deepEqual(settings, { max: "9223372036854775807", rate: "19.90", "a 1": "2" });
+  assert.equal(parseSettings("{1: 2}"), null);
+  const avro = (initial) => `{"type": "record", "fields": [{"name": "id", "type": "long", "default": ${initial}}]}`;
+  assert.deepEqual(changedFields("avro", avro("9007199254740992"), avro("9007199254740993")), [
+    { kind: "changed", field: "id", before: "long, default 9007199254740992", after: "long, default 9007199254740993" },
+  ]);
+  assert.equal(fieldsOf("json", '{"properties": {"a": {"enum": [-1.50, "1", [2]]}}}').get("a"), 'enum (-1.50, "1", [2])');
+});
+
 test("only changed settings are sent", () => {
   const config = [
     { key: "topics", value: "a", secret: false },

@@ -3,6 +3,7 @@
 import { searchable } from "./filter.js";
 import { select, textField, valueOf } from "./form.js";
 import { plural } from "./format.js";
+import { parseWithoutRounding } from "./json.js";
 import { failureNotice, waiting } from "./notice.js";
 import { name, visible } from "./text.js";
 import { h } from "./view.js";
@@ -179,7 +180,7 @@ function withoutTags(text) {
 /** Parses pasted settings: JSON, also with "name" and "config", or lines of key=value. Null if there are none. */
 export function parseSettings(text) {
   try {
-    const json = JSON.parse(text);
+    const json = parseWithoutRounding(text);
     if (json === null || typeof json !== "object" || Array.isArray(json)) return null;
     const nested = json.config !== null && typeof json.config === "object";
     return nested ? { ...json.config, ...(json.name && { name: json.name }) } : json;

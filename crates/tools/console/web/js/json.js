@@ -29,6 +29,13 @@ export function formatJson(text) {
   return pieces;
 }
 
+/** Like JSON.parse, which rounds long numbers. Instead, each number becomes the text `convert(digits)`. */
+export function parseWithoutRounding(text, convert = (digits) => digits) {
+  // The quotes would hide some mistakes.
+  JSON.parse(text);
+  return JSON.parse(text.replace(TOKEN, (token) => (/^-?\d/.test(token) ? JSON.stringify(convert(token)) : token)));
+}
+
 /** Formatted JSON with syntax highlighting, unless it is too long. */
 export function highlightedJson(text) {
   const pieces = formatJson(text);

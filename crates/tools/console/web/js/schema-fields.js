@@ -1,5 +1,11 @@
 // Lists the fields of a schema, to say in words what has changed. Pure functions.
 
+import { parseWithoutRounding } from "./json.js";
+
+/** Numbers become texts that start with a null character, and are written without it. */
+const parseSchema = (text) => parseWithoutRounding(text, (digits) => `\0${digits}`);
+const asWritten = (value) => JSON.stringify(value).replace(/"\\u0000(-?\d[^"]*)"/g, "$1");
+
 /** The changes between two schemas: [{ kind, field, before, after }], where kind is "added", "removed" or "changed". */
 export function changedFields(type, before, after) {
   const [old, young] = [fieldsOf(type, before), fieldsOf(type, after)];
@@ -20,7 +26,7 @@ const READERS = { avro: avroFields, json: jsonFields, protobuf: protobufFields }
 export function fieldsOf(type, text) {
   const found = new Map();
   try {
-    READERS[type]?.(type === "protobuf" ? text : JSON.parse(text), [], found);
+    READERS[type]?.(type === "protobuf" ? text : parseSchema(text), [], found);
   } catch {
     found.clear();
   }
@@ -32,7 +38,7 @@ function avroFields(schema, path, found) {
   if (schema === null || typeof schema !== "object") return;
   for (const field of schema.fields ?? []) {
     const own = [...path, field.name];
-    const initial = "default" in field ? `, default ${JSON.stringify(field.default)}` : "";
+    const initial = "default" in field ? `, default ${asWritten(field.default)}` : "";
     found.set(own.join("."), avroType(field.type) + initial);
     avroFields(field.type, own, found);
   }
@@ -53,7 +59,7 @@ function jsonFields(schema, path, found) {
   for (const [name, property] of Object.entries(schema.properties ?? {})) {
     const own = [...path, name];
     const type = property.type ?? property.$ref ?? (property.enum ? "enum" : "any type");
-    const values = property.enum ? ` (${property.enum.map((value) => JSON.stringify(value)).join(", ")})` : "";
+    const values = property.enum ? ` (${property.enum.map(asWritten).join(", ")})` : "";
     found.set(
       own.join("."),
       `${[type].flat().join(" or ")}${values}${schema.required?.includes(name) ? ", required" : ""}`,
