@@ -212,6 +212,30 @@ async fn nothing_is_produced_with_a_schema_that_has_rules_for_writing() {
 }
 
 #[tokio::test]
+async fn a_preview_warns_about_an_ambiguous_record() {
+    let broker = start(Records::new()).await;
+    let registry = FakeRegistry::default();
+    let record = |name: &str| json!({"type": "record", "name": name, "fields": []});
+    let events = json!([record("Placed"), record("Cancelled")]).to_string();
+    registry
+        .subjects
+        .lock()
+        .unwrap()
+        .insert("events".to_owned(), vec![events]);
+    let mut browser = Browser::open(config_with(&broker.address, &registry.start().await));
+    for (json, has_warning) in [("{}", true), (r#"{"Cancelled": {}}"#, false)] {
+        let value = json!({"registered": {"json": json, "subject": "events"}});
+        let message = json!({"partition": 0, "value": value, "execute": false});
+        let (status, result) = browser.post("/api/topics/orders/messages", message).await;
+        assert_eq!(
+            (status, result["warnings"].is_array()),
+            (StatusCode::OK, has_warning),
+            "{result}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_level_is_only_removed_if_the_subject_has_no_other_settings() {
     let broker = start(Records::new()).await;
     let rules = json!({"domainRules": [{"name": "hideId"}]});
