@@ -29,7 +29,10 @@ pub(super) fn encode(nodes: &[Node], root: usize, json: &ExactJson) -> Result<En
     }
     encoder.value(root, json)?;
     let warning = encoder.ambiguity.map(|(written, other)| {
-        format!("A record has the fields of both {written} and {other}, and becomes {written}. To select its type, add a field such as \"{TYPE_FIELD}\": \"{other}\".")
+        format!(
+            "A record has the fields of both {written} and {other}, and becomes {written}. \
+             To select its type, add a field such as \"{TYPE_FIELD}\": \"{other}\"."
+        )
     });
     Ok(EncodedMessage {
         bytes: encoder.encoded,

@@ -8,8 +8,8 @@ use prost_reflect::prost_types::{
     UninterpretedOption,
 };
 
-/// Replaces the option `map_entry`, as a reserved name that no schema can have. Without the option, `prost_reflect` reads
-/// a map as a list of entries and keeps their order.
+/// Replaces the option `map_entry`, as a reserved name that no schema can have. Without the option, `prost_reflect`
+/// reads a map as a list of entries and keeps their order.
 const MAP_ENTRY: &str = "map entry";
 
 const KEY_TYPES: [Type; 12] = [

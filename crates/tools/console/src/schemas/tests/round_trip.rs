@@ -1,4 +1,4 @@
-//! A message that is shown and entered again has the same bytes. The messages are random, and are encoded independently.
+//! Tests with random messages that a message that is shown and entered again has the same bytes.
 
 mod avro;
 mod protobuf;
