@@ -28,15 +28,18 @@ pub(super) fn encode(nodes: &[Node], root: usize, json: &ExactJson) -> Result<En
         _ => {}
     }
     encoder.value(root, json)?;
-    let warning = encoder.ambiguity.map(|(written, other)| {
+    let ambiguity = encoder.ambiguity.map(|(written, other)| {
         format!(
             "A record has the fields of both {written} and {other}, and becomes {written}. \
              To select its type, add a field such as \"{TYPE_FIELD}\": \"{other}\"."
         )
     });
+    let truncation = "A time has more digits than its type can hold. The last digits are dropped.";
+    let truncation = encoder.is_time_truncated.then(|| truncation.to_owned());
+    let warnings: Vec<String> = ambiguity.into_iter().chain(truncation).collect();
     Ok(EncodedMessage {
         bytes: encoder.encoded,
-        warning,
+        warning: (!warnings.is_empty()).then(|| warnings.join(" ")),
     })
 }
 
@@ -54,6 +57,7 @@ struct Encoder<'a> {
     encoded: Vec<u8>,
     /// The name of a branch that was written, and of a later one with the same fields.
     ambiguity: Option<(&'a str, &'a str)>,
+    is_time_truncated: bool,
 }
 
 impl<'a> Encoder<'a> {
@@ -65,6 +69,7 @@ impl<'a> Encoder<'a> {
             is_default: false,
             encoded: Vec::new(),
             ambiguity: None,
+            is_time_truncated: false,
         }
     }
 
@@ -135,11 +140,13 @@ impl<'a> Encoder<'a> {
             Node::Float => self.encoded.extend(float::<f32>(json)?.to_le_bytes()),
             Node::Double => self.encoded.extend(float::<f64>(json)?.to_le_bytes()),
             Node::Time(kind) => {
-                let number = json
-                    .as_integer::<i64>()
-                    .or_else(|| parse_time(*kind, json.as_str()?));
-                let number = number.filter(|number| kind.can_hold(*number));
-                self.put_number(number.ok_or_else(|| EncodeError::expected(&kind.example(), json))?);
+                let time = json.as_integer::<i64>().map(|number| (number, false));
+                let time = time.or_else(|| parse_time(*kind, json.as_str()?));
+                let time = time.filter(|(number, _)| kind.can_hold(*number));
+                let (number, is_truncated) =
+                    time.ok_or_else(|| EncodeError::expected(kind.example(), json))?;
+                self.is_time_truncated |= is_truncated;
+                self.put_number(number);
             }
             Node::Int => {
                 let number = json.as_integer::<i32>();
@@ -197,7 +204,7 @@ impl<'a> Encoder<'a> {
         let mut plain: Vec<_> = branches.iter().enumerate().collect();
         plain.sort_by_key(|(_, branch)| rounding(self.nodes, branch, json));
         let plain = plain.into_iter().map(|(index, _)| (index, json));
-        let (start, ambiguity) = (self.encoded.len(), self.ambiguity);
+        let (start, warnings) = (self.encoded.len(), (self.ambiguity, self.is_time_truncated));
         let mut failure = None;
         for (index, value) in named.into_iter().chain(plain) {
             let Some(branch) = branches.get(index) else { break };
@@ -218,7 +225,7 @@ impl<'a> Encoder<'a> {
                 Err(_) => {}
             }
             self.encoded.truncate(start);
-            self.ambiguity = ambiguity;
+            (self.ambiguity, self.is_time_truncated) = warnings;
         }
         Err(failure.unwrap_or_else(|| EncodeError::expected("null", json)))
     }
@@ -232,13 +239,14 @@ impl<'a> Encoder<'a> {
         let object = json
             .as_object()
             .ok_or_else(|| EncodeError::expected("an object", json))?;
-        if let Some(other) = object
-            .get(TYPE_FIELD)
-            .filter(|name| name.as_str() != Some(full_name))
+        let is_field = |name: &str| fields.iter().any(|field| field.name == name);
+        if let Some(other) = object.get(TYPE_FIELD)
+            && other.as_str() != Some(full_name)
+            && !is_field(TYPE_FIELD)
         {
             return Err(EncodeError::expected(full_name, other).inside(TYPE_FIELD));
         }
-        let is_known = |name: &str| name == TYPE_FIELD || fields.iter().any(|field| field.name == name);
+        let is_known = |name: &str| name == TYPE_FIELD || is_field(name);
         if let Some(unknown) = object.keys().find(|name| !is_known(name.as_str())) {
             return Err(EncodeError::new("the schema does not have this field").inside(unknown));
         }

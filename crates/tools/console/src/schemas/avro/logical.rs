@@ -32,14 +32,13 @@ impl Time {
         !matches!(self, Time::Date | Time::OfDay(1_000)) || i32::try_from(number).is_ok()
     }
 
-    /// What users can enter, with as many digits as the type can hold.
-    pub(super) fn example(self) -> String {
-        let fraction = |units: i64| units / 4;
+    /// What users can enter.
+    pub(super) fn example(self) -> &'static str {
         match self {
-            Time::Date => "a date such as 2024-02-29".to_owned(),
-            Time::OfDay(units) => format!("a time such as 13:05:07.{}", fraction(units)),
-            Time::Instant(units) => format!("a time such as 2024-02-29T13:05:07.{}Z", fraction(units)),
-            Time::Local(units) => format!("a time such as 2024-02-29T13:05:07.{}", fraction(units)),
+            Time::Date => "a date such as 2024-02-29",
+            Time::OfDay(_) => "a time such as 13:05:07",
+            Time::Instant(_) => "a time such as 2024-02-29T13:05:07Z",
+            Time::Local(_) => "a time such as 2024-02-29T13:05:07",
         }
     }
 }
@@ -52,7 +51,9 @@ pub(super) fn logical(kind: &str, json: &ExactJson) -> Option<Node> {
         ("bytes" | "fixed", "decimal") => {
             let size = |name: &str| json.get(name).and_then(ExactJson::as_integer::<usize>);
             Node::Decimal(DecimalType {
-                precision: size("precision").unwrap_or(DIGITS_MAX),
+                precision: size("precision")
+                    .filter(|digits| *digits > 0)
+                    .unwrap_or(DIGITS_MAX),
                 scale: size("scale").unwrap_or(0),
                 len: None,
             })
@@ -108,8 +109,8 @@ pub(super) fn time(kind: Time, number: i64) -> Value {
     })
 }
 
-/// Parses a date or time in the form of [`time`]. Returns `None` if the type would lose digits of it.
-pub(super) fn parse_time(kind: Time, text: &str) -> Option<i64> {
+/// Parses a date or time in the form of [`time`]. Also returns whether the type loses digits of it.
+pub(super) fn parse_time(kind: Time, text: &str) -> Option<(i64, bool)> {
     let (text, units) = match kind {
         Time::Date => (format!("{text}T00:00:00Z"), 1),
         Time::OfDay(units) => (format!("1970-01-01T{text}Z"), units),
@@ -118,11 +119,11 @@ pub(super) fn parse_time(kind: Time, text: &str) -> Option<i64> {
     };
     let Timestamp { seconds, nanos } = text.parse().ok()?;
     match kind {
-        Time::Date => Some(seconds.div_euclid(DAY_SECONDS)),
+        Time::Date => Some((seconds.div_euclid(DAY_SECONDS), false)),
         _ => {
             let nanos = i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
             let unit = i128::from(1_000_000_000 / units);
-            i64::try_from(nanos / unit).ok().filter(|_| nanos % unit == 0)
+            Some((i64::try_from(nanos.div_euclid(unit)).ok()?, nanos % unit != 0))
         }
     }
 }

@@ -281,11 +281,27 @@ fn numbers_keep_all_digits_or_are_refused() {
         (r#""double""#, "1e-999"),
         (r#""long""#, "9223372036854775808"),
         (r#"{"type": "int", "logicalType": "date"}"#, "2147483648"),
-        (
-            r#"{"type": "long", "logicalType": "timestamp-millis"}"#,
-            r#""2024-02-29T13:05:07.0001Z""#,
-        ),
     ] {
         assert!(shown(text, entered).is_err(), "{entered}");
     }
+}
+
+#[test]
+fn a_time_that_loses_digits_causes_a_warning() {
+    let schema = schema(r#"["null", {"type": "long", "logicalType": "timestamp-millis"}]"#).unwrap();
+    for (json, bytes, has_warning) in [
+        (r#""1970-01-01T00:00:00.001000Z""#, [2, 2], false),
+        (r#""1970-01-01T00:00:00.0019Z""#, [2, 2], true),
+        (r#""1969-12-31T23:59:59.9999Z""#, [2, 1], true),
+    ] {
+        let encoded = schema.encode(&ExactJson::parse(json).unwrap()).unwrap();
+        assert_eq!(encoded.bytes, bytes, "{json}");
+        assert_eq!(encoded.warning.is_some(), has_warning, "{json}");
+    }
+}
+
+#[test]
+fn a_record_can_have_its_own_type_field() {
+    let text = r#"{"type": "record", "name": "A", "fields": [{"name": "@type", "type": "string"}]}"#;
+    assert_eq!(shown(text, r#"{"@type": "B"}"#).unwrap(), r#"{"@type":"B"}"#);
 }

@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+use base64::{Engine, alphabet};
 use prost_reflect::prost::Message;
 use prost_reflect::prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
@@ -18,8 +19,8 @@ use crate::decimal::{Decimal, parse_float};
 use crate::exact_json::ExactJson;
 use crate::schemas::encode_error::EncodeError;
 
-/// The nesting of messages that Google's libraries accept.
-const DEPTH_MAX: usize = 100;
+/// As deep as JSON can be nested. Google's libraries only read 100 levels.
+const DEPTH_MAX: usize = 128;
 
 type Encoding = Result<Vec<u8>, EncodeError>;
 
@@ -217,7 +218,8 @@ fn float<F: FromStr + Into<f64> + Copy>(json: &ExactJson) -> Result<F, EncodeErr
 /// The mapping allows both alphabets, with or without padding.
 fn from_base64(text: &str) -> Option<Vec<u8>> {
     let standard = text.trim_end_matches('=').replace('-', "+").replace('_', "/");
-    BASE64_STANDARD_NO_PAD.decode(standard).ok()
+    let engine = GeneralPurpose::new(&alphabet::STANDARD, NO_PAD.with_decode_allow_trailing_bits(true));
+    engine.decode(standard).ok()
 }
 
 fn varint(number: u64) -> Vec<u8> {

@@ -143,6 +143,7 @@ fn all_forms_of_the_mapping_are_accepted() {
             b"\x1a\x04\x08\x01\x10\x01\x1a\x04\x08\0\x10\0",
         ),
         (r#"{"cash": false, "raw": "_w"}"#, b"\x22\x01\xff\x30\0"),
+        (r#"{"raw": "/x=="}"#, b"\x22\x01\xff"),
         (r#"{"mask": "a.bC"}"#, b"\x42\x07\x0a\x05a.b_c"),
     ] {
         assert_eq!(encode(ORDER, json).unwrap(), expected, "{json}");
