@@ -7,10 +7,11 @@ use crate::builder::BatchBuilder;
 use crate::codec::{Codec, Compression};
 use crate::resend::ResendError;
 
-/// One batch with the records of all, in their order and with the codec of the first. Fails if that takes more than
-/// `bytes_max` of decompressed records.
+/// One batch with the records of all, in their order and with the codec of the first compressed one. Fails if that takes
+/// more than `bytes_max` of decompressed records.
 pub fn merge_batches(batches: &[Batch], bytes_max: usize) -> Result<Bytes, ResendError> {
-    let codec = batches.first().and_then(|first| first.header.codec().ok());
+    let mut codecs = batches.iter().filter_map(|batch| batch.header.codec().ok());
+    let codec = codecs.find(|codec| *codec != Codec::None);
     let mut merged = BatchBuilder::new().compression(Compression::of(codec.unwrap_or(Codec::None)));
     for batch in batches {
         for record in batch.records(bytes_max.saturating_sub(merged.uncompressed_len()))? {
@@ -27,8 +28,8 @@ mod tests {
     use super::*;
     use crate::NewRecord;
 
-    fn batch(timestamps: &[i64]) -> Batch {
-        let mut builder = BatchBuilder::new().compression(Compression::of(Codec::Lz4));
+    fn batch(codec: Codec, timestamps: &[i64]) -> Batch {
+        let mut builder = BatchBuilder::new().compression(Compression::of(codec));
         for &timestamp in timestamps {
             let record = NewRecord {
                 timestamp,
@@ -43,10 +44,14 @@ mod tests {
 
     #[test]
     fn merged_batches_equal_one_with_all_records() {
-        let parts = [batch(&[50, 60]), batch(&[10]), batch(&[70, 20])];
+        let parts = [
+            batch(Codec::None, &[50, 60]),
+            batch(Codec::Lz4, &[10]),
+            batch(Codec::Gzip, &[70, 20]),
+        ];
         assert_eq!(
             merge_batches(&parts, 1 << 20).unwrap(),
-            batch(&[50, 60, 10, 70, 20]).bytes
+            batch(Codec::Lz4, &[50, 60, 10, 70, 20]).bytes
         );
         assert!(merge_batches(&parts, 4_000).is_err());
     }

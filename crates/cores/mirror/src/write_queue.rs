@@ -23,8 +23,6 @@ pub struct WriteHeader {
     pub is_transactional: bool,
     pub records: i64,
     pub bytes: usize,
-    /// The id of the compression codec.
-    pub codec: u8,
     /// From then on, its client may give up before it has an answer, and send it again.
     pub expires_at: Option<Mono>,
 }
@@ -37,8 +35,8 @@ pub struct ForwardId(u64);
 pub(crate) struct QueuedWrite<W> {
     pub(crate) header: WriteHeader,
     pub(crate) write: W,
-    /// The source has refused it together with others.
-    is_alone: bool,
+    /// Limit of the writes in its batch. It halves each time that the source refuses that batch.
+    merged_max: usize,
 }
 
 /// One batch at the source: a write, or several without a producer id that were merged.
@@ -83,7 +81,7 @@ impl<W> WriteQueue<W> {
         self.waiting.push_back(QueuedWrite {
             header,
             write,
-            is_alone: false,
+            merged_max: usize::MAX,
         });
     }
 
@@ -177,11 +175,9 @@ impl<W> WriteQueue<W> {
         };
         if batch.writes.len() > 1 && matches!(error, SourceWriteError::Invalid(_)) {
             // The cause may be one of the writes, or their size.
+            let merged_max = batch.writes.len() / 2;
             for write in batch.writes.into_iter().rev() {
-                self.waiting.push_front(QueuedWrite {
-                    is_alone: true,
-                    ..write
-                });
+                self.waiting.push_front(QueuedWrite { merged_max, ..write });
             }
             return;
         }
@@ -231,8 +227,8 @@ impl<W> WriteQueue<W> {
 
 impl<W> ForwardedBatch<W> {
     fn may_take(&self, next: &QueuedWrite<W>) -> bool {
-        let fits = |first: &QueuedWrite<W>| !first.is_alone && first.header.codec == next.header.codec;
-        !next.is_alone && self.writes.first().is_some_and(fits)
+        let has_room = |write: &QueuedWrite<W>| self.writes.len() < write.merged_max;
+        has_room(next) && self.writes.first().is_some_and(has_room)
     }
 }
 

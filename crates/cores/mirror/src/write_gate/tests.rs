@@ -172,3 +172,11 @@ fn a_write_that_is_never_copied_does_not_block_later_ones() {
     bench.gate.push(header(None), "next");
     assert_eq!(bench.forward(), ["next"]);
 }
+
+#[test]
+fn a_refused_batch_is_divided_in_halves() {
+    let mut bench = Bench::forwarding(&[(None, "a"), (None, "b"), (None, "c"), (None, "d")]);
+    assert_eq!(bench.forward(), ["abcd"]);
+    bench.answer(0, Err(ErrorCode::MessageTooLarge));
+    assert_eq!(bench.forward(), ["ab"]);
+}

@@ -48,7 +48,6 @@ fn write_header(header: &BatchHeader) -> WriteHeader {
         is_transactional: header.is_transactional(),
         records: header.record_count.into(),
         bytes: header.total_len(),
-        codec: header.codec().unwrap_or_default() as u8,
         expires_at: None,
     }
 }

@@ -11,7 +11,7 @@ use super::Copier;
 use crate::forwarder::{ForwardTicket, SourceWrite};
 use crate::produce_request::WriteResult;
 
-/// Limit of the decompressed records of a merged batch. Beyond it, the writes are sent one by one.
+/// Limit of the decompressed records of a merged batch. Beyond it, the writes are sent in smaller batches.
 const MERGED_RECORDS_BYTES_MAX: usize = 4 << 20;
 
 /// A batch that is in flight.
