@@ -166,8 +166,9 @@ impl<K: Ord + Clone> GroupTracker<K> {
                 return false;
             };
             let is_new = match self.source {
+                _ if !has_moved => true,
                 Some(_) => self.known_position(key, commit.role) != Some(position),
-                None => !has_moved || (mode == GroupMode::Forwarding && commit.role.shares_offsets()),
+                None => mode == GroupMode::Forwarding && commit.role.shares_offsets(),
             };
             is_new && here.offsets.get(key).is_none_or(|here| position > *here)
         })

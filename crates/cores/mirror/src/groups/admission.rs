@@ -31,6 +31,8 @@ pub enum GroupWait {
     Failover,
     #[error("the copies of its topics")]
     Topics,
+    #[error("the copy of the records before its offset in {0}")]
+    Records(String),
     #[error("the failover or deletion of a failed topic that it reads")]
     FailedTopic,
     #[error("its offsets ({0})")]

@@ -20,6 +20,17 @@ pub struct OffsetCopy<K> {
     pub uncopied: BTreeSet<K>,
 }
 
+impl<K: Ord> OffsetCopy<K> {
+    /// A partition whose records the group has to wait for. They never arrive for an offset after the source's end, which
+    /// anyone can commit. `source_ends` must have been read after the offsets.
+    pub fn awaited(&self, facts: &GroupFacts<K>, source_ends: &BTreeMap<K, Offset>) -> Option<&K> {
+        self.uncopied.iter().find(|key| {
+            let known = facts.source.offsets.get(*key).zip(source_ends.get(*key));
+            known.is_none_or(|(commit, end)| commit.offset <= *end)
+        })
+    }
+}
+
 impl<K: Ord + Clone> GroupTracker<K> {
     fn is_stale(&self, now: Mono) -> bool {
         self.refreshed_at.is_none_or(|at| now.since(at) >= REFRESH_AFTER)

@@ -300,6 +300,17 @@ fn offsets_wait_on_both_sides_until_a_new_leader_has_confirmed_the_reverse_copy(
 
 #[test]
 fn a_group_that_has_run_here_with_other_topics_gets_its_offsets() {
-    let trial = group(ReadOnly, Here, None, 40);
-    assert_eq!(Tracker::default().observe(at(0), &trial), GroupStep::HandBack);
+    let (mut tracker, mut trial) = (Tracker::default(), group(ReadOnly, Here, None, 40));
+    trial.here.has_members = true;
+    assert_eq!(tracker.observe(at(0), &trial), GroupStep::Keep);
+    trial.here.has_members = false;
+    assert_eq!(tracker.observe(at(1), &trial), GroupStep::HandBack);
+}
+
+#[test]
+fn a_group_does_not_wait_for_records_that_the_source_lacks_too() {
+    let facts = group(ReadOnly, Source, None, 101);
+    let copy = Tracker::default().copy(at(0), &facts, &offsets(Some(100)), true);
+    let waits = [None, Some(101), Some(100)].map(|end| copy.awaited(&facts, &offsets(end)).is_some());
+    assert_eq!(waits, [true, true, false]);
 }

@@ -2,6 +2,7 @@
 
 use futures::future::join_all;
 use strom_kafka_client::Client;
+use strom_kafka_client::offsets::{LATEST, OffsetSpecs};
 use strom_mirror::{GroupStep, GroupWait, SourceSilence, TopicRole};
 use tracing::info;
 
@@ -85,7 +86,11 @@ impl GroupCopier {
             ));
         }
         if !copy.uncopied.is_empty() {
-            return Err(GroupWait::Topics);
+            let wanted = OffsetSpecs::from_iter(copy.uncopied.iter().map(|key| (key.clone(), LATEST)));
+            let ends = self.request(Box::pin(client.list_offsets(&wanted, false))).await;
+            if let Some(key) = copy.awaited(&facts, &ends.unwrap_or_default()) {
+                return Err(GroupWait::Records(key.to_string()));
+            }
         }
         match self
             .copy_configs(client, name, &mut followed.configs, source.is_share)

@@ -221,6 +221,7 @@ impl MirrorCluster {
                 group_id: name.into(),
                 group_type: kind.into(),
                 protocol_type: protocol.into(),
+                group_state: if self.has_members { "Stable" } else { "Empty" }.into(),
                 ..Default::default()
             });
         ListGroupsResponse {

@@ -142,3 +142,17 @@ async fn misspelled_patterns_and_a_missing_authorizer_are_tasks() {
         assert!(ran.out.contains(text), "{text}:\n{}", ran.out);
     }
 }
+
+#[tokio::test]
+async fn a_group_that_runs_here_already_is_named() {
+    let here = MirrorCluster {
+        has_members: true,
+        ..empty()
+    };
+    assert_named(
+        MirrorCluster::new("old"),
+        here,
+        &["until all of them have stopped: billing"],
+    )
+    .await;
+}

@@ -1,6 +1,6 @@
 //! The groups of a plan: what moves for each type, and what this cluster would refuse.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use serde::Serialize;
@@ -10,7 +10,7 @@ use strom_types::{ErrorCode, quantity};
 
 use super::advice::Advice;
 use crate::kafka::configs::{Resource, ResourceKind};
-use crate::kafka::groups::{ListedGroup, SHARE};
+use crate::kafka::groups::{ListedGroup, SHARE, list_groups};
 use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError};
 use crate::verbs::features;
@@ -59,6 +59,13 @@ pub(super) async fn plan(
             .or_default()
             .push(group.group.clone());
     }
+    let names = BTreeSet::from_iter(groups.iter().map(|group| &group.group));
+    let mut running = list_groups(here).await?;
+    running.retain(|group| group.has_members() == Some(true) && names.contains(&group.group));
+    advice.task(
+        "these groups have members here, and get no offsets from the source until all of them have stopped",
+        &Vec::from_iter(running.into_iter().map(|group| group.group)),
+    );
     let features = features::describe(here).await?.features;
     let protocols = Effective::broker(layers).list("group.coordinator.rebalance.protocols");
     for (kind, feature) in NEWER_TYPES {
