@@ -43,7 +43,7 @@ impl Log {
     ) -> Result<ReadChunk, ReadError> {
         let mut use_index = true;
         loop {
-            let (plan, log_start, log_end) = {
+            let (plan, nothing) = {
                 let mut state = self.opened()?;
                 let read_range = state.read_range(held, from, max_bytes, bound, min_one)?;
                 let (log_start, log_end) = (state.offsets.start, state.offsets.end);
@@ -58,20 +58,18 @@ impl Log {
                         log_end,
                     });
                 }
-                let plan = self.files.plan(&mut state, read_range, use_index)?;
-                (plan, log_start, log_end)
-            };
-            let nothing = ReadChunk {
-                records: Bytes::new(),
-                base_offset: from,
-                next_offset: from,
-                log_start,
-                log_end,
-            };
-            let Some(plan) = plan else {
-                let state = self.opened()?;
-                let read_range = state.read_range(held, from, max_bytes, bound, min_one)?;
-                return Ok(state.first_in_memory(read_range).unwrap_or(nothing));
+                let nothing = ReadChunk {
+                    records: Bytes::new(),
+                    base_offset: from,
+                    next_offset: from,
+                    log_start,
+                    log_end,
+                };
+                match self.files.plan(&mut state, read_range, use_index)? {
+                    Some(plan) => (plan, nothing),
+                    // Under the same lock: records that are written to the files meanwhile would look like a gap.
+                    None => return Ok(state.first_in_memory(read_range).unwrap_or(nothing)),
+                }
             };
             let found = self.files.execute(&plan)?;
             let mut state = self.state.lock();
@@ -95,8 +93,7 @@ impl Log {
                         records,
                         base_offset: selection.base_offset,
                         next_offset,
-                        log_start,
-                        log_end,
+                        ..nothing
                     });
                 }
             }
