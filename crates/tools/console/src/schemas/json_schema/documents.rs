@@ -1,5 +1,6 @@
 //! Compiles a schema and its references from the registry, without the rules that the library refuses.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use jsonschema::paths::Location;
@@ -92,6 +93,11 @@ impl Documents {
             match (keyword.as_str(), value) {
                 ("$ref", Value::String(reference)) => *reference = self.resolve(reference),
                 ("pattern", Value::String(pattern)) => *pattern = translate(pattern),
+                ("required", Value::Array(names)) => {
+                    // The library never finds a name for the second time.
+                    let mut seen = HashSet::new();
+                    names.retain(|name| seen.insert(name.to_string()));
+                }
                 ("const" | "enum" | "default" | "examples" | "dependentRequired", _) => {}
                 (
                     "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies"
