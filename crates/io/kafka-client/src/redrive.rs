@@ -17,8 +17,8 @@ mod report;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
-use std::time::{SystemTime, UNIX_EPOCH};
 
+use strom_types::WallMs;
 use uuid::Uuid;
 
 pub use self::error::RedriveError;
@@ -51,6 +51,8 @@ pub struct RedriveOptions {
     pub skip_unsendable: bool,
     /// `None` selects the letters that exist at the start.
     pub until: Option<LetterPositions>,
+    /// The timestamp of all records that the run writes.
+    pub started_at: WallMs,
 }
 
 /// A run or its preview.
@@ -59,6 +61,7 @@ pub struct Redrive<'a> {
     /// `None` in a preview.
     producer: Option<TransactionalProducer<'a>>,
     skips_unsendable: bool,
+    timestamp: i64,
     /// The partitions of the dead-letter topic that have letters left.
     readers: VecDeque<RecordReader<'a>>,
     originals: OriginalTopics<'a>,
@@ -86,6 +89,7 @@ impl<'a> Redrive<'a> {
             client,
             producer,
             skips_unsendable: options.skip_unsendable || !options.execute,
+            timestamp: options.started_at.0,
             readers: VecDeque::new(),
             originals: OriginalTopics::new(client),
             topic_ids: BTreeMap::from([(topic.name.clone(), topic.id)]),
@@ -117,7 +121,9 @@ impl<'a> Redrive<'a> {
         if let Some(producer) = &mut self.producer
             && !pending.is_empty()
         {
-            let checkpoint = self.progress_topic.batch(&self.progress.checkpoint(), now_ms())?;
+            let checkpoint = self
+                .progress_topic
+                .batch(&self.progress.checkpoint(), self.timestamp)?;
             producer.commit(vec![checkpoint]).await?;
         }
         Ok(())
@@ -161,7 +167,7 @@ impl<'a> Redrive<'a> {
     pub async fn step(&mut self) -> Result<bool, RedriveError> {
         self.progress.make_room();
         let before = self.progress.checkpoint();
-        let mut outbox = Outbox::new(now_ms());
+        let mut outbox = Outbox::new(self.timestamp);
         let stop = self.collect(&mut outbox).await?;
         self.send(before, outbox).await?;
         stop.map_or(Ok(!self.readers.is_empty()), Err)
@@ -263,11 +269,14 @@ impl<'a> Redrive<'a> {
         while !ends.is_empty() && announced_id != Some(producer.id()) {
             announced_id = Some(producer.id());
             before.pending = outbox.pending_writes(&ends, producer.id());
-            let checkpoint = self.progress_topic.batch(&before, now_ms())?;
+            let checkpoint = self.progress_topic.batch(&before, self.timestamp)?;
             producer.commit(vec![checkpoint]).await?;
         }
         let mut batches = outbox.into_batches();
-        batches.push(self.progress_topic.batch(&self.progress.checkpoint(), now_ms())?);
+        batches.push(
+            self.progress_topic
+                .batch(&self.progress.checkpoint(), self.timestamp)?,
+        );
         producer.commit(batches).await?;
         Ok(())
     }
@@ -319,9 +328,4 @@ async fn add_other_groups(client: &Client, report: &mut RedriveReport) {
             }
         }
     }
-}
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

@@ -57,6 +57,7 @@ pub(super) async fn redrive(
         execute: request.execute,
         skip_unsendable: request.skip_unsendable,
         until: request.until,
+        started_at: app.clock.wall(),
     };
     // If the browser disconnects, the run must not leave its transaction open. So it has its own task.
     let task = tokio::spawn(Box::pin(run_steps(app, user.session, options)));

@@ -2,8 +2,9 @@
 
 use clap::Args;
 use futures::FutureExt;
-use strom_types::quantity;
+use strom_types::{WallMs, quantity};
 
+use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::kafka::Client;
@@ -94,6 +95,7 @@ pub(super) async fn run(args: &RedriveArgs, client: &Client, output: &mut Output
         execute: false,
         skip_unsendable: args.skip_unsendable,
         until: None,
+        started_at: WallMs(Timestamp::now().0),
     };
     let progress = Progress::new("reading dead letters", None, output);
     let preview = Box::pin(run_steps(client, &options, progress, output)).await?;
@@ -118,7 +120,7 @@ pub(super) async fn run(args: &RedriveArgs, client: &Client, output: &mut Output
     // Letters that have arrived since the preview wait for the next run.
     options.until = Some(preview.until);
     options.dead_letter_topic = Some(preview.dead_letter_topic);
-    options.execute = true;
+    (options.execute, options.started_at) = (true, WallMs(Timestamp::now().0));
     let report = Box::pin(run_steps(client, &options, progress, output)).await?;
     output.show(&report)?;
     match report.complete {
