@@ -88,6 +88,8 @@ enum Presence {
 pub struct GroupTracker<K> {
     /// `None` before the first observation.
     presence: Option<Presence>,
+    /// It has members here, although it has run at the source since they joined.
+    is_contested: bool,
     /// The source's offsets whose changes have been handled.
     source: Option<BTreeMap<K, Offset>>,
     /// The partitions whose last copy had to stay behind the source's offset.
@@ -102,6 +104,7 @@ impl<K> Default for GroupTracker<K> {
     fn default() -> Self {
         GroupTracker {
             presence: None,
+            is_contested: false,
             source: None,
             uncopied: BTreeSet::new(),
             sent: BTreeMap::new(),
@@ -124,18 +127,37 @@ impl<K: Ord + Clone> GroupTracker<K> {
             None if was_followed && source.has_had_members => Presence::GoneSince(now),
             None => Presence::Never,
         });
+        self.is_contested = false;
         if here.side != GroupSide::Here {
             self.sent.clear();
             return GroupStep::Copy;
         }
-        let runs_there = source.members > 0 || self.has_read_on(facts.mode, here, &source.offsets);
-        if runs_there && !here.has_members && facts.scope.role > TopicRole::FailedOver {
-            return GroupStep::HandBack;
+        let has_read_on = self.has_read_on(facts.mode, here, &source.offsets);
+        if (source.members > 0 || has_read_on) && facts.scope.role > TopicRole::FailedOver {
+            if !here.has_members {
+                return GroupStep::HandBack;
+            }
+            // The members here may have stopped without leaving, so the source's offsets stay unhandled.
+            let is_ahead = |(key, commit): (&K, &SourceCommit)| {
+                here.offsets
+                    .get(key)
+                    .is_some_and(|here| commit.position_here() > Some(*here))
+            };
+            let is_overtaken = has_read_on && self.source.is_some() && source.offsets.iter().any(is_ahead);
+            self.is_contested = source.members > 0 || is_overtaken;
+            if is_overtaken {
+                return GroupStep::Keep;
+            }
         }
         // Offsets that have expired at the source are sent again.
         self.sent.retain(|key, _| source.offsets.contains_key(key));
         self.record_source(&source.offsets);
         GroupStep::Keep
+    }
+
+    /// Whether members must not join although the group has some here. These may only wait for their session's end.
+    pub fn is_contested(&self) -> bool {
+        self.is_contested
     }
 
     fn record_source(&mut self, source: &BTreeMap<K, SourceCommit>) {

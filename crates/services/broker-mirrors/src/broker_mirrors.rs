@@ -172,7 +172,12 @@ impl GroupAdmission for BrokerMirrors {
         // An empty group may have gone back to the source.
         let has_members = coordinators.read_state(key, has_members).await?;
         for mirror in gates {
-            match has_members {
+            let is_contested = mirror
+                .groups
+                .lock()
+                .get(group)
+                .is_some_and(|status| status.is_contested);
+            match has_members && !is_contested {
                 true => mirror.gate.forget(group),
                 false => mirror.gate.pass(group, || self.broker.clock().mono()).await?,
             }

@@ -40,7 +40,7 @@ pub(crate) struct GroupGate {
 }
 
 impl GroupGate {
-    /// Call this when a member wants to join an empty group. With this error, clients of all protocols try again.
+    /// Call this when a member wants to join an empty or contested group. With this error, clients of all protocols try again.
     pub(crate) async fn pass(&self, group: &str, now: impl Fn() -> Mono) -> Result<(), ErrorCode> {
         let passed = async {
             loop {

@@ -1,4 +1,4 @@
-//! Decides whether a group without members here may get some.
+//! Decides whether a group may get members here.
 
 use std::time::Duration;
 
@@ -25,6 +25,8 @@ pub enum GroupWait {
     Members { count: usize },
     #[error("{} seconds without members at the source", RESTART_MAX.as_secs())]
     Restart,
+    #[error("the end of its earlier members here")]
+    MembersHere,
     #[error("the end of a transaction at the source")]
     Transaction,
     #[error("the failover or promotion of its topics")]
@@ -97,7 +99,7 @@ impl<K> GroupTracker<K> {
     /// Call this after [`observe`](Self::observe). A group whose offsets are copied still needs its last copy.
     pub fn admit(&self, now: Mono, facts: &GroupFacts<K>) -> Result<(), GroupWait> {
         let (side, role) = (facts.here.side, facts.scope.role);
-        if role <= TopicRole::FailedOver {
+        if role <= TopicRole::FailedOver || (facts.here.has_members && !self.is_contested) {
             return Ok(());
         }
         facts.mode.check_standby(side, facts.scope)?;
@@ -106,6 +108,8 @@ impl<K> GroupTracker<K> {
         let mut commits = facts.source.offsets.values();
         if count > 0 {
             Err(GroupWait::Members { count })
+        } else if self.is_contested {
+            Err(GroupWait::MembersHere)
         } else if side == GroupSide::Here {
             Ok(())
         } else if facts.source.has_unstable {

@@ -20,14 +20,23 @@ pub struct OffsetCopy<K> {
     pub uncopied: BTreeSet<K>,
 }
 
-impl<K: Ord> OffsetCopy<K> {
-    /// A partition whose records the group has to wait for. They never arrive for an offset after the source's end, which
-    /// anyone can commit. `source_ends` must have been read after the offsets.
-    pub fn awaited(&self, facts: &GroupFacts<K>, source_ends: &BTreeMap<K, Offset>) -> Option<&K> {
-        self.uncopied.iter().find(|key| {
-            let known = facts.source.offsets.get(*key).zip(source_ends.get(*key));
-            known.is_none_or(|(commit, end)| commit.offset <= *end)
-        })
+impl<K: Ord + Clone> OffsetCopy<K> {
+    /// Fails with a partition whose records the group has to wait for. They never arrive for an offset after the source's
+    /// end, which anyone can commit. Such offsets are returned, to be committed unchanged: `auto.offset.reset` then applies
+    /// as it would at the source. `source_ends` must have been read after the offsets.
+    pub fn out_of_range(
+        &self,
+        facts: &GroupFacts<K>,
+        source_ends: &BTreeMap<K, Offset>,
+    ) -> Result<BTreeMap<K, Offset>, K> {
+        let offsets =
+            self.uncopied.iter().map(
+                |key| match facts.source.offsets.get(key).zip(source_ends.get(key)) {
+                    Some((commit, end)) if commit.offset > *end => Ok((key.clone(), commit.offset)),
+                    _ => Err(key.clone()),
+                },
+            );
+        offsets.collect()
     }
 }
 

@@ -311,6 +311,35 @@ fn a_group_that_has_run_here_with_other_topics_gets_its_offsets() {
 fn a_group_does_not_wait_for_records_that_the_source_lacks_too() {
     let facts = group(ReadOnly, Source, None, 101);
     let copy = Tracker::default().copy(at(0), &facts, &offsets(Some(100)), true);
-    let waits = [None, Some(101), Some(100)].map(|end| copy.awaited(&facts, &offsets(end)).is_some());
-    assert_eq!(waits, [true, true, false]);
+    let outcomes = [None, Some(101), Some(100)].map(|end| copy.out_of_range(&facts, &offsets(end)));
+    assert_eq!(outcomes, [Err(0), Err(0), Ok(offsets(Some(101)))]);
+}
+
+#[test]
+fn a_member_that_stopped_without_leaving_does_not_hide_a_run_at_the_source() {
+    let facts = |here, source, members| {
+        let mut facts = group(Forwarding, Here, Some(here), source);
+        (facts.here.has_members, facts.source.members) = (true, members);
+        facts
+    };
+    for has_caught_up in [false, true] {
+        let mut tracker = Tracker::default();
+        assert_eq!(check(&mut tracker, 0, &facts(40, 40, 0)), Ok(()));
+        assert_eq!(
+            check(&mut tracker, 1, &facts(40, 60, 1)),
+            Err(GroupWait::Members { count: 1 })
+        );
+        assert_eq!(
+            check(&mut tracker, 2, &facts(40, 80, 0)),
+            Err(GroupWait::MembersHere)
+        );
+        if has_caught_up {
+            assert_eq!(check(&mut tracker, 3, &facts(80, 80, 0)), Ok(()));
+        } else {
+            assert_eq!(
+                tracker.observe(at(3), &group(Forwarding, Here, Some(40), 80)),
+                GroupStep::HandBack
+            );
+        }
+    }
 }

@@ -34,7 +34,7 @@ impl GroupCopier {
         let local = LocalGroup::read(self.broker.coordinators(), name).await;
         let local = local.ok_or(GroupWait::Coordinator)?;
         let (side, topics) = (local.here.side, self.roles().of_group(&local, None));
-        if local.here.has_members || topics.has_lost_source(side) {
+        if (local.here.has_members && !followed.tracker.is_contested()) || topics.has_lost_source(side) {
             return Ok(());
         }
         let (reason, is_asked) = match self.mirror.source.client() {
@@ -88,9 +88,10 @@ impl GroupCopier {
         if !copy.uncopied.is_empty() {
             let wanted = OffsetSpecs::from_iter(copy.uncopied.iter().map(|key| (key.clone(), LATEST)));
             let ends = self.request(Box::pin(client.list_offsets(&wanted, false))).await;
-            if let Some(key) = copy.awaited(&facts, &ends.unwrap_or_default()) {
-                return Err(GroupWait::Records(key.to_string()));
-            }
+            let offsets = copy.out_of_range(&facts, &ends.unwrap_or_default());
+            let offsets = offsets.map_err(|key| GroupWait::Records(key.to_string()))?;
+            let written = self.write(name, &offsets, source).await;
+            written.map_err(|error| GroupWait::Offsets(error.to_string()))?;
         }
         match self
             .copy_configs(client, name, &mut followed.configs, source.is_share)

@@ -47,7 +47,12 @@ impl GroupCopier {
             .collect()
     }
 
-    async fn write(&self, group: &str, offsets: &Offsets, source: &SourceGroup) -> Result<(), ErrorCode> {
+    pub(super) async fn write(
+        &self,
+        group: &str,
+        offsets: &Offsets,
+        source: &SourceGroup,
+    ) -> Result<(), ErrorCode> {
         let coordinators = self.broker.coordinators();
         let key = coordinators.partition_of(group)?;
         let reply = match source.is_share {

@@ -222,7 +222,6 @@ impl MirrorCluster {
                 group_type: kind.into(),
                 protocol_type: protocol.into(),
                 group_state: if self.has_members { "Stable" } else { "Empty" }.into(),
-                ..Default::default()
             });
         ListGroupsResponse {
             groups: groups.collect(),

@@ -59,13 +59,6 @@ pub(super) async fn plan(
             .or_default()
             .push(group.group.clone());
     }
-    let names = BTreeSet::from_iter(groups.iter().map(|group| &group.group));
-    let mut running = list_groups(here).await?;
-    running.retain(|group| group.has_members() == Some(true) && names.contains(&group.group));
-    advice.task(
-        "these groups have members here, and get no offsets from the source until all of them have stopped",
-        &Vec::from_iter(running.into_iter().map(|group| group.group)),
-    );
     let features = features::describe(here).await?.features;
     let protocols = Effective::broker(layers).list("group.coordinator.rebalance.protocols");
     for (kind, feature) in NEWER_TYPES {
@@ -99,14 +92,9 @@ pub(super) async fn plan(
         }
     };
     advice.note(text, by_type.get(SHARE).map(Vec::as_slice).unwrap_or_default());
-    let assigning = groups.iter().filter(|group| group.is_simple());
-    let assigning: Vec<String> = assigning.map(|group| group.group.clone()).collect();
-    advice.task(
-        "consumers that use assign() cannot be held back, so stop them at the source before you start them here",
-        &assigning,
-    );
+    advise_on_members(here, groups, advice).await?;
     if !groups.is_empty() {
-        let text = "if you delete a group or its offsets at the source, delete them here, too";
+        let text = "deletions of groups and offsets are not copied; to read records again, reset the offsets instead";
         advice.notes.push(text.to_owned());
     }
     let planned = by_type.into_iter().map(|(kind, groups)| PlannedGroups {
@@ -118,6 +106,28 @@ pub(super) async fn plan(
         groups,
     });
     Ok(planned.collect())
+}
+
+/// Names the groups whose start here a mirror cannot control.
+async fn advise_on_members(
+    here: &Client,
+    groups: &[ListedGroup],
+    advice: &mut Advice,
+) -> Result<(), KafkaError> {
+    let names = BTreeSet::from_iter(groups.iter().map(|group| &group.group));
+    let mut running = list_groups(here).await?;
+    running.retain(|group| group.has_members() == Some(true) && names.contains(&group.group));
+    advice.task(
+        "these groups have members here, and get no offsets from the source until all of them have stopped",
+        &Vec::from_iter(running.into_iter().map(|group| group.group)),
+    );
+    let assigning = groups.iter().filter(|group| group.is_simple());
+    let assigning: Vec<String> = assigning.map(|group| group.group.clone()).collect();
+    advice.task(
+        "consumers that use assign() cannot be held back, so stop them at the source before you start them here",
+        &assigning,
+    );
+    Ok(())
 }
 
 async fn advise_on_configs(
