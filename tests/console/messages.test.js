@@ -67,7 +67,8 @@ test("the starting point follows the address", async (t) => {
 });
 
 test("uploads a schema to read messages without a registry", async (t) => {
-  await open(t, page, "healthy", "topics/orders?partitions=0");
+  // The newest message changes with time, and some messages have no value.
+  await open(t, page, "healthy", "topics/orders?partitions=0&message=0:1000");
   await page.getByLabel("Format of the value").selectOption("Protobuf …");
   const schema = page.getByLabel("Protobuf schema");
   await schema.fill("nonsense");

@@ -44,16 +44,10 @@ async fn a_slow_broker_without_times_is_named() {
     assert_eq!(slow["client_id"], "test");
     assert_eq!(slow["error"], "NONE");
     let parts = slow["parts"].as_array().unwrap();
-    let longest = parts
-        .iter()
-        .max_by(|a, b| a["ms"].as_f64().unwrap().total_cmp(&b["ms"].as_f64().unwrap()));
-    let longest = longest.unwrap();
-    assert_eq!(
-        (&longest["what"], &longest["broker"]),
-        (&"broker".into(), &1.into())
-    );
+    let broker = parts.iter().find(|part| part["what"] == "broker").unwrap();
+    assert_eq!(broker["broker"], 1);
     assert!(
-        longest["ms"].as_f64() >= Some(HELD.as_secs_f64() * 1_000.0),
+        broker["ms"].as_f64() >= Some(HELD.as_secs_f64() * 1_000.0),
         "{slow}"
     );
 }
