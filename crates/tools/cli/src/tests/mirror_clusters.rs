@@ -22,8 +22,9 @@ use strom_kafka_codec::messages::*;
 use super::fake_broker::{Answer, Call, FakeBroker, api_versions};
 use super::{CommandResult, security, strom};
 
-/// Sources of configs. Those of a topic and of a group are returned for that type of resource.
+/// Sources of configs. Those of a topic, a broker and a group are returned for that type of resource.
 pub(super) const OF_TOPIC: i8 = 1;
+pub(super) const OF_BROKER: i8 = 4;
 pub(super) const OF_DEFAULT: i8 = 5;
 pub(super) const OF_GROUP: i8 = 8;
 
@@ -172,7 +173,8 @@ impl MirrorCluster {
                 .configs
                 .iter()
                 .filter(|(_, _, source)| match resource.resource_type {
-                    2 => *source != OF_GROUP,
+                    2 => *source != OF_GROUP && *source != OF_BROKER,
+                    4 => *source == OF_BROKER,
                     32 => *source == OF_GROUP,
                     _ => false,
                 });

@@ -2,7 +2,7 @@
 
 use strom_kafka_codec::ApiKey;
 
-use super::mirror_clusters::{MirrorCluster, OF_DEFAULT, OF_GROUP, OF_TOPIC, run};
+use super::mirror_clusters::{MirrorCluster, OF_BROKER, OF_DEFAULT, OF_GROUP, OF_TOPIC, run};
 use crate::ExitCode;
 
 fn empty() -> MirrorCluster {
@@ -152,7 +152,21 @@ async fn a_group_that_runs_here_already_is_named() {
     assert_named(
         MirrorCluster::new("old"),
         here,
-        &["until all of them have stopped: billing"],
+        &["as long as they have some there: billing"],
     )
     .await;
+}
+
+#[tokio::test]
+async fn lower_limits_for_groups_are_named() {
+    let mut source = MirrorCluster::new("old");
+    source.configs.extend([
+        ("offset.metadata.max.bytes", "65536", OF_BROKER),
+        ("offsets.retention.minutes", "60", OF_BROKER),
+        ("group.max.size", "many", OF_BROKER),
+    ]);
+    let ran = run("plan old -o json", source, empty()).await;
+    let plan: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
+    let task = "raise offset.metadata.max.bytes from 4096 to the source's 65536";
+    assert_eq!(plan["tasks"], serde_json::json!([task]));
 }

@@ -3,6 +3,7 @@
 mod access;
 mod advice;
 mod groups;
+mod limits;
 mod protocol;
 mod storage;
 mod topics;
@@ -107,6 +108,10 @@ pub(super) async fn run(args: &PlanArgs, connect: &ConnectionArgs, output: &mut 
         ConfigMap::new()
     });
     let layers = BrokerLayers::of_static(&defaults);
+    match broker_configs(&source.client).await {
+        Ok(configs) => limits::advise(&configs, layers, &mut advice),
+        Err(error) => advice.unread("the source's limits for groups and transactions", &error),
+    }
     protocol::advise(&source.client, &here, &views, &mut advice).await?;
     let topics = topics::plan(&source.client, &here, &args.mirror, &views, layers, &mut advice).await?;
     let bytes = topics.iter().map(|topic| topic.bytes).sum();

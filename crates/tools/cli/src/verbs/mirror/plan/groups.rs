@@ -118,7 +118,8 @@ async fn advise_on_members(
     let mut running = list_groups(here).await?;
     running.retain(|group| group.has_members() == Some(true) && names.contains(&group.group));
     advice.task(
-        "these groups have members here, and get no offsets from the source until all of them have stopped",
+        "stop these groups here, or leave them out with --exclude-groups; while they run here, they get no offsets from \
+         the source, and no new members as long as they have some there",
         &Vec::from_iter(running.into_iter().map(|group| group.group)),
     );
     let assigning = groups.iter().filter(|group| group.is_simple());
