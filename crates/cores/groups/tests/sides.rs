@@ -89,6 +89,14 @@ fn join_share(request: RequestId) -> Event {
     share(request, ShareGroupRequest::Heartbeat(heartbeat))
 }
 
+fn shell_with_topic() -> Shell {
+    let (mut shell, mut cluster) = (Shell::new(Config::default()), Cluster::default());
+    cluster.set("t", 1, &[]);
+    shell.topics = cluster.topics;
+    shell.tell_topics(&[]);
+    shell
+}
+
 fn send(shell: &mut Shell, make_event: MakeEvent) {
     let request = shell.request();
     shell.step(make_event(request));
@@ -121,10 +129,7 @@ fn an_empty_group_is_handed_back_with_its_offsets() {
     ];
     let hand_back: MakeEvent = |_| Event::HandBack("g".to_owned());
     for (copy, join) in types {
-        let (mut shell, mut cluster) = (Shell::new(Config::default()), Cluster::default());
-        cluster.set("t", 1, &[]);
-        shell.topics = cluster.topics;
-        shell.tell_topics(&[]);
+        let mut shell = shell_with_topic();
         send(&mut shell, copy);
         assert!(!shell.coordinator.has_members("g"), "a pending copy is no member");
         assert_stored(&mut shell, Source);
@@ -143,5 +148,24 @@ fn an_empty_group_is_handed_back_with_its_offsets() {
             send(&mut shell, copy);
             assert_stored(&mut shell, Returned);
         }
+    }
+}
+
+#[test]
+fn only_a_member_that_runs_moves_the_end_of_the_sessions() {
+    for join in [join_consumer, join_share] {
+        let mut shell = shell_with_topic();
+        send(&mut shell, join);
+        shell.append_all();
+        let sessions = [("g", "m"), ("g", "new"), ("f", "m")];
+        let sessions = sessions.map(|(group, member)| shell.coordinator.has_session(group, member));
+        assert_eq!(sessions, [true, false, false]);
+        assert_eq!(shell.coordinator.session_end("f"), None);
+        let end = shell.coordinator.session_end("g");
+        shell.advance(Duration::from_secs(5));
+        assert_eq!(shell.coordinator.session_end("g"), end);
+        send(&mut shell, join);
+        shell.append_all();
+        assert!(shell.coordinator.session_end("g") > end);
     }
 }

@@ -34,6 +34,8 @@ pub enum GroupMode {
 pub struct GroupHere<K> {
     pub side: GroupSide,
     pub has_members: bool,
+    /// When its last session ends. This grows while a member runs.
+    pub session_end: Option<Mono>,
     /// Committed offsets, or the start offsets of a share group.
     pub offsets: BTreeMap<K, Offset>,
 }
@@ -88,13 +90,13 @@ enum Presence {
 pub struct GroupTracker<K> {
     /// `None` before the first observation.
     presence: Option<Presence>,
-    /// It has members here, although it has run at the source since they joined.
-    is_contested: bool,
+    /// The group has run at the source, although it has members here. This is their `session_end` after that run.
+    overtaken: Option<Mono>,
     /// The source's offsets whose changes have been handled.
     source: Option<BTreeMap<K, Offset>>,
     /// The partitions whose last copy had to stay behind the source's offset.
     uncopied: BTreeSet<K>,
-    /// The offsets of this cluster that the source does not need again.
+    /// The source's offsets after the last reverse copy of each partition.
     sent: BTreeMap<K, Offset>,
     /// When all copies were last written here.
     refreshed_at: Option<Mono>,
@@ -104,7 +106,7 @@ impl<K> Default for GroupTracker<K> {
     fn default() -> Self {
         GroupTracker {
             presence: None,
-            is_contested: false,
+            overtaken: None,
             source: None,
             uncopied: BTreeSet::new(),
             sent: BTreeMap::new(),
@@ -127,7 +129,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
             None if was_followed && source.has_had_members => Presence::GoneSince(now),
             None => Presence::Never,
         });
-        self.is_contested = false;
+        let overtaken = self.overtaken.take();
         if here.side != GroupSide::Here {
             self.sent.clear();
             return GroupStep::Copy;
@@ -137,15 +139,13 @@ impl<K: Ord + Clone> GroupTracker<K> {
             if !here.has_members {
                 return GroupStep::HandBack;
             }
-            // The members here may have stopped without leaving, so the source's offsets stay unhandled.
-            let is_ahead = |(key, commit): (&K, &SourceCommit)| {
-                here.offsets
-                    .get(key)
-                    .is_some_and(|here| commit.position_here() > Some(*here))
-            };
-            let is_overtaken = has_read_on && self.source.is_some() && source.offsets.iter().any(is_ahead);
-            self.is_contested = source.members > 0 || is_overtaken;
-            if is_overtaken {
+            // The members here may have stopped without leaving. So the source's offsets stay unhandled until the
+            // group is empty, or a member renews its session after the run at the source.
+            if has_read_on && source.members > 0 {
+                return GroupStep::Keep;
+            }
+            if has_read_on && overtaken.is_none_or(|end| here.session_end <= Some(end)) {
+                self.overtaken = Some(overtaken.max(here.session_end).unwrap_or_default());
                 return GroupStep::Keep;
             }
         }
@@ -153,11 +153,6 @@ impl<K: Ord + Clone> GroupTracker<K> {
         self.sent.retain(|key, _| source.offsets.contains_key(key));
         self.record_source(&source.offsets);
         GroupStep::Keep
-    }
-
-    /// Whether members must not join although the group has some here. These may only wait for their session's end.
-    pub fn is_contested(&self) -> bool {
-        self.is_contested
     }
 
     fn record_source(&mut self, source: &BTreeMap<K, SourceCommit>) {

@@ -151,7 +151,7 @@ impl BrokerMirrors {
 #[tonic::async_trait]
 impl GroupAdmission for BrokerMirrors {
     /// A group of a mirrored cluster begins here with its last offsets there, once it has no members there any more.
-    async fn admit(&self, group: &str) -> Result<(), ErrorCode> {
+    async fn admit(&self, group: &str, member: &str) -> Result<(), ErrorCode> {
         let mut gates = Vec::new();
         for mirror in self.broker.metadata().image().mirrors().iter() {
             let running = self.running.read();
@@ -167,20 +167,17 @@ impl GroupAdmission for BrokerMirrors {
             return Ok(());
         }
         let coordinators = self.broker.coordinators();
-        let (key, name) = (coordinators.partition_of(group)?, group.to_owned());
-        let has_members = move |core: &Coordinator| core.has_members(&name);
-        // An empty group may have gone back to the source.
-        let has_members = coordinators.read_state(key, has_members).await?;
+        let (name, member) = (group.to_owned(), member.to_owned());
+        let is_rejoining = move |core: &Coordinator| core.has_session(&name, &member);
+        if coordinators
+            .read_state(coordinators.partition_of(group)?, is_rejoining)
+            .await?
+        {
+            return Ok(());
+        }
+        // Other members here prove nothing: they may have stopped without leaving, before the group went back.
         for mirror in gates {
-            let is_contested = mirror
-                .groups
-                .lock()
-                .get(group)
-                .is_some_and(|status| status.is_contested);
-            match has_members && !is_contested {
-                true => mirror.gate.forget(group),
-                false => mirror.gate.pass(group, || self.broker.clock().mono()).await?,
-            }
+            mirror.gate.pass(group, || self.broker.clock().mono()).await?;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 /// How long an admission waits for a member. The group's offsets are not copied meanwhile.
 const ADMITTED_FOR: Duration = Duration::from_secs(10);
-/// How long it lasts after the first member. Later members find that one in the group, or need a new check.
+/// How long it lasts after the first member. Later members need a new check.
 const USED_FOR: Duration = Duration::from_secs(1);
 /// A group is forgotten if no member has tried to join for this long.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
@@ -40,7 +40,7 @@ pub(crate) struct GroupGate {
 }
 
 impl GroupGate {
-    /// Call this when a member wants to join an empty or contested group. With this error, clients of all protocols try again.
+    /// Call this when a new member wants to join. With this error, clients of all protocols try again.
     pub(crate) async fn pass(&self, group: &str, now: impl Fn() -> Mono) -> Result<(), ErrorCode> {
         let passed = async {
             loop {
@@ -107,11 +107,6 @@ impl GroupGate {
         if is_admitted {
             self.admitted.notify_waiters();
         }
-    }
-
-    /// Call this when the group has members here.
-    pub(crate) fn forget(&self, group: &str) {
-        self.groups.lock().remove(group);
     }
 
     /// Whether members may be joining now, so that the group's offsets must not change.

@@ -35,8 +35,6 @@ pub(crate) struct GroupStatus {
     pub(crate) group_type: String,
     pub(crate) is_here: bool,
     pub(crate) is_on_both_sides: bool,
-    /// See `GroupTracker::is_contested`.
-    pub(crate) is_contested: bool,
 }
 
 pub(crate) struct MirrorState {

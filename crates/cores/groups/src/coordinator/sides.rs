@@ -1,11 +1,14 @@
 //! Stores whether a group runs here or in the source cluster of a mirror. This needs no record of its own: a group that
 //! has gone back becomes a simple group that keeps its generation, and a share group has a special metadata hash.
 
-use strom_types::GroupSide;
+use std::sync::Arc;
+
+use strom_types::{GroupSide, Mono};
 
 use super::Coordinator;
 use crate::context::Step;
 use crate::group::{Group, GroupKind};
+use crate::timers::Timer;
 
 impl Coordinator {
     pub fn side(&self, group_id: &str) -> GroupSide {
@@ -26,6 +29,17 @@ impl Coordinator {
     pub fn has_members(&self, group_id: &str) -> bool {
         let group = self.groups.get(group_id);
         group.is_some_and(|group| group.usage().members > 0)
+    }
+
+    /// Whether the member has joined the group, or is joining it.
+    pub fn has_session(&self, group_id: &str, member_id: &str) -> bool {
+        let session = Timer::Session(Arc::from(group_id), Arc::from(member_id));
+        self.groups.timers.is_scheduled(&session)
+    }
+
+    /// When the group's last session ends unless a member renews it.
+    pub fn session_end(&self, group_id: &str) -> Option<Mono> {
+        self.groups.timers.sessions(group_id).max()
     }
 
     pub(crate) fn on_hand_back(&mut self, step: &mut Step<'_>, group_id: &str) {

@@ -1,4 +1,4 @@
-//! Decides whether a group may get members here.
+//! Decides whether a group may get new members here.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub enum GroupWait {
     Members { count: usize },
     #[error("{} seconds without members at the source", RESTART_MAX.as_secs())]
     Restart,
-    #[error("the end of its earlier members here")]
+    #[error("a heartbeat of its members here, or the end of their sessions")]
     MembersHere,
     #[error("the end of a transaction at the source")]
     Transaction,
@@ -99,16 +99,16 @@ impl<K> GroupTracker<K> {
     /// Call this after [`observe`](Self::observe). A group whose offsets are copied still needs its last copy.
     pub fn admit(&self, now: Mono, facts: &GroupFacts<K>) -> Result<(), GroupWait> {
         let (side, role) = (facts.here.side, facts.scope.role);
-        if role <= TopicRole::FailedOver || (facts.here.has_members && !self.is_contested) {
+        let (count, is_overtaken) = (facts.source.members, self.overtaken.is_some());
+        if role <= TopicRole::FailedOver || (facts.here.has_members && count == 0 && !is_overtaken) {
             return Ok(());
         }
         facts.mode.check_standby(side, facts.scope)?;
-        let count = facts.source.members;
         let is_recent = matches!(self.presence, Some(Presence::GoneSince(at)) if now.since(at) < RESTART_MAX);
         let mut commits = facts.source.offsets.values();
         if count > 0 {
             Err(GroupWait::Members { count })
-        } else if self.is_contested {
+        } else if is_overtaken {
             Err(GroupWait::MembersHere)
         } else if side == GroupSide::Here {
             Ok(())

@@ -147,14 +147,15 @@ impl<K: Ord + Clone> GroupTracker<K> {
         unsent: &BTreeMap<K, Offset>,
         source: &BTreeMap<K, SourceCommit>,
     ) -> Option<BTreeMap<K, Offset>> {
-        if !here.has_members && self.has_read_on(GroupMode::Forwarding, here, source) {
+        let has_read_on = self.has_read_on(GroupMode::Forwarding, here, source);
+        if has_read_on && !here.has_members {
             return None;
         }
-        let commits = unsent.iter().filter(|(key, wanted)| match source.get(*key) {
-            None => true,
-            Some(source) if self.sent.contains_key(*key) => **wanted != source.offset,
-            // It is unknown which side has changed the offset, so the larger one counts.
-            Some(source) => **wanted > source.offset,
+        let commits = unsent.iter().filter(|(key, wanted)| {
+            // Members here may have stopped without leaving, so they must not undo a run at the source.
+            let may_lower = !has_read_on && here.offsets.get(*key) == Some(*wanted);
+            let source = source.get(*key).map(|commit| commit.offset);
+            source < Some(**wanted) || (may_lower && source != Some(**wanted))
         });
         Some(commits.map(|(key, offset)| (key.clone(), *offset)).collect())
     }
@@ -167,12 +168,18 @@ impl<K: Ord + Clone> GroupTracker<K> {
     /// Call this when `commits` have succeeded. `source` are the source's offsets before them.
     pub fn record_sent(
         &mut self,
-        unsent: BTreeMap<K, Offset>,
+        here: &GroupHere<K>,
+        unsent: &BTreeMap<K, Offset>,
         commits: BTreeMap<K, Offset>,
         source: &BTreeMap<K, SourceCommit>,
     ) {
-        self.sent.extend(unsent);
-        self.record_source(source);
+        let before = unsent
+            .keys()
+            .filter_map(|key| Some((key.clone(), source.get(key)?.offset)));
+        self.sent.extend(before.chain(commits.clone()));
+        if !self.has_read_on(GroupMode::Forwarding, here, source) {
+            self.record_source(source);
+        }
         self.source.get_or_insert_default().extend(commits);
     }
 }

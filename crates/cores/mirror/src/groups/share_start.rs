@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn new_records_do_not_set_a_group_back_but_a_reset_does() {
         let mut tracker = GroupTracker::<u8>::default();
-        tracker.record_sent(BTreeMap::new(), BTreeMap::from([(0, 200)]), &BTreeMap::new());
+        tracker.source = Some(BTreeMap::from([(0, 200)]));
         let offset = |start, lag| tracker.share_offset(&0, ShareStart::reported(start, lag, Some(250)));
         assert_eq!(offset(100, Some(50)), 200);
         // 20 more records are finished, but it is unknown which ones.

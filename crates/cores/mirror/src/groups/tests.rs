@@ -29,6 +29,7 @@ fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset)
         here: GroupHere {
             side,
             has_members: false,
+            session_end: None,
             offsets: offsets(here),
         },
         source: GroupAtSource {
@@ -38,6 +39,13 @@ fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset)
             offsets: BTreeMap::from([(0, commit)]),
         },
     }
+}
+
+/// A group whose members here have a session until second `session_end`.
+fn running(here: Option<Offset>, source: Offset, session_end: u64) -> GroupFacts<u8> {
+    let mut facts = group(Forwarding, Here, here, source);
+    (facts.here.has_members, facts.here.session_end) = (true, Some(at(session_end)));
+    facts
 }
 
 fn with_role(role: PartitionRole, mut facts: GroupFacts<u8>) -> GroupFacts<u8> {
@@ -72,11 +80,14 @@ fn copy(tracker: &mut Tracker, facts: &GroupFacts<u8>, end: Offset, is_last: boo
 
 /// Returns what is committed at the source.
 fn send(tracker: &mut Tracker, here: Offset, source: Offset, source_end: Offset) -> Option<Offset> {
-    let facts = group(Forwarding, Here, Some(here), source);
+    send_for(tracker, &group(Forwarding, Here, Some(here), source), source_end)
+}
+
+fn send_for(tracker: &mut Tracker, facts: &GroupFacts<u8>, source_end: Offset) -> Option<Offset> {
     let unsent = tracker.unsent(&facts.here, &offsets(Some(source_end)));
     let commits = tracker.reverse_commits(&facts.here, &unsent, &facts.source.offsets)?;
     let committed = commits.get(&0).copied();
-    tracker.record_sent(unsent, commits, &facts.source.offsets);
+    tracker.record_sent(&facts.here, &unsent, commits, &facts.source.offsets);
     committed
 }
 
@@ -317,29 +328,52 @@ fn a_group_does_not_wait_for_records_that_the_source_lacks_too() {
 
 #[test]
 fn a_member_that_stopped_without_leaving_does_not_hide_a_run_at_the_source() {
-    let facts = |here, source, members| {
-        let mut facts = group(Forwarding, Here, Some(here), source);
-        (facts.here.has_members, facts.source.members) = (true, members);
-        facts
-    };
-    for has_caught_up in [false, true] {
+    // A new coordinator has not seen the group before that run.
+    for (here, is_known) in [(Some(40), true), (Some(40), false), (None, true)] {
         let mut tracker = Tracker::default();
-        assert_eq!(check(&mut tracker, 0, &facts(40, 40, 0)), Ok(()));
+        if is_known {
+            tracker.observe(at(0), &running(here, 30, 45));
+        }
+        let mut both = running(here, 60, 45);
+        both.source.members = 1;
         assert_eq!(
-            check(&mut tracker, 1, &facts(40, 60, 1)),
+            check(&mut tracker, 1, &both),
             Err(GroupWait::Members { count: 1 })
         );
-        assert_eq!(
-            check(&mut tracker, 2, &facts(40, 80, 0)),
-            Err(GroupWait::MembersHere)
-        );
-        if has_caught_up {
-            assert_eq!(check(&mut tracker, 3, &facts(80, 80, 0)), Ok(()));
-        } else {
+        for second in 2..4 {
+            let overtaken = running(here, 80, 45);
+            assert_eq!(send_for(&mut tracker, &overtaken, 100), None);
             assert_eq!(
-                tracker.observe(at(3), &group(Forwarding, Here, Some(40), 80)),
-                GroupStep::HandBack
+                check(&mut tracker, second, &overtaken),
+                Err(GroupWait::MembersHere)
             );
         }
+        let empty = group(Forwarding, Here, here, 80);
+        assert_eq!(tracker.observe(at(45), &empty), GroupStep::HandBack);
+    }
+}
+
+#[test]
+fn a_member_that_still_runs_outlasts_a_run_at_the_source() {
+    let mut tracker = Tracker::default();
+    assert_eq!(check(&mut tracker, 0, &running(Some(40), 40, 45)), Ok(()));
+    // This heartbeat may be older than the run.
+    let overtaken = running(Some(40), 80, 48);
+    assert_eq!(check(&mut tracker, 5, &overtaken), Err(GroupWait::MembersHere));
+    let renewed = running(Some(40), 80, 51);
+    assert_eq!(check(&mut tracker, 6, &renewed), Ok(()));
+    assert_eq!(check(&mut tracker, 7, &renewed), Ok(()));
+    assert_eq!(send_for(&mut tracker, &renewed, 100), Some(40));
+}
+
+#[test]
+fn an_offset_after_the_end_is_replaced_at_the_source() {
+    for has_sent in [false, true] {
+        let mut tracker = Tracker::default();
+        copy(&mut tracker, &group(Forwarding, Source, None, 150), 100, true);
+        if has_sent {
+            assert_eq!(send(&mut tracker, 150, 150, 100), None);
+        }
+        assert_eq!(send(&mut tracker, 100, 150, 100), Some(100));
     }
 }

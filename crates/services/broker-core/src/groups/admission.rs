@@ -5,5 +5,5 @@ use strom_types::ErrorCode;
 #[tonic::async_trait]
 pub trait GroupAdmission: Send + Sync {
     /// Call this when a member wants to join a group. After COORDINATOR_LOAD_IN_PROGRESS, the member tries again.
-    async fn admit(&self, group: &str) -> Result<(), ErrorCode>;
+    async fn admit(&self, group: &str, member: &str) -> Result<(), ErrorCode>;
 }

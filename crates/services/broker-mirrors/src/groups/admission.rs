@@ -34,7 +34,7 @@ impl GroupCopier {
         let local = LocalGroup::read(self.broker.coordinators(), name).await;
         let local = local.ok_or(GroupWait::Coordinator)?;
         let (side, topics) = (local.here.side, self.roles().of_group(&local, None));
-        if (local.here.has_members && !followed.tracker.is_contested()) || topics.has_lost_source(side) {
+        if topics.has_lost_source(side) {
             return Ok(());
         }
         let (reason, is_asked) = match self.mirror.source.client() {
@@ -55,7 +55,7 @@ impl GroupCopier {
             outage: self.now().since(*self.answered_at.lock()),
         };
         self.mode().admit_without_source(side, topics, silence)?;
-        info!(mirror = %self.mirror.settings.name, group = name, "a group begins without an answer of the source");
+        info!(mirror = %self.mirror.settings.name, group = name, "members join a group without an answer of the source");
         Ok(())
     }
 

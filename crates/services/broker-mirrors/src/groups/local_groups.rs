@@ -79,6 +79,7 @@ impl LocalGroup {
         let here = GroupHere {
             side: core.side(group),
             has_members: core.has_members(group),
+            session_end: core.session_end(group),
             offsets,
         };
         LocalGroup { here, is_share }

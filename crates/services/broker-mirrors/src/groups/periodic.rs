@@ -38,7 +38,6 @@ struct SourceListing {
 #[derive(Default)]
 struct GroupReport {
     is_on_both_sides: bool,
-    is_contested: bool,
     problems: Vec<String>,
 }
 
@@ -60,7 +59,7 @@ impl GroupCopier {
             Err(_) => self.mirror.groups.lock().clone(),
         };
         let local = self.coordinated(statuses.keys().cloned().collect()).await;
-        let (mut problems, mut on_both_sides, mut contested) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut problems, mut on_both_sides) = (Vec::new(), BTreeSet::new());
         match &listing {
             Ok(listing) => {
                 problems.extend(listing.incomplete.clone().map(|problem| (String::new(), problem)));
@@ -70,7 +69,6 @@ impl GroupCopier {
                     let reports = join_all(reports).await;
                     for (name, report) in names.iter().zip(reports) {
                         on_both_sides.extend(report.is_on_both_sides.then(|| name.clone()));
-                        contested.extend(report.is_contested.then(|| name.clone()));
                         problems.extend(report.problems.into_iter().map(|problem| (name.clone(), problem)));
                     }
                 }
@@ -83,7 +81,6 @@ impl GroupCopier {
                 .get(name)
                 .is_some_and(|local| local.here.side == GroupSide::Here);
             status.is_on_both_sides = on_both_sides.contains(name);
-            status.is_contested = contested.contains(name);
         }
         *self.mirror.groups.lock() = statuses;
         // These come first, because the number of problems is limited.
@@ -180,7 +177,6 @@ impl GroupCopier {
             }
             GroupStep::Copy | GroupStep::Keep => {}
         }
-        report.is_contested = followed.tracker.is_contested();
         report.problems.extend(followed.configs.problems(
             &self.broker.metadata().image(),
             name,

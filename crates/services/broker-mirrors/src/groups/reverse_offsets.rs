@@ -131,7 +131,9 @@ impl GroupCopier {
         if !commits.is_empty() {
             in_time(Box::pin(store_offsets(client, name, kind, &commits))).await?;
         }
-        followed.tracker.record_sent(unsent, commits, &source);
+        followed
+            .tracker
+            .record_sent(&local.here, &unsent, commits, &source);
         Ok(())
     }
 }

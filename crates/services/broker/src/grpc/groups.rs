@@ -48,10 +48,11 @@ impl Groups {
     async fn join<T>(
         &self,
         group: &str,
+        member: &str,
         make_event: impl FnOnce(strom_groups::RequestId) -> Event + Send + 'static,
         read: impl FnOnce(CoreReply) -> Option<T>,
     ) -> Result<T, ErrorCode> {
-        self.admission.admit(group).await?;
+        self.admission.admit(group, member).await?;
         self.request(group, make_event, read).await
     }
 
@@ -154,6 +155,7 @@ impl GroupCoordinator for Groups {
         let (group, member) = (join.group_id.clone(), join.member_id.clone());
         let answer = self.join(
             &group,
+            &member,
             move |id| Event::JoinGroup(id, join),
             |reply| match reply {
                 CoreReply::JoinGroup(reply) => Some(reply),

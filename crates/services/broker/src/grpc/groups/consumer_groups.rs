@@ -24,15 +24,16 @@ pub(super) async fn heartbeat(
         }));
     }
     let heartbeat = convert::heartbeat(request, Uuid::new_v4().to_string());
-    let (group, joins) = (heartbeat.group_id.clone(), heartbeat.member_epoch == JOINING);
+    let group = heartbeat.group_id.clone();
+    let joining = (heartbeat.member_epoch == JOINING).then(|| heartbeat.member_id.clone());
     let make_event = move |id| Event::ConsumerGroupHeartbeat(id, heartbeat);
     let read = |reply| match reply {
         CoreReply::ConsumerGroupHeartbeat(reply) => Some(reply),
         _ => None,
     };
-    let answer = match joins {
-        true => groups.join(&group, make_event, read).await,
-        false => groups.request(&group, make_event, read).await,
+    let answer = match joining {
+        Some(member) => groups.join(&group, &member, make_event, read).await,
+        None => groups.request(&group, make_event, read).await,
     };
     Ok(Response::new(match answer {
         Ok(reply) => convert::heartbeat_reply(reply),

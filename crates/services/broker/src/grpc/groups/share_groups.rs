@@ -19,8 +19,10 @@ impl Groups {
         action: ShareGroupRequest,
     ) -> Result<CoreReply, ErrorCode> {
         let group = group_id.clone();
-        if matches!(&action, ShareGroupRequest::Heartbeat(heartbeat) if heartbeat.member_epoch == JOINING) {
-            self.admission.admit(&group).await?;
+        if let ShareGroupRequest::Heartbeat(heartbeat) = &action
+            && heartbeat.member_epoch == JOINING
+        {
+            self.admission.admit(&group, &heartbeat.member_id).await?;
         }
         let make_event = |request| Event::ShareGroup {
             request,

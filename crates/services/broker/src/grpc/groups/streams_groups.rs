@@ -18,11 +18,12 @@ impl Groups {
         request: v1::StreamsGroupHeartbeatRequest,
     ) -> Result<v1::StreamsGroupHeartbeatReply, ErrorCode> {
         let heartbeat = Box::new(convert::heartbeat(request)?);
-        let (group, joins) = (heartbeat.group_id.clone(), heartbeat.member_epoch == JOINING);
+        let group = heartbeat.group_id.clone();
+        let joining = (heartbeat.member_epoch == JOINING).then(|| heartbeat.member_id.clone());
         let make_event = move |id| Event::StreamsGroupHeartbeat(id, heartbeat);
-        let reply = match joins {
-            true => self.join(&group, make_event, Some).await?,
-            false => self.request(&group, make_event, Some).await?,
+        let reply = match joining {
+            Some(member) => self.join(&group, &member, make_event, Some).await?,
+            None => self.request(&group, make_event, Some).await?,
         };
         match reply {
             CoreReply::StreamsGroupHeartbeat(reply) => Ok(convert::heartbeat_reply(*reply)),
