@@ -5,7 +5,7 @@
 //!
 //! That is not enough for groups with `share.isolation.level=read_uncommitted`, the default: they also get the records
 //! of an aborted transaction. So a step first commits what it is going to write. If it is interrupted, the next run
-//! counts the records that have arrived, and does not send them again.
+//! looks for the records that have arrived, and does not send them again.
 
 mod error;
 mod letter;
@@ -113,9 +113,8 @@ impl<'a> Redrive<'a> {
     async fn recover(&mut self) -> Result<(), RedriveError> {
         let pending = mem::take(&mut self.progress.pending);
         for write in &pending {
-            let count = self.originals.count_written(write).await?;
-            for origin in write.origins.iter().take(count) {
-                self.progress.remember(*origin);
+            for origin in self.originals.find_written(write).await? {
+                self.progress.remember(origin);
             }
         }
         if let Some(producer) = &mut self.producer
@@ -268,7 +267,8 @@ impl<'a> Redrive<'a> {
         let mut announced_id = None;
         while !ends.is_empty() && announced_id != Some(producer.id()) {
             announced_id = Some(producer.id());
-            before.pending = outbox.pending_writes(&ends, producer.id());
+            // The records follow in the transaction after this one.
+            before.pending = outbox.pending_writes(&ends, producer.id(), producer.epoch().saturating_add(1));
             let checkpoint = self.progress_topic.batch(&before, self.timestamp)?;
             producer.commit(vec![checkpoint]).await?;
         }

@@ -56,6 +56,11 @@ impl<'a> TransactionalProducer<'a> {
         self.id
     }
 
+    /// The epoch of the next transaction. A commit increases it by one, unless the producer id changes.
+    pub(crate) fn epoch(&self) -> i16 {
+        self.epoch
+    }
+
     /// Writes the batches in this order, in one transaction. After an error, the producer cannot be used any more.
     pub(crate) async fn commit(
         &mut self,

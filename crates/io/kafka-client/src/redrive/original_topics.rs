@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use strom_types::Offset;
 
-use super::letter::Obstacle;
+use super::letter::{Obstacle, Origin};
 use super::outbox::OriginalTopic;
 use super::progress::PendingWrite;
 use crate::record_reader::{RecordReader, StoredRecord, stored_range};
@@ -77,24 +77,23 @@ impl<'a> OriginalTopics<'a> {
         Ok(original.ok_or(Obstacle::RecordDeleted))
     }
 
-    /// Number of records that a transaction has written to the partition, even if it was aborted.
-    pub(super) async fn count_written(&mut self, write: &PendingWrite) -> Result<usize, KafkaError> {
+    /// The records that a transaction has written to the partition, even if it was aborted.
+    pub(super) async fn find_written(&mut self, write: &PendingWrite) -> Result<Vec<Origin>, KafkaError> {
         let key = TopicPartition::new(&write.topic, write.partition);
         if self.destination(&key).await?.is_none() {
-            return Ok(0);
+            return Ok(Vec::new());
         }
         let stored = stored_range(self.client, &key).await?;
-        let mut reader = RecordReader::new(self.client, key, stored.start.max(write.from)..stored.end, false);
-        let mut count = 0;
-        while count < write.origins.len() {
+        let offsets = stored.start.max(write.from)..stored.end;
+        let mut reader = RecordReader::new(self.client, key, offsets.clone(), false);
+        let mut found = Vec::new();
+        while found.len() < write.origins.len() {
             let Some(batch) = reader.next_batch().await? else {
                 break;
             };
-            if batch.header.producer_id.0 == write.producer_id {
-                count += usize::try_from(batch.header.record_count).unwrap_or(0);
-            }
+            found.extend(write.origins_in(&batch.header, &offsets));
         }
-        Ok(count)
+        Ok(found)
     }
 }
 

@@ -101,12 +101,18 @@ impl Outbox {
         self.partitions.keys().map(|key| (key.clone(), LATEST)).collect()
     }
 
-    pub(super) fn pending_writes(&self, ends: &Offsets, producer_id: i64) -> Vec<PendingWrite> {
+    pub(super) fn pending_writes(
+        &self,
+        ends: &Offsets,
+        producer_id: i64,
+        producer_epoch: i16,
+    ) -> Vec<PendingWrite> {
         let writes = self.partitions.iter().map(|(key, records)| PendingWrite {
             topic: key.topic.to_string(),
             partition: key.partition,
             from: ends.get(key).copied().unwrap_or(0),
             producer_id,
+            producer_epoch,
             origins: records.origins.clone(),
         });
         writes.collect()
@@ -157,7 +163,7 @@ mod tests {
             push(&mut outbox, TOPIC, 1990, Codec::None),
             Err(Obstacle::TooLarge)
         );
-        assert_eq!(outbox.pending_writes(&Offsets::new(), 1)[0].origins.len(), 4);
+        assert_eq!(outbox.pending_writes(&Offsets::new(), 1, 0)[0].origins.len(), 4);
         let batches = outbox.into_batches();
         let counts: Vec<i32> = batches.iter().map(|(_, batch)| batch.count()).collect();
         assert_eq!(counts, [2, 1, 1]);

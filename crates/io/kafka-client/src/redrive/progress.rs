@@ -4,8 +4,10 @@
 //! latest records are remembered in a ring of pages. A checkpoint contains only the current page.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use strom_records::BatchHeader;
 use strom_types::Offset;
 
 use super::letter::Origin;
@@ -42,8 +44,27 @@ pub(super) struct PendingWrite {
     /// The end of the partition before the transaction.
     pub(super) from: Offset,
     pub(super) producer_id: i64,
-    /// In the order of writing.
+    /// The runs for a group's other dead-letter topics have the same producer id.
+    pub(super) producer_epoch: i16,
+    /// By sequence number.
     pub(super) origins: Vec<Origin>,
+}
+
+impl PendingWrite {
+    /// The origins of the batch's records at these offsets, if the transaction has written the batch.
+    pub(super) fn origins_in(&self, batch: &BatchHeader, offsets: &Range<Offset>) -> Vec<Origin> {
+        if (batch.producer_id.0, batch.producer_epoch.0) != (self.producer_id, self.producer_epoch) {
+            return Vec::new();
+        }
+        let first = usize::try_from(batch.base_sequence).unwrap_or(usize::MAX);
+        // Compaction can leave an aborted batch without its records.
+        let count = usize::try_from(batch.record_count).unwrap_or(0);
+        let origins = self.origins.iter().skip(first).take(count);
+        origins
+            .zip(batch.base_offset..=batch.last_offset())
+            .filter_map(|(origin, offset)| offsets.contains(&offset).then_some(*origin))
+            .collect()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -115,7 +136,44 @@ impl RedriveProgress {
 
 #[cfg(test)]
 mod tests {
+    use strom_records::empty_batch;
+    use strom_types::{LeaderEpoch, ProducerEpoch, ProducerId};
+
     use super::*;
+
+    /// The original offsets that a batch at the offsets 20 to 22 stands for. The write has the epoch 2.
+    fn written(epoch: i16, base_sequence: i32, record_count: i32, offsets: &Range<Offset>) -> Vec<Offset> {
+        let write = PendingWrite {
+            topic: "jobs".to_owned(),
+            partition: 0,
+            from: 0,
+            producer_id: 5,
+            producer_epoch: 2,
+            origins: (0..9).map(|offset| Origin(1, 0, offset)).collect(),
+        };
+        let batch = BatchHeader {
+            producer_id: ProducerId(5),
+            producer_epoch: ProducerEpoch(epoch),
+            base_sequence,
+            record_count,
+            ..empty_batch(20, 2, LeaderEpoch(0))
+        };
+        let origins = write.origins_in(&batch, offsets);
+        origins.iter().map(|origin| origin.2).collect()
+    }
+
+    #[test]
+    fn records_of_a_later_transaction_do_not_count() {
+        assert_eq!(written(2, 0, 3, &(0..99)), [0, 1, 2]);
+        assert!(written(4, 0, 3, &(0..99)).is_empty());
+    }
+
+    #[test]
+    fn only_the_remaining_records_of_a_transaction_count() {
+        assert_eq!(written(2, 3, 3, &(0..99)), [3, 4, 5]);
+        assert_eq!(written(2, 3, 3, &(21..99)), [4, 5]);
+        assert!(written(2, 3, 0, &(0..99)).is_empty());
+    }
 
     #[test]
     fn the_last_checkpoint_of_each_slot_restores_a_bounded_progress() {
@@ -144,9 +202,9 @@ mod tests {
     #[test]
     fn stored_checkpoints_keep_their_format() {
         let origins = format!("[[{},3,7]]", u128::MAX);
-        let pending = r#"[{"topic":"jobs","partition":3,"from":9,"producer_id":5,"origins":[[1,3,8]]}]"#;
+        let writes = r#"[{"topic":"t","partition":3,"from":9,"producer_id":5,"producer_epoch":2,"origins":[[1,3,8]]}]"#;
         let stored =
-            format!(r#"{{"positions":{{"0":4}},"page":251,"origins":{origins},"pending":{pending}}}"#);
+            format!(r#"{{"positions":{{"0":4}},"page":251,"origins":{origins},"pending":{writes}}}"#);
         let checkpoint: Checkpoint = serde_json::from_str(&stored).unwrap();
         assert_eq!(serde_json::to_string(&checkpoint).unwrap(), stored);
         assert_eq!(checkpoint.slot(), 1);
