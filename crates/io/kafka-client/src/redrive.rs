@@ -8,6 +8,7 @@
 //! looks for the records that have arrived, and does not send them again.
 
 mod error;
+mod group;
 mod letter;
 mod original_topics;
 mod outbox;
@@ -18,7 +19,7 @@ mod report;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
-use strom_types::WallMs;
+use strom_types::{ErrorCode, WallMs};
 use uuid::Uuid;
 
 pub use self::error::RedriveError;
@@ -26,6 +27,7 @@ pub use self::letter::Obstacle;
 pub use self::progress::LetterPositions;
 pub use self::report::{LetterOffset, RedriveReport, TopicReport, UnsendableLetters};
 
+use self::group::ReceivingGroup;
 use self::letter::Letter;
 use self::original_topics::OriginalTopics;
 use self::outbox::Outbox;
@@ -34,6 +36,7 @@ use self::progress_topic::ProgressTopic;
 use crate::cluster::groups_with_offsets;
 use crate::configs::{Resource, ResourceKind};
 use crate::record_reader::{RecordReader, StoredRecord, stored_range};
+use crate::share_groups::share_positions;
 use crate::transactional_producer::TransactionalProducer;
 use crate::{Client, TopicPartition, TopicView};
 
@@ -65,6 +68,7 @@ pub struct Redrive<'a> {
     /// The partitions of the dead-letter topic that have letters left.
     readers: VecDeque<RecordReader<'a>>,
     originals: OriginalTopics<'a>,
+    group: ReceivingGroup,
     /// The topics that the run relies on. Requests name topics only by name.
     topic_ids: BTreeMap<String, Uuid>,
     progress_topic: ProgressTopic,
@@ -75,7 +79,7 @@ pub struct Redrive<'a> {
 impl<'a> Redrive<'a> {
     /// Loads the group's progress. Unless this is a preview, it stops other runs for the group.
     pub async fn start(client: &'a Client, options: &RedriveOptions) -> Result<Self, RedriveError> {
-        let (topic, reads_aborted) = group_settings(client, options).await?;
+        let (topic, group) = group_settings(client, options).await?;
         let progress_topic = ProgressTopic::new(&topic, &options.group);
         let (producer, progress) = if options.execute {
             progress_topic.create(client).await?;
@@ -92,6 +96,7 @@ impl<'a> Redrive<'a> {
             timestamp: options.started_at.0,
             readers: VecDeque::new(),
             originals: OriginalTopics::new(client),
+            group,
             topic_ids: BTreeMap::from([(topic.name.clone(), topic.id)]),
             progress_topic,
             progress,
@@ -102,7 +107,7 @@ impl<'a> Redrive<'a> {
                 ..Default::default()
             },
         };
-        if reads_aborted {
+        if redrive.group.reads_aborted {
             redrive.recover().await?;
         }
         redrive.open_partitions(&topic, options.until.as_ref()).await?;
@@ -113,7 +118,7 @@ impl<'a> Redrive<'a> {
     async fn recover(&mut self) -> Result<(), RedriveError> {
         let pending = mem::take(&mut self.progress.pending);
         for write in &pending {
-            for origin in self.originals.find_written(write).await? {
+            for origin in self.originals.find_written(write, &self.group).await? {
                 self.progress.remember(origin);
             }
         }
@@ -237,6 +242,9 @@ impl<'a> Redrive<'a> {
             self.report.duplicates += 1;
             return Ok(Ok(()));
         }
+        if !self.group.gets_new_records(&key, topic) {
+            return Ok(Err(Obstacle::StartOffsetMissing));
+        }
         let pushed = resolution
             .content
             .and_then(|content| outbox.push(&key, topic, origin, &content));
@@ -294,25 +302,34 @@ impl<'a> Redrive<'a> {
     }
 }
 
-/// The dead-letter topic, and whether the group gets the records of aborted transactions.
+/// The dead-letter topic, and how the group reads the original topics.
 async fn group_settings(
     client: &Client,
     options: &RedriveOptions,
-) -> Result<(TopicView, bool), RedriveError> {
+) -> Result<(TopicView, ReceivingGroup), RedriveError> {
     let group = Resource {
         kind: ResourceKind::Group,
         name: options.group.clone(),
     };
     let configs = client.describe_configs(&group).await?;
     let value = |key: &str| configs.iter().find(|entry| entry.key == key)?.value.clone();
-    let reads_aborted =
-        value("share.isolation.level").is_none_or(|level| !level.eq_ignore_ascii_case("read_committed"));
+    let is_set = |key: &str, to: &str| value(key).is_some_and(|text| text.eq_ignore_ascii_case(to));
     let name = options.dead_letter_topic.clone();
     let name = name.or_else(|| value("errors.deadletterqueue.topic.name"));
-    match name.filter(|name| !name.is_empty()) {
-        Some(name) => Ok((client.topic(&name).await?, reads_aborted)),
-        None => Err(RedriveError::NoDeadLetterTopic(group.name)),
-    }
+    let Some(name) = name.filter(|name| !name.is_empty()) else {
+        return Err(RedriveError::NoDeadLetterTopic(group.name));
+    };
+    let topic = client.topic(&name).await?;
+    let positions = match share_positions(client, &options.group).await {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
+        positions => positions?,
+    };
+    let receiver = ReceivingGroup {
+        reads_aborted: !is_set("share.isolation.level", "read_committed"),
+        starts_at_earliest: is_set("share.auto.offset.reset", "earliest"),
+        positions,
+    };
+    Ok((topic, receiver))
 }
 
 /// Ignores errors, because the notes warn of other consumers also without their names.

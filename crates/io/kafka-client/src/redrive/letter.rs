@@ -31,6 +31,10 @@ pub enum Obstacle {
     TooLarge,
     #[error("the record has no key, and the original topic is compacted")]
     KeyMissing,
+    #[error(
+        "the group has no start offset in the original partition; start a consumer, or reset the group's offsets"
+    )]
+    StartOffsetMissing,
 }
 
 /// Identifies an original record by its topic id, partition and offset. A record that was sent back has a new offset,

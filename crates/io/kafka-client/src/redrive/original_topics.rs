@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use strom_types::Offset;
 
+use super::group::ReceivingGroup;
 use super::letter::{Obstacle, Origin};
 use super::outbox::OriginalTopic;
 use super::progress::PendingWrite;
@@ -77,14 +78,18 @@ impl<'a> OriginalTopics<'a> {
         Ok(original.ok_or(Obstacle::RecordDeleted))
     }
 
-    /// The records that a transaction has written to the partition, even if it was aborted.
-    pub(super) async fn find_written(&mut self, write: &PendingWrite) -> Result<Vec<Origin>, KafkaError> {
+    /// The records that a transaction has written to the partition, and that the group gets despite the abort.
+    pub(super) async fn find_written(
+        &mut self,
+        write: &PendingWrite,
+        group: &ReceivingGroup,
+    ) -> Result<Vec<Origin>, KafkaError> {
         let key = TopicPartition::new(&write.topic, write.partition);
-        if self.destination(&key).await?.is_none() {
+        let Some(topic) = self.destination(&key).await? else {
             return Ok(Vec::new());
-        }
+        };
         let stored = stored_range(self.client, &key).await?;
-        let offsets = stored.start.max(write.from)..stored.end;
+        let offsets = stored.start.max(write.from)..stored.end.min(group.aborted_end(&key, topic));
         let mut reader = RecordReader::new(self.client, key, offsets.clone(), false);
         let mut found = Vec::new();
         while found.len() < write.origins.len() {

@@ -16,7 +16,7 @@ const PARTITIONS_MAX: usize = 100;
 const BATCH_BYTES_MAX: usize = 512 << 10;
 
 /// A topic that records are sent back to.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OriginalTopic {
     pub(super) id: Uuid,
     pub(super) partitions: usize,
