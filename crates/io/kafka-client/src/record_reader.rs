@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use strom_records::{Batch, Codec, MAX_DECOMPRESSED_BYTES, Record, RecordError, RecordIter};
+use strom_records::{Batch, BatchHeader, Codec, MAX_DECOMPRESSED_BYTES, Record, RecordError, RecordIter};
 use strom_types::Offset;
 
 use super::fetch::{FetchSettings, Fetcher};
@@ -21,6 +21,55 @@ pub(crate) struct StoredRecord {
     pub(crate) codec: Codec,
 }
 
+/// An offset in a batch that cannot be decoded.
+#[derive(Debug)]
+pub(crate) struct UnreadableRecord {
+    pub(crate) offset: Offset,
+    pub(crate) reason: String,
+}
+
+/// The batch whose records are being read.
+struct BatchCursor {
+    header: BatchHeader,
+    records: Result<RecordIter, RecordError>,
+}
+
+impl BatchCursor {
+    /// `message_bytes_max` is the topic's `max.message.bytes`. Brokers accept that much after decompression.
+    fn new(batch: &Batch, message_bytes_max: usize) -> Self {
+        BatchCursor {
+            header: batch.header,
+            records: batch.records(MAX_DECOMPRESSED_BYTES.max(message_bytes_max)),
+        }
+    }
+
+    /// The batch's next record in the range, which then begins behind it.
+    fn take(&mut self, left: &mut Range<Offset>) -> Option<Result<StoredRecord, UnreadableRecord>> {
+        loop {
+            let records = self.records.as_mut().map_err(|error| error.to_string());
+            let next = records.map(|records| records.next());
+            match next {
+                Ok(None) => return None,
+                Ok(Some(Ok(record))) if left.contains(&record.offset) => {
+                    left.start = record.offset.saturating_add(1);
+                    let codec = self.header.codec().unwrap_or_default();
+                    return Some(Ok(StoredRecord { record, codec }));
+                }
+                Ok(Some(Ok(_))) => {}
+                Ok(Some(Err(error))) => self.records = Err(error),
+                Err(reason) => {
+                    let offset = left.start.max(self.header.base_offset);
+                    if offset >= left.end.min(self.header.next_offset()) {
+                        return None;
+                    }
+                    left.start = offset.saturating_add(1);
+                    return Some(Err(UnreadableRecord { offset, reason }));
+                }
+            }
+        }
+    }
+}
+
 pub(crate) struct RecordReader<'a> {
     client: &'a Client,
     key: TopicPartition,
@@ -28,7 +77,8 @@ pub(crate) struct RecordReader<'a> {
     /// The offsets that are still to be read.
     left: Range<Offset>,
     batches: VecDeque<Batch>,
-    open: Option<(Codec, RecordIter)>,
+    open: Option<BatchCursor>,
+    message_bytes_max: usize,
 }
 
 impl<'a> RecordReader<'a> {
@@ -52,7 +102,14 @@ impl<'a> RecordReader<'a> {
             left: range,
             batches: VecDeque::new(),
             open: None,
+            message_bytes_max: 0,
         }
+    }
+
+    /// Sets the topic's `max.message.bytes`, which can allow batches above [`MAX_DECOMPRESSED_BYTES`].
+    pub(crate) fn message_bytes_max(mut self, bytes: usize) -> Self {
+        self.message_bytes_max = bytes;
+        self
     }
 
     pub(crate) fn key(&self) -> &TopicPartition {
@@ -101,34 +158,23 @@ impl<'a> RecordReader<'a> {
         }
     }
 
-    /// The next record, or `None` at the end of the range.
-    pub(crate) async fn next_record(&mut self) -> Result<Option<StoredRecord>, KafkaError> {
+    /// The next record, or `None` at the end of the range. Reading can continue after an unreadable record.
+    pub(crate) async fn next_record(
+        &mut self,
+    ) -> Result<Option<Result<StoredRecord, UnreadableRecord>>, KafkaError> {
         loop {
-            if let Some((codec, records)) = &mut self.open {
-                for record in records {
-                    let record = record.map_err(|error| unreadable(&self.key, &error))?;
-                    if self.left.contains(&record.offset) {
-                        self.left.start = record.offset.saturating_add(1);
-                        return Ok(Some(StoredRecord {
-                            record,
-                            codec: *codec,
-                        }));
-                    }
-                }
+            if let Some(open) = &mut self.open
+                && let Some(next) = open.take(&mut self.left)
+            {
+                return Ok(Some(next));
             }
             self.open = None;
             let Some(batch) = self.next_batch().await? else {
                 return Ok(None);
             };
-            let records = batch.records(MAX_DECOMPRESSED_BYTES);
-            let records = records.map_err(|error| unreadable(&self.key, &error))?;
-            self.open = Some((batch.header.codec().unwrap_or_default(), records));
+            self.open = Some(BatchCursor::new(&batch, self.message_bytes_max));
         }
     }
-}
-
-fn unreadable(key: &TopicPartition, error: &RecordError) -> KafkaError {
-    KafkaError::Records(key.to_string(), error.to_string())
 }
 
 /// The offset of one partition for a timestamp of ListOffsets.
@@ -151,4 +197,37 @@ pub(crate) async fn stored_range(client: &Client, key: &TopicPartition) -> Resul
     let start = offset_at(client, key, EARLIEST, false).await?;
     let end = offset_at(client, key, LATEST, false).await?;
     Ok(start..end.max(start))
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_records::{BatchBuilder, Compression, NewRecord};
+
+    use super::*;
+
+    #[test]
+    fn a_large_batch_is_read_if_its_topic_allows_it_and_passed_otherwise() {
+        let value = vec![0; MAX_DECOMPRESSED_BYTES / 3];
+        let record = NewRecord {
+            value: Some(&value[..]),
+            ..NewRecord::default()
+        };
+        let mut builder = BatchBuilder::new().compression(Compression::of(Codec::Zstd));
+        for _ in 0..4 {
+            builder.push(&record).unwrap();
+        }
+        let batch = Batch::whole(builder.build().unwrap()).unwrap();
+        let read = |message_bytes_max: usize, mut left: Range<Offset>| -> Vec<Result<Offset, Offset>> {
+            let mut open = BatchCursor::new(&batch, message_bytes_max);
+            std::iter::from_fn(|| open.take(&mut left))
+                .map(|next| {
+                    next.map(|stored| stored.record.offset)
+                        .map_err(|unreadable| unreadable.offset)
+                })
+                .collect()
+        };
+        assert_eq!(read(2 * MAX_DECOMPRESSED_BYTES, 1..3), [Ok(1), Ok(2)]);
+        assert_eq!(read(0, 1..3), [Err(1), Err(2)]);
+        assert_eq!(read(0, 3..9), [Err(3)]);
+    }
 }

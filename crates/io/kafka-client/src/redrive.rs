@@ -29,7 +29,7 @@ pub use self::report::{LetterOffset, RedriveReport, TopicReport, UnsendableLette
 
 use self::group::ReceivingGroup;
 use self::letter::Letter;
-use self::original_topics::OriginalTopics;
+use self::original_topics::{OriginalTopics, describe};
 use self::outbox::Outbox;
 use self::progress::{Checkpoint, RedriveProgress};
 use self::progress_topic::ProgressTopic;
@@ -138,6 +138,8 @@ impl<'a> Redrive<'a> {
         topic: &TopicView,
         until: Option<&LetterPositions>,
     ) -> Result<(), RedriveError> {
+        let settings = describe(self.client, &topic.name).await?;
+        let limit = settings.map_or(0, |settings| settings.message_bytes_max);
         for &partition in topic.partitions.keys() {
             let key = TopicPartition::new(&topic.name, partition);
             let stored = stored_range(self.client, &key).await?;
@@ -155,8 +157,8 @@ impl<'a> Redrive<'a> {
                 None => stored.end,
             };
             if start < end {
-                self.readers
-                    .push_back(RecordReader::new(self.client, key, start..end, false));
+                let reader = RecordReader::new(self.client, key, start..end, false);
+                self.readers.push_back(reader.message_bytes_max(limit));
             }
         }
         Ok(())
@@ -186,13 +188,16 @@ impl<'a> Redrive<'a> {
             };
             let (key, end) = (reader.key().clone(), reader.end());
             let partition = key.partition;
-            let Some(stored) = reader.next_record().await? else {
+            let Some(next) = reader.next_record().await? else {
                 self.progress.positions.insert(partition, end);
                 self.readers.pop_front();
                 continue;
             };
-            let offset = stored.record.offset;
-            match self.examine(stored, outbox).await? {
+            let (offset, outcome) = match next {
+                Ok(stored) => (stored.record.offset, self.examine(stored, outbox).await?),
+                Err(unreadable) => (unreadable.offset, Err(Obstacle::LetterUnreadable)),
+            };
+            match outcome {
                 Ok(()) => {}
                 Err(obstacle) if self.skips_unsendable => {
                     self.report

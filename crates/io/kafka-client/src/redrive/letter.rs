@@ -17,6 +17,10 @@ const TOPIC_HEADER: &str = "__dlq.errors.topic";
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Obstacle {
+    #[error(
+        "the letter's batch is damaged, or exceeds max.message.bytes of the dead-letter topic after decompression"
+    )]
+    LetterUnreadable,
     #[error("the headers do not name a record")]
     InvalidHeaders,
     #[error("the original topic or partition does not exist")]

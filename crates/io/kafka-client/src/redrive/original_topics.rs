@@ -65,17 +65,25 @@ impl<'a> OriginalTopics<'a> {
         if offset < range.start {
             return Ok(Err(Obstacle::RecordDeleted));
         }
+        let limit = self
+            .destination(key)
+            .await?
+            .map_or(0, |topic| topic.message_bytes_max);
         let reader = self.reader.take().filter(|reader| reader.key() == key);
-        let mut reader = reader.unwrap_or_else(|| RecordReader::new(self.client, key.clone(), range, false));
+        let reader = reader.unwrap_or_else(|| RecordReader::new(self.client, key.clone(), range, false));
+        let mut reader = reader.message_bytes_max(limit);
         reader.seek(offset);
         let next = match reader.next_record().await {
             Err(KafkaError::Records(..)) => return Ok(Err(Obstacle::RecordUnreadable)),
             next => next?,
         };
         self.reader = Some(reader);
-        // If compaction has removed the record, the next one follows.
-        let original = next.filter(|next| next.record.offset == offset);
-        Ok(original.ok_or(Obstacle::RecordDeleted))
+        Ok(match next {
+            Some(Ok(stored)) if stored.record.offset == offset => Ok(stored),
+            Some(Err(unreadable)) if unreadable.offset == offset => Err(Obstacle::RecordUnreadable),
+            // If compaction has removed the record, the next one follows.
+            _ => Err(Obstacle::RecordDeleted),
+        })
     }
 
     /// The records that a transaction has written to the partition, and that the group gets despite the abort.
@@ -102,7 +110,8 @@ impl<'a> OriginalTopics<'a> {
     }
 }
 
-async fn describe(client: &Client, name: &str) -> Result<Option<OriginalTopic>, KafkaError> {
+/// `None` if the topic does not exist.
+pub(super) async fn describe(client: &Client, name: &str) -> Result<Option<OriginalTopic>, KafkaError> {
     let topic = match client.topic(name).await {
         Err(error) if error.is_unknown_topic() => return Ok(None),
         topic => topic?,

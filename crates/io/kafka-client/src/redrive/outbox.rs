@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strom_records::{BatchBuilder, Compression, NewRecord};
+use strom_records::{BatchBuilder, Compression, HEADER_LEN, MAX_DECOMPRESSED_BYTES, NewRecord};
 use uuid::Uuid;
 
 use super::letter::{Obstacle, Origin, RecordContent};
@@ -74,6 +74,9 @@ impl Outbox {
         let mut alone = BatchBuilder::new().compression(Compression::of(content.codec));
         alone.push(&record).map_err(|_| Obstacle::TooLarge)?;
         let bytes = alone.uncompressed_len();
+        if bytes.saturating_sub(HEADER_LEN) > MAX_DECOMPRESSED_BYTES.max(topic.message_bytes_max) {
+            return Err(Obstacle::TooLarge);
+        }
         // Compression can make a batch larger, but never twice as large.
         let safe_bytes = BATCH_BYTES_MAX.min(topic.message_bytes_max / 2);
         if bytes > safe_bytes
@@ -182,5 +185,15 @@ mod tests {
             push(&mut Outbox::new(1), topic, 1, Codec::None),
             Err(Obstacle::KeyMissing)
         );
+    }
+
+    #[test]
+    fn a_record_must_also_fit_after_decompression() {
+        let topic = OriginalTopic {
+            message_bytes_max: 1 << 20,
+            ..TOPIC
+        };
+        let pushed = push(&mut Outbox::new(1), topic, MAX_DECOMPRESSED_BYTES, Codec::Zstd);
+        assert_eq!(pushed, Err(Obstacle::TooLarge));
     }
 }

@@ -87,6 +87,7 @@ impl ProgressTopic {
         let mut reader = RecordReader::new(client, self.key.clone(), stored.start..stable, true);
         let mut progress = RedriveProgress::default();
         while let Some(next) = reader.next_record().await? {
+            let next = next.map_err(|unreadable| self.invalid(&unreadable.reason))?;
             let key = String::from_utf8_lossy(next.record.key.as_deref().unwrap_or_default());
             if key.split_once('/').is_some_and(|(_, owner)| owner == self.owner) {
                 let checkpoint = serde_json::from_slice(next.record.value.as_deref().unwrap_or_default());
