@@ -54,8 +54,6 @@ pub struct RedriveOptions {
     pub skip_unsendable: bool,
     /// `None` selects the letters that exist at the start.
     pub until: Option<LetterPositions>,
-    /// The timestamp of all records that the run writes.
-    pub started_at: WallMs,
 }
 
 /// A run or its preview.
@@ -64,7 +62,6 @@ pub struct Redrive<'a> {
     /// `None` in a preview.
     producer: Option<TransactionalProducer<'a>>,
     skips_unsendable: bool,
-    timestamp: i64,
     /// The partitions of the dead-letter topic that have letters left.
     readers: VecDeque<RecordReader<'a>>,
     originals: OriginalTopics<'a>,
@@ -78,7 +75,11 @@ pub struct Redrive<'a> {
 
 impl<'a> Redrive<'a> {
     /// Loads the group's progress. Unless this is a preview, it stops other runs for the group.
-    pub async fn start(client: &'a Client, options: &RedriveOptions) -> Result<Self, RedriveError> {
+    pub async fn start(
+        client: &'a Client,
+        options: &RedriveOptions,
+        now: WallMs,
+    ) -> Result<Self, RedriveError> {
         let (topic, group) = group_settings(client, options).await?;
         let progress_topic = ProgressTopic::new(&topic, &options.group);
         let (producer, progress) = if options.execute {
@@ -93,7 +94,6 @@ impl<'a> Redrive<'a> {
             client,
             producer,
             skips_unsendable: options.skip_unsendable || !options.execute,
-            timestamp: options.started_at.0,
             readers: VecDeque::new(),
             originals: OriginalTopics::new(client),
             group,
@@ -108,14 +108,14 @@ impl<'a> Redrive<'a> {
             },
         };
         if redrive.group.reads_aborted {
-            redrive.recover().await?;
+            redrive.recover(now).await?;
         }
         redrive.open_partitions(&topic, options.until.as_ref()).await?;
         Ok(redrive)
     }
 
     /// Remembers the records that an interrupted step has written.
-    async fn recover(&mut self) -> Result<(), RedriveError> {
+    async fn recover(&mut self, now: WallMs) -> Result<(), RedriveError> {
         let pending = mem::take(&mut self.progress.pending);
         for write in &pending {
             for origin in self.originals.find_written(write, &self.group).await? {
@@ -125,9 +125,7 @@ impl<'a> Redrive<'a> {
         if let Some(producer) = &mut self.producer
             && !pending.is_empty()
         {
-            let checkpoint = self
-                .progress_topic
-                .batch(&self.progress.checkpoint(), self.timestamp)?;
+            let checkpoint = self.progress_topic.batch(&self.progress.checkpoint(), now.0)?;
             producer.commit(vec![checkpoint]).await?;
         }
         Ok(())
@@ -170,12 +168,13 @@ impl<'a> Redrive<'a> {
     }
 
     /// Handles the next letters, and returns whether more are left. Do not call it again after an error.
-    pub async fn step(&mut self) -> Result<bool, RedriveError> {
+    /// `now` is the timestamp of the records.
+    pub async fn step(&mut self, now: WallMs) -> Result<bool, RedriveError> {
         self.progress.make_room();
         let before = self.progress.checkpoint();
-        let mut outbox = Outbox::new(self.timestamp);
+        let mut outbox = Outbox::new(now.0);
         let stop = self.collect(&mut outbox).await?;
-        self.send(before, outbox).await?;
+        self.send(before, outbox, now).await?;
         stop.map_or(Ok(!self.readers.is_empty()), Err)
     }
 
@@ -265,7 +264,12 @@ impl<'a> Redrive<'a> {
     }
 
     /// Commits the records and the new progress. `before` is the progress without these records.
-    async fn send(&mut self, mut before: Checkpoint, outbox: Outbox) -> Result<(), RedriveError> {
+    async fn send(
+        &mut self,
+        mut before: Checkpoint,
+        outbox: Outbox,
+        now: WallMs,
+    ) -> Result<(), RedriveError> {
         let Some(producer) = &mut self.producer else {
             return Ok(());
         };
@@ -282,14 +286,11 @@ impl<'a> Redrive<'a> {
             announced_id = Some(producer.id());
             // The records follow in the transaction after this one.
             before.pending = outbox.pending_writes(&ends, producer.id(), producer.epoch().saturating_add(1));
-            let checkpoint = self.progress_topic.batch(&before, self.timestamp)?;
+            let checkpoint = self.progress_topic.batch(&before, now.0)?;
             producer.commit(vec![checkpoint]).await?;
         }
         let mut batches = outbox.into_batches();
-        batches.push(
-            self.progress_topic
-                .batch(&self.progress.checkpoint(), self.timestamp)?,
-        );
+        batches.push(self.progress_topic.batch(&self.progress.checkpoint(), now.0)?);
         producer.commit(batches).await?;
         Ok(())
     }

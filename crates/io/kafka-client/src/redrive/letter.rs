@@ -35,6 +35,8 @@ pub enum Obstacle {
     TooLarge,
     #[error("the record has no key, and the original topic is compacted")]
     KeyMissing,
+    #[error("message.timestamp.before.max.ms of the original topic is below 10 s")]
+    TimestampLimit,
     #[error(
         "the group has no start offset in the original partition; start a consumer, or reset the group's offsets"
     )]

@@ -116,14 +116,17 @@ pub(super) async fn describe(client: &Client, name: &str) -> Result<Option<Origi
         Err(error) if error.is_unknown_topic() => return Ok(None),
         topic => topic?,
     };
-    let names = [topic.name];
-    let limit = client.topics_config(&names, "max.message.bytes").await?;
-    let policy = client.topics_config(&names, "cleanup.policy").await?;
-    let limit = limit.get(name).and_then(|limit| limit.parse().ok());
+    let mut configs = client.topics_configs(&[topic.name], None).await?;
+    let entries = configs.remove(name).and_then(Result::ok).unwrap_or_default();
+    let value = |key: &str| entries.iter().find(|entry| entry.key == key)?.value.clone();
+    let limit = value("max.message.bytes").and_then(|limit| limit.parse().ok());
+    let keeps_timestamps = value("message.timestamp.type").as_deref() == Some("CreateTime");
+    let age_ms_max = value("message.timestamp.before.max.ms").filter(|_| keeps_timestamps);
     Ok(Some(OriginalTopic {
         id: topic.id,
         partitions: topic.partitions.len(),
         message_bytes_max: limit.unwrap_or(MESSAGE_BYTES_DEFAULT),
-        is_compacted: policy.get(name).is_some_and(|policy| policy.contains("compact")),
+        is_compacted: value("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
+        age_ms_max: age_ms_max.and_then(|age| age.parse().ok()),
     }))
 }

@@ -14,6 +14,8 @@ use crate::offsets::{LATEST, OffsetSpecs, Offsets};
 const BYTES_MAX: usize = 8 << 20;
 const PARTITIONS_MAX: usize = 100;
 const BATCH_BYTES_MAX: usize = 512 << 10;
+/// Records get their timestamp when a step begins, and may be this old when they arrive.
+const STEP_MS: i64 = 10_000;
 
 /// A topic that records are sent back to.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,6 +24,8 @@ pub(super) struct OriginalTopic {
     pub(super) partitions: usize,
     pub(super) message_bytes_max: usize,
     pub(super) is_compacted: bool,
+    /// `message.timestamp.before.max.ms`, if the topic keeps the timestamps of producers.
+    pub(super) age_ms_max: Option<i64>,
 }
 
 #[derive(Default)]
@@ -59,6 +63,9 @@ impl Outbox {
     ) -> Result<(), Obstacle> {
         if topic.is_compacted && content.key.is_none() {
             return Err(Obstacle::KeyMissing);
+        }
+        if topic.age_ms_max.is_some_and(|limit| limit < STEP_MS) {
+            return Err(Obstacle::TimestampLimit);
         }
         let headers = content.headers.iter();
         let headers: Vec<_> = headers
@@ -140,6 +147,7 @@ mod tests {
         partitions: 1,
         message_bytes_max: 2000,
         is_compacted: false,
+        age_ms_max: Some(STEP_MS),
     };
 
     fn push(outbox: &mut Outbox, topic: OriginalTopic, bytes: usize, codec: Codec) -> Result<(), Obstacle> {
@@ -195,5 +203,13 @@ mod tests {
         };
         let pushed = push(&mut Outbox::new(1), topic, MAX_DECOMPRESSED_BYTES, Codec::Zstd);
         assert_eq!(pushed, Err(Obstacle::TooLarge));
+    }
+
+    #[test]
+    fn a_topic_must_accept_timestamps_from_the_start_of_a_step() {
+        for (age_ms_max, expected) in [(Some(0), Err(Obstacle::TimestampLimit)), (None, Ok(()))] {
+            let topic = OriginalTopic { age_ms_max, ..TOPIC };
+            assert_eq!(push(&mut Outbox::new(1), topic, 1, Codec::None), expected);
+        }
     }
 }

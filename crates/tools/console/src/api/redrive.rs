@@ -57,7 +57,6 @@ pub(super) async fn redrive(
         execute: request.execute,
         skip_unsendable: request.skip_unsendable,
         until: request.until,
-        started_at: app.clock.wall(),
     };
     // If the browser disconnects, the run must not leave its transaction open. So it has its own task.
     let task = tokio::spawn(Box::pin(run_steps(app, user.session, options)));
@@ -71,10 +70,10 @@ async fn run_steps(
 ) -> Result<RedriveReport, ApiError> {
     let _permit = app.reader_permit().await?;
     let client = session.client.with_own_connections(RUN_TIME);
-    let mut redrive = Box::pin(Redrive::start(&client, &options)).await?;
+    let mut redrive = Box::pin(Redrive::start(&client, &options, app.clock.wall())).await?;
     let deadline = Deadline::after(if options.execute { RUN_TIME } else { PREVIEW_TIME });
     let outcome = loop {
-        match Box::pin(redrive.step()).await {
+        match Box::pin(redrive.step(app.clock.wall())).await {
             Ok(true) if !deadline.has_passed() => {}
             outcome => break outcome,
         }

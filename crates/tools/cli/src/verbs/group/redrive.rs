@@ -95,7 +95,6 @@ pub(super) async fn run(args: &RedriveArgs, client: &Client, output: &mut Output
         execute: false,
         skip_unsendable: args.skip_unsendable,
         until: None,
-        started_at: WallMs(Timestamp::now().0),
     };
     let progress = Progress::new("reading dead letters", None, output);
     let preview = Box::pin(run_steps(client, &options, progress, output)).await?;
@@ -120,7 +119,7 @@ pub(super) async fn run(args: &RedriveArgs, client: &Client, output: &mut Output
     // Letters that have arrived since the preview wait for the next run.
     options.until = Some(preview.until);
     options.dead_letter_topic = Some(preview.dead_letter_topic);
-    (options.execute, options.started_at) = (true, WallMs(Timestamp::now().0));
+    options.execute = true;
     let report = Box::pin(run_steps(client, &options, progress, output)).await?;
     output.show(&report)?;
     match report.complete {
@@ -136,12 +135,13 @@ async fn run_steps(
     mut progress: Progress,
     output: &mut Output,
 ) -> Result<RedriveReport, Error> {
-    let started = Box::pin(Redrive::start(client, options)).await;
+    let now = || WallMs(Timestamp::now().0);
+    let started = Box::pin(Redrive::start(client, options, now())).await;
     let mut redrive = started.inspect_err(|_| progress.finish())?;
     let mut interrupts = options.execute.then(Interrupts::listen).transpose()?;
     let outcome = loop {
         let before = redrive.records();
-        let has_more = match Box::pin(redrive.step()).await {
+        let has_more = match Box::pin(redrive.step(now())).await {
             Ok(has_more) => has_more,
             Err(error) => break Err((error, before)),
         };
