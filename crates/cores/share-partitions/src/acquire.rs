@@ -205,11 +205,19 @@ impl SharePartition {
                 true
             }
             (BatchContent::Keys(records), true) => {
+                self.learn_keys(records.iter().copied(), delivery.next, batch.last_offset);
+                self.deliver_keyed(batch, delivery)
+            }
+            (BatchContent::Unreadable, true) => {
+                let records = (delivery.next..=batch.last_offset).map(|offset| RecordKey {
+                    offset,
+                    key_hash: None,
+                });
                 self.learn_keys(records, delivery.next, batch.last_offset);
                 self.deliver_keyed(batch, delivery)
             }
             (BatchContent::Records, true) => self.deliver_keyed(batch, delivery),
-            (BatchContent::Records | BatchContent::Keys(_), false) => {
+            (BatchContent::Records | BatchContent::Keys(_) | BatchContent::Unreadable, false) => {
                 self.deliver_old(batch, delivery) && self.deliver_new(batch, delivery)
             }
         }
@@ -302,9 +310,9 @@ impl SharePartition {
     }
 
     /// Learns all keys of a batch from `first` on, so that no later fetch has to decompress it again.
-    fn learn_keys(&mut self, records: &[RecordKey], first: Offset, last: Offset) {
+    fn learn_keys(&mut self, records: impl Iterator<Item = RecordKey>, first: Offset, last: Offset) {
         let mut next = first;
-        for record in records.iter().filter(|record| record.offset >= first) {
+        for record in records.filter(|record| record.offset >= first) {
             self.skip(next, record.offset - 1);
             next = record.offset + 1;
             let is_new = record.offset >= self.window.end();
@@ -313,7 +321,7 @@ impl SharePartition {
             }
             self.window.extend(record.offset, Record::NEW);
             let piece = self.window.pieces(record.offset, record.offset).next();
-            if !piece.is_some_and(|piece| self.learn_key(*record, piece.record.phase())) {
+            if !piece.is_some_and(|piece| self.learn_key(record, piece.record.phase())) {
                 return;
             }
         }

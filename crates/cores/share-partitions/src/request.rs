@@ -73,6 +73,8 @@ pub enum BatchContent {
     /// The records and their keys, from [`FetchPlan::keys_from`] on. Offsets that compaction has removed are left
     /// out.
     Keys(Vec<RecordKey>),
+    /// Replaces `Keys` if the batch cannot be decoded. Its records are delivered like records without a key.
+    Unreadable,
     /// Never delivered: a control batch or, with `share.isolation.level=read_committed`, a batch of an aborted
     /// transaction.
     Hidden,

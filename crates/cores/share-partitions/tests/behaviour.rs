@@ -874,3 +874,19 @@ fn a_deleted_record_keeps_its_dead_letter_across_a_leader_change() {
     next.dead_letters_done(group.now, 3, 3, &mut effects);
     assert_eq!(next.progress().start_offset, 70);
 }
+
+#[test]
+fn an_unreadable_batch_is_delivered_without_an_order() {
+    let mut group = Fixture::new(Config {
+        key_order: true,
+        ..Config::default()
+    });
+    let unreadable = FetchedBatch {
+        base_offset: 0,
+        last_offset: 9,
+        content: BatchContent::Unreadable,
+    };
+    assert!(group.partition.begin_fetch(group.log_end, 4).is_some());
+    assert_eq!(group.fetch_batches(ALICE, 4, &[unreadable]), [acquired(0, 3, 1)]);
+    assert_eq!(group.fetch(BOB, 8), [acquired(4, 11, 1)]);
+}

@@ -5,8 +5,16 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use strom_proto::splice::Payload;
-use strom_records::{Batch, BatchHeader};
+use strom_records::{Batch, BatchHeader, MAX_DECOMPRESSED_BYTES};
 use strom_types::ErrorCode;
+
+use crate::partition::Partition;
+
+/// The limit for a decompressed batch, as for produced ones.
+pub(super) fn decompressed_bytes_max(replica: &Partition) -> usize {
+    let limit = usize::try_from(replica.config().max_message_bytes).unwrap_or(0);
+    limit.max(MAX_DECOMPRESSED_BYTES)
+}
 
 /// Whole batches, whose bytes are copied only to decode records.
 #[derive(Default)]

@@ -56,6 +56,8 @@ pub(super) struct WantedBatches {
     pub(super) bytes_max: usize,
     /// The first batch may exceed `bytes_max`.
     pub(super) min_one: bool,
+    /// The limit for a batch that is decompressed for its keys.
+    pub(super) decompressed_max: usize,
 }
 
 impl WantedBatches {
@@ -146,7 +148,7 @@ impl ShareBatchReader {
         if let Some((last, _)) = pieces.headers.last() {
             self.state.lock().last = Some(*last);
         }
-        ReadBatches::new(pieces, &aborted, wanted.plan.keys_from).map(Some)
+        ReadBatches::new(pieces, &aborted, wanted.plan.keys_from, wanted.decompressed_max).map(Some)
     }
 
     /// Keeps the batch with the `last` delivered record for the next fetch, unless that was its last record.
@@ -265,6 +267,7 @@ mod tests {
             end: Offset::try_from(RECORDS).unwrap(),
             bytes_max: 8 << 20,
             min_one: true,
+            decompressed_max: 0,
         }
     }
 

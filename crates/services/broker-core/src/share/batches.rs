@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
 use strom_proto::splice::Payload;
-use strom_records::{Batch, BatchHeader, ControlMarker, MAX_DECOMPRESSED_BYTES, MarkerKind};
+use strom_records::{Batch, BatchHeader, ControlMarker, MarkerKind};
 use strom_share_partitions::{AcquiredRecords, BatchContent, FetchedBatch, RecordKey};
 use strom_types::{ErrorCode, Offset};
 
@@ -33,6 +33,7 @@ impl ReadBatches {
         pieces: BatchPieces,
         aborted: &[(i64, Offset)],
         keys_from: Option<Offset>,
+        decompressed_max: usize,
     ) -> Result<Self, ErrorCode> {
         let mut aborted = AbortedTransactions::new(aborted);
         let mut fetched = Vec::with_capacity(pieces.headers.len());
@@ -45,7 +46,8 @@ impl ReadBatches {
             let with_keys = keys_from.is_some_and(|from| header.last_offset() >= from);
             let content = match header.record_count == 0 || aborted.hides(header, is_abort) {
                 true => BatchContent::Hidden,
-                false if with_keys => BatchContent::Keys(keys(&pieces.batch(range.clone())?)?),
+                false if with_keys => keys(&pieces.batch(range.clone())?, decompressed_max)
+                    .map_or(BatchContent::Unreadable, BatchContent::Keys),
                 false => BatchContent::Records,
             };
             fetched.push(FetchedBatch {
@@ -126,13 +128,12 @@ fn is_abort_marker(batch: &Batch) -> bool {
     ControlMarker::of(batch).is_ok_and(|marker| marker.kind == MarkerKind::Abort)
 }
 
-/// Decompresses the batch.
-fn keys(batch: &Batch) -> Result<Vec<RecordKey>, ErrorCode> {
-    let records = batch.records(MAX_DECOMPRESSED_BYTES);
-    let records = records.map_err(|_| ErrorCode::CorruptMessage)?;
+/// Decompresses the batch. `None` = it cannot be decoded.
+fn keys(batch: &Batch, decompressed_max: usize) -> Option<Vec<RecordKey>> {
+    let records = batch.records(decompressed_max).ok()?;
     let key = |record: Result<strom_records::Record, _>| {
-        let record = record.map_err(|_| ErrorCode::CorruptMessage)?;
-        Ok(RecordKey {
+        let record = record.ok()?;
+        Some(RecordKey {
             offset: record.offset,
             key_hash: record.key.as_ref().map(|key| {
                 let mut hasher = DefaultHasher::new();
@@ -147,13 +148,21 @@ fn keys(batch: &Batch) -> Result<Vec<RecordKey>, ErrorCode> {
 #[cfg(test)]
 mod tests {
     use bytes::{Bytes, BytesMut};
-    use strom_records::{BatchBuilder, HEADER_LEN, NO_SEQUENCE, NewRecord, patch_in_place};
+    use strom_records::{
+        BatchBuilder, Codec, Compression, HEADER_LEN, NO_SEQUENCE, NewRecord, patch_in_place,
+    };
     use strom_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
     use super::*;
 
     fn batches_in(pieces: &[Bytes], aborted: &[(i64, Offset)], keys_from: Option<Offset>) -> ReadBatches {
-        ReadBatches::new(BatchPieces::new(pieces.to_vec()).unwrap(), aborted, keys_from).unwrap()
+        ReadBatches::new(
+            BatchPieces::new(pieces.to_vec()).unwrap(),
+            aborted,
+            keys_from,
+            1 << 20,
+        )
+        .unwrap()
     }
 
     fn at(offset: Offset, batch: &[u8]) -> Bytes {
@@ -276,5 +285,23 @@ mod tests {
         );
         assert_eq!(payload(&[(6, 8)]), [] as [Bytes; 0]);
         assert!(BatchPieces::new([Bytes::from_static(&[9; 61])]).is_err());
+    }
+
+    #[test]
+    fn a_batch_beyond_the_limit_has_no_keys() {
+        let mut batch = BatchBuilder::new().compression(Compression::of(Codec::Gzip));
+        let record = NewRecord {
+            value: Some(&[7; 2_000]),
+            ..NewRecord::default()
+        };
+        batch.push(&record).unwrap();
+        let batch = batch.build().unwrap();
+        let content = |decompressed_max: usize| {
+            let pieces = BatchPieces::new([batch.clone()]).unwrap();
+            let read = ReadBatches::new(pieces, &[], Some(0), decompressed_max).unwrap();
+            read.fetched[0].content.clone()
+        };
+        assert_eq!(content(1_000), BatchContent::Unreadable);
+        assert!(matches!(content(1 << 20), BatchContent::Keys(_)));
     }
 }

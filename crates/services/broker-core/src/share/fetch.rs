@@ -10,6 +10,7 @@ use strom_proto::v1::{self, FetchTimes, ShareFetchPartitionReply, ShareFetchQuer
 use strom_share_partitions::{AcquireMode, AcquireRequest, AcquiredRecords};
 use strom_types::{ErrorCode, Mono, Offset, TopicIdPartition};
 
+use super::batch_pieces::decompressed_bytes_max;
 use super::batch_reader::WantedBatches;
 use super::batches::ReadBatches;
 use super::context::ShareContext;
@@ -252,6 +253,7 @@ impl ShareFetch {
                 end: bounds.end,
                 bytes_max: self.max_bytes,
                 min_one: true,
+                decompressed_max: 0,
             };
             records_max -= wanted.readable_offsets();
             let (partition, offset) = (lock.partition().replica(), lock.plan.offset);
@@ -286,6 +288,7 @@ impl ShareFetch {
                 end: bounds.end,
                 bytes_max: bytes_max.saturating_sub(bytes),
                 min_one: bytes == 0,
+                decompressed_max: decompressed_bytes_max(lock.partition().replica()),
             };
             let replica = lock.partition().replica();
             let source = remote.map_or(Source::Memory, |remote| Source::Files(remote.get(replica)));

@@ -4,9 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use strom_records::{
-    Batch, BatchBuilder, Codec, Compression, MAX_DECOMPRESSED_BYTES, NewRecord, Record, RecordHeader,
-};
+use strom_records::{Batch, BatchBuilder, Codec, Compression, NewRecord, Record, RecordHeader};
 use strom_runtime::join;
 use strom_share_partitions::{DeadLetter, DeadLetterReason};
 use strom_types::{ErrorCode, Offset};
@@ -14,7 +12,7 @@ use tokio::task::spawn_blocking;
 
 use crate::data::{RemoteOutcomes, RemoteRead, RemoteReads, StreamRemoteReads};
 use crate::partition::{Partition, PartitionRead, Source};
-use crate::share::batch_pieces::BatchPieces;
+use crate::share::batch_pieces::{BatchPieces, decompressed_bytes_max};
 
 /// Size of one read of the source partition.
 const READ_BYTES: usize = 256 << 10;
@@ -152,8 +150,7 @@ impl LetterBatch {
 
     /// Adds the letters whose records are in this batch. Returns why further letters in its range have no record.
     fn copy_records(&mut self, batch: &Batch) -> Result<LetterContent, ErrorCode> {
-        let limit = usize::try_from(self.source.config().max_message_bytes).unwrap_or(0);
-        let Ok(records) = batch.records(limit.max(MAX_DECOMPRESSED_BYTES)) else {
+        let Ok(records) = batch.records(decompressed_bytes_max(&self.source)) else {
             return Ok(LetterContent::Unreadable);
         };
         if self.records.is_empty() {
