@@ -6,7 +6,7 @@ use crate::config::Config;
 use crate::effect::Effect;
 use crate::fetch_slot::FetchSlot;
 use crate::key_order::KeyOrder;
-use crate::record::{Record, RecordState};
+use crate::record::{Phase, Record, RecordState};
 use crate::request::{LogOffsets, SessionEnd, SessionId};
 use crate::state::{DeliveryState, InvalidState, PartitionState};
 use crate::window::{RecordRange, Window};
@@ -142,9 +142,13 @@ impl SharePartition {
     }
 
     /// Records below `log_start` were deleted. Those that the group has given up still get their dead letters.
+    /// So do those that members hold and give up later. Call it before each fetch, because members may release them.
     pub fn log_start_moved(&mut self, now: Mono, log_start: Offset, effects: &mut Vec<Effect>) {
-        let needs_letter = |piece: &RecordRange| piece.record.stored().0 == DeliveryState::Archiving;
-        let waiting = self.window.pieces(0, log_start - 1).find(needs_letter);
+        let may_need_letter = |piece: &RecordRange| {
+            let is_held = piece.record.phase() == Phase::Held;
+            piece.record.stored().0 == DeliveryState::Archiving || is_held && self.config.dead_letters_enabled
+        };
+        let waiting = self.window.pieces(0, log_start - 1).find(may_need_letter);
         let start = waiting.map_or(log_start, |piece| piece.first);
         if start > self.window.start() {
             self.window.drop_below(start);

@@ -890,3 +890,23 @@ fn an_unreadable_batch_is_delivered_without_an_order() {
     assert_eq!(group.fetch_batches(ALICE, 4, &[unreadable]), [acquired(0, 3, 1)]);
     assert_eq!(group.fetch(BOB, 8), [acquired(4, 11, 1)]);
 }
+
+#[test]
+fn a_held_record_gets_its_dead_letter_after_it_was_deleted() {
+    let mut group = Fixture::new(Config {
+        dead_letters_enabled: true,
+        ..Config::default()
+    });
+    group.fetch(ALICE, 3);
+    group.partition.log_start_moved(group.now, 50, &mut group.effects);
+    group.finish(ALICE, 0, 2, &[RELEASE, REJECT, ACCEPT]);
+    let is_copy =
+        |effect: &Effect| matches!(effect, Effect::CopyDeadLetters(all) if all[0].first_offset == 1);
+    assert!(group.effects.iter().any(is_copy), "{:?}", group.effects);
+    group.partition.log_start_moved(group.now, 50, &mut group.effects);
+    assert_eq!(group.fetch(BOB, 5), [acquired(50, 54, 1)]);
+    group
+        .partition
+        .dead_letters_done(group.now, 1, 1, &mut group.effects);
+    assert_eq!(group.partition.progress().start_offset, 50);
+}

@@ -201,6 +201,7 @@ impl World {
     }
 
     fn begin_fetch(&mut self, index: usize) {
+        self.report_log_start();
         let session = self.members[index].session;
         match self.partition.begin_fetch(self.log.end, 12) {
             Some(plan) => {
@@ -492,6 +493,10 @@ impl World {
     fn delete_records(&mut self) {
         let to = self.log.start + i64::try_from(self.rng.below(12)).expect("small");
         self.log.delete_below(to.min(self.log.end));
+        self.report_log_start();
+    }
+
+    fn report_log_start(&mut self) {
         let mut effects = Vec::new();
         self.partition
             .log_start_moved(self.now, self.log.start, &mut effects);
