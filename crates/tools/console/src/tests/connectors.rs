@@ -92,7 +92,8 @@ async fn settings_that_could_be_secrets_need_the_right_to_alter() {
             "/api/connector?connect=main&name=orders-sink",
         ] {
             let text = browser.get(path).await.1.to_string();
-            assert!(text.contains("login with"), "{text}");
+            assert!(text.contains("java.sql.SQLException"), "{text}");
+            assert_eq!(text.contains("login with"), is_shown, "{text}");
             assert_eq!(text.contains("hunter2"), is_shown, "{text}");
         }
     }

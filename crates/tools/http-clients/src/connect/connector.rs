@@ -136,7 +136,7 @@ impl Connector {
 impl State {
     fn error(&self, secrets: &Secrets) -> Option<TaskError> {
         let trace = self.trace.as_deref().filter(|trace| !trace.trim().is_empty())?;
-        Some(TaskError::of(&secrets.hide_in(trace)))
+        Some(TaskError::of(&secrets.hide_in_trace(trace)))
     }
 }
 

@@ -62,11 +62,13 @@ impl ConnectCluster {
             status: status?,
         };
         let config = response.info.config.clone();
-        let passwords = match is_public {
-            true => None,
-            false => self.passwords_of(&config).await,
+        let secrets = match is_public {
+            true => Secrets::of_public(&config),
+            false => {
+                let passwords = self.passwords_of(&config).await;
+                Secrets::of(&config, passwords.as_deref())
+            }
         };
-        let secrets = Secrets::of(&config, passwords.as_deref());
         let settings = config.iter().map(|(key, value)| Setting {
             key: key.clone(),
             value: secrets.hide_value(key, value),

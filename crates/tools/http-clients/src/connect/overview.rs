@@ -86,7 +86,7 @@ impl ConnectCluster {
         let connectors = connectors.into_values().map(|response| {
             let passwords = self.known_passwords(&response.info.config);
             let secrets = Secrets::of(&response.info.config, passwords.as_deref());
-            let public = Connector::of(response.clone(), &Secrets::of(&response.info.config, None));
+            let public = Connector::of(response.clone(), &Secrets::of_public(&response.info.config));
             ConnectorSummary::of(&self.name, Connector::of(response, &secrets), error_line(&public))
         });
         let mut connectors: Vec<ConnectorSummary> = connectors.collect();

@@ -59,9 +59,19 @@ pub(super) struct Secrets {
     keys: BTreeSet<String>,
     /// The longest ones first, because one secret can contain another.
     values: Vec<String>,
+    /// Whether the reader may not change the connector.
+    is_public: bool,
 }
 
 impl Secrets {
+    /// For users who may not change the connector.
+    pub(super) fn of_public(config: &BTreeMap<String, String>) -> Self {
+        Secrets {
+            is_public: true,
+            ..Self::of(config, None)
+        }
+    }
+
     /// `declared` are the settings that the plugin declares as passwords. With `None`, only [`PUBLIC_NAMES`]
     /// are shown.
     pub(super) fn of(config: &BTreeMap<String, String>, declared: Option<&BTreeSet<String>>) -> Self {
@@ -84,7 +94,8 @@ impl Secrets {
             let passwords = passwords_in(value)
                 .into_iter()
                 .filter_map(|range| value.get(range));
-            secrets.values.extend(passwords.map(str::to_owned));
+            let parts = passwords.chain(secret_fields(value));
+            secrets.values.extend(parts.map(str::to_owned));
         }
         // If the password is the same as the user's name, errors still show the name.
         secrets
@@ -100,22 +111,22 @@ impl Secrets {
 
     /// The value of a setting without its secrets.
     pub(super) fn hide_value(&self, key: &str, value: &str) -> String {
-        if self.contains(key) {
-            return HIDDEN.to_owned();
+        match self.contains(key) {
+            true => HIDDEN.to_owned(),
+            false => without_passwords(value),
         }
-        let passwords = passwords_in(value);
-        let mut shown = String::new();
-        let mut was_hidden = false;
-        for (at, character) in value.char_indices() {
-            let is_hidden = passwords.iter().any(|password| password.contains(&at));
-            match (is_hidden, was_hidden) {
-                (false, _) => shown.push(character),
-                (true, false) => shown.push_str(HIDDEN),
-                (true, true) => {}
-            }
-            was_hidden = is_hidden;
+    }
+
+    /// Errors can quote any part of a setting, and values from config providers. So the public gets no messages.
+    pub(super) fn hide_in_trace(&self, trace: &str) -> String {
+        if !self.is_public {
+            return self.hide_in(trace);
         }
-        shown
+        let lines: Vec<&str> = trace.lines().filter_map(class_or_frame).collect();
+        match lines.is_empty() {
+            true => HIDDEN.to_owned(),
+            false => lines.join("\n"),
+        }
     }
 
     /// A text without the secrets, such as an error that quotes a setting.
@@ -126,8 +137,37 @@ impl Secrets {
                 shown = shown.replace(value.as_str(), HIDDEN);
             }
         }
-        shown
+        // Passwords from config providers are not in the settings.
+        let lines: Vec<String> = shown.split('\n').map(without_passwords).collect();
+        lines.join("\n")
     }
+}
+
+/// The part of a line of a Java stack trace that names code.
+fn class_or_frame(line: &str) -> Option<&str> {
+    let is_name = |text: &str, others: &str| text.chars().all(|c| c.is_alphanumeric() || others.contains(c));
+    if let Some(frame) = line.strip_prefix("\tat ") {
+        let (method, place) = frame.strip_suffix(')')?.split_once('(')?;
+        return (is_name(method, "._$/<>-") && is_name(place, "._$: ")).then_some(line);
+    }
+    let rest = line.strip_prefix("Caused by: ").unwrap_or(line);
+    let class = rest.split(':').next()?;
+    let is_class = is_name(class, "._$") && ["Exception", "Error"].iter().any(|word| class.contains(word));
+    let end = line.len() - rest.len() + class.len();
+    line.get(..end).filter(|_| is_class && class.contains('.'))
+}
+
+fn without_passwords(text: &str) -> String {
+    let mut passwords = passwords_in(text);
+    passwords.sort_by_key(|password| password.start);
+    let (mut shown, mut copied) = (String::new(), 0);
+    for password in passwords {
+        if password.start > copied {
+            shown.extend([text.get(copied..password.start).unwrap_or_default(), HIDDEN]);
+        }
+        copied = copied.max(password.end);
+    }
+    shown + text.get(copied..).unwrap_or_default()
 }
 
 pub(super) fn is_secret_name(key: &str) -> bool {
@@ -150,8 +190,17 @@ fn split_last_name(text: &str) -> (&str, &str) {
 
 /// Whether the value contains a PEM key, or a secret as an HTTP header or JSON field: `X-API-Key: secret`.
 fn has_secret_field(value: &str) -> bool {
-    let mut before_colons = value.split(':').rev().skip(1);
-    value.contains("PRIVATE KEY") || before_colons.any(|text| is_secret_name(split_last_name(text).1))
+    value.contains("PRIVATE KEY") || secret_fields(value).next().is_some()
+}
+
+/// The values of such headers and fields.
+fn secret_fields(value: &str) -> impl Iterator<Item = &str> {
+    value.match_indices(':').filter_map(move |(at, _)| {
+        let (before, rest) = value.split_at_checked(at)?;
+        let rest = is_secret_name(split_last_name(before).1).then_some(rest)?;
+        let rest = rest.trim_start_matches([':', ' ', '"', '\'']);
+        rest.split(['|', ',', ';', '"', '\'', '\n']).next()
+    })
 }
 
 /// Whether Connect reads the whole value from elsewhere: `${file:/etc/secrets:password}`.
@@ -320,5 +369,28 @@ mod tests {
             secrets.hide_in("4711 was refused for orders"),
             "*** was refused for orders"
         );
+    }
+
+    #[test]
+    fn traces_hide_parts_of_settings_and_values_of_providers() {
+        let config = config(&[
+            ("url", "jdbc:mysql://db/shop?password=${file:/etc/db:pw}"),
+            ("headers", "Accept: text/plain|X-API-Key: KEY12345"),
+        ]);
+        let trace = "java.sql.SQLException: No driver for jdbc:mysql://db/shop?password=hunter2\n\
+                     \tat java.sql/java.sql.DriverManager.getConnection(DriverManager.java:708)\n\
+                     Caused by: java.lang.Error: refused\nX-API-Key: KEY12345";
+        assert_eq!(
+            Secrets::of(&config, Some(&BTreeSet::new())).hide_in_trace(trace),
+            trace.replace("hunter2", HIDDEN).replace("KEY12345", HIDDEN)
+        );
+        let public = Secrets::of_public(&config);
+        assert_eq!(
+            public.hide_in_trace(trace),
+            "java.sql.SQLException\n\
+             \tat java.sql/java.sql.DriverManager.getConnection(DriverManager.java:708)\n\
+             Caused by: java.lang.Error"
+        );
+        assert_eq!(public.hide_in_trace("hunter2\n\tat db (hunter2)"), HIDDEN);
     }
 }
