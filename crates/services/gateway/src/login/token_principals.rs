@@ -16,24 +16,27 @@ pub(super) const RESERVED_USERS: &str = "strom.oauthbearer.reserved.users";
 pub(super) struct TokenPrincipals {
     prefix: String,
     reserved: BTreeSet<Principal>,
-    /// Whether the SCRAM users in the cluster's metadata are reserved too.
-    reserves_scram_users: bool,
+    /// The SCRAM users in the cluster's metadata that are reserved too. `None` stands for all of them.
+    reserved_scram_users: Option<BTreeSet<Principal>>,
 }
 
 impl TokenPrincipals {
     /// `settings` = the settings of the mechanism.
     pub(super) fn from_settings(settings: &ListenerSettings<'_>) -> Self {
-        let (reserved, reserves_scram_users) = match settings.text(RESERVED_USERS).as_deref() {
-            Some("none") => (BTreeSet::new(), false),
-            Some("password_users") => (configured_users(settings), true),
-            _ => (&configured_users(settings) & &super_users(settings), false),
+        let (reserved, reserved_scram_users) = match settings.text(RESERVED_USERS).as_deref() {
+            Some("none") => (BTreeSet::new(), Some(BTreeSet::new())),
+            Some("password_users") => (configured_users(settings), None),
+            _ => {
+                let super_users = super_users(settings);
+                (&configured_users(settings) & &super_users, Some(super_users))
+            }
         };
         TokenPrincipals {
             prefix: settings
                 .text("strom.oauthbearer.principal.prefix")
                 .unwrap_or_default(),
             reserved,
-            reserves_scram_users,
+            reserved_scram_users,
         }
     }
 
@@ -42,8 +45,10 @@ impl TokenPrincipals {
         let principal = Principal::user(&format!("{}{name}", self.prefix));
         let has_password =
             |mechanism: &ScramMechanism| image.scram_credential(*mechanism, principal.name()).is_some();
+        let scram_users = self.reserved_scram_users.as_ref();
         let is_reserved = self.reserved.contains(&principal)
-            || self.reserves_scram_users && ScramMechanism::VALUES.iter().any(has_password);
+            || scram_users.is_none_or(|users| users.contains(&principal))
+                && ScramMechanism::VALUES.iter().any(has_password);
         (!is_reserved).then_some(principal)
     }
 }

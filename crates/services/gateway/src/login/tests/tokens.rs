@@ -78,8 +78,8 @@ async fn principals(settings: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn by_default_only_super_users_of_the_configuration_are_reserved() {
-    let others = ["User:alice", "User:bob", "User:cat"];
+async fn by_default_only_super_users_with_a_password_are_reserved() {
+    let others = ["User:alice", "User:cat"];
     assert_eq!(principals(&[]).await, others);
     let passwords_on_another_listener = [
         ("listeners", "INSIDE://:9093,CLIENTS://:9092"),
