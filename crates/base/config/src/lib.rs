@@ -55,7 +55,7 @@ pub use remote_limits::RemoteLimits;
 pub use scope::Scope;
 pub use suggest::{nearest, suggest};
 pub use table::TableError;
-pub use text::decode_text;
+pub use text::{decode_marked, decode_text};
 pub use tiered_storage::{RemoteLogMode, TieredStorageConfig, compacts_by_default, tiered_default_policy};
 pub use topic::{CleanupPolicy, Compression, Durability, ThrottledReplicas, TimestampType, TopicConfig};
 pub use valid::Valid;

@@ -1,11 +1,11 @@
 //! Generates passwords, and reads them from files.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use strom_config::decode_text;
+use strom_text_file::read_text;
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -18,11 +18,10 @@ pub struct PasswordFileError {
 
 /// Reads the first line of a file, in the encoding of the user's editor or shell.
 pub fn read_password(path: &Path) -> Result<String, PasswordFileError> {
-    let bytes = fs::read(path).map_err(|source| PasswordFileError {
+    let text = read_text(path).map_err(|source| PasswordFileError {
         path: path.to_owned(),
         source,
     })?;
-    let text = decode_text(&bytes);
     Ok(text.lines().next().unwrap_or_default().to_owned())
 }
 

@@ -27,7 +27,8 @@ impl Properties {
         Self::decode(&bytes).map_err(|error| format!("{path}: {error}"))
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, SyntaxError> {
+    /// Parses the contents of a file.
+    pub fn decode(bytes: &[u8]) -> Result<Self, SyntaxError> {
         Ok(Properties(parse_properties(bytes)?.into_iter().collect()))
     }
 

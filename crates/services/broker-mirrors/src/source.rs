@@ -1,6 +1,5 @@
 //! The connection to the source cluster of a mirror, with the client properties in a file on this broker.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +7,7 @@ use std::time::Duration;
 use strom_broker_core::broker_context::Images;
 use strom_kafka_client::{Client, Options, Properties};
 use strom_locks::Mutex;
+use strom_text_file::read_text;
 
 use crate::source_identity::SourceIdentity;
 
@@ -35,8 +35,8 @@ impl SourceCluster {
 
     /// The same client until the file changes. The error is meant for operators.
     pub(crate) fn client(&self) -> Result<Arc<Client>, String> {
-        let text = fs::read_to_string(&self.file)
-            .map_err(|error| format!("cannot read {}: {error}", self.file.display()))?;
+        let text =
+            read_text(&self.file).map_err(|error| format!("cannot read {}: {error}", self.file.display()))?;
         let mut current = self.current.lock();
         if self.identity.adopt_stored() {
             *current = None;
@@ -47,7 +47,9 @@ impl SourceCluster {
             return Ok(Arc::clone(client));
         }
         let client_id = format!("strom-mirror-{}", self.mirror);
-        let options = Options::of(&Properties::parse(&text), client_id, REQUEST_TIMEOUT);
+        let properties = Properties::decode(text.as_bytes());
+        let properties = properties.map_err(|error| format!("{}: {error}", self.file.display()))?;
+        let options = Options::of(&properties, client_id, REQUEST_TIMEOUT);
         let options = options.map_err(|error| format!("{}: {error}", self.file.display()))?;
         let client = Arc::new(Client::of_cluster(options, self.identity.clone()));
         *current = Some((text, Arc::clone(&client)));
@@ -57,6 +59,8 @@ impl SourceCluster {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -79,5 +83,17 @@ mod tests {
         assert!(source.client().is_err(), "there is no password");
         fs::write(&file, "bootstrap.servers=kafka:9093").unwrap();
         assert!(!Arc::ptr_eq(&first, &source.client().unwrap()));
+    }
+
+    #[test]
+    fn the_file_can_have_any_encoding_and_its_mistakes_are_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let source = SourceCluster::new(folder.path(), &Arc::from("old"), Arc::new(Arc::default));
+        let file = folder.path().join("old.properties");
+        fs::write(&file, b"# Z\xfcrich\nbootstrap.servers=kafka:9092").unwrap();
+        assert!(source.client().is_ok());
+        fs::write(&file, "bootstrap.servers=kafka:9092\npath=C:\\users\n").unwrap();
+        let error = source.client().unwrap_err();
+        assert!(!error.contains("bootstrap.servers is missing"), "{error}");
     }
 }

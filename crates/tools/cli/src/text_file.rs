@@ -2,21 +2,19 @@
 
 mod lines;
 
-use std::fs;
 use std::path::Path;
 
-use strom_config::decode_text;
+use strom_text_file::read_text;
 
 pub(crate) use self::lines::{Content, Lines};
 use crate::exit::Error;
 
 /// Reads a file. Errors name `what` it contains.
 pub(crate) fn read(path: &Path, what: &str) -> Result<String, Error> {
-    let bytes = fs::read(path).map_err(|source| Error::Input {
+    read_text(path).map_err(|source| Error::Input {
         what: format!("cannot read {what} from {}", path.display()),
         source,
-    })?;
-    Ok(decode_text(&bytes).into_owned())
+    })
 }
 
 /// Whether the encoding can only be guessed, because it is neither UTF-8 nor UTF-16. ASCII characters have a zero

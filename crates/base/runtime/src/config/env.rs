@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use strom_config::{ConfigError, Kind, Scope, Verdict, registry, suggest};
+use strom_text_file::read_text;
 
 use super::{Assignment, image_keystores, image_users, service_links};
 
@@ -60,8 +61,7 @@ pub(super) fn assignments(env: &[(String, String)], ignored: &[String]) -> Vec<A
 
 /// Reads a secret from a file, without the newline at its end. Returns a message if that fails.
 pub(super) fn secret_in(path: &str) -> Result<String, String> {
-    let text = std::fs::read_to_string(path);
-    let text = text.map_err(|error| format!("cannot read the file {path}: {error}"))?;
+    let text = read_text(path).map_err(|error| format!("cannot read the file {path}: {error}"))?;
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
@@ -211,5 +211,14 @@ mod tests {
     fn separators_follow_the_rule_of_the_apache_image() {
         assert_eq!(spell_apache("A_B__C___D"), "A.B_C-D");
         assert_eq!(squash("a.b__C-d"), "A_B_C_D");
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_no_part_of_a_secret() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for bytes in [&b"a \n"[..], b"\xef\xbb\xbfa \r\n", b"\xff\xfea\0 \0\n\0"] {
+            std::fs::write(file.path(), bytes).unwrap();
+            assert_eq!(secret_in(file.path().to_str().unwrap()).unwrap(), "a ");
+        }
     }
 }

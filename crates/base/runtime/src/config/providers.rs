@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use strom_config::{Verdict, judge, parse_properties};
+use strom_config::{Verdict, decode_marked, judge, parse_properties};
 
 use super::Assignment;
 
@@ -95,7 +95,9 @@ impl<'a> Providers<'a> {
             }
             Some("DirectoryConfigProvider") => {
                 let secret = read(&Path::new(path).join(key))?;
-                Ok(String::from_utf8_lossy(&secret).trim_end().to_owned())
+                // A secret can be random bytes. Reading them as ISO-8859-1 would change existing secrets.
+                let text = decode_marked(&secret).unwrap_or_else(|| String::from_utf8_lossy(&secret));
+                Ok(text.trim_end().to_owned())
             }
             _ => Err(format!(
                 "the provider {class:?} is not supported; use EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider"
@@ -106,4 +108,24 @@ impl<'a> Providers<'a> {
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
     std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_order_mark_is_no_part_of_a_secret() {
+        let folder = tempfile::tempdir().unwrap();
+        let variable = format!("{}:secret", folder.path().display());
+        for (bytes, secret) in [
+            (&b"\xef\xbb\xbfab\n"[..], "ab"),
+            (b"\xff\xfea\0b\0", "ab"),
+            (b"a\xfc", "a\u{fffd}"),
+        ] {
+            std::fs::write(folder.path().join("secret"), bytes).unwrap();
+            let fetched = Providers::new(&[], &[]).fetch("DirectoryConfigProvider", &variable);
+            assert_eq!(fetched.unwrap(), secret);
+        }
+    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use opentelemetry_otlp::{SpanExporter, WithTonicConfig};
 use percent_encoding::percent_decode_str;
 use rustls::RootCertStore;
+use strom_text_file::read_text;
 use thiserror::Error;
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue, MetadataMap};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
@@ -192,8 +193,8 @@ fn is_header(text: &str) -> bool {
     })
 }
 
-fn read(path: &str) -> Result<Vec<u8>, CollectorError> {
-    std::fs::read(path).map_err(|source| CollectorError::File {
+fn read(path: &str) -> Result<String, CollectorError> {
+    read_text(path).map_err(|source| CollectorError::File {
         path: path.to_owned(),
         source,
     })

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use strom_text_file::read_text;
 
 use super::TlsError;
 use crate::Settings;
@@ -24,9 +25,9 @@ pub(super) struct CertificateFiles {
 /// The contents of the files.
 #[derive(PartialEq, Eq)]
 pub(super) struct PemFiles {
-    certificate: Vec<u8>,
-    key: Vec<u8>,
-    authorities: Vec<u8>,
+    certificate: String,
+    key: String,
+    authorities: String,
 }
 
 pub(super) struct Credentials {
@@ -57,7 +58,7 @@ impl CertificateFiles {
     }
 
     pub(super) fn read(&self) -> Result<PemFiles, TlsError> {
-        let read = |path: &Path| std::fs::read(path).map_err(|error| problem(path, &error));
+        let read = |path: &Path| read_text(path).map_err(|error| problem(path, &error));
         Ok(PemFiles {
             certificate: read(&self.certificate)?,
             key: read(&self.key)?,
@@ -68,7 +69,8 @@ impl CertificateFiles {
 
 impl PemFiles {
     pub(super) fn parse(&self, files: &CertificateFiles) -> Result<Credentials, TlsError> {
-        let key = PrivateKeyDer::from_pem_slice(&self.key).map_err(|error| problem(&files.key, &error))?;
+        let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes())
+            .map_err(|error| problem(&files.key, &error))?;
         let mut authorities = RootCertStore::empty();
         for authority in certificates(&self.authorities, &files.authorities)? {
             let added = authorities.add(authority);
@@ -82,8 +84,8 @@ impl PemFiles {
     }
 }
 
-fn certificates(pem: &[u8], path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+fn certificates(pem: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     let found = found.map_err(|error| problem(path, &error))?;
     if found.is_empty() {
         return Err(problem(path, &"it contains no certificate"));
@@ -95,5 +97,27 @@ fn problem(path: &Path, problem: &dyn std::fmt::Display) -> TlsError {
     TlsError::File {
         path: path.display().to_string(),
         problem: problem.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificates_are_found_after_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\r\nAAAA\r\n-----END CERTIFICATE-----\r\n";
+        let files = CertificateFiles {
+            certificate: file.path().to_owned(),
+            key: file.path().to_owned(),
+            authorities: file.path().to_owned(),
+        };
+        let utf_16: Vec<u8> = pem.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [pem.as_bytes(), utf_16.as_slice()] {
+            std::fs::write(file.path(), bytes).unwrap();
+            let found = certificates(&files.read().unwrap().authorities, file.path());
+            assert_eq!(found.unwrap().len(), 1);
+        }
     }
 }

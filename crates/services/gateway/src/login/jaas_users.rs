@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
-use strom_config::decode_text;
 use strom_runtime::random_id;
 use strom_security::jaas::{self, LoginModule};
 use strom_security::scram::{self, ITERATIONS, ScramCredential, ScramMechanism};
+use strom_text_file::read_text;
 use tracing::warn;
 
 use super::SaslError;
@@ -99,13 +99,13 @@ fn from_file(settings: &ListenerSettings<'_>, may_be_missing: bool) -> Result<Ve
     let Some(path) = settings.text(FILE) else {
         return Ok(Vec::new());
     };
-    let bytes = match std::fs::read(&path) {
-        Ok(bytes) => bytes,
+    let text = match read_text(&path) {
+        Ok(text) => text,
         // The start scripts of Kafka's container images name files that they would create themselves.
         Err(error) if may_be_missing && error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         Err(source) => return Err(SaslError::JaasFile { path, source }),
     };
-    let mut sections = jaas::parse_file(&decode_text(&bytes)).map_err(|source| SaslError::Jaas {
+    let mut sections = jaas::parse_file(&text).map_err(|source| SaslError::Jaas {
         key: format!("{FILE} ({path})"),
         source,
     })?;

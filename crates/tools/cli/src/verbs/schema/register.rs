@@ -6,10 +6,10 @@ use std::str::FromStr;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use serde::de::IgnoredAny;
-use strom_config::decode_text;
 use strom_http_clients::registry::{
     NewSchema, Reference, SCHEMA_BYTES_MAX, SchemaKind, SchemaRegistry, Verdict,
 };
+use strom_text_file::read_text;
 
 use super::failure;
 use crate::args::Confirmation;
@@ -122,7 +122,7 @@ fn text_of(file: &Path) -> Result<String, Error> {
     };
     let size = std::fs::metadata(file).map_err(input)?.len();
     if usize::try_from(size).is_ok_and(|size| size <= SCHEMA_BYTES_MAX) {
-        return Ok(decode_text(&std::fs::read(file).map_err(input)?).into());
+        return read_text(file).map_err(input);
     }
     Err(Error::Usage(format!(
         "{}: a schema can have 1 MiB at most",
