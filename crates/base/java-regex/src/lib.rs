@@ -52,7 +52,12 @@ impl JavaRegex {
                 .delegate_size_limit(bytes_max);
             builder.build().map(Arc::new).map_err(|error| InvalidRegex {
                 pattern: pattern.to_owned(),
-                problem: error.to_string(),
+                problem: match pattern.contains("{In") {
+                    true => {
+                        format!(r"{error}; instead of a Unicode block, write its range: [\x{{0}}-\x{{7f}}]")
+                    }
+                    false => error.to_string(),
+                },
             })
         };
         let text = translated(pattern);
@@ -143,6 +148,8 @@ mod tests {
             (r"((?s).).", "\na", "a\n"),
             (r"(?d).", "\r", "\n"),
             (r"(?iu)a(?-is)b", "Ab", "AB"),
+            ("(?x) a # ( [\n [b c] \\  # the end", "ab ", "a  "),
+            (r"(?x: a ) #", "a #", "a"),
         ] {
             let regex = JavaRegex::new(pattern).unwrap();
             assert_eq!(regex.matches(matching), Ok(true), "{pattern}");
@@ -155,6 +162,8 @@ mod tests {
         for pattern in ["(", "a)|(b", "[a", "a\\", "(?z)"] {
             assert!(JavaRegex::new(pattern).is_err(), "{pattern}");
         }
+        let block = JavaRegex::new(r"\p{InBasicLatin}").unwrap_err();
+        assert!(block.to_string().contains("Unicode block"), "{block}");
     }
 
     #[test]

@@ -20,6 +20,8 @@ struct Flags {
     unix_lines: bool,
     /// `(?U)`
     unicode_classes: bool,
+    /// `(?x)`
+    comments: bool,
 }
 
 pub(crate) fn translated(pattern: &str) -> String {
@@ -31,6 +33,12 @@ pub(crate) fn translated(pattern: &str) -> String {
     while let Some(letter) = rest.next() {
         match letter {
             '\\' => out.push_str(&escape(&mut rest, flags)),
+            // Unlike in `fancy-regex`, this also applies inside a class.
+            ' ' | '\t'..='\r' if flags.comments => {}
+            '#' if flags.comments => {
+                let after = rest.as_str().split_once(['\n', '\r']);
+                rest = after.unwrap_or_default().1.chars();
+            }
             '[' => {
                 classes += 1;
                 out.push_str(if skip(&mut rest, "^") { "[^" } else { "[" });
@@ -85,6 +93,7 @@ fn inline_flags(rest: &mut Chars<'_>, flags: &mut Flags) -> Option<String> {
         match letter {
             's' => flags.dot_all = is_on,
             'd' => flags.unix_lines = is_on,
+            'x' => flags.comments = is_on,
             'U' => flags.unicode_classes = is_on,
             // `(?i)` always applies to all of Unicode.
             'u' => {}
