@@ -5,6 +5,7 @@
 //!
 //! Unlike in Java, `(?i)` and `\b` apply to all of Unicode, and Unicode blocks such as `\p{InGreek}` are refused.
 
+mod name_filter;
 mod translation;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use fancy_regex::{Regex, RegexBuilder};
 use thiserror::Error;
 
+pub use crate::name_filter::NameFilter;
 use crate::translation::translated;
 
 const BACKTRACKS_MAX: usize = 1_000_000;

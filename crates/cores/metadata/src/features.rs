@@ -62,7 +62,8 @@ pub const STANDBY_MIRRORS_LEVEL: i32 = 9;
 /// Gateways ask partition leaders why dead letters cannot be written. Older brokers would refuse the call.
 pub const DEAD_LETTER_FAILURES_LEVEL: i32 = 9;
 
-/// Subscriptions to client metrics may have patterns in Java's own syntax. Older gateways would ignore them.
+/// Subscriptions to client metrics and mirrors may have patterns in Java's own syntax. Older processes would ignore
+/// them.
 pub(crate) const JAVA_PATTERNS_LEVEL: i32 = 9;
 
 /// Log levels can be changed at run time. Older processes would ignore them.

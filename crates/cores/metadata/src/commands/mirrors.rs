@@ -6,6 +6,7 @@ mod report;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use strom_java_regex::NameFilter;
 use strom_proto::v1;
 use strom_proto::v1::alter_mirror_request::Action;
 use strom_proto::v1::metadata_record::Record;
@@ -13,9 +14,8 @@ use strom_types::{ErrorCode, TopicIdPartition};
 
 use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION};
+use crate::features::{JAVA_PATTERNS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION};
 use crate::image::{Image, MirrorImage, MirrorPartitionState, MirrorTopicImage};
-use crate::name_filter::NameFilter;
 
 pub(super) use follow::{follow, forget_source_clusters};
 pub(super) use report::report;
@@ -167,9 +167,12 @@ fn create(
             "The regular expressions have more than {PATTERN_BYTES_MAX} bytes."
         )));
     }
-    NameFilter::new(&settings.topics, &settings.excluded_topics)
-        .and_then(|_| NameFilter::new(&settings.groups, &settings.excluded_groups))
-        .map_err(invalid)?;
+    let topics = NameFilter::new(&settings.topics, &settings.excluded_topics).map_err(invalid)?;
+    let groups = NameFilter::new(&settings.groups, &settings.excluded_groups).map_err(invalid)?;
+    if topics.has_java_syntax() || groups.has_java_syntax() {
+        let feature = "Patterns with look-around or other syntax of Java";
+        check_level(&builder.image, feature, JAVA_PATTERNS_LEVEL)?;
+    }
     let mut record = v1::MirrorRecord {
         name: request.mirror.clone(),
         created_ms: context.wall.0,

@@ -11,7 +11,8 @@ use super::mirrors::forget_source_clusters;
 use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{
-    FIRST_LEVEL, FeatureRange, PENDING_DELETIONS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED,
+    FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, PENDING_DELETIONS_LEVEL, STANDBY_MIRRORS_LEVEL,
+    STROM_VERSION, SUPPORTED,
 };
 use crate::image::{GatewayImage, Image};
 
@@ -121,14 +122,7 @@ fn check(
             topic.name
         ));
     }
-    if level < STANDBY_MIRRORS_LEVEL
-        && let Some(mirror) = image.mirrors().iter().find(|mirror| mirror.is_standby)
-    {
-        return Err(format!(
-            "the mirror {0} is a standby. Stop its standby consumers, and run: strom mirror alter {0} --standby false",
-            mirror.name
-        ));
-    }
+    check_mirrors(image, level)?;
     let unfit = without_support(image, controllers, level);
     if level == now || unfit.is_empty() {
         return Ok(());
@@ -146,6 +140,27 @@ fn check(
          that has stopped is removed after a few seconds.",
     );
     Err(reason)
+}
+
+/// Refuses a level at which older processes would misunderstand a mirror.
+fn check_mirrors(image: &Image, level: i32) -> Result<(), String> {
+    if level < STANDBY_MIRRORS_LEVEL
+        && let Some(mirror) = image.mirrors().iter().find(|mirror| mirror.is_standby)
+    {
+        return Err(format!(
+            "the mirror {0} is a standby. Stop its standby consumers, and run: strom mirror alter {0} --standby false",
+            mirror.name
+        ));
+    }
+    if level < JAVA_PATTERNS_LEVEL
+        && let Some(mirror) = image.mirrors().iter().find(|mirror| mirror.has_java_syntax())
+    {
+        return Err(format!(
+            "the mirror {} has a pattern with look-around or other syntax of Java.",
+            mirror.name
+        ));
+    }
+    Ok(())
 }
 
 /// Processes of the cluster that do not support `level`.

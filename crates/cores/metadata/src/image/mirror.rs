@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
+use strom_java_regex::NameFilter;
 use strom_proto::convert::{MalformedField, topic_id, topic_id_bytes};
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
@@ -12,7 +13,6 @@ use strom_types::{Offset, TopicId, TopicIdPartition, WallMs};
 
 use super::{Image, ImageError};
 use crate::features::MIRRORS_LEVEL;
-use crate::name_filter::NameFilter;
 
 /// A mirror: the names of topics and groups to copy from another cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -115,6 +115,12 @@ impl MirrorImage {
     /// The groups whose offsets are copied.
     pub fn group_filter(&self) -> Result<NameFilter, String> {
         NameFilter::new(&self.groups, &self.excluded_groups)
+    }
+
+    /// Whether earlier releases cannot read one of its patterns.
+    pub(crate) fn has_java_syntax(&self) -> bool {
+        let filters = [self.topic_filter(), self.group_filter()];
+        filters.iter().flatten().any(NameFilter::has_java_syntax)
     }
 }
 

@@ -4,7 +4,7 @@ use strom_types::{ErrorCode, NodeId};
 
 use super::super::Command;
 use super::code;
-use crate::features::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED};
+use crate::features::{JAVA_PATTERNS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED};
 use crate::image::{Image, MirrorImage};
 use crate::testing::{World, uuid_bytes};
 use crate::v1;
@@ -59,6 +59,20 @@ fn follow(world: &World, source: &str, orders_id: Option<u128>) -> Command {
 fn reach(world: &mut World, source: &str, orders_id: Option<u128>) -> ErrorCode {
     let command = follow(world, source, orders_id);
     run(world, command)
+}
+
+fn lower(world: &mut World) -> ErrorCode {
+    let update = v1::FeatureUpdate {
+        name: STROM_VERSION.into(),
+        level: MIRRORS_LEVEL,
+        upgrade_type: UpgradeType::SafeDowngrade.into(),
+    };
+    let request = v1::UpdateFeaturesRequest {
+        updates: vec![update],
+        validate_only: false,
+    };
+    let controllers = vec![(NodeId(1), Some(SUPPORTED))];
+    run(world, Command::UpdateFeatures { request, controllers })
 }
 
 fn mirror(world: &World) -> &MirrorImage {
@@ -153,19 +167,6 @@ fn the_settings_of_a_request_set_neither_field() {
 
 #[test]
 fn a_downgrade_is_refused_for_a_standby_and_removes_the_source_cluster_id() {
-    let lower = |world: &mut World| {
-        let update = v1::FeatureUpdate {
-            name: STROM_VERSION.into(),
-            level: MIRRORS_LEVEL,
-            upgrade_type: UpgradeType::SafeDowngrade.into(),
-        };
-        let request = v1::UpdateFeaturesRequest {
-            updates: vec![update],
-            validate_only: false,
-        };
-        let controllers = vec![(NodeId(1), Some(SUPPORTED))];
-        run(world, Command::UpdateFeatures { request, controllers })
-    };
     let mut world = cluster(STANDBY_MIRRORS_LEVEL);
     alter(&mut world, Action::CreateStandby);
     reach(&mut world, "kafka", None);
@@ -174,4 +175,17 @@ fn a_downgrade_is_refused_for_a_standby_and_removes_the_source_cluster_id() {
     assert_eq!(mirror(&world).source_cluster_id.as_deref(), Some("kafka"));
     assert_eq!(lower(&mut world), ErrorCode::None);
     assert_eq!(mirror(&world).source_cluster_id, None);
+}
+
+#[test]
+fn patterns_in_javas_own_syntax_need_the_feature_level() {
+    let settings = v1::MirrorRecord {
+        excluded_groups: vec!["(?!shop).*".into()],
+        ..Default::default()
+    };
+    let refused = alter_with(&mut cluster(MIRRORS_LEVEL), Action::Create, settings.clone());
+    assert_eq!(refused, ErrorCode::UnsupportedVersion);
+    let mut world = cluster(JAVA_PATTERNS_LEVEL);
+    assert_eq!(alter_with(&mut world, Action::Create, settings), ErrorCode::None);
+    assert_eq!(lower(&mut world), ErrorCode::InvalidUpdateVersion);
 }

@@ -1,9 +1,6 @@
 //! Regular expressions for topics and groups on the command line.
 
-use std::collections::BTreeSet;
-
 use clap::Args;
-use regex::RegexSet;
 
 use crate::exit::Error;
 use crate::kafka::mirrors::MirroredNames;
@@ -81,32 +78,29 @@ impl TopicChoice {
 /// Selects names like the cluster does.
 pub(super) struct NameFilter {
     patterns: Vec<String>,
-    included: RegexSet,
-    excluded: RegexSet,
+    filter: strom_java_regex::NameFilter,
 }
 
 impl NameFilter {
     fn new(included: &[String], excluded: &[String]) -> Result<Self, Error> {
-        let compile = |patterns: &[String]| {
-            let whole = patterns.iter().map(|pattern| format!("^(?:{pattern})$"));
-            RegexSet::new(whole).map_err(|error| Error::Usage(error.to_string()))
-        };
         Ok(NameFilter {
             patterns: included.to_vec(),
-            included: compile(included)?,
-            excluded: compile(excluded)?,
+            filter: strom_java_regex::NameFilter::new(included, excluded).map_err(Error::Usage)?,
         })
     }
 
     pub(super) fn selects(&self, name: &str) -> bool {
-        self.included.is_match(name) && !self.excluded.is_match(name)
+        self.filter.selects(name)
     }
 
     /// The included patterns that match none of the names. They may be misspelled.
     pub(super) fn unmatched<'a>(&self, names: impl Iterator<Item = &'a str>) -> Vec<String> {
-        let matched = BTreeSet::from_iter(names.flat_map(|name| self.included.matches(name)));
-        let patterns = self.patterns.iter().enumerate();
-        let unmatched = patterns.filter(|(index, pattern)| !matched.contains(index) && *pattern != ".*");
-        unmatched.map(|(_, pattern)| pattern.clone()).collect()
+        let names: Vec<&str> = names.collect();
+        let mut patterns = self.patterns.clone();
+        patterns.retain(|pattern| {
+            let alone = Self::new(std::slice::from_ref(pattern), &[]);
+            pattern != ".*" && !alone.is_ok_and(|alone| names.iter().any(|name| alone.selects(name)))
+        });
+        patterns
     }
 }
