@@ -11,13 +11,15 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+use strom_java_regex::NameFilter;
 
 pub(crate) use self::command_line_options::CommandLineOptions;
 pub(crate) use self::connection::{CLIENT_ID, ChosenProfile, ConnectionArgs, ProfileArgs};
 pub(crate) use self::service::ServiceArgs;
+use crate::exit::Error;
 use crate::kafka::address::AddressError;
 use crate::kafka::units::{bytes, milliseconds};
-use crate::kafka::{Address, Bootstrap};
+use crate::kafka::{Address, Bootstrap, Client};
 
 /// 30 days.
 const TIME_SPAN_MS_MAX: u64 = 30 * 86_400_000;
@@ -148,6 +150,23 @@ impl TopicNames {
             }
         }
         list
+    }
+
+    /// Reads the names as regular expressions, and replaces them with the topics that match, except internal ones.
+    pub(crate) async fn expand(&mut self, client: &Client, may_be_empty: bool) -> Result<(), Error> {
+        let patterns = self.list();
+        let filter = NameFilter::new(&patterns, &[]).map_err(Error::Usage)?;
+        let all = client.all_topics().await?;
+        let matching = all
+            .iter()
+            .filter(|topic| !topic.internal && filter.selects(&topic.name));
+        self.names = matching.map(|topic| topic.name.clone()).collect();
+        self.topics.clear();
+        if self.names.is_empty() && !may_be_empty {
+            let message = format!("no topic matches {}", patterns.join(","));
+            return Err(Error::failed(message, "`strom topic list` shows all topics"));
+        }
+        Ok(())
     }
 }
 

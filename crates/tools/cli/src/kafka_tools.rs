@@ -119,7 +119,7 @@ struct Topics {
 #[derive(Args)]
 #[group(required = true, multiple = false)]
 struct TopicAction {
-    #[arg(long, conflicts_with = "topic")]
+    #[arg(long)]
     list: bool,
     #[arg(long, requires = "topic")]
     create: bool,
@@ -293,6 +293,7 @@ impl Topics {
         let action = &self.action;
         if action.list || (action.describe && self.topic.is_none()) {
             return CommandLine::of("topic list", self.server)
+                .option("--matching", self.topic)
                 .flag("--names", action.list)
                 .flag("--internal", !self.exclude_internal);
         }
@@ -302,8 +303,16 @@ impl Topics {
             TopicAction { delete: true, .. } => "topic delete",
             _ => "topic describe",
         };
+        // In Kafka, a dot alone makes a pattern too, so that deleting a.b also deletes a-b.
+        let is_special = |letter: char| !letter.is_ascii_alphanumeric() && !"._-,".contains(letter);
+        let is_regex = !action.create
+            && self
+                .topic
+                .as_ref()
+                .is_some_and(|topic| topic.contains(is_special));
         CommandLine::of(verb, self.server)
             .option("--topic", self.topic)
+            .flag("--regex", is_regex)
             .option("--partitions", self.partitions)
             .option("--replication-factor", self.replication_factor)
             .flag("--if-not-exists", self.if_not_exists)

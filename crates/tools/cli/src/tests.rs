@@ -27,6 +27,7 @@ mod streams_groups;
 mod support_bundle;
 mod terminal;
 mod top;
+mod topic_patterns;
 mod topic_restore;
 mod transactions;
 

@@ -41,8 +41,11 @@ impl Producer {
 pub(super) struct Consumer {
     #[command(flatten)]
     server: Server,
-    #[arg(long)]
-    topic: String,
+    #[arg(long, required_unless_present = "include")]
+    topic: Option<String>,
+    /// Regular expression for topics that exist when the command starts
+    #[arg(long, alias = "whitelist", conflicts_with = "topic")]
+    include: Option<String>,
     #[arg(long)]
     from_beginning: bool,
     /// A number, earliest or latest
@@ -89,7 +92,8 @@ impl Consumer {
             Some(offset) => offset.to_owned(),
         };
         CommandLine::of("consume", self.server)
-            .option("--topic", Some(self.topic))
+            .flag("--regex", self.include.is_some())
+            .option("--topic", self.topic.or(self.include))
             .option("--from", Some(from))
             .option("--group", self.group.or(group))
             .option("--partition", self.partition)

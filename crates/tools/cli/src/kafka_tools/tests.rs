@@ -35,6 +35,18 @@ fn translated(line: &str) -> String {
 }
 
 #[test]
+fn topics_can_be_regular_expressions() {
+    for (line, part) in [
+        ("kafka-topics --list --topic t.*", " --matching=t.*"),
+        ("kafka-topics --describe --topic t.*", " --topic=t.* --regex"),
+        ("kafka-topics --delete --topic a.b", " --topic=a.b --yes"),
+        ("kafka-console-consumer --include t.*", " --regex --topic=t.*"),
+    ] {
+        assert!(translated(line).contains(part), "{line}");
+    }
+}
+
+#[test]
 fn command_lines_of_health_checks_and_start_scripts_are_translated() {
     for (line, expected) in [
         (

@@ -34,6 +34,9 @@ use crate::output::{Format, Output};
 pub struct ConsumeArgs {
     #[command(flatten)]
     topics: TopicNames,
+    /// For kafka-console-consumer: the names are regular expressions
+    #[arg(long, hide = true)]
+    regex: bool,
     /// Partitions to read, comma-separated [default: all]
     #[arg(
         long = "partition",
@@ -116,12 +119,15 @@ impl ConsumeArgs {
     }
 }
 
-pub(crate) async fn run(args: ConsumeArgs, output: &mut Output) -> Result<(), Error> {
+pub(crate) async fn run(mut args: ConsumeArgs, output: &mut Output) -> Result<(), Error> {
     args.connect.apply(output);
     if args.json {
         output.format = Format::Json;
     }
     let client = args.connect.client();
+    if args.regex {
+        args.topics.expand(&client, false).await?;
+    }
     let result = match &args.group {
         Some(group) => group::run(&args, group, &client, output).await,
         None => without_group(&args, &client, output).await,

@@ -24,6 +24,9 @@ use crate::output::Output;
 pub struct TopicArgs {
     #[command(subcommand)]
     verb: TopicVerb,
+    /// For kafka-topics: the names are regular expressions
+    #[arg(long, hide = true, global = true)]
+    regex: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
 }
@@ -43,9 +46,17 @@ enum TopicVerb {
     Restore(restore::RestoreArgs),
 }
 
-pub(crate) async fn run(args: TopicArgs, output: &mut Output) -> Result<(), Error> {
+pub(crate) async fn run(mut args: TopicArgs, output: &mut Output) -> Result<(), Error> {
     args.connect.apply(output);
     let client = args.connect.client();
+    if args.regex {
+        match &mut args.verb {
+            TopicVerb::Describe(args) => args.topics.expand(&client, false).await?,
+            TopicVerb::Alter(args) => args.topics.expand(&client, false).await?,
+            TopicVerb::Delete(args) => args.topics.expand(&client, args.if_exists).await?,
+            _ => {}
+        }
+    }
     let result = match args.verb {
         TopicVerb::Create(args) => create::run(&args, &client, output).await,
         TopicVerb::List(args) => list::run(&args, &client, output).await,

@@ -17,7 +17,7 @@ use crate::output::Output;
     .args(["add_partitions", "partitions", "configs", "delete_configs"]))]
 pub(crate) struct AlterArgs {
     #[command(flatten)]
-    topics: TopicNames,
+    pub(super) topics: TopicNames,
     /// Number of partitions to add
     #[arg(long, visible_alias = "add-partition", value_name = "N", conflicts_with = "partitions",
         value_parser = clap::value_parser!(i32).range(1..))]

@@ -14,13 +14,13 @@ use crate::output::Output;
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
-    topics: TopicNames,
+    pub(super) topics: TopicNames,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
     /// Succeed if a topic does not exist
     #[arg(long)]
-    if_exists: bool,
+    pub(super) if_exists: bool,
 }
 
 pub(super) async fn run(args: &DeleteArgs, client: &Client, output: &mut Output) -> Result<(), Error> {

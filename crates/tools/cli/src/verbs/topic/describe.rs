@@ -19,7 +19,7 @@ const DELETION_PENDING: &str = "strom.deletion.pending";
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DescribeArgs {
     #[command(flatten)]
-    topics: TopicNames,
+    pub(super) topics: TopicNames,
     /// Also show the start and end offset of each partition
     #[arg(long)]
     offsets: bool,

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
+use strom_java_regex::NameFilter;
 use strom_types::kafka_uuid;
 
 use crate::exit::Error;
@@ -17,6 +18,15 @@ pub(crate) struct ListArgs {
     /// Print only names, one per line
     #[arg(long)]
     names: bool,
+    /// For kafka-topics: regular expressions for the names
+    #[arg(
+        long,
+        hide = true,
+        value_name = "REGEX",
+        value_delimiter = ',',
+        default_value = ".*"
+    )]
+    matching: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -60,8 +70,11 @@ impl View for TopicList {
 }
 
 pub(super) async fn run(args: &ListArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
+    let filter = NameFilter::new(&args.matching, &[]).map_err(Error::Usage)?;
     let all = client.all_topics().await?;
-    let shown = all.iter().filter(|topic| args.internal || !topic.internal);
+    let shown = all
+        .iter()
+        .filter(|topic| (args.internal || !topic.internal) && filter.selects(&topic.name));
     output.show(&TopicList {
         topics: shown.map(listed).collect(),
         names: args.names,

@@ -1,0 +1,35 @@
+//! Topics that Kafka's tools select with regular expressions, against a scripted broker.
+
+use strom_kafka_codec::ApiKey;
+use strom_kafka_codec::messages::DeleteTopicsResponse;
+use strom_kafka_codec::messages::delete_topics_response::DeletableTopicResult;
+
+use super::fake_broker::FakeBroker;
+use super::strom;
+use crate::ExitCode;
+
+#[tokio::test]
+async fn only_matching_topics_are_listed_and_deleted() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::DeleteTopics => call.reply(&DeleteTopicsResponse {
+            responses: vec![DeletableTopicResult {
+                name: Some("orders".into()),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }),
+        _ => call.basics(&[("orders", 1), ("clicks", 1)]),
+    })
+    .await;
+    for line in [
+        "topic list --names --matching=(?!c).*",
+        "topic delete --yes --regex --topic=(?!c).*",
+    ] {
+        let ran = strom(&broker.address, line, "").await;
+        let text = ran.out + &ran.err;
+        assert_eq!(ran.code, ExitCode::Ok, "{text}");
+        assert!(text.contains("orders") && !text.contains("clicks"), "{text}");
+    }
+    let ran = strom(&broker.address, "topic describe --regex --topic=x.*", "").await;
+    assert!(ran.err.contains("no topic matches x.*"), "{}", ran.err);
+}
