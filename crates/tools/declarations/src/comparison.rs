@@ -9,6 +9,7 @@ use strom_kafka_client::acls::name_of;
 use strom_kafka_client::configs::{Alteration, ConfigChange};
 use strom_kafka_client::quotas::{IP, QuotaEntity, entity_name};
 use strom_security::acl::{AclBinding, WILDCARD};
+use strom_security::scram::ScramMechanism;
 
 pub use self::prune::PruneKind;
 use crate::cluster_state::{ClusterState, RESTORE_TOPIC, TopicState};
@@ -45,7 +46,9 @@ impl Comparison<'_> {
             }
         }
         for (user, login) in &self.declared.users {
-            self.set_password(user, login, &mut plan);
+            for mechanism in &login.value.mechanisms {
+                self.set_password(user, *mechanism, login, &mut plan);
+            }
         }
         for (entity, limits) in &self.declared.quotas {
             self.limit(entity, limits, &mut plan);
@@ -147,18 +150,23 @@ impl Comparison<'_> {
         alterations
     }
 
-    fn set_password(&self, user: &str, login: &WithLocation<Login>, plan: &mut Plan) {
-        let Login { mechanism, password } = &login.value;
+    fn set_password(
+        &self,
+        user: &str,
+        mechanism: ScramMechanism,
+        login: &WithLocation<Login>,
+        plan: &mut Plan,
+    ) {
         let mut credentials = self.current.credentials.iter();
         let is_there = credentials.any(|has| has.user == user && has.mechanism == mechanism.code());
         if is_there && !self.set_passwords {
             return;
         }
-        match password {
+        match &login.value.password {
             Some(password) => {
                 let call = Call::SetPassword {
                     user: user.to_owned(),
-                    mechanism: *mechanism,
+                    mechanism,
                     password: password.value.clone(),
                 };
                 let (action, from) = match is_there {
@@ -172,7 +180,8 @@ impl Comparison<'_> {
             None if is_there => {}
             None => plan.refusals.push(login.location.wrong(format!(
                 "user {user} is new and needs a password: write password: ${{VARIABLE}} or passwordFile: PATH below \
-                 authentication, or first run `strom user add`"
+                 authentication, or first run `strom user add` ({})",
+                mechanism.name()
             ))),
         }
     }

@@ -27,6 +27,8 @@ pub const USER: &str = "KafkaUser";
 pub(crate) const QUOTA: &str = "KafkaQuota";
 /// Strimzi has only ACLs of users. Kafka also stores those of other principals, such as `Group:admins`.
 pub(crate) const ACL: &str = "KafkaAcl";
+/// A second SCRAM mechanism of a user. It is an annotation, because Strimzi's schema allows only one.
+pub(crate) const SECOND_MECHANISM: &str = "operator.strom/second-mechanism";
 
 /// Fields of all resources. Kubernetes sets `status`.
 const OF_RESOURCES: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
@@ -58,7 +60,7 @@ pub(crate) struct Topic {
 /// How a user logs in.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Login {
-    pub(crate) mechanism: ScramMechanism,
+    pub(crate) mechanisms: BTreeSet<ScramMechanism>,
     pub(crate) password: Option<WithLocation<Secret>>,
 }
 

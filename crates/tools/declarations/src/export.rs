@@ -10,7 +10,7 @@ use strom_security::scram::ScramMechanism;
 
 use crate::cluster_state::{ClusterState, RESTORE_TOPIC, TopicState};
 use crate::declarations::quotas::{OF_ADDRESSES, OF_CLIENTS, PARTS, escaped};
-use crate::declarations::{ACL, Limits, QUOTA, TOPIC, USER};
+use crate::declarations::{ACL, Limits, QUOTA, SECOND_MECHANISM, TOPIC, USER};
 
 const API_VERSION: &str = "kafka.strimzi.io/v1";
 
@@ -59,16 +59,19 @@ fn of_topic(name: &str, topic: &TopicState) -> Value {
 
 fn of_user(name: &str, current: &ClusterState) -> Value {
     let mut spec = Map::new();
-    // Strimzi supports one mechanism for each user, so use the strongest one.
     let own = current
         .credentials
         .iter()
         .filter(|credential| credential.user == name);
-    let strongest = own
+    let mechanisms: BTreeSet<ScramMechanism> = own
         .filter_map(|credential| ScramMechanism::from_code(credential.mechanism))
-        .max();
-    if let Some(mechanism) = strongest {
-        let kind = mechanism.name().to_ascii_lowercase();
+        .collect();
+    // Strimzi reads only the first one, so it is the strongest.
+    let mut kinds = mechanisms
+        .iter()
+        .rev()
+        .map(|mechanism| mechanism.name().to_ascii_lowercase());
+    if let Some(kind) = kinds.next() {
         spec.insert("authentication".to_owned(), json!({"type": kind}));
     }
     let rules = current
@@ -86,7 +89,13 @@ fn of_user(name: &str, current: &ClusterState) -> Value {
     if let Some(limits) = current.quotas.get(&entity) {
         spec.insert("quotas".to_owned(), named(limits));
     }
-    resource(USER, name, spec)
+    let mut user = resource(USER, name, spec);
+    if let Some(kind) = kinds.next()
+        && let Some(Value::Object(metadata)) = user.get_mut("metadata")
+    {
+        metadata.insert("annotations".to_owned(), json!({SECOND_MECHANISM: kind}));
+    }
+    user
 }
 
 fn of_principal(principal: &Principal, current: &ClusterState) -> Value {

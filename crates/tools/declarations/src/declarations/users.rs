@@ -1,5 +1,6 @@
 //! Users in the format of Strimzi: their login, ACLs and quotas.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use strom_kafka_client::quotas::USER;
@@ -10,7 +11,7 @@ use strom_security::acl::{
 use strom_security::scram::ScramMechanism;
 
 use super::quotas::limits;
-use super::{Declarations, Login, Secret, named, once};
+use super::{Declarations, Login, SECOND_MECHANISM, Secret, named, once};
 use crate::error::Error;
 use crate::fields::{Field, Fields, WithLocation, same_word};
 
@@ -44,7 +45,7 @@ pub(super) fn add(declared: &mut Declarations, resource: &Fields<'_>) -> Result<
         } else {
             let login = WithLocation {
                 location: resource.location.clone(),
-                value: login(kind, &fields)?,
+                value: login(kind, &fields, resource)?,
             };
             let before = declared.users.insert(name.clone(), login);
             once(
@@ -76,13 +77,23 @@ pub(super) fn add_principal(declared: &mut Declarations, resource: &Fields<'_>) 
     rules.try_for_each(|rule| add_rules(declared, &principal, rule))
 }
 
-fn login(kind: Field<'_>, fields: &Fields<'_>) -> Result<Login, Error> {
+fn mechanism(kind: Field<'_>) -> Result<ScramMechanism, Error> {
     let text = kind.text()?;
-    let mechanism = ScramMechanism::from_name(&text.to_ascii_uppercase()).ok_or_else(|| {
+    ScramMechanism::from_name(&text.to_ascii_uppercase()).ok_or_else(|| {
         let known = "scram-sha-512, scram-sha-256, tls or tls-external";
         kind.location()
             .wrong(format!("{text:?} is not a login mechanism; expected {known}"))
-    })?;
+    })
+}
+
+fn login(kind: Field<'_>, fields: &Fields<'_>, resource: &Fields<'_>) -> Result<Login, Error> {
+    let mut mechanisms = BTreeSet::from([mechanism(kind)?]);
+    let annotations = resource
+        .get("metadata")
+        .and_then(|metadata| metadata.child("annotations"));
+    if let Some(second) = annotations.and_then(|annotations| annotations.child(SECOND_MECHANISM)) {
+        mechanisms.insert(mechanism(second)?);
+    }
     let secret = match (fields.get("password"), fields.get("passwordFile")) {
         (Some(_), Some(file)) => {
             return Err(file
@@ -99,7 +110,7 @@ fn login(kind: Field<'_>, fields: &Fields<'_>) -> Result<Login, Error> {
         location: field.location(),
         value,
     });
-    Ok(Login { mechanism, password })
+    Ok(Login { mechanisms, password })
 }
 
 /// The path, relative to the file that contains it.

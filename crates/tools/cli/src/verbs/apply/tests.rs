@@ -157,6 +157,17 @@ fn an_export_declares_exactly_what_the_cluster_has() {
             plan.changes.is_empty() && plan.refusals.is_empty(),
             "seed {seed}: {plan:?}\n{text}"
         );
+        // An empty cluster needs every password of the original.
+        let on_empty = Comparison {
+            current: &ClusterState::default(),
+            ..comparison
+        };
+        let missing_passwords = on_empty.plan().refusals.len();
+        assert_eq!(
+            missing_passwords,
+            current.credentials.len(),
+            "seed {seed}\n{text}"
+        );
         assert!(
             current.topics.keys().all(|name| declared.has_topic(name)),
             "seed {seed}\n{text}"
