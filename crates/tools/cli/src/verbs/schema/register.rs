@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use strom_http_clients::registry::{
-    NewSchema, Reference, SCHEMA_BYTES_MAX, SchemaKind, SchemaRegistry, Verdict,
+    NewSchema, Reference, SCHEMA_BYTES_MAX, SchemaKind, SchemaRegistry, Verdict, without_comments,
 };
 use strom_text_file::read_text;
 
@@ -96,7 +96,10 @@ impl SchemaFile {
             None if self.file.extension().is_some_and(|ending| ending == "proto") => SchemaKind::Protobuf,
             None => of_latest().await.unwrap_or(SchemaKind::Avro),
         };
-        let schema = text_of(&self.file)?;
+        let mut schema = text_of(&self.file)?;
+        if kind == SchemaKind::Avro {
+            schema = without_comments(&schema);
+        }
         // Some registries do not say where the mistake is.
         if kind != SchemaKind::Protobuf
             && let Err(error) = serde_json::from_str::<IgnoredAny>(&schema)

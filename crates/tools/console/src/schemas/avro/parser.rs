@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use strom_http_clients::registry::without_comments;
+
 use super::logical::{DecimalType, Time, logical};
 use crate::exact_json::ExactJson;
 
@@ -60,8 +62,9 @@ pub(super) struct Parser {
 impl Parser {
     /// Adds a schema and returns its index. It can refer to types of the schemas before it.
     pub(super) fn add(&mut self, text: &str) -> Result<usize, String> {
+        let text = without_comments(text);
         // Older schemas can be the plain name of a type, without quotes.
-        let json = ExactJson::parse(text).unwrap_or_else(|_| ExactJson::Text(text.trim().to_owned()));
+        let json = ExactJson::parse(&text).unwrap_or_else(|_| ExactJson::Text(text.trim().to_owned()));
         self.node(&json, "")
     }
 

@@ -305,3 +305,9 @@ fn a_record_can_have_its_own_type_field() {
     let text = r#"{"type": "record", "name": "A", "fields": [{"name": "@type", "type": "string"}]}"#;
     assert_eq!(shown(text, r#"{"@type": "B"}"#).unwrap(), r#"{"@type":"B"}"#);
 }
+
+#[test]
+fn a_schema_can_have_comments() {
+    let commented = schema(&format!("/* License */ {ORDER} // The end")).unwrap();
+    assert_eq!(commented.decode(ENCODED).unwrap()["id"], json!(-66));
+}
