@@ -74,6 +74,15 @@ impl JavaRegex {
         self.whole.is_match(text).map_err(|_| BacktrackLimit)
     }
 
+    /// Whether a part of the text matches, like Java's `Matcher.find`. As in Java, `$` also matches before a line break
+    /// at the end. Unlike in Java, so does `\z`.
+    pub fn is_found_in(&self, text: &str) -> Result<bool, BacktrackLimit> {
+        let find = |text: &str| self.occurrences.is_match(text).map_err(|_| BacktrackLimit);
+        let line = text.strip_suffix("\r\n");
+        let line = line.or_else(|| text.strip_suffix(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}']));
+        Ok(find(text)? || line.map_or(Ok(false), find)?)
+    }
+
     /// The number of capturing groups.
     pub fn group_count(&self) -> usize {
         self.occurrences.captures_len().saturating_sub(1)

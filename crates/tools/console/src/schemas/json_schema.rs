@@ -5,6 +5,7 @@
 
 mod documents;
 mod numbers;
+mod pattern;
 #[cfg(test)]
 mod tests;
 
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use jsonschema::ValidationError;
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::paths::LocationSegment;
+use strom_java_regex::BacktrackLimit;
 
 use self::documents::Documents;
 use self::numbers::Numbers;
@@ -77,7 +79,9 @@ impl JsonSchema {
         });
         let mut skipped = compiled.first_skipped;
         for error in compiled.if_skipped_hold.iter_errors(&message) {
-            if matches!(error.kind(), ValidationErrorKind::BacktrackLimitExceeded { .. }) {
+            if matches!(error.kind(), ValidationErrorKind::BacktrackLimitExceeded { .. })
+                || error.to_string() == BacktrackLimit.to_string()
+            {
                 skipped = Some(format!("the rule at {}", error.schema_path()));
             } else if confirmed
                 .as_ref()

@@ -8,6 +8,7 @@ use jsonschema::{Draft, Registry, ValidationError, Validator, uri};
 use serde_json::{Value, json};
 
 use super::numbers::{Numbers, with_limits};
+use super::pattern::with_java_patterns;
 
 /// Limits the work for a schema with many mistakes. Beyond it, all remaining rules are skipped.
 const SKIPPED_MAX: usize = 20;
@@ -92,7 +93,6 @@ impl Documents {
             let location = location.join(keyword.as_str());
             match (keyword.as_str(), value) {
                 ("$ref", Value::String(reference)) => *reference = self.resolve(reference),
-                ("pattern", Value::String(pattern)) => *pattern = translate(pattern),
                 ("required", Value::Array(names)) => {
                     // The library never finds a name for the second time.
                     let mut seen = HashSet::new();
@@ -215,21 +215,10 @@ impl Documents {
         let options = jsonschema::options()
             .with_draft(Draft::Draft7)
             .with_registry(&registry);
-        with_limits(options, &self.numbers).build(&root)
+        with_limits(with_java_patterns(options), &self.numbers).build(&root)
     }
 }
 
 fn address(document: usize) -> String {
     format!("registry:///{document}/schema")
-}
-
-/// In JavaScript, `\<` and `\>` are ordinary characters, and the hyphen in `[\w-.]` does not make a range.
-fn translate(pattern: &str) -> String {
-    let parts = pattern.split(r"\\").map(|part| {
-        let part = part.replace(r"\<", "<").replace(r"\>", ">");
-        [r"\d", r"\s", r"\w"].into_iter().fold(part, |part, class| {
-            part.replace(&format!("{class}-"), &format!(r"{class}\-"))
-        })
-    });
-    parts.collect::<Vec<_>>().join(r"\\")
 }

@@ -175,3 +175,15 @@ fn mistakes_show_all_digits() {
             .contains("0.10000000000000000001")
     );
 }
+
+#[test]
+fn patterns_mean_the_same_as_in_java() {
+    let lines = r#"
+        "pattern": "^\\p{Punct}$" | "$" | "a"
+        "pattern": "^abc$" | "abc\n" | "abc\n\n"
+        "pattern": "b" | "abc" | "ac""#;
+    assert_rules(MODERN, lines);
+    let slow = schema(r#"{"pattern": "^(a|b|ab)*\\1c"}"#, &[]);
+    let warning = check(&slow, &format!("\"{}xc\"", "ab".repeat(40))).unwrap();
+    assert!(warning.is_some());
+}
