@@ -164,8 +164,16 @@ pub(crate) async fn run(args: ApplyArgs, output: &mut Output) -> Result<(), Erro
 /// The changes to make, after the cluster has validated them.
 async fn plan(args: &ApplyArgs, client: &Client, output: &mut Output) -> Result<Plan, Error> {
     let declared = files::read(&args.files, output)?;
-    let prune: Vec<PruneKind> = args.prune.iter().map(|choice| choice.kind()).collect();
-    declared.check_prune(&prune)?;
+    let mut prune = Vec::new();
+    for kind in args.prune.iter().map(|choice| choice.kind()) {
+        match declared.missing(kind) {
+            None => prune.push(kind),
+            Some(missing) => {
+                let undeclared = ClusterState::fetch_all(client, |wanted| wanted == missing).await?;
+                declared.check_prune(kind, &undeclared)?;
+            }
+        }
+    }
     let current = ClusterState::fetch(client, &declared).await?;
     let comparison = Comparison {
         declared: &declared,

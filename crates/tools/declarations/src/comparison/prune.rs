@@ -6,6 +6,7 @@ use strom_kafka_client::quotas::{USER, entity_name};
 use strom_kafka_client::users::mechanism_name;
 
 use super::{Comparison, change, rule, same_entity};
+use crate::cluster_state::{ClusterState, ExportedKind};
 use crate::declarations::Declarations;
 use crate::error::Error;
 use crate::plan::{Action, Call, Change, Plan, Step};
@@ -82,23 +83,41 @@ impl Comparison<'_> {
 }
 
 impl Declarations {
-    /// Fails if the files declare no resource of a type to prune. That is more likely a wrong folder than the intention
-    /// to remove all of them.
-    pub fn check_prune(&self, prune: &[PruneKind]) -> Result<(), Error> {
-        for kind in prune {
-            let (is_empty, what) = match kind {
-                PruneKind::Topics | PruneKind::Configs => (self.topics.is_empty(), "topics"),
-                PruneKind::Users => (self.users.is_empty(), "users"),
-                PruneKind::Acls => (self.acls.is_empty(), "ACLs"),
-                PruneKind::Quotas => (self.quotas.is_empty(), "quotas"),
-            };
-            if is_empty {
-                return Err(Error::Invalid(format!(
-                    "the files declare no {what}, so --prune would remove all of them; declare those to keep"
-                )));
-            }
+    /// The type of resources that `kind` removes, if the files declare none of them.
+    pub fn missing(&self, kind: PruneKind) -> Option<ExportedKind> {
+        let (is_empty, resources) = match kind {
+            PruneKind::Topics | PruneKind::Configs => (self.topics.is_empty(), ExportedKind::Topics),
+            PruneKind::Users => (self.users.is_empty(), ExportedKind::Users),
+            PruneKind::Acls => (self.acls.is_empty(), ExportedKind::Acls),
+            PruneKind::Quotas => (self.quotas.is_empty(), ExportedKind::Quotas),
+        };
+        is_empty.then_some(resources)
+    }
+
+    /// Fails if `kind` would remove resources although the files declare none of their type. That is more likely a
+    /// wrong folder than the intention to remove all of them.
+    pub fn check_prune(&self, kind: PruneKind, current: &ClusterState) -> Result<(), Error> {
+        let what = match self.missing(kind) {
+            None => return Ok(()),
+            Some(ExportedKind::Topics) => "topics",
+            Some(ExportedKind::Users) => "users",
+            Some(ExportedKind::Acls) => "ACLs",
+            Some(ExportedKind::Quotas) => "quotas",
+        };
+        let comparison = Comparison {
+            declared: self,
+            current,
+            prune: &[kind],
+            set_passwords: false,
+        };
+        let mut removals = Plan::default();
+        comparison.remove_others(&mut removals);
+        match removals.changes.is_empty() {
+            true => Ok(()),
+            false => Err(Error::Invalid(format!(
+                "the files declare no {what}, so --prune would remove all of them; declare those to keep"
+            ))),
         }
-        Ok(())
     }
 }
 

@@ -19,7 +19,9 @@ fn plan(text: &str, current: &ClusterState, prune: &[PruneKind]) -> Plan {
         prune,
         set_passwords: false,
     };
-    declared.check_prune(prune).unwrap();
+    for kind in prune {
+        declared.check_prune(*kind, current).unwrap();
+    }
     comparison.plan()
 }
 
@@ -201,7 +203,12 @@ fn prune_removes_undeclared_resources() {
         ]
     );
     let topics_only = declared("kind: KafkaTopic\nmetadata: {name: a}").unwrap();
-    let refused = topics_only.check_prune(&[PruneKind::Acls]).unwrap_err();
+    assert!(
+        topics_only
+            .check_prune(PruneKind::Acls, &ClusterState::default())
+            .is_ok()
+    );
+    let refused = topics_only.check_prune(PruneKind::Acls, &cluster()).unwrap_err();
     assert!(refused.to_string().contains("declare no ACLs"));
 }
 
