@@ -142,13 +142,17 @@ pub(super) struct DecimalType {
 }
 
 impl DecimalType {
-    /// Returns `None` if the bytes are empty or too long.
+    /// Returns `None` if the bytes are empty, or have more digits than the type allows.
     pub(super) fn decode(self, bytes: &[u8]) -> Option<String> {
         if bytes.is_empty() || bytes.len() > DECIMAL_BYTES_MAX || self.scale > DIGITS_MAX {
             return None;
         }
         let number = BigInt::from_signed_bytes_be(bytes);
-        let digits = format!("{:0width$}", number.magnitude(), width = self.scale + 1);
+        let digits = number.magnitude().to_string();
+        if digits.len() > self.precision {
+            return None;
+        }
+        let digits = format!("{digits:0>width$}", width = self.scale + 1);
         let (whole, fraction) = digits.split_at_checked(digits.len() - self.scale)?;
         let sign = if number.sign() == Sign::Minus { "-" } else { "" };
         let point = if self.scale > 0 { "." } else { "" };

@@ -311,3 +311,10 @@ fn a_schema_can_have_comments() {
     let commented = schema(&format!("/* License */ {ORDER} // The end")).unwrap();
     assert_eq!(commented.decode(ENCODED).unwrap()["id"], json!(-66));
 }
+
+#[test]
+fn a_decimal_above_its_precision_can_be_entered_as_it_is_shown() {
+    let price = r#"{"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2}"#;
+    assert_eq!(shown(price, r#""0x01e240""#).unwrap(), r#""0x01e240""#);
+    assert_eq!(shown(price, "0.05").unwrap(), r#""0.05""#);
+}
