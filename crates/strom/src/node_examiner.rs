@@ -65,7 +65,10 @@ fn load(files: &[PathBuf]) -> (ConfigReport, Option<NodeConfig>) {
 }
 
 fn sources(files: &[PathBuf]) -> Sources {
-    let is_toml = |file: &&PathBuf| file.extension().is_some_and(|ending| ending == "toml");
+    let is_toml = |file: &&PathBuf| {
+        file.extension()
+            .is_some_and(|ending| ending.eq_ignore_ascii_case("toml"))
+    };
     Sources {
         toml: files.iter().filter(is_toml).cloned().collect(),
         properties: files.iter().filter(|file| !is_toml(file)).cloned().collect(),

@@ -59,8 +59,8 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>, Error> {
     let entries = fs::read_dir(folder).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
     let paths = entries.map_err(|source| input(folder, source))?.into_iter();
     let is_meant = |path: &PathBuf| {
-        let ending = path.extension().and_then(|ending| ending.to_str());
-        ending.is_some_and(|ending| ENDINGS.contains(&ending)) && path.is_file()
+        let ending = path.extension().unwrap_or_default();
+        ENDINGS.iter().any(|known| ending.eq_ignore_ascii_case(known)) && path.is_file()
     };
     let mut files: Vec<PathBuf> = paths.map(|entry| entry.path()).filter(is_meant).collect();
     files.sort();

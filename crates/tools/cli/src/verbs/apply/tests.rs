@@ -174,3 +174,18 @@ fn an_export_declares_exactly_what_the_cluster_has() {
         );
     }
 }
+
+#[test]
+fn extensions_can_be_in_capitals() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(
+        folder.path().join("A.YAML"),
+        "kind: KafkaTopic\nmetadata: {name: a}",
+    )
+    .unwrap();
+    let declared = files::read(
+        &[folder.path().to_owned()],
+        &mut Output::to_writers(sink(), sink()),
+    );
+    assert!(declared.unwrap().has_topic("a"));
+}

@@ -63,7 +63,9 @@ impl ConfiguredStore {
             what: format!("cannot read {}", file.display()),
             source,
         })?;
-        let is_toml = file.extension().is_some_and(|ending| ending == "toml");
+        let is_toml = file
+            .extension()
+            .is_some_and(|ending| ending.eq_ignore_ascii_case("toml"));
         let entries = if is_toml {
             parse_toml(&content)
         } else {

@@ -89,11 +89,12 @@ impl SchemaFile {
             let latest = registry.version(&self.subject, None, false).await.ok()?;
             latest.text.kind().ok()
         };
+        let ending = self.file.extension().unwrap_or_default();
         let kind = match self.kind {
             Some(KindArg::Avro) => SchemaKind::Avro,
             Some(KindArg::Protobuf) => SchemaKind::Protobuf,
             Some(KindArg::Json) => SchemaKind::Json,
-            None if self.file.extension().is_some_and(|ending| ending == "proto") => SchemaKind::Protobuf,
+            None if ending.eq_ignore_ascii_case("proto") => SchemaKind::Protobuf,
             None => of_latest().await.unwrap_or(SchemaKind::Avro),
         };
         let mut schema = text_of(&self.file)?;
