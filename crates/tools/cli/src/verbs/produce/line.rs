@@ -69,7 +69,9 @@ pub(super) fn parse(line: Vec<u8>, args: &ProduceArgs) -> Result<Line, String> {
         let at = find(&line, separator.as_bytes())
             .ok_or_else(|| format!("no key separator {separator:?} on the line"))?;
         let value = line.get(at + separator.len()..).unwrap_or_default().to_vec();
-        let key = line.get(..at).unwrap_or_default().to_vec();
+        let key = line.get(..at).unwrap_or_default();
+        // Files that were concatenated can each start with a byte order mark.
+        let key = key.strip_prefix("\u{feff}".as_bytes()).unwrap_or(key).to_vec();
         Line {
             key: Some(key),
             value: Some(value),

@@ -141,3 +141,8 @@ async fn lines_may_end_with_a_newline_or_crlf_or_the_input() {
     }
     assert_eq!(seen, ["a", "b", "", "last"]);
 }
+
+#[test]
+fn a_byte_order_mark_is_no_part_of_a_key() {
+    assert_eq!(read(&["-K", ":"], "\u{feff}k:v").unwrap().key, bytes("k"));
+}
