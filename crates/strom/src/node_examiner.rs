@@ -109,6 +109,10 @@ fn secrets(files: &[PathBuf]) -> Secrets {
 
 fn checked(assignment: Assignment) -> CheckedKey {
     let (verdict, reason) = match assignment.verdict {
+        Verdict::Honoured if assignment.value.starts_with(['"', '\'']) && !is_secret(&assignment.key) => (
+            KeyVerdict::Honoured,
+            Some("the quotes are part of the value".to_owned()),
+        ),
         Verdict::Honoured => (KeyVerdict::Honoured, None),
         Verdict::WithoutEffect(why) => (KeyVerdict::Ignored, Some(why.to_owned())),
         Verdict::Unknown(problem) => (KeyVerdict::Unknown, Some(problem)),
@@ -120,5 +124,26 @@ fn checked(assignment: Assignment) -> CheckedKey {
         verdict,
         reason,
         file: assignment.place,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_extension_can_be_in_capitals() {
+        assert_eq!(sources(&[PathBuf::from("STROM.TOML")]).toml.len(), 1);
+    }
+
+    #[test]
+    fn quotes_in_a_value_are_pointed_out() {
+        let key = checked(Assignment {
+            key: "log.dirs".to_owned(),
+            value: "\"/data\"".to_owned(),
+            place: String::new(),
+            verdict: Verdict::Honoured,
+        });
+        assert!(key.reason.unwrap().contains("quotes"));
     }
 }

@@ -103,6 +103,9 @@ enum Format<'a> {
 
 fn format_of(store: &[u8]) -> Result<Format<'_>, String> {
     let text = decode_text(store);
+    if text.trim().is_empty() {
+        return Err("it is empty".to_owned());
+    }
     if pem::is_pem(&text) {
         return Ok(Format::Pem(text));
     }
@@ -163,4 +166,14 @@ fn pkcs8(der: Vec<u8>) -> PrivateKeyDer<'static> {
 
 fn pkcs12_problem(error: &p12_keystore::error::Error) -> String {
     format!("it is not PEM or JKS, and cannot be opened as PKCS#12 with its password ({error})")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_keystore_is_called_empty() {
+        assert_eq!(key_chain(b"\n", None, None).unwrap_err(), "it is empty");
+    }
 }

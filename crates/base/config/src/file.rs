@@ -53,9 +53,17 @@ fn escaped(text: &str, is_key: bool) -> String {
 
 /// Parses TOML. Tables and dotted names mean the same: `[num] partitions = 3` is `num.partitions`.
 pub fn parse_toml(bytes: &[u8]) -> Result<Entries, SyntaxError> {
-    let table: Table = decode_text(bytes)
-        .parse()
-        .map_err(|error: toml::de::Error| SyntaxError(error.to_string()))?;
+    let text = decode_text(bytes);
+    let table: Table = text.parse().map_err(|error: toml::de::Error| {
+        let cause = if text.lines().any(|line| line.contains('\r')) {
+            "a line ends with CR alone; TOML needs LF or CR LF\n"
+        } else if text.contains('\u{a0}') {
+            "the file has a no-break space; TOML needs ordinary spaces\n"
+        } else {
+            ""
+        };
+        SyntaxError(format!("{cause}{error}"))
+    })?;
     let mut entries = Vec::new();
     flatten("", table, &mut entries);
     Ok(entries)
@@ -178,5 +186,13 @@ mod tests {
         let broken = parse_properties(b"a=1\nb=\\u12x4\n").unwrap_err();
         assert!(broken.to_string().contains('2'), "{broken}");
         assert!(parse_toml(b"a = = 1").is_err());
+    }
+
+    #[test]
+    fn invisible_mistakes_in_toml_are_named() {
+        for (text, cause) in [("a = 1\rb = 2", "CR alone"), ("a\u{a0}= 1\r\n", "no-break space")] {
+            let error = parse_toml(text.as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
     }
 }

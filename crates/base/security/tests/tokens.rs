@@ -280,6 +280,8 @@ fn key_sets_need_a_usable_key() {
     for text in ["", "{}", "[]", "{\"keys\": 1}"] {
         assert_eq!(KeySet::parse(text).unwrap_err(), InvalidKeySet::Malformed);
     }
+    let commented = KeySet::parse("{\n// keys\n}").unwrap_err();
+    assert_eq!(commented, InvalidKeySet::Syntax { line: 2, column: 1 });
 }
 
 #[test]

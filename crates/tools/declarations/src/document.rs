@@ -210,6 +210,14 @@ fn syntax_error_at(text: &str, line: usize, message: &str) -> SyntaxError {
             "this line has a no-break space; YAML needs ordinary spaces",
         );
     }
+    let has_comment = |source: &str| {
+        source
+            .split_whitespace()
+            .any(|word| word.starts_with("//") || word == "/*")
+    };
+    if let Some(index) = text.lines().take(line).position(has_comment) {
+        return syntax_error(index + 1, "JSON has no comments, and those of YAML begin with #");
+    }
     syntax_error(line, format!("invalid YAML: {message}"))
 }
 
@@ -333,6 +341,7 @@ mod tests {
             ("a: &x [*x]\n", 1, "contains itself"),
             ("```yaml\na: 1\n```\n", 1, "Markdown"),
             ("a:\u{a0}1\nb: 2\n", 1, "no-break space"),
+            ("// orders\n{\n\"a\": 1\n}\n", 1, "no comments"),
             ("? [a]\n: b\n", 1, "a key must be a string"),
         ] {
             let error = documents(text).expect_err(text);

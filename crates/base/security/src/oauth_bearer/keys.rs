@@ -51,6 +51,10 @@ pub(super) enum Algorithm {
 pub enum InvalidKeySet {
     #[error("not a JSON Web Key Set: {{\"keys\":[…]}}")]
     Malformed,
+    #[error(
+        "invalid JSON at line {line} column {column}; it cannot have comments, code fences or trailing commas"
+    )]
+    Syntax { line: usize, column: usize },
     #[error("more than {KEYS_MAX} keys")]
     TooManyKeys,
     #[error("the key set has no RSA, P-256, P-384 or Ed25519 key for signatures")]
@@ -63,7 +67,13 @@ impl KeySet {
         if text.len() > TEXT_BYTES_MAX {
             return Err(InvalidKeySet::Malformed);
         }
-        let set: Value = serde_json::from_str(text).map_err(|_| InvalidKeySet::Malformed)?;
+        let set: Value = serde_json::from_str(text).map_err(|error| match error.is_syntax() {
+            true => InvalidKeySet::Syntax {
+                line: error.line(),
+                column: error.column(),
+            },
+            false => InvalidKeySet::Malformed,
+        })?;
         let keys = set
             .get("keys")
             .and_then(Value::as_array)

@@ -47,7 +47,7 @@ fn topic_hint(code: E) -> Option<&'static str> {
         }
         E::OffsetOutOfRange => "`strom topic describe --offsets` shows which offsets exist",
         E::MessageTooLarge | E::RecordListTooLarge => {
-            "raise the topic's max.message.bytes, or send smaller batches with --batch-size"
+            "raise the topic's max.message.bytes, compress with -z zstd, or send smaller batches with --batch-size"
         }
         E::InvalidRecord => "compacted topics only accept records with a key; see --key-separator",
         E::ReassignmentInProgress => {
@@ -133,5 +133,10 @@ mod tests {
         ] {
             assert!(hint(E::ResourceNotFound, subject).contains(command), "{subject}");
         }
+    }
+
+    #[test]
+    fn a_large_record_may_fit_if_it_is_compressed() {
+        assert!(hint(E::MessageTooLarge, "orders-0").contains("-z zstd"));
     }
 }

@@ -272,7 +272,11 @@ async fn remove(args: &RemoveArgs, client: &Client, output: &mut Output) -> Resu
 
 fn password_from(file: &Path, output: &mut Output) -> Result<String, Error> {
     if file != Path::new("-") {
-        return Ok(read_password(file)?);
+        let password = read_password(file)?;
+        if password.ends_with(char::is_whitespace) {
+            output.note("the password ends with a space or CR, which is part of it");
+        }
+        return Ok(password);
     }
     let line = Lines::new(output.take_input(), Content::Text)
         .and_then(|mut lines| lines.read())
@@ -295,5 +299,15 @@ mod tests {
         for bad in ["1", "16385", "-1", "many"] {
             assert!(iterations(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_space_after_a_password_is_kept_and_pointed_out() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "secret \n").unwrap();
+        let notes = crate::tests::CapturedOutput::default();
+        let mut output = Output::to_writers(std::io::sink(), notes.clone());
+        assert_eq!(password_from(file.path(), &mut output).unwrap(), "secret ");
+        assert!(notes.text().contains("ends with a space"));
     }
 }

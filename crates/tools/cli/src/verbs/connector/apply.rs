@@ -87,12 +87,18 @@ impl Plan {
 
 /// Reads the name and the settings.
 fn parse(text: &str) -> Result<(String, Settings), String> {
-    if text.trim_start().starts_with('{') {
+    // A comment or a code fence can come before the JSON.
+    let is_json = |line: &str| line.trim_start().starts_with('{');
+    let has_name = |line: &str| line.trim_start().starts_with("name");
+    if is_json(text) || (text.lines().any(is_json) && !text.lines().any(has_name)) {
         return parse_json(text);
     }
     let properties = parse_properties(text.as_bytes()).map_err(|error| error.to_string())?;
     let settings: Settings = properties.into_iter().collect();
     let name = settings.get("name").cloned();
+    if name.as_ref().is_some_and(|name| name.starts_with('"')) {
+        return Err("in properties, quotes are part of the value; remove them".to_owned());
+    }
     Ok((name.ok_or("expected JSON, or properties with name=…")?, settings))
 }
 
@@ -254,5 +260,16 @@ mod tests {
         assert_eq!(plan, expected);
         assert!(Plan::new("sink", Some(&current), &current).is_empty());
         assert!(!Plan::new("sink", None, &current).is_empty());
+    }
+
+    #[test]
+    fn common_mistakes_are_named() {
+        for (text, cause) in [
+            ("// orders\n{}", "no comments"),
+            ("```json\n{}\n```", "Markdown"),
+            ("name=\"c\"", "quotes"),
+        ] {
+            assert!(parse(text).unwrap_err().contains(cause), "{text}");
+        }
     }
 }
