@@ -255,7 +255,7 @@ impl<'a> Redrive<'a> {
         if pushed.is_ok() {
             self.progress.remember(origin);
             self.report.add_record(&key.topic, |report| {
-                report.compacted = topic.is_compacted;
+                report.compacted = topic.is_compacted == Some(true);
                 report.from_earlier_topic += u64::from(is_recreated);
                 report.without_topic_id += u64::from(!has_topic_id);
             });
@@ -282,7 +282,7 @@ impl<'a> Redrive<'a> {
         let ends = self.client.list_offsets(&outbox.end_specs(), false).await?;
         // A commit can change the producer id, by which the next run would recognize the records.
         let mut announced_id = None;
-        while !ends.is_empty() && announced_id != Some(producer.id()) {
+        while self.group.reads_aborted && !ends.is_empty() && announced_id != Some(producer.id()) {
             announced_id = Some(producer.id());
             // The records follow in the transaction after this one.
             before.pending = outbox.pending_writes(&ends, producer.id(), producer.epoch().saturating_add(1));

@@ -26,7 +26,7 @@ impl ReceivingGroup {
     /// The offset below which a group with `read_uncommitted` gets the aborted records that the partition has now.
     pub(super) fn aborted_end(&self, key: &TopicPartition, topic: OriginalTopic) -> Offset {
         // Compaction removes aborted records, whether the group has read them or not.
-        match self.gets_new_records(key, topic) && !topic.is_compacted {
+        match self.gets_new_records(key, topic) && topic.is_compacted == Some(false) {
             true => Offset::MAX,
             false => self.start_offset(key, topic).unwrap_or(0),
         }
@@ -77,11 +77,11 @@ mod tests {
 
     #[test]
     fn aborted_records_in_a_compacted_topic_count_only_if_the_group_has_passed_them() {
-        let topic = OriginalTopic::default();
-        let compacted = OriginalTopic {
-            is_compacted: true,
-            ..topic
-        };
+        let [unknown, topic, compacted] = [None, Some(false), Some(true)].map(|is_compacted| OriginalTopic {
+            is_compacted,
+            ..OriginalTopic::default()
+        });
+        assert_eq!(group(true).aborted_end(&key(0), unknown), 7);
         assert_eq!(group(true).aborted_end(&key(0), compacted), 7);
         assert_eq!(group(true).aborted_end(&key(1), compacted), 0);
         assert_eq!(group(true).aborted_end(&key(1), topic), Offset::MAX);

@@ -126,7 +126,7 @@ pub(super) async fn describe(client: &Client, name: &str) -> Result<Option<Origi
         id: topic.id,
         partitions: topic.partitions.len(),
         message_bytes_max: limit.unwrap_or(MESSAGE_BYTES_DEFAULT),
-        is_compacted: value("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
+        is_compacted: value("cleanup.policy").map(|policy| policy.contains("compact")),
         age_ms_max: age_ms_max.and_then(|age| age.parse().ok()),
     }))
 }

@@ -23,7 +23,8 @@ pub(super) struct OriginalTopic {
     pub(super) id: Uuid,
     pub(super) partitions: usize,
     pub(super) message_bytes_max: usize,
-    pub(super) is_compacted: bool,
+    /// `None` if the user may not read the topic's settings.
+    pub(super) is_compacted: Option<bool>,
     /// `message.timestamp.before.max.ms`, if the topic keeps the timestamps of producers.
     pub(super) age_ms_max: Option<i64>,
 }
@@ -61,7 +62,7 @@ impl Outbox {
         origin: Origin,
         content: &RecordContent,
     ) -> Result<(), Obstacle> {
-        if topic.is_compacted && content.key.is_none() {
+        if topic.is_compacted == Some(true) && content.key.is_none() {
             return Err(Obstacle::KeyMissing);
         }
         if topic.age_ms_max.is_some_and(|limit| limit < STEP_MS) {
@@ -146,7 +147,7 @@ mod tests {
         id: Uuid::nil(),
         partitions: 1,
         message_bytes_max: 2000,
-        is_compacted: false,
+        is_compacted: None,
         age_ms_max: Some(STEP_MS),
     };
 
@@ -186,7 +187,7 @@ mod tests {
     #[test]
     fn a_compacted_topic_needs_keys() {
         let topic = OriginalTopic {
-            is_compacted: true,
+            is_compacted: Some(true),
             ..TOPIC
         };
         assert_eq!(
