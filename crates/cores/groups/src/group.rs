@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use strom_types::{ErrorCode, ProducerId};
+use strom_types::{ErrorCode, Mono, ProducerId};
 
 use crate::classic::{ClassicGroup, ClassicState};
 use crate::consumer::{ConsumerGroup, Refusal, downgraded};
@@ -24,6 +24,8 @@ pub(crate) struct Group {
     /// Offsets of open transactions. None of the entries is empty.
     pub(crate) pending: BTreeMap<ProducerId, Offsets>,
     pub(crate) kind: GroupKind,
+    /// Only mirrors need this.
+    pub(crate) last_heartbeat: Option<Mono>,
 }
 
 #[derive(Debug)]
@@ -66,6 +68,7 @@ impl Group {
             offsets: Offsets::default(),
             pending: BTreeMap::new(),
             kind: GroupKind::simple(&id),
+            last_heartbeat: None,
             id,
         }
     }

@@ -66,16 +66,6 @@ impl Timers {
         self.deadlines.contains_key(timer)
     }
 
-    /// The deadlines of the sessions in a group.
-    pub(crate) fn sessions(&self, group: &str) -> impl Iterator<Item = Mono> {
-        let timers = self
-            .deadlines
-            .range(Timer::Session(Arc::from(group), Arc::from(""))..);
-        let sessions =
-            timers.take_while(move |(timer, _)| matches!(timer, Timer::Session(id, _) if **id == *group));
-        sessions.map(|(_, at)| *at)
-    }
-
     pub(crate) fn next(&self) -> Option<Mono> {
         self.queue.first().map(|(at, _)| *at)
     }

@@ -152,20 +152,20 @@ fn an_empty_group_is_handed_back_with_its_offsets() {
 }
 
 #[test]
-fn only_a_member_that_runs_moves_the_end_of_the_sessions() {
+fn only_a_member_of_the_group_shows_that_it_runs() {
     for join in [join_consumer, join_share] {
         let mut shell = shell_with_topic();
         send(&mut shell, join);
         shell.append_all();
+        shell.reload();
+        shell.append_all();
         let sessions = [("g", "m"), ("g", "new"), ("f", "m")];
         let sessions = sessions.map(|(group, member)| shell.coordinator.has_session(group, member));
         assert_eq!(sessions, [true, false, false]);
-        assert_eq!(shell.coordinator.session_end("f"), None);
-        let end = shell.coordinator.session_end("g");
-        shell.advance(Duration::from_secs(5));
-        assert_eq!(shell.coordinator.session_end("g"), end);
-        send(&mut shell, join);
+        send(&mut shell, join_classic);
         shell.append_all();
-        assert!(shell.coordinator.session_end("g") > end);
+        assert_eq!(shell.coordinator.last_heartbeat("g"), None);
+        send(&mut shell, join);
+        assert!(shell.coordinator.last_heartbeat("g").is_some());
     }
 }

@@ -34,8 +34,8 @@ pub enum GroupMode {
 pub struct GroupHere<K> {
     pub side: GroupSide,
     pub has_members: bool,
-    /// When its last session ends. This grows while a member runs.
-    pub session_end: Option<Mono>,
+    /// A member can stop without leaving, so only this shows that one runs.
+    pub last_heartbeat: Option<Mono>,
     /// Committed offsets, or the start offsets of a share group.
     pub offsets: BTreeMap<K, Offset>,
 }
@@ -90,13 +90,13 @@ enum Presence {
 pub struct GroupTracker<K> {
     /// `None` before the first observation.
     presence: Option<Presence>,
-    /// The group has run at the source, although it has members here. This is their `session_end` after that run.
-    overtaken: Option<Mono>,
+    /// Its side is `Here`, but it has run at the source until about this time.
+    overtaken_at: Option<Mono>,
     /// The source's offsets whose changes have been handled.
     source: Option<BTreeMap<K, Offset>>,
     /// The partitions whose last copy had to stay behind the source's offset.
     uncopied: BTreeSet<K>,
-    /// The source's offsets after the last reverse copy of each partition.
+    /// The offsets of this cluster that the source does not need again.
     sent: BTreeMap<K, Offset>,
     /// When all copies were last written here.
     refreshed_at: Option<Mono>,
@@ -106,7 +106,7 @@ impl<K> Default for GroupTracker<K> {
     fn default() -> Self {
         GroupTracker {
             presence: None,
-            overtaken: None,
+            overtaken_at: None,
             source: None,
             uncopied: BTreeSet::new(),
             sent: BTreeMap::new(),
@@ -119,6 +119,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     /// Call this with each answer of the source.
     pub fn observe(&mut self, now: Mono, facts: &GroupFacts<K>) -> GroupStep {
         let GroupFacts { here, source, .. } = facts;
+        let was_present = self.presence == Some(Presence::Present);
         // An earlier coordinator has followed the group, and may have seen members a moment ago.
         let was_followed = here.side == GroupSide::Returned || !here.offsets.is_empty();
         self.presence = Some(match self.presence {
@@ -129,30 +130,37 @@ impl<K: Ord + Clone> GroupTracker<K> {
             None if was_followed && source.has_had_members => Presence::GoneSince(now),
             None => Presence::Never,
         });
-        let overtaken = self.overtaken.take();
+        let overtaken_at = self.overtaken_at.take();
         if here.side != GroupSide::Here {
-            self.sent.clear();
+            let offsets = source.offsets.iter();
+            self.sent = offsets
+                .map(|(key, commit)| (key.clone(), commit.offset))
+                .collect();
             return GroupStep::Copy;
         }
         let has_read_on = self.has_read_on(facts.mode, here, &source.offsets);
         if (source.members > 0 || has_read_on) && facts.scope.role > TopicRole::FailedOver {
+            let had_ended = !was_present && source.members == 0;
+            self.overtaken_at = Some(overtaken_at.filter(|_| had_ended).unwrap_or(now));
             if !here.has_members {
                 return GroupStep::HandBack;
             }
-            // The members here may have stopped without leaving. So the source's offsets stay unhandled until the
-            // group is empty, or a member renews its session after the run at the source.
-            if has_read_on && source.members > 0 {
+            // The source's offsets stay unhandled until the members here are gone, or turn out to run.
+            if has_read_on && self.is_overtaken(here) {
                 return GroupStep::Keep;
             }
-            if has_read_on && overtaken.is_none_or(|end| here.session_end <= Some(end)) {
-                self.overtaken = Some(overtaken.max(here.session_end).unwrap_or_default());
-                return GroupStep::Keep;
-            }
+            self.overtaken_at = self.overtaken_at.filter(|_| source.members > 0);
         }
         // Offsets that have expired at the source are sent again.
         self.sent.retain(|key, _| source.offsets.contains_key(key));
         self.record_source(&source.offsets);
         GroupStep::Keep
+    }
+
+    /// Whether the group has run at the source, and no member here has shown up since.
+    fn is_overtaken(&self, here: &GroupHere<K>) -> bool {
+        self.overtaken_at
+            .is_some_and(|at| !here.has_members || here.last_heartbeat <= Some(at))
     }
 
     fn record_source(&mut self, source: &BTreeMap<K, SourceCommit>) {

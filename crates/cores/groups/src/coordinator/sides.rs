@@ -7,6 +7,7 @@ use strom_types::{GroupSide, Mono};
 
 use super::Coordinator;
 use crate::context::Step;
+use crate::event::Event;
 use crate::group::{Group, GroupKind};
 use crate::timers::Timer;
 
@@ -37,9 +38,18 @@ impl Coordinator {
         self.groups.timers.is_scheduled(&session)
     }
 
-    /// When the group's last session ends unless a member renews it.
-    pub fn session_end(&self, group_id: &str) -> Option<Mono> {
-        self.groups.timers.sessions(group_id).max()
+    /// When a member last sent a heartbeat, or a request to join. Loading a group does not count.
+    pub fn last_heartbeat(&self, group_id: &str) -> Option<Mono> {
+        self.groups.get(group_id)?.last_heartbeat
+    }
+
+    pub(crate) fn record_heartbeat(&mut self, now: Mono, event: &Event) {
+        if let Some((group_id, member_id)) = event.member()
+            && self.has_session(group_id, member_id)
+            && let Some(group) = self.groups.get_mut(group_id)
+        {
+            group.last_heartbeat = Some(now);
+        }
     }
 
     pub(crate) fn on_hand_back(&mut self, step: &mut Step<'_>, group_id: &str) {

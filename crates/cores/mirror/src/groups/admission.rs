@@ -6,7 +6,8 @@ use strom_types::{GroupSide, Mono, quantity};
 use thiserror::Error;
 
 use super::{
-    GroupFacts, GroupMode, GroupScope, GroupTopics, GroupTracker, PartitionRole, Presence, TopicRole,
+    GroupFacts, GroupHere, GroupMode, GroupScope, GroupTopics, GroupTracker, PartitionRole, Presence,
+    TopicRole,
 };
 
 /// Members at the source that have been gone for less than this may only be restarting.
@@ -63,28 +64,6 @@ impl GroupMode {
             false => Ok(()),
         }
     }
-
-    /// A group that begins without its last offsets could skip records, or still run at the source. So it must have run
-    /// here last, be unknown at the source, or have lost the source.
-    pub fn admit_without_source(
-        self,
-        side: GroupSide,
-        topics: GroupTopics,
-        silence: SourceSilence,
-    ) -> Result<(), GroupWait> {
-        let scope = topics.scope(0, false);
-        if scope.role == TopicRole::FailedOver {
-            return Ok(());
-        }
-        self.check_standby(side, scope)?;
-        let has_copies = topics.here > Some(TopicRole::Outside);
-        let is_unlisted = silence.is_unlisted && silence.outage >= OUTAGE_MIN;
-        match side {
-            GroupSide::Here => Ok(()),
-            GroupSide::Source if is_unlisted && !has_copies => Ok(()),
-            GroupSide::Source | GroupSide::Returned => Err(GroupWait::Source(silence.reason)),
-        }
-    }
 }
 
 impl GroupTopics {
@@ -95,11 +74,36 @@ impl GroupTopics {
     }
 }
 
-impl<K> GroupTracker<K> {
+impl<K: Ord + Clone> GroupTracker<K> {
+    /// A group that begins without its last offsets could skip records, or still run at the source. So it must have run
+    /// here last, be unknown at the source, or have lost the source.
+    pub fn admit_without_source(
+        &self,
+        mode: GroupMode,
+        here: &GroupHere<K>,
+        topics: GroupTopics,
+        silence: SourceSilence,
+    ) -> Result<(), GroupWait> {
+        let scope = topics.scope(0, false);
+        if scope.role == TopicRole::FailedOver {
+            return Ok(());
+        }
+        if !here.has_members {
+            mode.check_standby(here.side, scope)?;
+        }
+        let has_copies = topics.here > Some(TopicRole::Outside);
+        let is_unlisted = silence.is_unlisted && silence.outage >= OUTAGE_MIN;
+        match here.side {
+            GroupSide::Here if !self.is_overtaken(here) => Ok(()),
+            GroupSide::Source if is_unlisted && !has_copies => Ok(()),
+            _ => Err(GroupWait::Source(silence.reason)),
+        }
+    }
+
     /// Call this after [`observe`](Self::observe). A group whose offsets are copied still needs its last copy.
     pub fn admit(&self, now: Mono, facts: &GroupFacts<K>) -> Result<(), GroupWait> {
         let (side, role) = (facts.here.side, facts.scope.role);
-        let (count, is_overtaken) = (facts.source.members, self.overtaken.is_some());
+        let (count, is_overtaken) = (facts.source.members, self.is_overtaken(&facts.here));
         if role <= TopicRole::FailedOver || (facts.here.has_members && count == 0 && !is_overtaken) {
             return Ok(());
         }

@@ -147,15 +147,17 @@ impl<K: Ord + Clone> GroupTracker<K> {
         unsent: &BTreeMap<K, Offset>,
         source: &BTreeMap<K, SourceCommit>,
     ) -> Option<BTreeMap<K, Offset>> {
-        let has_read_on = self.has_read_on(GroupMode::Forwarding, here, source);
-        if has_read_on && !here.has_members {
+        if !here.has_members && self.has_read_on(GroupMode::Forwarding, here, source) {
             return None;
         }
         let commits = unsent.iter().filter(|(key, wanted)| {
-            // Members here may have stopped without leaving, so they must not undo a run at the source.
-            let may_lower = !has_read_on && here.offsets.get(*key) == Some(*wanted);
-            let source = source.get(*key).map(|commit| commit.offset);
-            source < Some(**wanted) || (may_lower && source != Some(**wanted))
+            let Some(commit) = source.get(*key) else {
+                return true;
+            };
+            // An offset is only lowered if it has changed here, and not at the source.
+            let has_changed = self.sent.contains_key(*key) && here.offsets.get(*key) == Some(*wanted);
+            let is_handled = self.known_position(key, commit.role) == Some(commit.offset);
+            **wanted > commit.offset || (**wanted < commit.offset && has_changed && is_handled)
         });
         Some(commits.map(|(key, offset)| (key.clone(), *offset)).collect())
     }
@@ -173,10 +175,9 @@ impl<K: Ord + Clone> GroupTracker<K> {
         commits: BTreeMap<K, Offset>,
         source: &BTreeMap<K, SourceCommit>,
     ) {
-        let before = unsent
-            .keys()
-            .filter_map(|key| Some((key.clone(), source.get(key)?.offset)));
-        self.sent.extend(before.chain(commits.clone()));
+        let reached = |key: &K| Some(source.get(key)?.offset.min(*here.offsets.get(key)?));
+        let reached = unsent.keys().filter_map(|key| Some((key.clone(), reached(key)?)));
+        self.sent.extend(reached.chain(commits.clone()));
         if !self.has_read_on(GroupMode::Forwarding, here, source) {
             self.record_source(source);
         }

@@ -110,8 +110,10 @@ mod tests {
 
     #[test]
     fn new_records_do_not_set_a_group_back_but_a_reset_does() {
-        let mut tracker = GroupTracker::<u8>::default();
-        tracker.source = Some(BTreeMap::from([(0, 200)]));
+        let tracker = GroupTracker::<u8> {
+            source: Some(BTreeMap::from([(0, 200)])),
+            ..GroupTracker::default()
+        };
         let offset = |start, lag| tracker.share_offset(&0, ShareStart::reported(start, lag, Some(250)));
         assert_eq!(offset(100, Some(50)), 200);
         // 20 more records are finished, but it is unknown which ones.

@@ -29,7 +29,7 @@ fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset)
         here: GroupHere {
             side,
             has_members: false,
-            session_end: None,
+            last_heartbeat: None,
             offsets: offsets(here),
         },
         source: GroupAtSource {
@@ -41,10 +41,10 @@ fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset)
     }
 }
 
-/// A group whose members here have a session until second `session_end`.
-fn running(here: Option<Offset>, source: Offset, session_end: u64) -> GroupFacts<u8> {
+/// A group whose members here have sent their last heartbeat at second `heartbeat`.
+fn running(here: Option<Offset>, source: Offset, heartbeat: u64) -> GroupFacts<u8> {
     let mut facts = group(Forwarding, Here, here, source);
-    (facts.here.has_members, facts.here.session_end) = (true, Some(at(session_end)));
+    (facts.here.has_members, facts.here.last_heartbeat) = (true, Some(at(heartbeat)));
     facts
 }
 
@@ -172,7 +172,9 @@ fn few_groups_begin_without_the_source() {
             is_unlisted: seconds.is_some(),
             outage: Duration::from_secs(seconds.unwrap_or(3_600)),
         };
-        let admitted = mode.admit_without_source(side, topics(here, None, mirror), silence);
+        let group = group(mode, side, None, 0).here;
+        let admitted =
+            Tracker::default().admit_without_source(mode, &group, topics(here, None, mirror), silence);
         assert_eq!(admitted.is_ok(), begins, "{case:?}");
     }
 }
@@ -332,16 +334,16 @@ fn a_member_that_stopped_without_leaving_does_not_hide_a_run_at_the_source() {
     for (here, is_known) in [(Some(40), true), (Some(40), false), (None, true)] {
         let mut tracker = Tracker::default();
         if is_known {
-            tracker.observe(at(0), &running(here, 30, 45));
+            tracker.observe(at(0), &running(here, 30, 0));
         }
-        let mut both = running(here, 60, 45);
+        let mut both = running(here, 60, 0);
         both.source.members = 1;
         assert_eq!(
             check(&mut tracker, 1, &both),
             Err(GroupWait::Members { count: 1 })
         );
         for second in 2..4 {
-            let overtaken = running(here, 80, 45);
+            let overtaken = running(here, 80, 2);
             assert_eq!(send_for(&mut tracker, &overtaken, 100), None);
             assert_eq!(
                 check(&mut tracker, second, &overtaken),
@@ -356,14 +358,52 @@ fn a_member_that_stopped_without_leaving_does_not_hide_a_run_at_the_source() {
 #[test]
 fn a_member_that_still_runs_outlasts_a_run_at_the_source() {
     let mut tracker = Tracker::default();
-    assert_eq!(check(&mut tracker, 0, &running(Some(40), 40, 45)), Ok(()));
+    assert_eq!(check(&mut tracker, 0, &running(Some(40), 40, 0)), Ok(()));
     // This heartbeat may be older than the run.
-    let overtaken = running(Some(40), 80, 48);
+    let overtaken = running(Some(40), 80, 3);
     assert_eq!(check(&mut tracker, 5, &overtaken), Err(GroupWait::MembersHere));
-    let renewed = running(Some(40), 80, 51);
+    let renewed = running(Some(40), 80, 6);
     assert_eq!(check(&mut tracker, 6, &renewed), Ok(()));
     assert_eq!(check(&mut tracker, 7, &renewed), Ok(()));
-    assert_eq!(send_for(&mut tracker, &renewed, 100), Some(40));
+    assert_eq!(send_for(&mut tracker, &renewed, 100), None);
+    assert_eq!(send_for(&mut tracker, &running(Some(41), 80, 8), 100), Some(41));
+}
+
+#[test]
+fn a_partition_that_only_the_source_reads_keeps_its_offset_there() {
+    for has_restarted in [false, true] {
+        let mut tracker = Tracker::default();
+        if !has_restarted {
+            copy(&mut tracker, &group(Forwarding, Source, None, 20), 100, true);
+        }
+        for (second, end) in [(1, 10), (2, 100), (3, 100), (4, 100)] {
+            let facts = running(Some(20), 80, second);
+            tracker.observe(at(second), &facts);
+            assert_eq!(send_for(&mut tracker, &facts, end), None);
+        }
+    }
+}
+
+#[test]
+fn a_silent_source_does_not_end_a_run_there() {
+    for mode in [Forwarding, Standby] {
+        let (mut tracker, mut facts) = (Tracker::default(), running(Some(40), 40, 0));
+        let admits = |tracker: &Tracker, here: &GroupHere<u8>| {
+            let silence = SourceSilence {
+                reason: String::new(),
+                is_unlisted: false,
+                outage: Duration::from_secs(3_600),
+            };
+            let topics = topics(Some(Following), None, Following);
+            tracker.admit_without_source(mode, here, topics, silence).is_ok()
+        };
+        assert!(admits(&tracker, &facts.here));
+        facts.source.members = 1;
+        tracker.observe(at(1), &facts);
+        assert!(!admits(&tracker, &facts.here));
+        assert!(!admits(&tracker, &group(mode, Here, Some(40), 40).here));
+        assert!(admits(&tracker, &running(Some(40), 40, 2).here));
+    }
 }
 
 #[test]

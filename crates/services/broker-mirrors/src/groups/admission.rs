@@ -54,7 +54,9 @@ impl GroupCopier {
                     .is_some_and(|names| !names.contains(name)),
             outage: self.now().since(*self.answered_at.lock()),
         };
-        self.mode().admit_without_source(side, topics, silence)?;
+        followed
+            .tracker
+            .admit_without_source(self.mode(), &local.here, topics, silence)?;
         info!(mirror = %self.mirror.settings.name, group = name, "members join a group without an answer of the source");
         Ok(())
     }

@@ -79,7 +79,7 @@ impl LocalGroup {
         let here = GroupHere {
             side: core.side(group),
             has_members: core.has_members(group),
-            session_end: core.session_end(group),
+            last_heartbeat: core.last_heartbeat(group),
             offsets,
         };
         LocalGroup { here, is_share }
