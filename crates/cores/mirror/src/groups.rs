@@ -160,7 +160,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     /// Whether the group has run at the source, and no member here has shown up since.
     fn is_overtaken(&self, here: &GroupHere<K>) -> bool {
         self.overtaken_at
-            .is_some_and(|at| !here.has_members || here.last_heartbeat <= Some(at))
+            .is_some_and(|at| here.last_heartbeat <= Some(at))
     }
 
     fn record_source(&mut self, source: &BTreeMap<K, SourceCommit>) {

@@ -402,7 +402,11 @@ fn a_silent_source_does_not_end_a_run_there() {
         tracker.observe(at(1), &facts);
         assert!(!admits(&tracker, &facts.here));
         assert!(!admits(&tracker, &group(mode, Here, Some(40), 40).here));
-        assert!(admits(&tracker, &running(Some(40), 40, 2).here));
+        let mut later = running(Some(40), 40, 2).here;
+        assert!(admits(&tracker, &later));
+        // It has run here last, so it can restart.
+        later.has_members = false;
+        assert_eq!(admits(&tracker, &later), mode != Standby);
     }
 }
 
