@@ -10,21 +10,19 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 /// beyond ASCII is almost never valid UTF-8, so the two can be distinguished. UTF-16 without a mark is recognized by
 /// its first character, which is ASCII in every configuration file (YAML 1.2, section 5.2).
 pub fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
-    decode_marked(bytes).unwrap_or_else(|| match std::str::from_utf8(bytes) {
-        Ok(text) => Cow::Borrowed(text),
-        Err(_) => encoding_rs::mem::decode_latin1(bytes),
+    decode_marked(bytes).unwrap_or_else(|| match bytes {
+        [first, 0, ..] if *first != 0 => UTF_16LE.decode_without_bom_handling(bytes).0,
+        [0, second, ..] if *second != 0 => UTF_16BE.decode_without_bom_handling(bytes).0,
+        _ => {
+            std::str::from_utf8(bytes).map_or_else(|_| encoding_rs::mem::decode_latin1(bytes), Cow::Borrowed)
+        }
     })
 }
 
-/// The text, if it has a byte-order mark or is UTF-16.
+/// The text without its byte-order mark, if it has one.
 pub fn decode_marked(bytes: &[u8]) -> Option<Cow<'_, str>> {
-    match bytes {
-        // Detects the encoding by the mark, and removes the mark.
-        _ if Encoding::for_bom(bytes).is_some() => Some(UTF_8.decode(bytes).0),
-        [first, 0, ..] if *first != 0 => Some(UTF_16LE.decode_without_bom_handling(bytes).0),
-        [0, second, ..] if *second != 0 => Some(UTF_16BE.decode_without_bom_handling(bytes).0),
-        _ => None,
-    }
+    // Detects the encoding by the mark.
+    Encoding::for_bom(bytes).map(|_| UTF_8.decode(bytes).0)
 }
 
 #[cfg(test)]

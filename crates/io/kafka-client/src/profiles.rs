@@ -7,6 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use strom_config::{format_properties, nearest};
+use strom_text_file::read_text;
 use thiserror::Error;
 
 use super::{Address, Bootstrap, ClientSecurity, Properties};
@@ -187,7 +188,7 @@ impl Profiles {
     /// The name of the profile that commands use by default.
     pub fn selected(&self) -> Result<Option<String>, ProfileError> {
         let path = self.selection();
-        match fs::read_to_string(&path) {
+        match read_text(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             text => {
                 let text = text.map_err(file_error(&path))?;

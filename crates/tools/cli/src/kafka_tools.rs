@@ -289,8 +289,12 @@ impl Tool {
 }
 
 impl Topics {
-    fn translate(self) -> CommandLine {
+    fn translate(mut self) -> CommandLine {
         let action = &self.action;
+        if !action.create {
+            // As in Kafka, a list can have spaces.
+            self.topic = self.topic.map(|topic| topic.replace(' ', ""));
+        }
         if action.list || (action.describe && self.topic.is_none()) {
             return CommandLine::of("topic list", self.server)
                 .option("--matching", self.topic)

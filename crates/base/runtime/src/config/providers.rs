@@ -121,7 +121,7 @@ mod tests {
         for (bytes, secret) in [
             (&b"\xef\xbb\xbfab\n"[..], "ab"),
             (b"\xff\xfea\0b\0", "ab"),
-            (b"a\xfc", "a\u{fffd}"),
+            (b"a\0\xfc", "a\0\u{fffd}"),
         ] {
             std::fs::write(folder.path().join("secret"), bytes).unwrap();
             let fetched = Providers::new(&[], &[]).fetch("DirectoryConfigProvider", &variable);

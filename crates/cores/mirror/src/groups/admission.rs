@@ -12,7 +12,7 @@ use super::{
 
 /// Members at the source that have been gone for less than this may only be restarting.
 const RESTART_MAX: Duration = Duration::from_secs(30);
-/// A group may be newer than the source's last list. Only an outage of this length justifies that risk.
+/// A group may run at the source without an answer showing it. Only an outage of this length justifies that risk.
 const OUTAGE_MIN: Duration = Duration::from_secs(30);
 
 /// What the members of a group wait for.
@@ -92,10 +92,11 @@ impl<K: Ord + Clone> GroupTracker<K> {
             mode.check_standby(here.side, scope)?;
         }
         let has_copies = topics.here > Some(TopicRole::Outside);
-        let is_unlisted = silence.is_unlisted && silence.outage >= OUTAGE_MIN;
+        let is_outage = silence.outage >= OUTAGE_MIN;
         match here.side {
-            GroupSide::Here if !self.is_overtaken(here) => Ok(()),
-            GroupSide::Source if is_unlisted && !has_copies => Ok(()),
+            GroupSide::Here if self.overtaken_at.is_none() => Ok(()),
+            GroupSide::Here if is_outage && !self.is_overtaken(here) => Ok(()),
+            GroupSide::Source if is_outage && silence.is_unlisted && !has_copies => Ok(()),
             _ => Err(GroupWait::Source(silence.reason)),
         }
     }

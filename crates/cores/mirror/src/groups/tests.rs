@@ -388,25 +388,25 @@ fn a_partition_that_only_the_source_reads_keeps_its_offset_there() {
 fn a_silent_source_does_not_end_a_run_there() {
     for mode in [Forwarding, Standby] {
         let (mut tracker, mut facts) = (Tracker::default(), running(Some(40), 40, 0));
-        let admits = |tracker: &Tracker, here: &GroupHere<u8>| {
+        let admits = |tracker: &Tracker, here: &GroupHere<u8>, seconds| {
             let silence = SourceSilence {
                 reason: String::new(),
                 is_unlisted: false,
-                outage: Duration::from_secs(3_600),
+                outage: Duration::from_secs(seconds),
             };
             let topics = topics(Some(Following), None, Following);
             tracker.admit_without_source(mode, here, topics, silence).is_ok()
         };
-        assert!(admits(&tracker, &facts.here));
+        assert!(admits(&tracker, &facts.here, 0));
         facts.source.members = 1;
         tracker.observe(at(1), &facts);
-        assert!(!admits(&tracker, &facts.here));
-        assert!(!admits(&tracker, &group(mode, Here, Some(40), 40).here));
+        assert!(!admits(&tracker, &facts.here, 3_600));
         let mut later = running(Some(40), 40, 2).here;
-        assert!(admits(&tracker, &later));
-        // It has run here last, so it can restart.
-        later.has_members = false;
-        assert_eq!(admits(&tracker, &later), mode != Standby);
+        for has_members in [true, false] {
+            later.has_members = has_members;
+            assert!(!admits(&tracker, &later, 29));
+            assert_eq!(admits(&tracker, &later, 30), has_members || mode != Standby);
+        }
     }
 }
 

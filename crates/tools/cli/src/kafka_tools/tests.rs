@@ -19,7 +19,8 @@ struct StromBroker {
 }
 
 fn translated(line: &str) -> String {
-    let arguments = line.split(' ').map(OsString::from);
+    // `·` is a space inside an argument.
+    let arguments = line.split(' ').map(|word| OsString::from(word.replace('·', " ")));
     let words = translate_kafka_tool(arguments).unwrap_or_else(|error| panic!("{line}: {error}"));
     let parsed = match words.get(1).is_some_and(|verb| verb == "broker") {
         true => StromBroker::try_parse_from(words.iter().skip(1)).map(drop),
@@ -40,6 +41,7 @@ fn topics_can_be_regular_expressions() {
         ("kafka-topics --list --topic t.*", " --matching=t.*"),
         ("kafka-topics --describe --topic t.*", " --topic=t.* --regex"),
         ("kafka-topics --delete --topic a.b", " --topic=a.b --yes"),
+        ("kafka-topics --delete --topic a,·b", " --topic=a,b --yes"),
         ("kafka-console-consumer --include t.*", " --regex --topic=t.*"),
     ] {
         assert!(translated(line).contains(part), "{line}");
