@@ -2,7 +2,7 @@
 //! rebuilt without reading much.
 
 use strom_log::*;
-use strom_types::{Offset, ProducerId};
+use strom_types::{BrokerEpoch, Offset, ProducerId, WallMs};
 
 use crate::support::*;
 
@@ -116,4 +116,41 @@ fn a_short_truncation_reads_little() {
     };
     assert!(again(58).duplicate);
     assert!(!again(59).duplicate);
+}
+
+#[test]
+fn producers_outlive_the_segments_that_are_deleted_after_a_crash() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = dir.log(id(0), "t", small()).unwrap();
+    for sequence in 0..3 {
+        log.append_as_leader(producer_batch(7, 0, sequence, 1), lead(0))
+            .unwrap();
+        log.append_as_leader(batch(1, 700, 1_000, 1), lead(0)).unwrap();
+        write_and_flush(&dir);
+        if sequence == 1 {
+            dir.housekeep().unwrap();
+        }
+    }
+    let (keep, now) = (
+        Retention {
+            ms: Some(1),
+            bytes: None,
+        },
+        WallMs(i64::MAX),
+    );
+    assert!(log.may_be_due(keep, now).unwrap());
+    assert!(log.tiered().roll_if_expired(keep, 6, now).unwrap());
+
+    let disk = disk.after_kill();
+    let (dir, _) = on(&disk, manual());
+    let log = dir.log(id(0), "t", small()).unwrap();
+    assert_eq!(log.tiered().active_segment_base(), 6);
+    log.set_log_start_offset(6).unwrap();
+    dir.close(BrokerEpoch(1)).unwrap();
+
+    let (dir, _) = on(&disk, manual());
+    let log = dir.log(id(0), "t", small()).unwrap();
+    let again = log.append_as_leader(producer_batch(7, 0, 2, 1), lead(0));
+    assert!(again.unwrap().duplicate);
 }

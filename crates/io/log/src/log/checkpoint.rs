@@ -231,9 +231,12 @@ impl LogState {
     }
 
     /// Whether the snapshot is still useful. It is not if the log was truncated or compacted meanwhile, or if a segment
-    /// begins at its offset, which has its own snapshot.
+    /// begins at its offset and has its own snapshot.
     fn wants(&self, snapshot: &Snapshot) -> bool {
-        self.layout() == snapshot.layout && !self.begins_segment(snapshot.offset)
+        let offset = snapshot.offset;
+        let has_own =
+            self.snapshots.offsets.contains(&offset) || self.rolls.iter().any(|(base, _)| *base == offset);
+        self.layout() == snapshot.layout && !(self.begins_segment(offset) && has_own)
     }
 
     fn begins_segment(&self, offset: Offset) -> bool {

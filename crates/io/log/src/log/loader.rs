@@ -6,7 +6,7 @@
 
 mod scan;
 
-use strom_types::Offset;
+use strom_types::{Offset, WallMs};
 
 use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use super::shared::deleted_segments::is_deleted_file;
@@ -18,8 +18,9 @@ use crate::format::leader_epoch_checkpoint::{
     EPOCH_FILE, EPOCH_FILE_BYTES_MAX, EpochFileUpdate, LeaderEpochCheckpoint,
 };
 use crate::format::log_checkpoint::CheckpointEntry;
+use crate::producers::encode_snapshot;
 use crate::segment::{LogPosition, Segment, SegmentFile, offset_of_name, snapshot_path};
-use crate::storage::{read_file, remove_file_if_exists};
+use crate::storage::{read_file, remove_file_if_exists, replace_file};
 
 /// Opens a log's files, like Kafka's `LogLoader`.
 pub(super) struct LogLoader<'a> {
@@ -148,7 +149,8 @@ impl LogLoader<'_> {
         let snapshots = state.snapshots.offsets.len();
         state.snapshots.offsets.retain(|snapshot| *snapshot <= trusted);
         self.load_aborted(state)?;
-        self.files.replay().rebuild_producers(state, end, now, trusted)?;
+        self.replace_snapshots(state, trusted, now)?;
+        self.files.replay().rebuild_producers(state, end, now)?;
         if state.snapshots.offsets.len() < snapshots {
             // The next checkpoint replaces the snapshots. Until then, only old segments may know of idle producers.
             state.snapshots.bytes_since = state.snapshots.bytes_since.max(SNAPSHOT_EVERY_BYTES);
@@ -157,6 +159,25 @@ impl LogLoader<'_> {
         state.phase = Phase::Open;
         state.checkpoint_dirty = true;
         state.assert_order();
+        Ok(())
+    }
+
+    /// Writes a snapshot for each segment that begins after `trusted`. Once the segments before it are deleted, nothing
+    /// else knows their producers. A full disk must not keep the log from opening.
+    fn replace_snapshots(&self, state: &mut LogState, trusted: Offset, now: WallMs) -> Result<(), LogError> {
+        let bases = state.segments.iter().map(|segment| segment.base_offset);
+        for base in Vec::from_iter(bases.filter(|base| *base > trusted)) {
+            self.files.replay().rebuild_producers(state, base, now)?;
+            let (path, encoded) = (
+                snapshot_path(&self.files.path, base),
+                encode_snapshot(&state.producers, 0),
+            );
+            if let Err(error) = replace_file(&*self.files.dir.storage, &path, &encoded, false) {
+                tracing::warn!(partition = %self.files.id, %error, "cannot write a producer snapshot");
+                break;
+            }
+            state.snapshots.offsets.push(base);
+        }
         Ok(())
     }
 

@@ -201,17 +201,15 @@ impl Replay<'_> {
         Ok(epoch.unwrap_or(LeaderEpoch(0)))
     }
 
-    /// Rebuilds the producer state as of `end`, from the newest good state at or below `trusted` and the batches after
-    /// it. Also finds the aborted transactions after that state.
+    /// Rebuilds the producer state as of `end`, from the newest good state before it and the batches in between. Also
+    /// finds the aborted transactions in these batches.
     pub(super) fn rebuild_producers(
         &self,
         state: &mut LogState,
         end: Offset,
         now: WallMs,
-        trusted: Offset,
     ) -> Result<(), LogError> {
-        let upto = end.min(trusted);
-        let (from, producers) = match self.recent_producers(state, upto) {
+        let (from, producers) = match self.recent_producers(state, end) {
             Some(recent) => {
                 // The newest snapshot may have been removed together with the segments before it.
                 state.snapshots.bytes_since = state.snapshots.bytes_since.max(SNAPSHOT_EVERY_BYTES);
@@ -219,7 +217,7 @@ impl Replay<'_> {
             }
             None => {
                 state.snapshots.bytes_since = 0;
-                self.read_snapshot(state, upto)
+                self.read_snapshot(state, end)
                     .unwrap_or((state.log_start_of_segments(), Producers::default()))
             }
         };

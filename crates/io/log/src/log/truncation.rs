@@ -73,7 +73,7 @@ impl Truncation<'_> {
                 let log_end = state.offsets.end;
                 self.files
                     .replay()
-                    .rebuild_producers(state, log_end, wall_now(), log_end)?;
+                    .rebuild_producers(state, log_end, wall_now())?;
                 return Err(error);
             }
         };
@@ -117,7 +117,7 @@ impl Truncation<'_> {
         self.files.reload_aborted(state, end.segment_base);
         self.files
             .replay()
-            .rebuild_producers(state, end.offset, wall_now(), end.offset)?;
+            .rebuild_producers(state, end.offset, wall_now())?;
         self.files.stage_for_mutation(state, epochs, |update| {
             // The last checkpoint may count bytes as fsynced that are about to be cut.
             if cuts_file {
