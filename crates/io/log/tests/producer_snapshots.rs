@@ -1,6 +1,8 @@
 //! The producer state after truncations and crashes never comes from a snapshot of records that are gone, and is
 //! rebuilt without reading much.
 
+use std::sync::Arc;
+
 use strom_log::*;
 use strom_types::{BrokerEpoch, Offset, ProducerId, WallMs};
 
@@ -118,8 +120,8 @@ fn a_short_truncation_reads_little() {
     assert!(!again(59).duplicate);
 }
 
-#[test]
-fn producers_outlive_the_segments_that_are_deleted_after_a_crash() {
+/// A log whose six records are in complete segments. The last checkpoint follows the batch with this sequence.
+fn rolled_after_checkpoint(checkpointed: i32) -> (FaultStorage, LogDir, Arc<Log>) {
     let disk = FaultStorage::default();
     let (dir, _) = on(&disk, manual());
     let log = dir.log(id(0), "t", small()).unwrap();
@@ -128,7 +130,7 @@ fn producers_outlive_the_segments_that_are_deleted_after_a_crash() {
             .unwrap();
         log.append_as_leader(batch(1, 700, 1_000, 1), lead(0)).unwrap();
         write_and_flush(&dir);
-        if sequence == 1 {
+        if sequence == checkpointed {
             dir.housekeep().unwrap();
         }
     }
@@ -141,16 +143,36 @@ fn producers_outlive_the_segments_that_are_deleted_after_a_crash() {
     );
     assert!(log.may_be_due(keep, now).unwrap());
     assert!(log.tiered().roll_if_expired(keep, 6, now).unwrap());
+    (disk, dir, log)
+}
 
-    let disk = disk.after_kill();
-    let (dir, _) = on(&disk, manual());
-    let log = dir.log(id(0), "t", small()).unwrap();
-    assert_eq!(log.tiered().active_segment_base(), 6);
-    log.set_log_start_offset(6).unwrap();
-    dir.close(BrokerEpoch(1)).unwrap();
-
-    let (dir, _) = on(&disk, manual());
+fn knows_last_batch(disk: &FaultStorage) -> bool {
+    let (dir, _) = on(disk, manual());
     let log = dir.log(id(0), "t", small()).unwrap();
     let again = log.append_as_leader(producer_batch(7, 0, 2, 1), lead(0));
-    assert!(again.unwrap().duplicate);
+    again.is_ok_and(|appended| appended.duplicate)
+}
+
+#[test]
+fn producers_outlive_the_segments_that_are_deleted_after_a_crash() {
+    for checkpointed in [1, 2] {
+        let (disk, _dir, _log) = rolled_after_checkpoint(checkpointed);
+        let crashed = (0..40).map(|seed| disk.after_power_loss(seed));
+        for (case, disk) in crashed.chain([disk.after_kill()]).enumerate() {
+            let (dir, _) = on(&disk, manual());
+            let log = dir.log(id(0), "t", small()).unwrap();
+            log.set_log_start_offset(6).unwrap();
+            dir.close(BrokerEpoch(1)).unwrap();
+            assert!(knows_last_batch(&disk), "{checkpointed} {case}");
+        }
+    }
+}
+
+#[test]
+fn producers_outlive_the_segments_that_are_deleted_before_a_power_loss() {
+    let (disk, _dir, log) = rolled_after_checkpoint(2);
+    log.set_log_start_offset(6).unwrap();
+    for seed in 0..40 {
+        assert!(knows_last_batch(&disk.after_power_loss(seed)), "{seed}");
+    }
 }

@@ -6,6 +6,8 @@
 
 mod scan;
 
+use std::ops::RangeBounds;
+
 use strom_types::{Offset, WallMs};
 
 use super::checkpoint::SNAPSHOT_EVERY_BYTES;
@@ -20,7 +22,7 @@ use crate::format::leader_epoch_checkpoint::{
 use crate::format::log_checkpoint::CheckpointEntry;
 use crate::producers::encode_snapshot;
 use crate::segment::{LogPosition, Segment, SegmentFile, offset_of_name, snapshot_path};
-use crate::storage::{read_file, remove_file_if_exists, replace_file};
+use crate::storage::{read_file, replace_file};
 
 /// Opens a log's files, like Kafka's `LogLoader`.
 pub(super) struct LogLoader<'a> {
@@ -39,6 +41,9 @@ impl LogLoader<'_> {
         state.snapshots.offsets = snapshots;
         let (update, epochs_lost) = self.load_epoch_file(state)?;
         let (start, bases) = self.segments_of_log(bases, entry, &update)?;
+        if let Some(reset_at) = update.reset_at {
+            self.remove_snapshots(state, reset_at..)?;
+        }
         state.offsets.start = start;
         state.segments = self.stat_segments(&bases)?;
         let recovery = match (entry, update.reset_at) {
@@ -135,23 +140,11 @@ impl LogLoader<'_> {
         // Later snapshots may date from before an earlier crash whose truncation was not yet durable. They cannot be
         // trusted.
         let trusted = state.offsets.durable.offset;
-        for snapshot in state
-            .snapshots
-            .offsets
-            .iter()
-            .filter(|snapshot| **snapshot > trusted)
-        {
-            let path = snapshot_path(&self.files.path, *snapshot);
-            remove_file_if_exists(&*self.files.dir.storage, &path)
-                .map_err(|error| LogError::io("remove", &path, error))?;
-            state.partition_dir.names.record();
-        }
-        let snapshots = state.snapshots.offsets.len();
-        state.snapshots.offsets.retain(|snapshot| *snapshot <= trusted);
+        let has_removed = self.remove_snapshots(state, ..=trusted)?;
         self.load_aborted(state)?;
-        self.replace_snapshots(state, trusted, now)?;
+        let has_replaced = self.replace_snapshots(state, trusted, now)?;
         self.files.replay().rebuild_producers(state, end, now)?;
-        if state.snapshots.offsets.len() < snapshots {
+        if has_removed || !has_replaced {
             // The next checkpoint replaces the snapshots. Until then, only old segments may know of idle producers.
             state.snapshots.bytes_since = state.snapshots.bytes_since.max(SNAPSHOT_EVERY_BYTES);
         }
@@ -162,23 +155,51 @@ impl LogLoader<'_> {
         Ok(())
     }
 
-    /// Writes a snapshot for each segment that begins after `trusted`. Once the segments before it are deleted, nothing
-    /// else knows their producers. A full disk must not keep the log from opening.
-    fn replace_snapshots(&self, state: &mut LogState, trusted: Offset, now: WallMs) -> Result<(), LogError> {
-        let bases = state.segments.iter().map(|segment| segment.base_offset);
-        for base in Vec::from_iter(bases.filter(|base| *base > trusted)) {
-            self.files.replay().rebuild_producers(state, base, now)?;
+    /// Gives a good snapshot to each segment that begins at `trusted` or later. Once the segments before it are
+    /// deleted, nothing else knows their producers. Returns whether that has succeeded: a full disk must not keep the
+    /// log from opening.
+    fn replace_snapshots(
+        &self,
+        state: &mut LogState,
+        trusted: Offset,
+        now: WallMs,
+    ) -> Result<bool, LogError> {
+        let bases = state.segments.iter().skip(1).map(|segment| segment.base_offset);
+        for base in Vec::from_iter(bases.filter(|base| *base >= trusted)) {
+            if self.files.replay().rebuild_producers(state, base, now)? == base {
+                continue;
+            }
+            state.snapshots.offsets.retain(|snapshot| *snapshot != base);
             let (path, encoded) = (
                 snapshot_path(&self.files.path, base),
                 encode_snapshot(&state.producers, 0),
             );
             if let Err(error) = replace_file(&*self.files.dir.storage, &path, &encoded, false) {
                 tracing::warn!(partition = %self.files.id, %error, "cannot write a producer snapshot");
-                break;
+                return Ok(false);
             }
             state.snapshots.offsets.push(base);
         }
-        Ok(())
+        Ok(true)
+    }
+
+    /// Removes snapshots that are not in `good`. Returns whether there were any.
+    fn remove_snapshots(
+        &self,
+        state: &mut LogState,
+        good: impl RangeBounds<Offset>,
+    ) -> Result<bool, LogError> {
+        let bad = Vec::from_iter(
+            state
+                .snapshots
+                .offsets
+                .extract_if(.., |snapshot| !good.contains(snapshot)),
+        );
+        for snapshot in &bad {
+            self.files.remove(&snapshot_path(&self.files.path, *snapshot))?;
+            state.partition_dir.names.record();
+        }
+        Ok(!bad.is_empty())
     }
 
     /// Whether the recovery point lies in a complete segment. Compaction may have replaced that segment since, so the
@@ -305,7 +326,9 @@ impl LogLoader<'_> {
         }
         if damaged {
             tracing::warn!(partition = %self.files.id, "rebuilding a damaged index of aborted transactions");
-            state.snapshots.offsets.clear();
+            // Only these snapshots know the producers of deleted segments.
+            let first = state.log_start_of_segments();
+            state.snapshots.offsets.retain(|snapshot| *snapshot <= first);
         }
         Ok(())
     }

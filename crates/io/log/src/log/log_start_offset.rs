@@ -1,5 +1,7 @@
 //! Changes the log start offset and begins leader epochs.
 
+use std::sync::Arc;
+
 use strom_types::{LeaderEpoch, Offset};
 
 use super::Mutation;
@@ -9,6 +11,8 @@ use super::shared::epoch_journal::EpochStart;
 use super::shared::mutations::MutationRequest;
 use super::{Log, LogFiles, LogState, Phase};
 use crate::error::LogError;
+use crate::segment::snapshot_path;
+use crate::storage::StorageFile;
 
 /// Number of journal entries after which the epoch file is brought up to date.
 const JOURNALED_MAX: usize = 8;
@@ -81,7 +85,7 @@ impl Log {
     /// Prepares a new log start, which takes effect once it is durable. With the current log start, this removes the
     /// segments below it.
     pub(super) fn begin_new_start(&self, offset: Offset) -> Result<MutationStep, LogError> {
-        let rolled = match self.complete_roll(&self.io.lock()) {
+        let mut rolled = match self.complete_roll(&self.io.lock()) {
             // If the disk is full, the old active segment stays for a while.
             Err(error) if error.is_disk_full() => Vec::new(),
             rolled => rolled?,
@@ -98,6 +102,7 @@ impl Log {
             return Ok(MutationStep::done(state.offsets.start));
         }
         let offset = offset.max(state.offsets.start);
+        rolled.extend(self.files.snapshot_of_first_segment(&state, offset));
         let staged = match self.stage_start(&mut state, offset) {
             Err(error) if error.is_disk_full() => {
                 self.files.drop_indexes_before(&state, offset);
@@ -136,6 +141,15 @@ impl Log {
 }
 
 impl LogFiles {
+    /// The snapshot that is left of the segments that a new `start` deletes.
+    fn snapshot_of_first_segment(&self, state: &LogState, start: Offset) -> Option<Arc<dyn StorageFile>> {
+        let first = state
+            .segments
+            .get(state.segment_at(start).filter(|at| *at > 0)?)?;
+        let path = snapshot_path(&self.path, first.base_offset);
+        self.dir.storage.open(&path, false).ok()
+    }
+
     fn record_epoch_start(&self, state: &mut LogState, epoch: LeaderEpoch) -> Result<Offset, LogError> {
         let latest = state.epochs.latest();
         if epoch < latest {

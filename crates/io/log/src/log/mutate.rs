@@ -29,7 +29,7 @@ pub(super) enum RemainingWork {
     Cut(FileCut),
     AdvanceStart {
         to: Offset,
-        /// Files of a segment that has just begun.
+        /// Files of a segment that has just begun, or becomes the first one.
         rolled: Vec<Arc<dyn StorageFile>>,
     },
     Append(CheckedRecords),

@@ -202,13 +202,13 @@ impl Replay<'_> {
     }
 
     /// Rebuilds the producer state as of `end`, from the newest good state before it and the batches in between. Also
-    /// finds the aborted transactions in these batches.
+    /// finds the aborted transactions in these batches. Returns the offset of that state.
     pub(super) fn rebuild_producers(
         &self,
         state: &mut LogState,
         end: Offset,
         now: WallMs,
-    ) -> Result<(), LogError> {
+    ) -> Result<Offset, LogError> {
         let (from, producers) = match self.recent_producers(state, end) {
             Some(recent) => {
                 // The newest snapshot may have been removed together with the segments before it.
@@ -235,7 +235,7 @@ impl Replay<'_> {
             }
         })?;
         self.files.update_stability(state);
-        Ok(())
+        Ok(from)
     }
 
     /// The state that is kept in memory, unless there is a newer snapshot.
