@@ -79,6 +79,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     /// here last, be unknown at the source, or have lost the source.
     pub fn admit_without_source(
         &self,
+        now: Mono,
         mode: GroupMode,
         here: &GroupHere<K>,
         topics: GroupTopics,
@@ -92,11 +93,11 @@ impl<K: Ord + Clone> GroupTracker<K> {
             mode.check_standby(here.side, scope)?;
         }
         let has_copies = topics.here > Some(TopicRole::Outside);
-        let is_outage = silence.outage >= OUTAGE_MIN;
+        let is_unlisted = silence.is_unlisted && silence.outage >= OUTAGE_MIN;
+        let is_recent = self.overtaken_at.is_some_and(|at| now.since(at) < OUTAGE_MIN);
         match here.side {
-            GroupSide::Here if self.overtaken_at.is_none() => Ok(()),
-            GroupSide::Here if is_outage && !self.is_overtaken(here) => Ok(()),
-            GroupSide::Source if is_outage && silence.is_unlisted && !has_copies => Ok(()),
+            GroupSide::Here if !is_recent && !self.is_overtaken(here) => Ok(()),
+            GroupSide::Source if is_unlisted && !has_copies => Ok(()),
             _ => Err(GroupWait::Source(silence.reason)),
         }
     }

@@ -174,7 +174,7 @@ fn few_groups_begin_without_the_source() {
         };
         let group = group(mode, side, None, 0).here;
         let admitted =
-            Tracker::default().admit_without_source(mode, &group, topics(here, None, mirror), silence);
+            Tracker::default().admit_without_source(at(0), mode, &group, topics(here, None, mirror), silence);
         assert_eq!(admitted.is_ok(), begins, "{case:?}");
     }
 }
@@ -388,14 +388,17 @@ fn a_partition_that_only_the_source_reads_keeps_its_offset_there() {
 fn a_silent_source_does_not_end_a_run_there() {
     for mode in [Forwarding, Standby] {
         let (mut tracker, mut facts) = (Tracker::default(), running(Some(40), 40, 0));
-        let admits = |tracker: &Tracker, here: &GroupHere<u8>, seconds| {
+        let admits = |tracker: &Tracker, here: &GroupHere<u8>, seconds: u64| {
             let silence = SourceSilence {
                 reason: String::new(),
                 is_unlisted: false,
-                outage: Duration::from_secs(seconds),
+                // The source answers with errors.
+                outage: Duration::ZERO,
             };
             let topics = topics(Some(Following), None, Following);
-            tracker.admit_without_source(mode, here, topics, silence).is_ok()
+            tracker
+                .admit_without_source(at(1 + seconds), mode, here, topics, silence)
+                .is_ok()
         };
         assert!(admits(&tracker, &facts.here, 0));
         facts.source.members = 1;

@@ -56,7 +56,7 @@ impl GroupCopier {
         };
         followed
             .tracker
-            .admit_without_source(self.mode(), &local.here, topics, silence)?;
+            .admit_without_source(self.now(), self.mode(), &local.here, topics, silence)?;
         info!(mirror = %self.mirror.settings.name, group = name, "members join a group without an answer of the source");
         Ok(())
     }
