@@ -141,10 +141,10 @@ impl LogLoader<'_> {
         // trusted.
         let trusted = state.offsets.durable.offset;
         let has_removed = self.remove_snapshots(state, ..=trusted)?;
-        self.load_aborted(state)?;
+        let is_damaged = self.load_aborted(state)?;
         let has_replaced = self.replace_snapshots(state, trusted, now)?;
         self.files.replay().rebuild_producers(state, end, now)?;
-        if has_removed || !has_replaced {
+        if has_removed || is_damaged || !has_replaced {
             // The next checkpoint replaces the snapshots. Until then, only old segments may know of idle producers.
             state.snapshots.bytes_since = state.snapshots.bytes_since.max(SNAPSHOT_EVERY_BYTES);
         }
@@ -293,8 +293,8 @@ impl LogLoader<'_> {
 
     /// Loads the aborted transactions. Entries from before the newest snapshot come from the `.txnindex` files, later
     /// ones from the replay. If a file is damaged, the replay finds all of them. A complete segment that does not match
-    /// its seal has lost records.
-    fn load_aborted(&self, state: &mut LogState) -> Result<(), LogError> {
+    /// its seal has lost records. Returns whether a file is damaged.
+    fn load_aborted(&self, state: &mut LogState) -> Result<bool, LogError> {
         let mut damaged = false;
         for at in 0..state.segments.len() {
             let end = state
@@ -326,10 +326,10 @@ impl LogLoader<'_> {
         }
         if damaged {
             tracing::warn!(partition = %self.files.id, "rebuilding a damaged index of aborted transactions");
-            // Only these snapshots know the producers of deleted segments.
+            // Only this snapshot knows the producers of deleted segments.
             let first = state.log_start_of_segments();
-            state.snapshots.offsets.retain(|snapshot| *snapshot <= first);
+            state.snapshots.offsets.retain(|snapshot| *snapshot == first);
         }
-        Ok(())
+        Ok(damaged)
     }
 }
