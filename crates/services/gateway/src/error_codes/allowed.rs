@@ -60,7 +60,7 @@ macro_rules! allowed_codes {
 allowed_codes! {
     Produce {
         whole: ;
-        part: RequestTimedOut NotLeaderOrFollower FencedLeaderEpoch NotEnoughReplicas NotEnoughReplicasAfterAppend
+        part: RequestTimedOut NotLeaderOrFollower NotEnoughReplicas NotEnoughReplicasAfterAppend
             KafkaStorageError UnknownTopicOrPartition UnknownTopicId InconsistentTopicId CorruptMessage MessageTooLarge
             RecordListTooLarge InvalidRecord InvalidTimestamp InvalidTopicException InvalidRequiredAcks InvalidRequest
             UnsupportedForMessageFormat UnsupportedCompressionType OutOfOrderSequenceNumber DuplicateSequenceNumber

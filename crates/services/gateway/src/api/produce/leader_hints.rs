@@ -24,10 +24,6 @@ pub(super) fn drop_leader_hints(response: &mut ProduceResponse) {
 
 /// Adds the current leaders' ids and addresses.
 pub(super) fn add_leader_hints(call: &Call, response: &mut ProduceResponse) {
-    let stale = [
-        kafka(ErrorCode::NotLeaderOrFollower),
-        kafka(ErrorCode::FencedLeaderEpoch),
-    ];
     let image: Arc<Image> = call.gateway.metadata().image();
     let mut leaders = std::collections::BTreeSet::new();
     for topic in &mut response.responses {
@@ -37,7 +33,7 @@ pub(super) fn add_leader_hints(call: &Call, response: &mut ProduceResponse) {
         for reply in topic
             .partition_responses
             .iter_mut()
-            .filter(|p| stale.contains(&p.error_code))
+            .filter(|p| p.error_code == kafka(ErrorCode::NotLeaderOrFollower))
         {
             let Some(state) = found.and_then(|t| t.partitions.get(&reply.index)) else {
                 continue;

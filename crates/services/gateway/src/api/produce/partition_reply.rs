@@ -57,6 +57,8 @@ pub(super) fn partition_reply(index: i32, answer: ProducePartitionReply) -> Part
         // The records were not written, and the client can retry. librdkafka would give up after Kafka's code for
         // quotas.
         ErrorCode::Overloaded => ErrorCode::NotEnoughReplicas,
+        // Producers send no leader epoch, and librdkafka gives up after these codes.
+        ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch => ErrorCode::NotLeaderOrFollower,
         code => client_code(code),
     };
     let hint = answer.current_leader.unwrap_or_default();
@@ -76,7 +78,7 @@ pub(super) fn partition_reply(index: i32, answer: ProducePartitionReply) -> Part
             .collect(),
         error_message: (!answer.error_message.is_empty()).then(|| error_text(answer.error_message)),
         current_leader: match code {
-            ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch
+            ErrorCode::NotLeaderOrFollower
                 if hint.leader_id >= 0 && (hint.leader_epoch > 0 || hint.leader_id > 0) =>
             {
                 LeaderIdAndEpoch {
@@ -94,6 +96,20 @@ mod tests {
     use strom_proto::v1::LeaderHint;
 
     use super::*;
+
+    #[test]
+    fn a_producer_gets_no_error_about_leader_epochs() {
+        for code in [ErrorCode::FencedLeaderEpoch, ErrorCode::UnknownLeaderEpoch] {
+            let answer = ProducePartitionReply {
+                error: code as i32,
+                ..Default::default()
+            };
+            assert_eq!(
+                partition_reply(0, answer).error_code,
+                kafka(ErrorCode::NotLeaderOrFollower)
+            );
+        }
+    }
 
     #[test]
     fn only_a_hint_that_names_a_leader_is_sent() {
