@@ -126,8 +126,8 @@ test("creates a topic and changes its settings", async () => {
 });
 
 test("moves replicas off a broker", async () => {
-  // Only this topic has fewer replicas than there are brokers.
-  await show(page, url, "brokers/1");
+  // Only this topic has fewer replicas than there are brokers. Its empty replicas are not on the first page.
+  await show(page, url, "brokers/1?search=orders");
   const choice = page.getByRole("checkbox", { name: /^Select orders/ }).first();
   await choice.check();
   await page.getByText("Move 1 replica").click();
