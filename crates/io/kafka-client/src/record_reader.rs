@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use strom_records::{Batch, BatchHeader, Codec, MAX_DECOMPRESSED_BYTES, Record, RecordError, RecordIter};
+use strom_records::{Batch, BatchHeader, Codec, Record, RecordError, RecordIter, decompressed_bytes_max};
 use strom_types::Offset;
 
 use super::fetch::{FetchSettings, Fetcher};
@@ -35,11 +35,11 @@ struct BatchCursor {
 }
 
 impl BatchCursor {
-    /// `message_bytes_max` is the topic's `max.message.bytes`. Brokers accept that much after decompression.
+    /// `message_bytes_max` is the topic's `max.message.bytes`.
     fn new(batch: &Batch, message_bytes_max: usize) -> Self {
         BatchCursor {
             header: batch.header,
-            records: batch.records(MAX_DECOMPRESSED_BYTES.max(message_bytes_max)),
+            records: batch.records(decompressed_bytes_max(message_bytes_max)),
         }
     }
 
@@ -106,7 +106,7 @@ impl<'a> RecordReader<'a> {
         }
     }
 
-    /// Sets the topic's `max.message.bytes`, which can allow batches above [`MAX_DECOMPRESSED_BYTES`].
+    /// Sets the topic's `max.message.bytes`, which can raise [`decompressed_bytes_max`].
     pub(crate) fn message_bytes_max(mut self, bytes: usize) -> Self {
         self.message_bytes_max = bytes;
         self
@@ -201,7 +201,7 @@ pub(crate) async fn stored_range(client: &Client, key: &TopicPartition) -> Resul
 
 #[cfg(test)]
 mod tests {
-    use strom_records::{BatchBuilder, Compression, NewRecord};
+    use strom_records::{BatchBuilder, Compression, MAX_DECOMPRESSED_BYTES, NewRecord};
 
     use super::*;
 

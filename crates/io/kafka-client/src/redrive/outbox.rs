@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strom_records::{BatchBuilder, Compression, HEADER_LEN, MAX_DECOMPRESSED_BYTES, NewRecord};
+use strom_records::{BatchBuilder, Compression, HEADER_LEN, NewRecord, decompressed_bytes_max};
 use uuid::Uuid;
 
 use super::letter::{Obstacle, Origin, RecordContent};
@@ -82,7 +82,7 @@ impl Outbox {
         let mut alone = BatchBuilder::new().compression(Compression::of(content.codec));
         alone.push(&record).map_err(|_| Obstacle::TooLarge)?;
         let bytes = alone.uncompressed_len();
-        if bytes.saturating_sub(HEADER_LEN) > MAX_DECOMPRESSED_BYTES.max(topic.message_bytes_max) {
+        if bytes.saturating_sub(HEADER_LEN) > decompressed_bytes_max(topic.message_bytes_max) {
             return Err(Obstacle::TooLarge);
         }
         // Compression can make a batch larger, but never twice as large.
@@ -139,7 +139,7 @@ impl Outbox {
 
 #[cfg(test)]
 mod tests {
-    use strom_records::Codec;
+    use strom_records::{Codec, MAX_DECOMPRESSED_BYTES};
 
     use super::*;
 

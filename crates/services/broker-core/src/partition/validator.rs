@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use strom_config::{Compression as ConfigCompression, TimestampType, TopicConfig};
 use strom_records::{
-    Codec, Compression, CompressionError, InvalidBatch, MAX_DECOMPRESSED_BYTES, ProducePolicy, ReceivedBatch,
-    RecordError, validate_produce,
+    Codec, Compression, CompressionError, InvalidBatch, ProducePolicy, ReceivedBatch, RecordError,
+    decompressed_bytes_max, validate_produce,
 };
 use strom_types::{ErrorCode, WallMs};
 
@@ -27,8 +27,7 @@ pub(super) struct BatchValidator {
 impl BatchValidator {
     /// This can take a second.
     pub(super) fn validate(&self, received: &ReceivedBatch) -> Result<ValidatedBatch, ProduceError> {
-        let cap = MAX_DECOMPRESSED_BYTES.max(size(self.config.max_message_bytes));
-        self.validate_capped(received, cap)
+        self.validate_capped(received, decompressed_bytes_max(self.config.max_message_bytes))
     }
 
     /// `None` if the validation would take long.

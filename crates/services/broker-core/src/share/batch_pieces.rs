@@ -5,15 +5,14 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use strom_proto::splice::Payload;
-use strom_records::{Batch, BatchHeader, MAX_DECOMPRESSED_BYTES};
+use strom_records::{Batch, BatchHeader};
 use strom_types::ErrorCode;
 
 use crate::partition::Partition;
 
 /// The limit for a decompressed batch, as for produced ones.
 pub(super) fn decompressed_bytes_max(replica: &Partition) -> usize {
-    let limit = usize::try_from(replica.config().max_message_bytes).unwrap_or(0);
-    limit.max(MAX_DECOMPRESSED_BYTES)
+    strom_records::decompressed_bytes_max(replica.config().max_message_bytes)
 }
 
 /// Whole batches, whose bytes are copied only to decode records.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use strom_config::Effective;
 use strom_kafka_codec::messages::ProduceRequest;
 use strom_metadata::{ConfigResource, Image};
-use strom_records::{MAX_DECOMPRESSED_BYTES, batch_from_message_set, is_message_set};
+use strom_records::{batch_from_message_set, decompressed_bytes_max, is_message_set};
 use strom_security::acl::{Operation, ResourceType};
 use strom_types::{ErrorCode, is_internal_topic};
 
@@ -43,7 +43,7 @@ pub(super) async fn convert(call: &Call, request: &mut ProduceRequest) -> Conver
     let mut batch_bytes = 0;
     for (topic, data) in request.topic_data.iter_mut().enumerate() {
         let name = data.name.as_str();
-        let decompressed_bytes_max = decompressed_bytes_max(&image, &layers, name);
+        let decompressed_bytes_max = decompressed_bytes_max(max_message_bytes(&image, &layers, name));
         for (partition, data) in data.partition_data.iter_mut().enumerate() {
             let Some(set) = data.records.take_if(|records| is_message_set(records)) else {
                 continue;
@@ -85,12 +85,11 @@ fn check_target(call: &Call, image: &Image, topic: &str, partition: i32) -> Resu
     }
 }
 
-/// The limit that the topic's leader has for batches.
-fn decompressed_bytes_max(image: &Image, layers: &Layers, topic: &str) -> usize {
+/// 0 for an unknown topic.
+fn max_message_bytes(image: &Image, layers: &Layers, topic: &str) -> i64 {
     let Some(topic) = image.topic_by_name(topic) else {
-        return MAX_DECOMPRESSED_BYTES;
+        return 0;
     };
     let own = image.config_map(&ConfigResource::Topic(topic.id));
-    let max_message_bytes = Effective::topic(&own, layers.view()).int("max.message.bytes");
-    MAX_DECOMPRESSED_BYTES.max(usize::try_from(max_message_bytes).unwrap_or(0))
+    Effective::topic(&own, layers.view()).int("max.message.bytes")
 }
