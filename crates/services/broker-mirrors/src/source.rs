@@ -1,5 +1,6 @@
 //! The connection to the source cluster of a mirror, with the client properties in a file on this broker.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,6 @@ use std::time::Duration;
 use strom_broker_core::broker_context::Images;
 use strom_kafka_client::{Client, Options, Properties};
 use strom_locks::Mutex;
-use strom_text_file::read_text;
 
 use crate::source_identity::SourceIdentity;
 
@@ -19,8 +19,8 @@ pub(crate) struct SourceCluster {
     mirror: Arc<str>,
     file: PathBuf,
     pub(crate) identity: Arc<SourceIdentity>,
-    /// The text of the file and the client that was created from it.
-    current: Mutex<Option<(String, Arc<Client>)>>,
+    /// The contents of the file and the client that was created from it.
+    current: Mutex<Option<(Vec<u8>, Arc<Client>)>>,
 }
 
 impl SourceCluster {
@@ -35,32 +35,30 @@ impl SourceCluster {
 
     /// The same client until the file changes. The error is meant for operators.
     pub(crate) fn client(&self) -> Result<Arc<Client>, String> {
-        let text =
-            read_text(&self.file).map_err(|error| format!("cannot read {}: {error}", self.file.display()))?;
+        let contents =
+            fs::read(&self.file).map_err(|error| format!("cannot read {}: {error}", self.file.display()))?;
         let mut current = self.current.lock();
         if self.identity.adopt_stored() {
             *current = None;
         }
         if let Some((known, client)) = &*current
-            && *known == text
+            && *known == contents
         {
             return Ok(Arc::clone(client));
         }
         let client_id = format!("strom-mirror-{}", self.mirror);
-        let properties = Properties::decode(text.as_bytes());
+        let properties = Properties::decode(&contents);
         let properties = properties.map_err(|error| format!("{}: {error}", self.file.display()))?;
         let options = Options::of(&properties, client_id, REQUEST_TIMEOUT);
         let options = options.map_err(|error| format!("{}: {error}", self.file.display()))?;
         let client = Arc::new(Client::of_cluster(options, self.identity.clone()));
-        *current = Some((text, Arc::clone(&client)));
+        *current = Some((contents, Arc::clone(&client)));
         Ok(client)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]
