@@ -118,8 +118,8 @@ async fn advise_on_members(
     let mut running = list_groups(here).await?;
     running.retain(|group| group.has_members() == Some(true) && names.contains(&group.group));
     advice.task(
-        "stop these groups here, or leave them out with --exclude-groups; while they run here, they get no offsets from \
-         the source, and no new members as long as they have some there",
+        "these groups already have members in Strom, so their offsets are not copied; stop them here, or leave them out \
+         with --exclude-groups",
         &Vec::from_iter(running.into_iter().map(|group| group.group)),
     );
     let assigning = groups.iter().filter(|group| group.is_simple());
