@@ -16,7 +16,9 @@ import {
   jsonMistake,
   payloadOf,
 } from "../../crates/tools/console/web/js/new-message.js";
+import { part } from "../../crates/tools/console/web/js/notice.js";
 import { partitionNumbers } from "../../crates/tools/console/web/js/numbers.js";
+import { Page } from "../../crates/tools/console/web/js/page.js";
 import { problemsOf } from "../../crates/tools/console/web/js/problems.js";
 import { address, find, parse } from "../../crates/tools/console/web/js/route.js";
 import { csv, json, visible } from "../../crates/tools/console/web/js/text.js";
@@ -260,4 +262,33 @@ test("each problem of the cluster is shown once, with advice", () => {
     "warn: 1 partition with replicas that are catching up",
     "warn: Nearly full disks: broker 3 (5 B free)",
   ]);
+});
+
+/** The notices of a page that shows the parts `cluster` and `brokers`, after requests have failed in this order. */
+function noticesAfter(failed, data) {
+  const page = Object.assign(new Page({}, {}, () => {}), { data });
+  const view = () => ["cluster", "brokers"].map((name) => part(page, name, () => null));
+  view();
+  for (const name of failed) page.failures[name] = { kind: "unreachable", message: "connection refused" };
+  return view().flat().filter(Boolean).map(textOf);
+}
+
+test("old data has a notice, whichever request fails first", () => {
+  for (const failed of [
+    ["traffic", "cluster", "brokers"],
+    ["cluster", "brokers"],
+    ["brokers", "cluster"],
+  ]) {
+    for (const data of [{ cluster: {} }, { brokers: {} }, { cluster: {}, brokers: {} }]) {
+      const notices = noticesAfter(failed, data);
+      assert.equal(notices.length, 1);
+      assert.match(notices[0], /The data below may be outdated/);
+    }
+  }
+});
+
+test("an error is shown once, even if a part without notices fails first", () => {
+  const notices = noticesAfter(["traffic", "brokers", "cluster"], {});
+  assert.equal(notices.length, 1);
+  assert.match(notices[0], /^The cluster is unreachable/);
 });

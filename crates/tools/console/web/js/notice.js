@@ -53,13 +53,19 @@ export const waiting = (what = "Loading") => h("p", { class: "waiting", role: "s
  * visible with a notice. If several parts have the same error, it is only shown once.
  */
 export function part(page, name, view) {
+  page.shownParts.add(name);
   const failure = page.failures[name];
   const value = page.data[name];
-  const isShown =
-    failure && Object.values(page.failures).find((other) => other.message === failure.message) !== failure;
-  if (value === undefined) return failure ? !isShown && failureNotice(failure) : waiting();
-  if (!failure) return view(value);
-  return [!isShown && outdated(failure, value.as_of), view(value)];
+  if (!failure) return value === undefined ? waiting() : view(value);
+  const reports = reportingPart(page, failure) === name;
+  if (value === undefined) return reports && failureNotice(failure);
+  return [reports && outdated(failure, value.as_of), view(value)];
+}
+
+/** The part that shows an error. Parts with old data come first, because their notice says that the data is old. */
+function reportingPart(page, failure) {
+  const failed = [...page.shownParts].filter((name) => page.failures[name]?.message === failure.message);
+  return failed.find((name) => page.data[name] !== undefined) ?? failed[0];
 }
 
 const OUTDATED = {

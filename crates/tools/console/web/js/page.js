@@ -25,6 +25,8 @@ export class Page {
     this.failures = {};
     /** The parts whose response is late. */
     this.late = new Set();
+    /** The parts that can show an error, from top to bottom. part() in notice.js adds them. */
+    this.shownParts = new Set();
     this.state = {};
     this.left = new AbortController();
     this.failedLoads = 0;
