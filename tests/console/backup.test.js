@@ -47,9 +47,7 @@ test("the first page and the deletion of a topic mention the backup", async (t) 
   await go(page, "topics/orders/delete");
   await waitForText(page, "The backup keeps the topic");
   server.cluster.topics.get("prices").configs["strom.backup.disable"] = "true";
-  const loaded = Promise.all([page.waitForResponse(/prices\/configs/), page.waitForResponse(/api\/backup/)]);
   await go(page, "topics/prices/delete");
-  await loaded;
   await waitForText(page, "This permanently deletes");
   assertNoErrors();
 });

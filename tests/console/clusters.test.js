@@ -21,6 +21,7 @@ test("the first page lists all clusters, and the head switches between them", as
   assert.match(page.url(), /\/clusters\/test\/#\/$/);
   assert.match(await page.title(), /test · Strom$/);
   await page.getByRole("link", { name: "Topics" }).click();
+  await heading("Topics");
   await page.getByLabel("Cluster", { exact: true }).selectOption("default");
   await page.waitForURL(/\/clusters\/default\/#\/topics$/);
   await waitForText(page, "orders");

@@ -14,12 +14,13 @@ test("walks through messages by keyboard, with the value at the side", async (t)
   await open(t, page, "healthy", "topics/orders?partitions=0");
   await pane().getByRole("heading", { name: /^Value/ }).waitFor();
   const offsets = page.locator(".line .position:nth-child(3)");
-  const second = (await offsets.nth(1).textContent()).match(/\d+/)[0];
+  const [, second, third] = (await offsets.allTextContents()).map((text) => text.match(/\d+/)[0]);
   await page.keyboard.press("j");
   await page.locator(".line").nth(1).and(page.locator("[aria-current]")).waitFor();
   await page.waitForURL(new RegExp(`message=0%3A${second}`));
   await page.keyboard.press("ArrowDown");
   await page.locator(".line").nth(2).and(page.locator("[aria-current]")).waitFor();
+  await page.waitForURL(new RegExp(`message=0%3A${third}`));
   await page.keyboard.press("k");
   await page.waitForURL(new RegExp(`message=0%3A${second}`));
   // A link shows the same message, also if the list has changed.
@@ -62,6 +63,7 @@ test("the starting point follows the address", async (t) => {
   await waitForText(page, /^UTC/);
   await page.getByRole("link", { name: "Messages" }).click();
   await page.waitForURL(/#\/topics\/orders$/);
+  await page.getByLabel("From", { exact: true }).waitFor({ state: "detached" });
   assert.equal(await start.inputValue(), "newest");
   assertNoErrors();
 });
@@ -112,6 +114,7 @@ test("writes a message with a schema, and shows mistakes beside their field", as
   await page.getByRole("textbox", { name: /^Key/ }).fill("4999");
   await mistake("id: this field is missing");
   await page.getByLabel(/^Value/).fill('{"id": 5}');
+  await waitForText(page, /^This writes /);
   await page.getByRole("button", { name: "Write" }).click();
   await waitForText(page, "Written to partition 0");
   assert.deepEqual(

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { go, launch, open, waitForText, assertNoErrors } from "./browser.js";
+import { go, launch, open, waitForText, waitUntilLoaded, assertNoErrors } from "./browser.js";
 
 let page;
 before(async () => (page = await launch()));
@@ -11,6 +11,11 @@ after(() => page.context().browser().close());
 test("finds a lagging group by keyboard and shows the cause", async (t) => {
   const server = await open(t, page, "healthy");
   await waitForText(page, "Brokers up");
+  // The second key of a shortcut must follow within 1.5 s, so the clock of this document is stopped.
+  await page.evaluate(() => {
+    const now = Date.now();
+    Date.now = () => now;
+  });
   await page.keyboard.press("g");
   await page.keyboard.press("g");
   await page.getByRole("heading", { name: "Consumer groups" }).waitFor();
@@ -32,6 +37,8 @@ test("finds a lagging group by keyboard and shows the cause", async (t) => {
 test("moves replicas off a full broker", async (t) => {
   const server = await open(t, page, "healthy");
   await page.getByText("Move replicas off broker 3").click();
+  await page.getByRole("heading", { name: "Broker 3" }).waitFor();
+  await waitUntilLoaded(page);
   await page
     .getByRole("checkbox", { name: /^Select .+ \d+$/ })
     .first()
@@ -88,6 +95,7 @@ test("deletes a topic after its name was entered", async (t) => {
   const button = page.getByRole("button", { name: "Delete" });
   assert.ok(await button.isDisabled());
   await waitForText(page, "Enter the topic's name first");
+  await waitUntilLoaded(page);
   await page.getByLabel("Enter the topic's name to confirm").fill("prices");
   await button.click();
   await page.waitForURL(/#\/topics$/);
@@ -145,6 +153,7 @@ test("finds a message, shows its details and saves the results", async (t) => {
   await open(t, page, "healthy", "topics/orders");
   await page.getByLabel("Find text").fill("A-10");
   await waitForText(page, "Searched");
+  await waitUntilLoaded(page);
   await page.locator(".line", { hasText: "{" }).first().click();
   const text = await page.locator(".detail pre").first().textContent();
   assert.match(text, /\n {2}"id": 90071992\d{8},/, "numbers keep all their digits");
@@ -167,6 +176,7 @@ test("new messages do not move the list while one is open", async (t) => {
 test("writes a message", async (t) => {
   await open(t, page, "healthy", "topics/orders/produce");
   await page.getByLabel(/^Value/).fill('{"id": 1}');
+  await waitForText(page, /^This writes /);
   await page.getByRole("button", { name: "Write" }).click();
   await waitForText(page, "Written to partition 0");
   assertNoErrors();

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { launch, show, waitForText, assertNoErrors } from "./browser.js";
+import { launch, show, waitForText, waitUntil, assertNoErrors } from "./browser.js";
 import { directory, run, StromProcess } from "./running.js";
 
 const KAFKA = "127.0.0.1:21396";
@@ -67,8 +67,11 @@ test("writes a message with a schema, and finds it by its fields", async () => {
   await value.fill('{"customer": "Ada", "total": "many"}');
   await waitForText(page, 'total: expected a number, not "many"');
   await value.fill('{"customer": "Ada", "total": 490.5}');
+  await waitForText(page, /^This writes /);
   await page.getByRole("button", { name: "Write" }).click();
   await waitForText(page, "Written to partition 0 at offset 0.");
+  // A search only waits 1 s for a schema that is not cached yet, and the page does not repeat it.
+  await waitUntil(async () => (await api("topics/orders/messages")).messages[0]?.value.format === "avro");
   await show(page, url, "topics/orders?filter=total > 490 and customer = \"Ada\"");
   await page.locator(".pane pre", { hasText: '"customer": "Ada"' }).waitFor();
   await waitForText(page, /^, Avro/);

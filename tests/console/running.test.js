@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { go, launch, waitForText, show, assertNoErrors } from "./browser.js";
+import { go, launch, waitForText, waitUntil, show, assertNoErrors } from "./browser.js";
 import { startMock } from "./mock/server.js";
 import { startConnect, startRegistry } from "./mock/services.js";
 import { keys, RunningCluster } from "./running.js";
@@ -66,10 +66,14 @@ test("the mock server has the same response fields as the real one", async (t) =
     "connector?connect=main&name=orders-to-files",
     "connect/plugins?connect=main",
   ];
+  const get = async (server, route) => (await fetch(`${server}api/${route}`)).json();
   for (const route of routes) {
-    const [real, mock] = await Promise.all(
-      [url, mockServer.url].map(async (server) => (await fetch(`${server}api/${route}`)).json()),
-    );
+    const real = await waitUntil(async () => {
+      const body = await get(url, route);
+      // The summary only waits 2 s for the cluster. Its fetch continues for the next request.
+      return route === "summary" && body.error === "timeout" ? null : body;
+    });
+    const mock = await get(mockServer.url, route);
     assert.deepEqual(keys(mock, real), keys(real, mock), route);
   }
 });
@@ -98,6 +102,7 @@ test("writes a message and finds it again", async () => {
   await show(page, url, "topics/orders/produce");
   await page.getByLabel("Format of the value").selectOption("text");
   await page.getByLabel("Value", { exact: true }).fill('{"city": "Łódź", "note": "<b>bold</b>"}');
+  await waitForText(page, /^This writes /);
   await page.getByRole("button", { name: "Write" }).click();
   await waitForText(page, "Written to partition");
   await go(page, "topics/orders?search=%C5%82%C3%B3d%C5%BA");
@@ -108,10 +113,12 @@ test("writes a message and finds it again", async () => {
 
 test("shows new messages live", async () => {
   await show(page, url, "topics/orders?live=true");
-  await page.locator("main h1").waitFor();
-  const seen = page.locator(".line", { hasText: "just now" }).first().waitFor();
-  const writing = setInterval(() => cluster.strom("produce orders", "just now\n").catch(() => {}), 500);
-  await seen.finally(() => clearInterval(writing));
+  await waitForText(page, "Waiting for new messages");
+  // The server looks up the end offsets after it has accepted the connection, so it may miss the first messages.
+  await waitUntil(async () => {
+    await cluster.strom("produce orders", "just now\n");
+    return page.locator(".line", { hasText: "just now" }).first().isVisible();
+  });
   assertNoErrors();
 });
 
@@ -173,7 +180,7 @@ test("services that do not work do not delay other pages", async (t) => {
   ]) {
     registry.mode = connect.mode = mode;
     // The console caches the list of subjects for a moment.
-    while ((await fetch(`${url}api/subjects`)).ok) await new Promise((resolve) => setTimeout(resolve, 100));
+    await waitUntil(async () => !(await fetch(`${url}api/subjects`)).ok);
     await show(page, url, "schemas");
     await waitForText(page, text);
     await go(page, "topics/orders");

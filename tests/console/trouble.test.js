@@ -77,11 +77,11 @@ test("an unreachable cluster is reported once, with a hint", async (t) => {
 test("the last data stays visible when the cluster becomes unreachable", async (t) => {
   const server = await open(t, page, "healthy");
   await waitForText(page, "Brokers up");
-  // A part of the page that has not loaded yet would show another notice.
-  await page.waitForLoadState("networkidle");
   server.reach(false);
   await waitForText(page, "The cluster is unreachable.");
   await waitForText(page, /The data below is from \d\d:\d\d:\d\d/);
+  // The notice can come from the list of brokers, before the request for the heading has failed.
+  await page.getByRole("heading", { name: /^As of \d\d:\d\d:\d\d$/ }).waitFor();
   assert.equal(await page.getByRole("heading", { name: "The cluster is healthy" }).count(), 0);
   server.reach(true);
   await waitForText(page, /^The cluster is healthy, with \d warnings?$/);

@@ -77,7 +77,8 @@ export function clusterTraffic(cluster) {
 export function slowRequests(cluster) {
   const request = (took_ms, api, partition, client_id, explanation, minutes) => ({
     took_ms,
-    ended_ms: cluster.now() - minutes * 60_000,
+    // The page replaces a row if any of its fields changes.
+    ended_ms: cluster.started - minutes * 60_000,
     api,
     partitions: [partition],
     client_id,
