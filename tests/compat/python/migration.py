@@ -43,6 +43,12 @@ def create_topics(bootstrap, topics):
         created.result(SECONDS)
 
 
+def delete_topics(server, topics):
+    admin = AdminClient({"bootstrap.servers": server.bootstrap})
+    for deleted in admin.delete_topics(topics).values():
+        deleted.result(SECONDS)
+
+
 def send(bootstrap, topic, values, partition=0, key=None, **settings):
     producer, errors = Producer({"bootstrap.servers": bootstrap, **settings}), []
     for value in values:
@@ -122,10 +128,22 @@ def delete_records(server, topic, before):
     equal(deleted.result(SECONDS).low_watermark, before, "the low watermark")
 
 
-def expect_same(here, there, what):
-    """Compares the records of Strom with those of the source, and names the first difference."""
+def expect_same(here, there, what, origin="the source has"):
+    """Compares the records of Strom with those of the source or another origin, and names the first difference."""
     for ours, theirs in itertools.zip_longest(here, there):
-        expect(ours == theirs, f"{what} differs: Strom has {ours}, the source has {theirs}")
+        expect(ours == theirs, f"{what} differs: Strom has {ours}, {origin} {theirs}")
+
+
+def eventually(check):
+    """Repeats a check until it passes. After the deadline, it fails with its last error."""
+    deadline = time.monotonic() + SECONDS
+    while True:
+        try:
+            return check()
+        except AssertionError:
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(0.2)
 
 
 def independent(step):
@@ -205,6 +223,12 @@ class Migration:
         for place in places:
             expect_same(here[place], there[place], place)
         return here
+
+    def offsets(self, server, group):
+        """Returns the committed offsets of a group, or the start offsets of a share group."""
+        done = self.attempt("group", "describe", group, "-o", "json", server=server)
+        partitions = [] if done.returncode else json.loads(done.stdout)[0]["partitions"]
+        return {(one["topic"], one["partition"]): one["committed_offset"] for one in partitions if one["committed_offset"]}
 
     def close(self):
         self.source.kill()

@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import json
 import time
 
 from checks import equal, wait_for
@@ -84,12 +83,6 @@ class Scenario(Migration):
             return any(one["group"] == group for one in self.described()[0]["groups"]["waiting"])
 
         wait_for(f"{group} to wait", is_held, SECONDS)
-
-    def offsets(self, server, group):
-        """Returns the committed offsets of a group, or the start offsets of a share group."""
-        done = self.attempt("group", "describe", group, "-o", "json", server=server)
-        partitions = [] if done.returncode else json.loads(done.stdout)[0]["partitions"]
-        return {(one["topic"], one["partition"]): one["committed_offset"] for one in partitions if one["committed_offset"]}
 
     def wait_for_offsets(self, group, origin, copy):
         """Waits until one cluster has reached the offsets that the group has in the other one."""

@@ -113,6 +113,10 @@ class Standalone:
             )
         wait_ready(self.bootstrap, lambda: self.process.poll() is None, self.log)
 
+    def replace_binary(self, binary):
+        """Applies at the next start."""
+        self.command[0] = binary
+
     def names(self):
         return [self.name]
 
@@ -175,6 +179,10 @@ class Cluster:
             out = self._script("up", "--base-port", str(self.base), *counts, settings=self.settings)
             self.bootstrap = out.strip().splitlines()[-1]
         wait_ready(self.bootstrap, lambda: not self.dead(), self.directory / "logs")
+
+    def replace_binary(self, binary):
+        """Applies at the next start."""
+        self.environment["STROM_BIN"] = binary
 
     def names(self):
         most = max(self.counts.values())
