@@ -220,7 +220,15 @@ fn aborted_transactions_are_listed() {
             disk.rot(&path, 20, 0xff);
         }
         let (dir, _) = on(&disk, manual());
-        check(&dir.log(id(0), "t", small()).unwrap());
+        let log = dir.log(id(0), "t", small()).unwrap();
+        check(&log);
+        log.mutate(Mutation::TruncateTo(2)).unwrap();
+        let files = disk.list(&root().join(id(0).to_string())).unwrap();
+        let snapshots = Vec::from_iter(files.iter().filter(|file| file.name.ends_with(".snapshot")));
+        assert!(
+            snapshots.is_empty(),
+            "these describe truncated records: {snapshots:?}"
+        );
     }
 }
 

@@ -142,8 +142,19 @@ impl LogLoader<'_> {
         let trusted = state.offsets.durable.offset;
         let has_removed = self.remove_snapshots(state, ..=trusted)?;
         let is_damaged = self.load_aborted(state)?;
+        // To rebuild a damaged index, the replay begins at the first segment. Only its snapshot knows the producers of
+        // deleted segments.
+        let first = state.log_start_of_segments();
+        let is_skipped = |snapshot: &mut Offset| is_damaged && *snapshot != first;
+        let skipped = Vec::from_iter(state.snapshots.offsets.extract_if(.., is_skipped));
         let has_replaced = self.replace_snapshots(state, trusted, now)?;
         self.files.replay().rebuild_producers(state, end, now)?;
+        // A truncation removes only the snapshots that are listed.
+        state
+            .snapshots
+            .offsets
+            .retain(|snapshot| !skipped.contains(snapshot));
+        state.snapshots.offsets.extend(skipped);
         if has_removed || is_damaged || !has_replaced {
             // The next checkpoint replaces the snapshots. Until then, only old segments may know of idle producers.
             state.snapshots.bytes_since = state.snapshots.bytes_since.max(SNAPSHOT_EVERY_BYTES);
@@ -326,9 +337,6 @@ impl LogLoader<'_> {
         }
         if damaged {
             tracing::warn!(partition = %self.files.id, "rebuilding a damaged index of aborted transactions");
-            // Only this snapshot knows the producers of deleted segments.
-            let first = state.log_start_of_segments();
-            state.snapshots.offsets.retain(|snapshot| *snapshot == first);
         }
         Ok(damaged)
     }
