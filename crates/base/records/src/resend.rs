@@ -12,7 +12,6 @@ use crate::codec::{Codec, Compression};
 use crate::crc::crc_after_change;
 use crate::error::RecordError;
 use crate::header::BatchHeader;
-use crate::record::MAX_DECOMPRESSED_BYTES;
 
 /// What to send so that a stored batch gets the same offsets in another log.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,7 +52,12 @@ fn with_header(batch: &Batch, header: BatchHeader) -> Bytes {
 ///
 /// With `keeps_producer`, a whole batch of an idempotent producer keeps its id and sequence, so that the producer can
 /// continue in the other log. All other batches get the producer of their offset, and belong to no transaction.
-pub fn resend_at(batch: &Batch, offset: Offset, keeps_producer: bool) -> Result<Resend, ResendError> {
+pub fn resend_at(
+    batch: &Batch,
+    offset: Offset,
+    keeps_producer: bool,
+    decompressed_bytes_max: usize,
+) -> Result<Resend, ResendError> {
     let header = batch.header;
     if header.base_offset > offset {
         return Ok(Resend::Gap {
@@ -64,7 +68,7 @@ pub fn resend_at(batch: &Batch, offset: Offset, keeps_producer: bool) -> Result<
         && i64::from(header.record_count) == header.next_offset() - offset
         && header.delete_horizon_ms().is_none();
     if !is_whole {
-        return next_run(batch, offset);
+        return next_run(batch, offset, decompressed_bytes_max);
     }
     let is_unique = header.has_producer_id() && !header.producer_id.may_collide();
     let sent = match keeps_producer && is_unique && !header.is_transactional() {
@@ -87,7 +91,7 @@ pub fn resend_at(batch: &Batch, offset: Offset, keeps_producer: bool) -> Result<
 }
 
 /// The records with consecutive offsets from `offset` on, or the gap before the next one.
-fn next_run(batch: &Batch, offset: Offset) -> Result<Resend, ResendError> {
+fn next_run(batch: &Batch, offset: Offset, decompressed_bytes_max: usize) -> Result<Resend, ResendError> {
     let producer = ProducerBatch::of_reverse_copy(offset);
     let codec = batch.header.codec().unwrap_or(Codec::None);
     let mut run = BatchBuilder::new().compression(Compression::of(codec)).producer(
@@ -96,7 +100,7 @@ fn next_run(batch: &Batch, offset: Offset) -> Result<Resend, ResendError> {
         producer.sequence,
     );
     let (mut end, mut gap_end) = (offset, batch.header.next_offset());
-    for record in batch.records(MAX_DECOMPRESSED_BYTES)? {
+    for record in batch.records(decompressed_bytes_max)? {
         let mut record = record?;
         if record.offset > end {
             gap_end = record.offset;
@@ -122,7 +126,7 @@ mod tests {
     use strom_types::{ProducerEpoch, ProducerId, WallMs};
 
     use super::*;
-    use crate::{NewRecord, ProducePolicy, ReceivedBatch, Record, validate_produce};
+    use crate::{MAX_DECOMPRESSED_BYTES, NewRecord, ProducePolicy, ReceivedBatch, Record, validate_produce};
 
     const CLIENT: ProducerId = ProducerId(7 << 40);
 
@@ -165,7 +169,7 @@ mod tests {
             (BatchBuilder::new(), true, own),
         ];
         for (builder, keeps_producer, id) in cases {
-            let sent = accepted(resend_at(&stored(builder), 100, keeps_producer).unwrap());
+            let sent = accepted(resend_at(&stored(builder), 100, keeps_producer, 0).unwrap());
             assert_eq!((sent.header.producer_id, sent.header.record_count), (id, 6));
         }
     }
@@ -178,7 +182,8 @@ mod tests {
             compacted.push_record(&records(&whole)[index]).unwrap();
         }
         let compacted = Batch::whole(compacted.build().unwrap()).unwrap();
-        let at = |offset| resend_at(&compacted, offset, true).unwrap();
+        let at = |offset| resend_at(&compacted, offset, true, 1_000).unwrap();
+        assert!(resend_at(&compacted, 101, true, 10).is_err());
         let gaps = [98, 100, 103, 105].map(at);
         assert_eq!(gaps, [100, 101, 104, 106].map(|end| Resend::Gap { end }));
         let values = |offset| -> Vec<u8> {

@@ -12,7 +12,7 @@ use strom_mirror::{
     BatchIdentity, MirrorFailure, ReversePipeline, ReverseReply, ReverseRequest, SourceExtent, SourceHistory,
     SourceOffsets,
 };
-use strom_records::{Batch, BatchHeader, MAX_DECOMPRESSED_BYTES, RecordError, Resend, resend_at};
+use strom_records::{Batch, BatchHeader, RecordError, Resend, decompressed_bytes_max, resend_at};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -159,10 +159,11 @@ fn is_own(
         Err(ErrorCode::OffsetOutOfRange | ErrorCode::OffsetNotAvailable) => None,
         Err(code) => return Err(unreadable(code)),
     };
+    let limit = decompressed_bytes_max(log.partition.config().max_message_bytes);
     // After an unclean leader election here, an earlier leader may have copied other records.
     if let Some((here, true)) = &here
-        && let Some(record) = record_at(here, offset).map_err(unreadable)?
-        && record_at(batch, offset).map_err(failed)? != Some(record)
+        && let Some(record) = record_at(here, offset, limit).map_err(unreadable)?
+        && record_at(batch, offset, limit).map_err(failed)? != Some(record)
     {
         return Ok(false);
     }
@@ -171,8 +172,12 @@ fn is_own(
 }
 
 /// The key and the value of a record.
-fn record_at(batch: &Batch, offset: Offset) -> Result<Option<[Option<Bytes>; 2]>, RecordError> {
-    for record in batch.records(MAX_DECOMPRESSED_BYTES)? {
+fn record_at(
+    batch: &Batch,
+    offset: Offset,
+    decompressed_bytes_max: usize,
+) -> Result<Option<[Option<Bytes>; 2]>, RecordError> {
+    for record in batch.records(decompressed_bytes_max)? {
         let record = record?;
         if record.offset == offset {
             return Ok(Some([record.key, record.value]));
@@ -198,13 +203,14 @@ fn fill(
         pipeline.push_markers(offset..start);
         return Ok(());
     }
+    let limit = decompressed_bytes_max(log.partition.config().max_message_bytes);
     let stored = log.committed_batches(offset, bytes_max, BATCHES_MAX);
     for (batch, is_visible) in stored.map_err(unreadable)? {
         let keeps_producer = pipeline.keeps_producer(batch.header.producer_batch(), keeps_producer);
         // Compaction can divide a batch into several runs and gaps.
         while offset < batch.header.next_offset() {
             let resend = match is_visible {
-                true => resend_at(&batch, offset, keeps_producer).map_err(unreadable)?,
+                true => resend_at(&batch, offset, keeps_producer, limit).map_err(unreadable)?,
                 false => Resend::Gap {
                     end: batch.header.next_offset(),
                 },
