@@ -172,7 +172,7 @@ test("shows the errors of a connector without its passwords", async () => {
   assertNoErrors();
 });
 
-test("services that do not work do not delay other pages", async (t) => {
+test("services that do not work do not break other pages", async (t) => {
   t.after(() => (registry.mode = connect.mode = "up"));
   for (const [mode, text] of [
     ["hang", "the schema registry did not respond"],
