@@ -152,7 +152,7 @@ async fn a_group_that_runs_here_already_is_named() {
     assert_named(
         MirrorCluster::new("old"),
         here,
-        &["as long as they have some there: billing"],
+        &["leave them out with --exclude-groups: billing"],
     )
     .await;
 }
