@@ -71,7 +71,9 @@ class ShareGroup(Workload):
         with self.consuming:
             for number in range(BACKLOG_PER_PARTITION * self.topic.partitions):
                 self.add_job(number % self.topic.partitions, 2000)
-            flush(self.run, self.producer)
+            # On a slow machine, a flush never ends while the other thread adds jobs.
+            with self.producing:
+                flush(self.run, self.producer)
             first, backlog = len(self.polls), self.jobs()
         self.wait_for_deliveries(backlog)
         for kind, text in check_fairness(self.deliveries_of(backlog, self.polls[first:])):
