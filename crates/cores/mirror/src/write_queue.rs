@@ -157,6 +157,12 @@ impl<W> WriteQueue<W> {
         later.map(|(id, batch)| (*id, batch.writes.as_slice()))
     }
 
+    /// The only write of a batch in flight that has a producer id.
+    pub(crate) fn idempotent_write(&self, id: ForwardId) -> Option<&QueuedWrite<W>> {
+        let batch = self.in_flight.get(&id)?;
+        batch.producer.and(batch.writes.first())
+    }
+
     /// The source has written a batch. Returns its writes in their order.
     pub(crate) fn accept(&mut self, id: ForwardId) -> Vec<QueuedWrite<W>> {
         let Some(batch) = self.in_flight.remove(&id) else {

@@ -56,7 +56,7 @@ impl Bench {
 
     fn answer(&mut self, batch: usize, written: Result<Offset, ErrorCode>) -> Vec<(&'static str, ErrorCode)> {
         let written = written.map(|offset| (offset, ())).map_err(SourceWriteError::of);
-        self.gate.complete(self.sent[batch], written);
+        self.gate.complete(self.sent[batch], written, |_| None);
         self.gate.take_refused()
     }
 }
@@ -127,6 +127,19 @@ fn batches_are_pipelined_once_the_source_knows_their_producer() {
     assert_eq!(
         bench.answer(1, out_of_order),
         [("b", ErrorCode::OutOfOrderSequenceNumber)]
+    );
+}
+
+#[test]
+fn a_copied_batch_is_acknowledged_even_if_the_source_has_forgotten_its_sequence() {
+    let mut bench = Bench::forwarding(&[(Some(0), "retry")]);
+    bench.forward();
+    let out_of_order = Err(SourceWriteError::of(ErrorCode::OutOfOrderSequenceNumber));
+    bench.gate.complete(bench.sent[0], out_of_order, |_| Some(11));
+    assert_eq!(bench.gate.take_refused(), []);
+    assert_eq!(
+        bench.gate.take_copied(EPOCH, 14, |_| Some(11)),
+        [("retry", 10..12, ())]
     );
 }
 

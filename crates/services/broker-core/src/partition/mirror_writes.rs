@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strom_locks::MutexGuard;
-use strom_log::AppendInfo;
+use strom_log::{AppendInfo, Log};
 use strom_mirror::{
     ForwardId, MirrorRole, MirrorRules, SourceWriteError, TRY_AGAIN, WriteAdmission, WriteGate, WriteHeader,
 };
@@ -32,6 +32,13 @@ struct WaitingWrite {
     ack: Ack,
     expires_at: Option<Mono>,
     _memory: OwnedSemaphorePermit,
+}
+
+impl WaitingWrite {
+    /// Finds the batch among the last ones of its idempotent producer.
+    fn last_offset_in(&self, log: &Log) -> Option<Offset> {
+        log.offset_of_batch(&self.batch.batch.header).ok()?
+    }
 }
 
 /// What to send to the source as one batch.
@@ -215,14 +222,17 @@ impl MirrorLog<'_> {
     /// Takes the first offset and the append time of a forwarded batch, or why it has none.
     pub fn complete_write(&self, id: ForwardId, written: Result<(Offset, Option<WallMs>), SourceWriteError>) {
         let mut inner = self.partition.inner.lock();
-        inner.mirror.change(|gate| gate.complete(id, written));
+        let log = self.partition.log.local();
+        inner
+            .mirror
+            .change(|gate| gate.complete(id, written, |write| write.last_offset_in(&log)));
         self.await_copied_writes(&mut inner);
     }
 
     /// Call this when the copy has grown.
     pub(super) fn await_copied_writes(&self, inner: &mut MutexGuard<'_, Inner>) {
         let (partition, log) = (self.partition, self.partition.log.local());
-        let last_offset_of = |write: &WaitingWrite| log.offset_of_batch(&write.batch.batch.header).ok()?;
+        let last_offset_of = |write: &WaitingWrite| write.last_offset_in(&log);
         let extent = log.extent();
         let copied =
             (inner.mirror).change(|gate| gate.take_copied(self.leader_epoch, extent.end, last_offset_of));

@@ -288,7 +288,9 @@ impl Leader {
                     .clone()
                     .map(|base| base.unwrap()..base.unwrap() + records);
                 let written = copy.end_forward(now, forwarded, offsets);
-                self.gate.complete(id, written.map(|offset| (offset, ())));
+                let last_offset_of = |(_, batch): &Write| here.log.find(batch).map(|known| known.end() - 1);
+                self.gate
+                    .complete(id, written.map(|offset| (offset, ())), last_offset_of);
             }
             (Request::Fetch(_) | Request::Offsets, None, Some(copy)) => {
                 copy.on_unavailable(now, "lost".into());
