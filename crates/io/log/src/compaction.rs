@@ -25,8 +25,6 @@ pub struct CompactionConfig {
     pub min_compaction_lag_ms: i64,
     pub max_compaction_lag_ms: i64,
     pub delete_retention_ms: i64,
-    /// Limits the size of a batch after decompression. Larger batches are kept unchanged.
-    pub max_message_bytes: i64,
 }
 
 /// The conditions under which a log is compacted.

@@ -43,7 +43,6 @@ fn terms(log: &Log) -> CompactionTerms {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
             delete_retention_ms: RETENTION,
-            max_message_bytes: 1 << 20,
         },
         below: log.log_end_offset(),
         now: WallMs(NOW),
@@ -794,30 +793,5 @@ fn read_to_end(log: &Log) {
         } else {
             chunk.next_offset
         };
-    }
-}
-
-#[test]
-fn a_large_batch_is_compacted_if_its_topic_allows_its_size() {
-    let large = "0".repeat(MAX_DECOMPRESSED_BYTES);
-    let zstd = BatchBuilder::new().compression(Compression::of(Codec::Zstd));
-    let batch = keyed(zstd, &[(1, Some(&large))]);
-    for (max_message_bytes, is_compacted) in [(1 << 20, false), (64 << 20, true)] {
-        let (dir, _) = on(&FaultStorage::default(), from_files());
-        let config = LogConfig {
-            segment_bytes: u32::try_from(batch.len()).unwrap() + 100,
-            ..small()
-        };
-        let log = dir.log(id(0), "t", config).unwrap();
-        log.append_as_leader(batch.clone(), lead(0)).unwrap();
-        for _ in 0..10 {
-            put(&log, &[(1, Some(&long('a')))]);
-        }
-        move_to_segments(&dir);
-        let mut terms = terms(&log);
-        terms.config.max_message_bytes = max_message_bytes;
-        log.compact(&terms, MEMORY, &Go).unwrap();
-        let (.., first) = read_all(&log, log.log_end_offset(), 3_000).remove(0);
-        assert_eq!(first.len() < batch.len(), is_compacted);
     }
 }

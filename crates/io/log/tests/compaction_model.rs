@@ -217,7 +217,6 @@ impl World {
                 min_compaction_lag_ms,
                 max_compaction_lag_ms: i64::MAX,
                 delete_retention_ms: 300,
-                max_message_bytes: 1 << 20,
             },
             below: self.high_watermark,
             now: WallMs(self.now),

@@ -164,7 +164,6 @@ fn compaction_joins_no_segments_across_missing_records() {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
             delete_retention_ms: 0,
-            max_message_bytes: 1 << 20,
         },
         below: log.log_end_offset(),
         now: WallMs(10_000),

@@ -74,7 +74,6 @@ fn compact(log: &Log, is_compact: &AtomicBool) {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
             delete_retention_ms: 0,
-            max_message_bytes: 1 << 20,
         },
         below: log.durable_offset(),
         now: WallMs(10_000),

@@ -73,7 +73,6 @@ fn compact(log: &Log, now: i64) {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,
             delete_retention_ms: RETENTION_MS,
-            max_message_bytes: 1 << 20,
         },
         below: log.log_end_offset(),
         now: WallMs(now),

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 use strom_records::{
-    Batch, BatchHeader, Record, RetainedRecords, retain_records, with_delete_horizon, without_records,
+    Batch, BatchHeader, MAX_DECOMPRESSED_BYTES, Record, RetainedRecords, retain_records, with_delete_horizon,
+    without_records,
 };
 use strom_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
 
@@ -32,7 +33,6 @@ pub(super) struct Filter {
     pub(super) lacks_markers: bool,
     pub(super) now: WallMs,
     pub(super) delete_retention_ms: i64,
-    pub(super) decompressed_bytes_max: usize,
     /// No earlier pass has covered the batches from this offset on.
     pub(super) first_dirty: Offset,
     /// Whether to drop expired tombstones.
@@ -115,7 +115,7 @@ impl Filter {
         self.tombstones_until_ms = self.tombstones_until_ms.max(horizon);
         match known {
             Some(_) => BatchRetention::Keep,
-            None => with_delete_horizon(marker, horizon, self.decompressed_bytes_max)
+            None => with_delete_horizon(marker, horizon, MAX_DECOMPRESSED_BYTES)
                 .map_or(BatchRetention::Keep, BatchRetention::Replace),
         }
     }
@@ -140,7 +140,9 @@ impl Filter {
             dropped |= is_latest && is_expired;
             is_latest && !is_expired
         };
-        let filtered = match retain_records(batch, horizon, self.decompressed_bytes_max, stays) {
+        // The limit must never rise. Keys are mapped only once, so a batch that becomes readable later would keep values
+        // whose tombstones are dropped.
+        let filtered = match retain_records(batch, horizon, MAX_DECOMPRESSED_BYTES, stays) {
             Ok(filtered) => filtered,
             Err(error) => {
                 tracing::debug!(offset = header.base_offset, %error, "cannot read a batch; it is kept unchanged");

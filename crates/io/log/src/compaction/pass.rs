@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use strom_records::decompressed_bytes_max;
+use strom_records::MAX_DECOMPRESSED_BYTES;
 use strom_types::{LeaderEpoch, Offset};
 
 use super::batches::SegmentBatches;
@@ -102,8 +102,7 @@ impl Pass<'_> {
         terms: &CompactionTerms,
         memory: CompactionMemory,
     ) -> Result<Offset, CompactionError> {
-        let decompressed_bytes_max = decompressed_bytes_max(terms.config.max_message_bytes);
-        let keys = self.map_keys(cleanable, memory, decompressed_bytes_max)?;
+        let keys = self.map_keys(cleanable, memory)?;
         let end = keys.end;
         let producers = self.log.state.lock().producers.clone();
         let mut filter = Filter {
@@ -115,7 +114,6 @@ impl Pass<'_> {
             lacks_markers: false,
             now: terms.now,
             delete_retention_ms: terms.config.delete_retention_ms,
-            decompressed_bytes_max,
             first_dirty: cleanable.first_dirty,
             drops_tombstones: terms.may_drop_tombstones,
             has_dropped_tombstones: false,
@@ -141,7 +139,6 @@ impl Pass<'_> {
         &self,
         cleanable: &CleanableSegments,
         memory: CompactionMemory,
-        decompressed_bytes_max: usize,
     ) -> Result<KeyMap, CompactionError> {
         let first_dirty = cleanable.first_dirty;
         let end = cleanable
@@ -163,7 +160,7 @@ impl Pass<'_> {
                 if transactions.is_aborted(header) || header.next_offset() <= first_dirty {
                     continue;
                 }
-                let Ok(records) = batch.records(decompressed_bytes_max) else {
+                let Ok(records) = batch.records(MAX_DECOMPRESSED_BYTES) else {
                     continue;
                 };
                 // A batch that cannot be read completely supersedes nothing.

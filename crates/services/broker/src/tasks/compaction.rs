@@ -284,7 +284,6 @@ fn terms(partition: &Partition, config: &TopicConfig) -> Option<CompactionTerms>
             min_compaction_lag_ms: config.min_compaction_lag_ms,
             max_compaction_lag_ms: config.max_compaction_lag_ms,
             delete_retention_ms: config.delete_retention_ms.max(for_backups),
-            max_message_bytes: config.max_message_bytes,
         },
         below: partition.compactable_end()?,
         now: partition.expiry_time(),
