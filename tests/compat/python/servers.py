@@ -1,5 +1,6 @@
 """Starts, kills and restarts Strom, as a single process or as separate processes."""
 
+import base64
 import contextlib
 import os
 import pathlib
@@ -51,8 +52,8 @@ def find_binary(quick):
     return str((ROOT / target / ("debug" if quick else "release") / "strom").resolve())
 
 
-def wait_ready(bootstrap, alive, log, seconds=READY_SECONDS):
-    """Waits until the metadata of the server contains a broker."""
+def wait_ready(bootstrap, alive, log, seconds=READY_SECONDS, addresses=()):
+    """Waits until the metadata of the server contains a broker, and a broker at each of `addresses`."""
     import wire
 
     deadline = time.monotonic() + seconds
@@ -60,7 +61,8 @@ def wait_ready(bootstrap, alive, log, seconds=READY_SECONDS):
         try:
             with wire.Connection(bootstrap, 5) as connection:
                 reply = connection.request(wire.METADATA, 1, wire.array([]))
-                if reply.i32() > 0:
+                brokers = reply.array(lambda: (reply.i32(), reply.string(), reply.i32(), reply.string()))
+                if brokers and {f"{host}:{port}" for _id, host, port, _rack in brokers}.issuperset(addresses):
                     return
         except (OSError, EOFError, wire.Closed):
             pass
@@ -91,27 +93,22 @@ def faults(logs):
     return found
 
 
-class Standalone:
-    """`strom standalone`: controller, broker and gateway in one process."""
+class Process:
+    """One process of Strom. Its log is in `directory`."""
 
-    name = "standalone"
-
-    def __init__(self, binary, directory):
-        base = free_base_port()
-        self.bootstrap, self.admin = f"127.0.0.1:{base}", f"127.0.0.1:{base + 1}"
-        self.command = [binary, "standalone", "--data-dir", f"{directory}/data", "--kafka", self.bootstrap, "--admin", self.admin]
-        pathlib.Path(directory).mkdir(parents=True, exist_ok=True)
-        self.log = pathlib.Path(directory) / f"{self.name}.log"
+    def __init__(self, name: str, command: list[str], directory: pathlib.Path) -> None:
+        self.name, self.command = name, command
+        directory.mkdir(parents=True, exist_ok=True)
+        self.log = directory / f"{name}.log"
         self.settings = []  # key=value, applied at the next start
         self.process = None
 
-    def start(self, _name=None):
+    def spawn(self) -> None:
         settings = sum((["--set", setting] for setting in self.settings), [])
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 [*self.command, *settings], stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
             )
-        wait_ready(self.bootstrap, lambda: self.process.poll() is None, self.log)
 
     def replace_binary(self, binary):
         """Applies at the next start."""
@@ -144,6 +141,20 @@ class Standalone:
                 self.kill()
                 raise RuntimeError(f"{self.name} did not exit within {STOP_SECONDS} s of SIGTERM") from None
         return time.monotonic() - started
+
+
+class Standalone(Process):
+    """`strom standalone`: controller, broker and gateway in one process."""
+
+    def __init__(self, binary, directory):
+        base = free_base_port()
+        self.bootstrap, self.admin = f"127.0.0.1:{base}", f"127.0.0.1:{base + 1}"
+        command = [binary, "standalone", "--data-dir", f"{directory}/data", "--kafka", self.bootstrap, "--admin", self.admin]
+        super().__init__("standalone", command, pathlib.Path(directory))
+
+    def start(self, _name=None):
+        self.spawn()
+        wait_ready(self.bootstrap, lambda: self.process.poll() is None, self.log)
 
 
 class Cluster:
@@ -214,6 +225,59 @@ class Cluster:
             if killed:
                 raise RuntimeError(f"{killed[1]} did not exit after SIGTERM")
         return time.monotonic() - started
+
+
+class GatewaysInBrokers:
+    """Three controllers, and three brokers that each run a gateway in their process. Clients reach each broker through
+    its own gateway. The admin ports, internal endpoints and replication settings are those of scripts/cluster."""
+
+    NODES = 3
+    REPLICATION = [
+        "default.replication.factor=3", "min.insync.replicas=2", "offsets.topic.replication.factor=3",
+        "transaction.state.log.replication.factor=3", "transaction.state.log.min.isr=2",
+    ]
+
+    def __init__(self, binary: str, directory: pathlib.Path) -> None:
+        self.binary, self.directory, self.base = binary, directory.resolve(), free_base_port()
+        self.addresses = [f"127.0.0.1:{self.base + n}" for n in range(self.NODES)]
+        self.bootstrap = ",".join(self.addresses)
+        self.settings: list[str] = []  # key=value, applied at the start
+        self.controllers: list[Process] = []
+        self.brokers: list[Process] = []
+
+    def _endpoint(self, role: str, n: int) -> str:
+        path = str(self.directory / "sock" / f"{role}-{n}.sock")
+        return f"unix://{path}" if len(path) < 100 else f"127.0.0.1:{self.base + (95 if role == 'broker' else 90) + n}"
+
+    def _spawn(self, role: str, n: int, settings: list[str]) -> Process:
+        name, admin_port = f"{role}-{n}", self.base + (60 if role == "broker" else 50) + n
+        process = Process(name, [self.binary, "server", "--admin", f"127.0.0.1:{admin_port}"], self.directory / "logs")
+        own = [f"log.dirs={self.directory / name}", f"strom.grpc.listener={self._endpoint(role, n)}"]
+        process.settings = [*own, *self.REPLICATION, *settings, *self.settings]
+        process.spawn()
+        return process
+
+    def start(self) -> None:
+        (self.directory / "sock").mkdir(parents=True, exist_ok=True)
+        voters = ",".join(f"{9000 + n}@{self._endpoint('controller', n)}" for n in range(self.NODES))
+        cluster_id = base64.urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
+        shared = [f"strom.controller.bootstrap={voters}", f"strom.cluster.id={cluster_id}"]
+        for n in range(self.NODES):
+            self.controllers.append(self._spawn("controller", n, [*shared, f"node.id={9000 + n}", "process.roles=controller"]))
+        for n, address in enumerate(self.addresses):
+            listeners = [f"{key}=PLAINTEXT://{address}" for key in ("listeners", "strom.kafka.direct.listeners")]
+            self.brokers.append(self._spawn("broker", n, [*shared, f"node.id={n}", "process.roles=broker,gateway", *listeners]))
+        for broker, address in zip(self.brokers, self.addresses):
+            wait_ready(address, lambda: not broker.dead(), broker.log, addresses=self.addresses)
+
+    def pids(self) -> dict[str, int]:
+        return {node.name: node.process.pid for node in [*self.controllers, *self.brokers]}
+
+    def stop(self) -> None:
+        """Stops the brokers, and then the controllers. Stops all of them even if one does not exit in time."""
+        with contextlib.ExitStack() as stopping:
+            for node in [*self.controllers, *self.brokers]:
+                stopping.callback(node.stop)
 
 
 FORMS = {
