@@ -75,9 +75,10 @@ bench: setup ## Benchmark Strom against a minimal version of its data path
 	@scripts/bench
 	@scripts/bench 5 1024 3
 
-bench-kafka: setup ## Compare the speed of Strom and Kafka (40 minutes)
+bench-kafka: setup ## Compare the speed of Strom and Kafka, and draw the chart (40 minutes)
 	@cargo build --release --locked -p strom -p strom-bench-limit --bin strom --example clients
 	@STROM_BIN=target/release/strom tests/bench/servers/run
+	@tests/bench/servers/report --chart docs/concepts/performance.svg
 
 compat: setup ## Test with Kafka clients and tools (Python, kcat, Java, Go, Node.js)
 	@tests/compat/run

@@ -3,15 +3,12 @@
 import contextlib
 import json
 import time
+from functools import partial
 
 from measurement import REQUEST_PARTITIONS_MAX, Case, Clients, Figures, Target
-from throughput import CPU, PARTITIONS, RECORD_BYTES, SMALL
+from throughput import PARTITIONS, RECORD_BYTES, SMALL
 
-LOADS = {
-    "connections": "connections with 1 request/s each",
-    "producers": "producers with 2 records/s each",
-    "groups": "consumer groups with 1 commit/s each",
-}
+LOADS = ["connections", "producers", "groups"]
 SIZES = [10, 100, 1000]
 PARTITION_SIZES = [100, 10_000]
 RECORDS_PER_SECOND = 5_000
@@ -87,6 +84,7 @@ class Growth:
         self.clients.strom(target, "config", "alter", "--group", topic, *begin)
         amount = ["--topic", topic, "--records", str(records), "--record-size", str(RECORD_BYTES)]
         self.clients.strom(target, "bench", "produce", *amount, *SMALL)
+        self.clients.settle()
         with self.clients.many(target, "share", topic, SHARE_CONSUMERS, "--records", str(records)) as consumers:
             assert consumers.stdin and consumers.stdout
             time.sleep(SETTLE_SECONDS)
@@ -99,22 +97,10 @@ class Growth:
         return {"MB/s": gigabytes * 1000 / seconds, "cpu": used / gigabytes}
 
     def cases(self) -> list[Case]:
-        def sizes(load: str, what: str) -> Case:
-            rows = {f"10 / 100 / 1,000 {what}, server CPU, ms/s": [str(size) for size in SIZES]}
-            return Case(load, lambda target: self.sizes(target, load), rows, once=True)
-
         return [
-            *(sizes(load, what) for load, what in LOADS.items()),
-            Case("share", self.share, {"1,000 share consumers of one topic with 10 partitions, MB/s": ["MB/s"], CPU: ["cpu"]}),
-            Case(
-                "partitions", self.partitions,
-                {"5,000 records/s to 100 / 10,000 partitions, server CPU, ms/s": [str(size) for size in PARTITION_SIZES]},
-                once=True,
-            ),
-            Case("footprint", self.footprint, {"Memory per connection / producer / group, KiB": list(LOADS)}, once=True, alone=True),
-            Case(
-                "idle", self.idle,
-                {"100,000 empty partitions (Kafka: 10,000), server CPU, ms/s": ["cpu"], "Memory per empty partition, KiB": ["memory"]},
-                once=True, alone=True,
-            ),
+            *(Case(load, partial(self.sizes, load=load), once=True) for load in LOADS),
+            Case("share", self.share),
+            Case("partitions", self.partitions, once=True),
+            Case("footprint", self.footprint, once=True, alone=True),
+            Case("idle", self.idle, once=True, alone=True),
         ]

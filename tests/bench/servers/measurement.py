@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -15,6 +16,10 @@ MIB = 1 << 20
 CREATE_TIMEOUT = "3m"
 # Kafka rejects a request that causes more than 10,000 metadata records.
 REQUEST_PARTITIONS_MAX = 5_000
+# Kafka deletes the files of a topic this long after the topic.
+DELETE_DELAY_SECONDS = 1
+# The machine is quiet if it uses less than this number of CPUs during one sample.
+QUIET_CPUS, QUIET_SAMPLE_SECONDS, QUIET_TIMEOUT_SECONDS = 0.25, 0.4, 5
 
 Figures = dict[str, float]
 
@@ -23,6 +28,29 @@ def cpu_seconds(task: pathlib.Path) -> float:
     """`task` is the directory of a process or thread in /proc."""
     fields = (task / "stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / CLOCK_TICKS
+
+
+def busy_cpus(seconds: float) -> float:
+    """The average number of CPUs that the whole machine uses during the next seconds."""
+
+    def ticks() -> int:
+        user, nice, system, _idle, _iowait, irq, softirq = map(int, pathlib.Path("/proc/stat").read_text().split()[1:8])
+        return user + nice + system + irq + softirq
+
+    before = ticks()
+    time.sleep(seconds)
+    return (ticks() - before) / CLOCK_TICKS / seconds
+
+
+def log(message: str) -> None:
+    print(f"bench: {message}", file=sys.stderr, flush=True)
+
+
+@contextlib.contextmanager
+def timed(step: str) -> Iterator[None]:
+    begun = time.monotonic()
+    yield
+    log(f"{step}: {time.monotonic() - begun:.0f} s")
 
 
 class Target:
@@ -39,6 +67,8 @@ class Target:
         self.memory: Callable[[], int] = self.resident
         # The threads of Java's just-in-time compiler, in /proc.
         self.compilers: list[pathlib.Path] = []
+        # Such a cluster runs only the cases with `both_forms`.
+        self.has_gateways_in_brokers = False
         self.idle_partitions = 0
         self.topics = 0
         self.resident_at_start = self.resident()
@@ -64,6 +94,7 @@ class Clients:
 
     def __init__(self, strom: str, clients: str, replicas: int) -> None:
         self.program, self.clients, self.replicas = strom, clients, replicas
+        self.files_deleted_at = 0.0
 
     def strom(self, target: Target, *arguments: str, secured: bool = False) -> Any:
         command = [self.program, *arguments, "-q", "-o", "json", *self.connection(target, secured)]
@@ -92,6 +123,17 @@ class Clients:
 
     def delete(self, target: Target, topic: str) -> None:
         self.strom(target, "topic", "delete", topic, "--yes")
+        self.files_deleted_at = time.monotonic() + DELETE_DELAY_SECONDS
+
+    def settle(self) -> None:
+        """Waits until the work of earlier measurements has ended, on all servers: deletions, write-back and Java's compiler."""
+        time.sleep(max(0, self.files_deleted_at - time.monotonic()))
+        deadline = time.monotonic() + QUIET_TIMEOUT_SECONDS
+        while (busy := busy_cpus(QUIET_SAMPLE_SECONDS)) >= QUIET_CPUS:
+            if time.monotonic() > deadline:
+                log(f"the machine is not quiet: {busy:.2f} CPUs are busy before a measurement")
+                break
+        os.sync()
 
     @contextlib.contextmanager
     def many(self, target: Target, load: str, topic: str, count: int, *more: str) -> Iterator["subprocess.Popen[str]"]:
@@ -109,12 +151,13 @@ class Clients:
 
 @dataclass
 class Case:
-    """A measurement, and the rows of the table that show it: a label, and the figures in the row's cells."""
+    """A measurement. table.py lists the rows that show its figures."""
 
     name: str
     measure: Callable[[Target], Figures]
-    rows: dict[str, list[str]]
     # Cases that compare sizes run once.
     once: bool = False
     # The case gets new servers, because memory that other cases have freed would hide what it allocates.
     alone: bool = False
+    # In a cluster, the case also measures Strom with a gateway in each broker's process.
+    both_forms: bool = False
