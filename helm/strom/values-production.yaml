@@ -18,6 +18,9 @@ controller:
     size: 10Gi
 
 broker:
+  # Clients in the cluster reach the brokers without a hop. Disable it if you set gateway.advertisedHost.
+  gateway:
+    enabled: true
   podAntiAffinity: hard
   resources:
     requests: { cpu: "2", memory: 4Gi }

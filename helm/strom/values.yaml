@@ -104,6 +104,11 @@ broker:
   # Pod label with the pod's zone, used as broker.rack. Kubernetes 1.35 and later set topology.kubernetes.io/zone. With
   # zones.enabled, that label is the default, and the gateways use the same label as the brokers.
   rackFromPodLabel: ""
+  # Also run a gateway in each broker's process, so that clients in the cluster reach the broker without a hop. They then use its
+  # CPU and memory (docs/deploying/sizing.md). These gateways get gateway.config, and the extra variables and volumes of the other
+  # gateways. If broker.config has the same key, its value is used in these pods.
+  gateway:
+    enabled: false
   resources:
     requests: { cpu: 100m, memory: 128Mi }
   persistence:
@@ -264,7 +269,8 @@ authorization:
 # Mutual TLS between the pods. If it is disabled, all processes that reach port 9190 of the pods are trusted, so keep
 # networkPolicy enabled. Without existingSecret or issuerRef, the chart generates the certificates.
 # - existingSecret: ca.crt, controller.{crt,key}, gateway.{crt,key}, and broker-ID.{crt,key} for each broker. scripts/certificates
-#   generates these files (docs/deploying/security.md).
+#   generates these files (docs/deploying/security.md). With broker.gateway.enabled, brokers need broker-gateway-ID.{crt,key}
+#   instead, with both roles.
 # - issuerRef: a cert-manager issuer that is only used for this cluster.
 internalTls:
   enabled: false
@@ -273,7 +279,7 @@ internalTls:
 
 networkPolicy:
   enabled: true
-  # Peers that may connect to the client ports of the gateways. Empty: all.
+  # Peers that may connect to the client ports of the gateways, also of those in the brokers' pods. Empty: all.
   clientsFrom: []
   # Peers that may connect to the admin ports (metrics), in addition to the pods of this release.
   metricsFrom: []

@@ -1,4 +1,5 @@
-{{/* Mutual TLS between the pods. /etc/strom-tls contains ca.crt, and the .crt and .key of controller, gateway or broker-ID. */}}
+{{/* Mutual TLS between the pods. /etc/strom-tls contains ca.crt, and the .crt and .key of controller, gateway or broker-ID. A broker
+with a gateway uses broker-gateway-ID, so that running pods keep their certificate when broker.gateway.enabled changes. */}}
 
 {{/* Source of the certificates. Empty if TLS between the pods is disabled. */}}
 {{- define "strom.internal.source" -}}
@@ -13,7 +14,7 @@
 {{- define "strom.internal.names" -}}
 {{- if eq .tier "broker" }}
 {{- range $i := until (include "strom.replicas" . | int) }}
-broker-{{ add (int $.values.nodeIdBase) $i }}
+broker-{{ if include "strom.broker.gateway" $ }}gateway-{{ end }}{{ add (int $.values.nodeIdBase) $i }}
 {{- end }}
 {{- else }}
 {{ .tier }}
@@ -81,7 +82,11 @@ key. */}}
       name={{ .tier }} identity=strom://{{ .tier }}
       {{- if eq .tier "broker" }}
       id=$(( {{ int .values.nodeIdBase }} + ${POD_NAME##*-} ))
+      {{- if include "strom.broker.gateway" . }}
+      name=broker-gateway-$id identity=strom://broker/$id,URI:strom://gateway
+      {{- else }}
       name=broker-$id identity=strom://broker/$id
+      {{- end }}
       {{- end }}
       command -v openssl > /dev/null || { echo "this image has no openssl: set internalTls.existingSecret or internalTls.issuerRef"; exit 1; }
       umask 077

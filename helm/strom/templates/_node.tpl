@@ -3,6 +3,8 @@
 {{- $full := include "strom.fullname" .root -}}
 {{- $name := printf "%s-%s" $full .tier -}}
 {{- $selector := printf "%s\napp.kubernetes.io/component: %s" (include "strom.selector" .root) .tier -}}
+{{- $hasGateway := include "strom.broker.gateway" . -}}
+{{- $login := dict "root" .root "keys" (list "tls.crt" "tls.key") -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -44,6 +46,9 @@ spec:
     metadata:
       labels:
         {{- $selector | nindent 8 }}
+        {{- if and $hasGateway .root.Values.networkPolicy.enabled }}
+        strom/network-policy: broker-direct
+        {{- end }}
         {{- with .values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -59,6 +64,12 @@ spec:
         - name: {{ .tier }}
           {{- include "strom.container" . | nindent 10 }}
           # The node id is nodeIdBase plus the pod's ordinal.
+          {{- if $hasGateway }}
+          command: ["/bin/sh", "-ec"]
+          args:
+            - |
+              {{- include "strom.broker.gateway.script" . | nindent 14 }}
+          {{- else }}
           command: ["/bin/sh", "-c"]
           args:
             - >-
@@ -73,6 +84,7 @@ spec:
               --set strom.grpc.tls.{{ $kind }}.file=/etc/strom-tls/broker-$(( {{ int $.values.nodeIdBase }} + ${POD_NAME##*-} )).{{ $suffix }}
               {{- end }}
               {{- end }}
+          {{- end }}
           env:
             {{- include "strom.env" . | nindent 12 }}
             - name: STROM_LOG_DIRS
@@ -88,13 +100,22 @@ spec:
               value: "$(POD_NAME).{{ $name }}.{{ include "strom.domain" .root }}:9190"
             {{- end }}
             {{- with include "strom.rack.env" . }}{{ . | nindent 12 }}{{ end }}
+            {{- if $hasGateway }}
+            {{- include "strom.gateway.env" (dict "root" .root) | trim | nindent 12 }}
+            {{- end }}
           ports:
             - { name: grpc, containerPort: 9190 }
             - { name: admin, containerPort: 9644 }
+            {{- if $hasGateway }}
+            - { name: kafka, containerPort: 9092 }
+            {{- end }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/strom }
             - { name: config, mountPath: /etc/strom, readOnly: true }
             - { name: tmp, mountPath: /tmp }
+            {{- if $hasGateway }}
+            {{- with include "strom.login.mounts" $login | trim }}{{ . | nindent 12 }}{{ end }}
+            {{- end }}
             {{- with include "strom.internal.mounts" . | trim }}{{ . | nindent 12 }}{{ end }}
             {{- if eq .tier "broker" }}
             {{- with include "strom.mirrors.mounts" .root | trim }}{{ . | nindent 12 }}{{ end }}
@@ -110,6 +131,9 @@ spec:
           configMap: { name: {{ $full }} }
         - name: tmp
           emptyDir: {}
+        {{- if $hasGateway }}
+        {{- with include "strom.login.volumes" $login | trim }}{{ . | nindent 8 }}{{ end }}
+        {{- end }}
         {{- with include "strom.internal.volumes" . | trim }}{{ . | nindent 8 }}{{ end }}
         {{- if eq .tier "broker" }}
         {{- with include "strom.mirrors.volumes" .root | trim }}{{ . | nindent 8 }}{{ end }}

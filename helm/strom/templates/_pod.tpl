@@ -1,18 +1,30 @@
 {{/* Shared parts of the pods. Arguments: (dict "root" $ "tier" "broker" "values" .Values.broker). */}}
 
-{{/* Precedence: the tier's config, the config of all nodes, then settings from other values such as sasl and backup. */}}
+{{/* Merges a list of configurations into JSON. Later ones take precedence. Helm's merge would treat false, 0 and "" as missing. */}}
+{{- define "strom.config.merge" -}}
+{{- $config := dict -}}
+{{- range . -}}
+{{- range $key, $value := . }}{{ $_ := set $config $key $value }}{{ end -}}
+{{- end -}}
+{{- toJson $config -}}
+{{- end -}}
+
+{{/* Precedence: the tier's config, gateway.config in a broker with a gateway, the config of all nodes, then settings from other values such
+as sasl and backup. */}}
 {{- define "strom.config" -}}
 {{- $others := eq .tier "gateway" | ternary (include "strom.security.config" .root) (include "strom.object.store.config" .) | fromYaml -}}
-{{- $config := merge (dict) .values.config .root.Values.config $others -}}
-{{- /* Not a part of $others, because merge would replace the user's false. */ -}}
-{{- if and (eq .tier "gateway") (include "strom.zones" .root) (not (hasKey $config "strom.fetch.from.own.rack")) -}}
-{{- $_ := set $config "strom.fetch.from.own.rack" true -}}
+{{- if and (eq .tier "gateway") (include "strom.zones" .root) -}}
+{{- $_ := set $others "strom.fetch.from.own.rack" true -}}
 {{- end -}}
-{{- include "strom.properties" $config -}}
+{{- $gateway := include "strom.broker.gateway" . | empty | ternary dict .root.Values.gateway.config -}}
+{{- include "strom.properties" (include "strom.config.merge" (list $others .root.Values.config $gateway .values.config) | fromJson) -}}
 {{- end -}}
 
 {{- define "strom.pod.annotations" -}}
 checksum/config: {{ include "strom.config" . | sha256sum }}
+{{- if include "strom.broker.gateway" . }}
+checksum/gateway-config: {{ include "strom.config" (dict "root" .root "tier" "gateway" "values" .root.Values.gateway) | sha256sum }}
+{{- end }}
 {{- with .values.podAnnotations }}
 {{ toYaml . }}
 {{- end }}
@@ -162,5 +174,20 @@ readinessProbe:
 {{- end }}
 {{- with .values.extraEnv }}
 {{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{/* The rules of a network policy that all three tiers have. The argument is the root. */}}
+{{- define "strom.ingress" -}}
+# The pods of this release.
+- from:
+    - podSelector:
+        matchLabels:
+          {{- include "strom.selector" . | nindent 10 }}
+{{- with .Values.networkPolicy.metricsFrom }}
+- from:
+    {{- toYaml . | nindent 4 }}
+  ports:
+    - { port: admin, protocol: TCP }
 {{- end }}
 {{- end -}}

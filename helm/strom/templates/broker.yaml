@@ -1,1 +1,1 @@
-{{ include "strom.node" (dict "root" . "tier" "broker" "values" .Values.broker) }}
+{{ include "strom.node" (dict "root" . "tier" "broker" "values" (include "strom.broker.values" . | fromJson)) }}

@@ -7,6 +7,7 @@
 {{- $tier := dict "root" $ "tier" "console" "values" . -}}
 {{- $login := dict "root" $ "keys" (list "tls.crt") -}}
 {{- $oidc := .oidc | default dict -}}
+{{- $needsBrokers := or (include "strom.zones" $) (include "strom.broker.gateway" (dict "root" $ "tier" "broker")) -}}
 {{- if and $oidc.issuer (not (and $oidc.clientId $oidc.redirectUrl)) -}}
 {{- fail "console.oidc.issuer needs console.oidc.clientId and console.oidc.redirectUrl" -}}
 {{- end -}}
@@ -87,7 +88,7 @@ spec:
             {{- end }}
           env:
             # The page with the connected clients needs the reports of all gateways. The traffic between racks also needs the brokers.
-            {{- $brokers := include "strom.zones" $ | empty | ternary "" (printf ",%s-brokers.%s:9644" $full (include "strom.domain" $)) }}
+            {{- $brokers := $needsBrokers | empty | ternary "" (printf ",%s-brokers.%s:9644" $full (include "strom.domain" $)) }}
             - { name: STROM_ADMIN, value: "{{ include "strom.fullname" $ }}-admin.{{ include "strom.domain" $ }}:9644{{ $brokers }}" }
             {{- with dig "existingSecret" "" ($.Values.metrics | default dict) }}
             - name: STROM_ADMIN_TOKEN
@@ -140,7 +141,7 @@ spec:
     {{- $selector | nindent 4 }}
   ports:
     - { name: http, port: 8080, targetPort: http }
-{{- if include "strom.zones" $ }}
+{{- if $needsBrokers }}
 ---
 # The admin servers of ready brokers. The brokers' own Service also lists pods that are down, which would delay the console.
 apiVersion: v1

@@ -1,14 +1,12 @@
 {{- $full := include "strom.fullname" . -}}
 {{- $tier := dict "root" . "tier" "gateway" "values" .Values.gateway -}}
 {{- $selector := printf "%s\napp.kubernetes.io/component: gateway" (include "strom.selector" .) -}}
-{{- $host := .Values.gateway.advertisedHost | default (printf "%s.%s" $full (include "strom.domain" .)) -}}
 {{- $base := int .Values.gateway.brokerPortBase -}}
 {{- $brokers := include "strom.replicas" (dict "root" . "tier" "broker") | int -}}
 {{- $external := .Values.gateway.external | default dict -}}
 {{- $protocol := include "strom.protocol" . -}}
 {{- $secured := ne $protocol "PLAINTEXT" -}}
 {{- $login := dict "root" . "keys" (list "tls.crt" "tls.key") -}}
-{{- $listener := $secured | ternary "CLIENT" "PLAINTEXT" -}}
 {{- $distribution := include "strom.traffic.distribution" . -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -54,13 +52,7 @@ spec:
           command: ["/bin/sh", "-ec"]
           args:
             - |
-              {{- include "strom.login.script" . | nindent 14 }}
-              {{- if hasSuffix "SSL" $protocol }}
-              # The gateway reloads the key and certificate when they change. They must be in one file.
-              join() { cat /etc/strom-clients/tls.key /etc/strom-clients/tls.crt > /run/strom/new && mv /run/strom/new /run/strom/keystore.pem; }
-              join
-              while sleep 10; do join || :; done &
-              {{- end }}
+              {{- include "strom.gateway.script" . | nindent 14 }}
               exec strom gateway --properties /etc/strom/gateway.properties
           {{- else }}
           command: [strom, gateway, --properties, /etc/strom/gateway.properties]
@@ -68,43 +60,7 @@ spec:
           env:
             {{- include "strom.env" $tier | nindent 12 }}
             {{- with include "strom.rack.env" $tier }}{{ . | nindent 12 }}{{ end }}
-            {{- with include "strom.login.env" . | trim }}{{ . | nindent 12 }}{{ end }}
-            {{- if $secured }}
-            - name: STROM_BOOTSTRAP_SERVERS
-              value: "{{ $full }}.{{ include "strom.domain" . }}:9092"
-            {{- end }}
-            {{- if hasPrefix "SASL" $protocol }}
-            - name: STROM_SASL_JAAS_CONFIG
-              value: org.apache.kafka.common.security.scram.ScramLoginModule required user_admin="$(ADMIN_PASSWORD)";
-            {{- end }}
-            {{- if $external.type }}
-            {{- $port := int $external.port }}
-            - name: NODE_IP
-              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
-            - name: STROM_LISTENERS
-              value: "{{ $listener }}://:9092,EXTERNAL://:{{ $port }}"
-            - name: STROM_ADVERTISED_LISTENERS
-              value: "{{ $listener }}://{{ $host }}:9092,EXTERNAL://{{ $external.host | default "$(NODE_IP)" }}:{{ $port }}"
-            - name: STROM_LISTENER_SECURITY_PROTOCOL_MAP
-              value: {{ $listener }}:{{ $protocol }},EXTERNAL:{{ $protocol }}
-            - name: STROM_KAFKA_BROKER_PORTS
-              value: {{ $listener }}:{{ $base }},EXTERNAL:{{ add1 $port }}
-            {{- if not $external.host }}
-            - name: STROM_KAFKA_SHARED_LISTENERS
-              value: EXTERNAL
-            {{- end }}
-            {{- else }}
-            - name: STROM_LISTENERS
-              value: "{{ $listener }}://:9092"
-            - name: STROM_ADVERTISED_LISTENERS
-              value: "{{ $listener }}://{{ $host }}:9092"
-            {{- if $secured }}
-            - name: STROM_LISTENER_SECURITY_PROTOCOL_MAP
-              value: {{ $listener }}:{{ $protocol }}
-            {{- end }}
-            - name: STROM_KAFKA_BROKER_PORTS
-              value: {{ $base | quote }}
-            {{- end }}
+            {{- include "strom.gateway.env" (dict "root" . "external" $external) | trim | nindent 12 }}
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: admin, containerPort: 9644 }

@@ -4,7 +4,7 @@
 {{- if eq (mod $controllers 2) 0 -}}
 {{- fail (printf "controller.replicaCount is %d: an even number of controllers tolerates no more failures than one less; use 1, 3, 5 or 7" $controllers) -}}
 {{- end -}}
-{{- $config := merge (dict) .Values.broker.config .Values.config -}}
+{{- $config := include "strom.config.merge" (list .Values.config .Values.broker.config) | fromJson -}}
 {{- range $key := list "default.replication.factor" "offsets.topic.replication.factor" "transaction.state.log.replication.factor" -}}
 {{- $factor := int (get $config $key | default 1) -}}
 {{- if gt $factor $brokers -}}
@@ -49,6 +49,9 @@
 {{- if and $autoscaling.enabled (lt (int $autoscaling.maxReplicas) 3) -}}
 {{- fail (printf "gateway.autoscaling.maxReplicas is %d, but zones.enabled runs at least 3 gateways; set it to 3 or more" (int $autoscaling.maxReplicas)) -}}
 {{- end -}}
+{{- end -}}
+{{- if include "strom.broker.gateway" (dict "root" . "tier" "broker") -}}
+{{- include "strom.broker.gateway.guards" . -}}
 {{- end -}}
 {{- $known := .Files.Get "keys.txt" | splitList "\n" -}}
 {{- range $tier := list "controller" "broker" "gateway" -}}

@@ -21,7 +21,11 @@ spec:
     {{- toYaml $.Values.internalTls.issuerRef | nindent 4 }}
   privateKey: { algorithm: ECDSA, encoding: PKCS8, rotationPolicy: Always }
   usages: [digital signature, server auth, client auth]
+  {{- if hasPrefix "broker-gateway-" $name }}
+  uris: ["strom://broker/{{ trimPrefix "broker-gateway-" $name }}", "strom://gateway"]
+  {{- else }}
   uris: ["strom://{{ $name | replace "broker-" "broker/" }}"]
+  {{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

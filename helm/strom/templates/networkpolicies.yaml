@@ -17,17 +17,7 @@ spec:
       app.kubernetes.io/component: {{ $tier }}
   policyTypes: [Ingress]
   ingress:
-    # The pods of this release.
-    - from:
-        - podSelector:
-            matchLabels:
-              {{- include "strom.selector" $ | nindent 14 }}
-    {{- with $.Values.networkPolicy.metricsFrom }}
-    - from:
-        {{- toYaml . | nindent 8 }}
-      ports:
-        - { port: admin, protocol: TCP }
-    {{- end }}
+    {{- include "strom.ingress" $ | nindent 4 }}
     {{- if eq $tier "gateway" }}
     {{- $first := add (int $.Values.gateway.brokerPortBase) (int $.Values.broker.nodeIdBase) }}
     - ports:

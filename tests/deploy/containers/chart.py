@@ -70,7 +70,7 @@ class Pods:
                 pod = f"{name}-{number}"
                 domain = f"{NAMESPACE}.svc.cluster.local"
                 aliases = [f"{pod}.{manifest['spec']['serviceName']}.{domain}"] if kind == "StatefulSet" else []
-                pod_labels = manifest["spec"]["template"]["metadata"]["labels"].items()
+                pod_labels = (manifest["spec"]["template"]["metadata"]["labels"] | {"statefulset.kubernetes.io/pod-name": pod}).items()
                 aliases += [f"{service}.{domain}" for (other, service), found in self.manifests.items()
                             if other == "Service" and found["spec"]["selector"].items() <= pod_labels]
                 self.run(pod, manifest["spec"]["template"]["spec"], aliases, detached=True)
@@ -132,13 +132,18 @@ class Pods:
 
 
 def run(image, until, note):
-    """With default values, every probe succeeds and the chart's own test passes."""
+    """With default values, and with gateways in the brokers, every probe succeeds and the chart's own test passes."""
+    for setting in ("broker.gateway.enabled=false", "broker.gateway.enabled=true"):
+        run_release(image, until, lambda text: note(f"{setting}: {text}"), setting)
+
+
+def run_release(image, until, note, setting):
     import yaml
 
     tests = helm_tests()
     helm = tests.fetch_helm()
-    text = subprocess.run([helm, "template", RELEASE, str(tests.CHART), "--namespace", NAMESPACE], check=True,
-                          text=True, capture_output=True).stdout
+    text = subprocess.run([helm, "template", RELEASE, str(tests.CHART), "--namespace", NAMESPACE, "--set", setting],
+                          check=True, text=True, capture_output=True).stdout
     with Pods([m for m in yaml.safe_load_all(text) if m], image) as pods:
         pods.start_all()
         for kind in ("startupProbe", "livenessProbe", "readinessProbe"):

@@ -5,8 +5,9 @@ import json
 import threading
 
 RESOURCES = {
-    "/api/v1": [("secrets", "Secret")],
+    "/api/v1": [("secrets", "Secret"), ("services", "Service")],
     "/apis/apps/v1": [("statefulsets", "StatefulSet"), ("deployments", "Deployment")],
+    "/apis/networking.k8s.io/v1": [("networkpolicies", "NetworkPolicy")],
 }
 
 
@@ -24,12 +25,12 @@ class Api:
         self.kubeconfig = directory / "kubeconfig"
 
     def answer(self, path):
-        group_version = {"groupVersion": "apps/v1", "version": "v1"}
+        groups = {name: {"groupVersion": f"{name}/v1", "version": "v1"} for name in ("apps", "networking.k8s.io")}
         known = {
             "/version": {"major": "1", "minor": "35", "gitVersion": "v1.35.0"},
             "/api": {"kind": "APIVersions", "versions": ["v1"]},
             "/apis": {"kind": "APIGroupList", "groups": [
-                {"name": "apps", "versions": [group_version], "preferredVersion": group_version}]},
+                {"name": name, "versions": [version], "preferredVersion": version} for name, version in groups.items()]},
         }
         for base, resources in RESOURCES.items():
             known[base] = {"kind": "APIResourceList", "groupVersion": base.removeprefix("/apis/").removeprefix("/api/"),

@@ -1,0 +1,66 @@
+{{/* Shared parts of the gateways in the Deployment and those in the brokers' pods. */}}
+
+{{/* Name of the listener for clients in the cluster. */}}
+{{- define "strom.gateway.listener" -}}
+{{- eq (include "strom.protocol" .) "PLAINTEXT" | ternary "PLAINTEXT" "CLIENT" -}}
+{{- end -}}
+
+{{/* Commands that run before a gateway starts. Empty without TLS and SASL. */}}
+{{- define "strom.gateway.script" -}}
+{{- include "strom.login.script" . }}
+{{- if hasSuffix "SSL" (include "strom.protocol" .) }}
+# The gateway reloads the key and certificate when they change. They must be in one file.
+join() { cat /etc/strom-clients/tls.key /etc/strom-clients/tls.crt > /run/strom/new && mv /run/strom/new /run/strom/keystore.pem; }
+join
+while sleep 10; do join || :; done &
+{{- end }}
+{{- end -}}
+
+{{/* The listeners and the login of admin. Arguments: (dict "root" $ "external" .Values.gateway.external). Without "external", there
+is only the listener for clients in the cluster. */}}
+{{- define "strom.gateway.env" -}}
+{{- $service := printf "%s.%s" (include "strom.fullname" .root) (include "strom.domain" .root) -}}
+{{- $host := .root.Values.gateway.advertisedHost | default $service -}}
+{{- $base := int .root.Values.gateway.brokerPortBase -}}
+{{- $external := .external | default dict -}}
+{{- $protocol := include "strom.protocol" .root -}}
+{{- $secured := ne $protocol "PLAINTEXT" -}}
+{{- $listener := include "strom.gateway.listener" .root -}}
+{{- include "strom.login.env" .root }}
+{{- if $secured }}
+- name: STROM_BOOTSTRAP_SERVERS
+  value: "{{ $service }}:9092"
+{{- end }}
+{{- if hasPrefix "SASL" $protocol }}
+- name: STROM_SASL_JAAS_CONFIG
+  value: org.apache.kafka.common.security.scram.ScramLoginModule required user_admin="$(ADMIN_PASSWORD)";
+{{- end }}
+{{- if $external.type }}
+{{- $port := int $external.port }}
+- name: NODE_IP
+  valueFrom: { fieldRef: { fieldPath: status.hostIP } }
+- name: STROM_LISTENERS
+  value: "{{ $listener }}://:9092,EXTERNAL://:{{ $port }}"
+- name: STROM_ADVERTISED_LISTENERS
+  value: "{{ $listener }}://{{ $host }}:9092,EXTERNAL://{{ $external.host | default "$(NODE_IP)" }}:{{ $port }}"
+- name: STROM_LISTENER_SECURITY_PROTOCOL_MAP
+  value: {{ $listener }}:{{ $protocol }},EXTERNAL:{{ $protocol }}
+- name: STROM_KAFKA_BROKER_PORTS
+  value: {{ $listener }}:{{ $base }},EXTERNAL:{{ add1 $port }}
+{{- if not $external.host }}
+- name: STROM_KAFKA_SHARED_LISTENERS
+  value: EXTERNAL
+{{- end }}
+{{- else }}
+- name: STROM_LISTENERS
+  value: "{{ $listener }}://:9092"
+- name: STROM_ADVERTISED_LISTENERS
+  value: "{{ $listener }}://{{ $host }}:9092"
+{{- if $secured }}
+- name: STROM_LISTENER_SECURITY_PROTOCOL_MAP
+  value: {{ $listener }}:{{ $protocol }}
+{{- end }}
+- name: STROM_KAFKA_BROKER_PORTS
+  value: {{ $base | quote }}
+{{- end }}
+{{- end -}}
