@@ -26,13 +26,19 @@ class Console:
 
 
 @contextlib.contextmanager
-def forwarded(namespace, service):
-    """Forwards port 8080 of a Service. Returns a Console."""
-    command = ["kubectl", "-n", namespace, "port-forward", f"svc/{service}", ":8080"]
+def port_forward(namespace, target, port):
+    """Forwards a port of a pod or Service. Returns the address on this machine."""
+    command = ["kubectl", "-n", namespace, "port-forward", target, f":{port}"]
     with subprocess.Popen(command, text=True, stdout=subprocess.PIPE) as forwarding:
         try:
             # Forwarding from 127.0.0.1:34567 -> 8080
-            address = forwarding.stdout.readline().split()[2]
-            yield Console(f"http://{address}")
+            yield forwarding.stdout.readline().split()[2]
         finally:
             forwarding.terminate()
+
+
+@contextlib.contextmanager
+def forwarded(namespace, service):
+    """Forwards port 8080 of a Service. Returns a Console."""
+    with port_forward(namespace, f"svc/{service}", 8080) as address:
+        yield Console(f"http://{address}")
