@@ -44,8 +44,12 @@ class Processor:
         expect(self.process.poll() is None, "a processor has exited. Its error is in the log")
         return self.done
 
-    def kill_during_transaction(self):
-        expect(self.open.wait(SECONDS * 2), "a processor has not opened a transaction")
+    def kill_during_transaction(self, add_input):
+        """Another processor may have finished all input, so `add_input` is called until this one gets some."""
+        deadline = time.monotonic() + SECONDS * 3
+        while not self.open.wait(1):
+            expect(time.monotonic() < deadline, "a processor has not opened a transaction")
+            add_input()
         self.end()
         self.open.clear()
 

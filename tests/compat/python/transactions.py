@@ -244,15 +244,21 @@ def consume_transform_produce_with_kills(target):
     """Two processes share the input and are killed during transactions. Each record must be transformed exactly
     once."""
     source, sink = target.topic("in", partitions=4), target.topic("out", partitions=3)
-    group, total = target.name("group"), 4000
-    write(target, target.producer(), source, range(total), partitions=4)
+    group, producer, total = target.name("group"), target.producer(), 0
+
+    def add_input(count=200):
+        nonlocal total
+        write(target, producer, source, range(total, total + count), partitions=4)
+        total += count
+
+    add_input(4000)
     processors = [Processor(target.bootstrap, group, source, sink, target.name(f"worker-{n}")) for n in range(2)]
     try:
         for round_ in range(4):
             killed = processors[round_ % 2]
             goal = (round_ + 1) * 600
             wait_for(f"{goal} records done", lambda: sum(p.committed() for p in processors) >= goal, 60)
-            killed.kill_during_transaction()
+            killed.kill_during_transaction(add_input)
             killed.start()
         wait_for("all input committed", lambda: lag(target, group, source, 4) == 0, 60)
     finally:

@@ -42,13 +42,19 @@ async fn a_new_replica_copies_only_records_that_are_not_in_the_object_store() {
 
     cluster.kill(3, None);
     cluster.restart_empty(3);
-    let in_sync = || leader.with_replica(|replica| replica.isr().len());
+    let new = cluster.partition(3, 0);
+    // The ISR is not enough: until the leader has seen the restart, it still has the old replica.
+    let state = || {
+        (
+            leader.with_replica(|replica| replica.isr().len()),
+            new.high_watermark(),
+        )
+    };
     eventually(
-        || format!("{} replicas are in sync", in_sync()),
-        || in_sync() == 3,
+        || format!("(in sync, high watermark) {:?}", state()),
+        || state() == (3, 42),
     )
     .await;
-    let new = cluster.partition(3, 0);
     assert!(new.log().log_start_offset() >= complete);
     cluster.assert_logs_are_equal();
 
