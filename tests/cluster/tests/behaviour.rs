@@ -22,6 +22,7 @@ mod connections;
 mod controllers;
 mod crash;
 mod damage;
+mod direct_addresses;
 mod disk;
 mod failover;
 mod fetching;

@@ -59,13 +59,25 @@ impl FrameReader {
         &mut self.buffer
     }
 
-    /// Makes room for the rest of the announced frame, so that the buffer does not grow by copying. Does nothing for a frame
-    /// that is more than twice as large as the last one.
+    /// Whether a frame is announced that is at most twice as large as the last one.
+    pub fn has_usual_size(&self) -> bool {
+        matches!(self.announced(), Some(Ok(len)) if len / 2 <= self.last_len)
+    }
+
+    /// Makes room for the rest of a frame of the [usual size](Self::has_usual_size), so that the buffer does not grow by
+    /// copying.
     pub fn reserve_frame(&mut self) {
         if let Some(Ok(len)) = self.announced()
-            && len / 2 <= self.last_len
+            && self.has_usual_size()
         {
             self.buffer.reserve((len + 4).saturating_sub(self.buffer.len()));
+        }
+    }
+
+    /// Frees an empty buffer of the minimum size. A larger one is kept, because the next frames share it with earlier ones.
+    pub fn release_small_buffer(&mut self) {
+        if self.buffer.is_empty() && self.step == STEP_MIN {
+            self.buffer = BytesMut::new();
         }
     }
 

@@ -136,6 +136,30 @@ fn a_large_frame_is_not_copied_time_and_again() {
 }
 
 #[test]
+fn only_a_frame_of_the_usual_size_is_allocated_in_advance() {
+    let capacity_for = |len: i32| {
+        let mut reader = FrameReader::new(LIMIT);
+        feed(&mut reader, &framed(&vec![1; 3_000_000]));
+        let _in_use = reader.next_frame().unwrap();
+        feed(&mut reader, &len.to_be_bytes());
+        reader.reserve_frame();
+        reader.buffer_mut().capacity()
+    };
+    assert!(capacity_for(6_000_000) >= 6_000_004);
+    assert!(capacity_for(6_000_002) < 3_000_000);
+}
+
+#[test]
+fn releasing_the_buffer_keeps_a_partial_frame() {
+    let (mut reader, frame) = (FrameReader::new(LIMIT), framed(b"request"));
+    for byte in frame {
+        reader.release_small_buffer();
+        feed(&mut reader, &[byte]);
+    }
+    assert_eq!(reader.next_frame().unwrap().unwrap(), &b"request"[..]);
+}
+
+#[test]
 fn the_start_of_a_frame_is_known_before_its_end() {
     let mut reader = FrameReader::new(LIMIT);
     let frame = framed(&[&[0, 3, 0, 12], vec![1; 65 * 1024].as_slice()].concat());

@@ -5,6 +5,8 @@ use thiserror::Error;
 use crate::config::Settings;
 use crate::host_port::{HostPort, is_wildcard, parse_host_port};
 
+pub const DIRECT_LISTENERS: &str = "strom.kafka.direct.listeners";
+
 /// The security protocol of a listener.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SecurityProtocol {
@@ -52,6 +54,8 @@ pub struct Listener {
     /// The address that clients are given. `None` if neither `advertised.listeners` nor a usable host is configured.
     /// Then clients get the address that they connected to.
     pub advertised: Option<HostPort>,
+    /// An address that leads to this process only, from [`DIRECT_LISTENERS`].
+    pub direct: Option<HostPort>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -78,10 +82,10 @@ pub enum ListenerError {
          SASL_PLAINTEXT and SASL_SSL are supported"
     )]
     Unsupported { name: String, protocol: String },
-    #[error("advertised.listeners: this process has no listener {name}")]
-    NotListening { name: String },
-    #[error("advertised.listeners: clients cannot connect to {address}; set the address that clients use")]
-    NotRoutable { address: HostPort },
+    #[error("{key}: this process has no listener {name}")]
+    NotListening { key: &'static str, name: String },
+    #[error("{key}: clients cannot connect to {address}; set the address that clients use")]
+    NotRoutable { key: &'static str, address: HostPort },
 }
 
 impl Listeners {
@@ -95,28 +99,20 @@ impl Listeners {
             .map(|name| name.to_ascii_uppercase())
             .collect();
         let protocols = protocols(settings, &controllers)?;
-        for (name, address) in &advertised {
-            if !listeners.iter().any(|(known, _)| known == name) {
-                return Err(ListenerError::NotListening { name: name.clone() });
-            }
-            if !address.host.is_empty() && is_wildcard(&address.host) {
-                let address = address.clone();
-                return Err(ListenerError::NotRoutable { address });
-            }
-        }
+        check_reachable("advertised.listeners", &advertised, &listeners)?;
+        let direct = parse_all(DIRECT_LISTENERS, &settings.list(DIRECT_LISTENERS))?;
+        check_reachable(DIRECT_LISTENERS, &direct, &listeners)?;
         let mut all = Listeners::default();
         for (name, mut bind) in listeners {
             let protocol = protocol_of(&name, &protocols)?;
-            let advertised_address = advertised.iter().find(|(of, _)| *of == name);
             let own = (!is_wildcard(&bind.host)).then_some(&bind);
-            let advertised = advertised_address
-                .map(|(_, address)| address.or_machine())
-                .or(own.cloned());
+            let advertised = address_of(&name, &advertised).or(own.cloned());
             if is_wildcard(&bind.host) {
                 // In Java, 0.0.0.0 also includes the IPv6 addresses.
                 bind.host.clear();
             }
             let listener = Listener {
+                direct: address_of(&name, &direct),
                 name,
                 protocol,
                 bind,
@@ -162,6 +158,30 @@ fn parse_all(key: &'static str, entries: &[String]) -> Result<Vec<NamedValue>, L
         all.push((name, address));
     }
     Ok(all)
+}
+
+/// Checks the addresses that clients are given.
+fn check_reachable(
+    key: &'static str,
+    addresses: &[NamedValue],
+    listeners: &[NamedValue],
+) -> Result<(), ListenerError> {
+    for (name, address) in addresses {
+        if !listeners.iter().any(|(known, _)| known == name) {
+            let name = name.clone();
+            return Err(ListenerError::NotListening { key, name });
+        }
+        if !address.host.is_empty() && is_wildcard(&address.host) {
+            let address = address.clone();
+            return Err(ListenerError::NotRoutable { key, address });
+        }
+    }
+    Ok(())
+}
+
+fn address_of(name: &str, addresses: &[NamedValue]) -> Option<HostPort> {
+    let (_, address) = addresses.iter().find(|(of, _)| of == name)?;
+    Some(address.or_machine())
 }
 
 /// Returns the listeners to bind. If only `advertised.listeners` is set, their ports are bound, like in Confluent's

@@ -73,6 +73,10 @@ pub(crate) const LOG_LEVELS_LEVEL: i32 = 9;
 /// topic's configs.
 pub(crate) const OWN_RACK_TOPICS_LEVEL: i32 = 9;
 
+/// Gateways in brokers' processes register direct addresses. Older gateways would return other addresses for these brokers,
+/// and clients would reconnect after each Metadata request.
+pub(crate) const DIRECT_ADDRESSES_LEVEL: i32 = 9;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

@@ -31,7 +31,7 @@ pub use config::{ConfigResource, UnknownConfigResource};
 pub use controller::{ControllerId, ControllerImage};
 pub use delta::{Delta, RemovedTopic};
 pub use error::ImageError;
-pub use gateway::{GatewayImage, GatewayListener};
+pub use gateway::{DirectAddress, GatewayImage, GatewayListener};
 pub use mirror::{MirrorImage, MirrorPartitionState, MirrorTopicImage, Mirrors};
 pub use partition::PartitionState;
 pub use remote_data::RemovedTopicImage;

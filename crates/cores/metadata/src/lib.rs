@@ -34,10 +34,10 @@ pub use features::{
     STROM_VERSION, SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL,
 };
 pub use image::{
-    BrokerImage, ConfigResource, ControllerId, ControllerImage, Delta, DynamicConfigs, GatewayImage,
-    GatewayListener, Image, ImageError, LogDirectory, MirrorImage, MirrorPartitionState, MirrorTopicImage,
-    Mirrors, PartitionState, RemovedTopic, RemovedTopicImage, RestoreOrigin, RestorePointImage,
-    RestoredCluster, TopicImage, TopicRestore, UnknownConfigResource, UserCredentials,
+    BrokerImage, ConfigResource, ControllerId, ControllerImage, Delta, DirectAddress, DynamicConfigs,
+    GatewayImage, GatewayListener, Image, ImageError, LogDirectory, MirrorImage, MirrorPartitionState,
+    MirrorTopicImage, Mirrors, PartitionState, RemovedTopic, RemovedTopicImage, RestoreOrigin,
+    RestorePointImage, RestoredCluster, TopicImage, TopicRestore, UnknownConfigResource, UserCredentials,
 };
 pub use liveness::{replica_is_online, restoring_broker};
 pub use log_levels::log_directives_of;

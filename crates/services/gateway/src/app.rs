@@ -4,22 +4,13 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
 use strom_grpc_client::{ControllerClient, MetadataCache, MetadataWatcher, Peers, StreamLimits};
-use strom_metadata::SUPPORTED_FEATURES;
-use strom_proto::v1;
 use strom_runtime::admin::GatewayReports;
 use strom_runtime::telemetry::{MetricsExporter, PastTraces};
-use strom_runtime::{Clock, Health, SecurityProtocol, Settings, Shutdown};
-use strom_types::MetadataOffset;
-use tokio::net::TcpListener;
-use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
-use tokio_stream::wrappers::ReceiverStream;
-use tracing::{debug, info, warn};
-use uuid::Uuid;
+use strom_runtime::{Clock, Health, SecurityProtocol, Shutdown};
+use tokio::sync::Notify;
+use tracing::{info, warn};
 
 use crate::backup_report::backup_report;
 use crate::brokers::Brokers;
@@ -27,35 +18,16 @@ use crate::client_telemetry::ClientTelemetry;
 use crate::config::GatewayConfig;
 use crate::error::{BuildError, RunError};
 use crate::gateway_state::{GatewayParts, GatewayState};
+use crate::kafka_listener::KafkaListener;
 use crate::listener_settings::keys_of_unknown_listeners;
 use crate::metrics::Metrics;
-use crate::net::{Address, BrokerHosts};
 use crate::quota_reports;
 use crate::rack_coverage::RackCoverage;
 use crate::readiness::wait_for_broker;
-use crate::server::{BoundListener, ListenerSecurity, Listeners};
+use crate::registration;
+use crate::server::{BoundListener, Listeners};
 
 const COMPONENT: &str = "gateway";
-const REGISTRATION_PAUSE: Duration = Duration::from_millis(200);
-/// How often the registration is repeated. Each reply contains the committed metadata offset.
-const REGISTRATION_INTERVAL: Duration = Duration::from_secs(2);
-const REGISTRATION_ANSWER_MAX: Duration = Duration::from_secs(5);
-
-/// A bound Kafka listener and the address that it advertises.
-#[derive(Debug)]
-pub struct KafkaListener {
-    pub name: String,
-    pub socket: TcpListener,
-    /// Host and port for clients; `None` = the address that each client connected to.
-    pub advertised: Option<(String, u16)>,
-    /// Clients reach broker id `b` at this port + `b`. `None` = at the bootstrap port.
-    pub broker_ports: Option<u16>,
-    /// How clients authenticate.
-    pub protocol: SecurityProtocol,
-    /// The host name under which clients reach a single broker at the bootstrap port. `{id}` stands for the broker id.
-    /// Requires TLS.
-    pub broker_hosts: Option<String>,
-}
 
 /// What a gateway needs from its process.
 pub struct Environment {
@@ -79,7 +51,6 @@ pub struct App {
     controller: ControllerClient,
     health: Health,
     listeners: Vec<BoundListener>,
-    rack: Option<String>,
 }
 
 impl App {
@@ -103,11 +74,10 @@ impl App {
         } = environment;
         health.set_not_ready(COMPONENT, "waiting for the metadata");
         let (watcher, metadata) = MetadataWatcher::new(controller.clone(), COMPONENT.into());
-        let rack = config.rack.clone();
         warn_of_ineffective_keys(&config, &listeners);
         let listeners: Vec<BoundListener> = listeners
             .into_iter()
-            .map(|listener| bound_listener(listener, &config.settings))
+            .map(|listener| listener.into_bound(&config.settings))
             .collect::<Result<_, _>>()?;
         let tls: Vec<_> = listeners
             .iter()
@@ -148,7 +118,6 @@ impl App {
             controller,
             health,
             listeners,
-            rack,
         })
     }
 
@@ -165,20 +134,22 @@ impl App {
             controller,
             health,
             listeners,
-            rack,
         } = self;
-        let request = v1::RegisterGatewayRequest {
-            gateway_id: Bytes::copy_from_slice(Uuid::new_v4().as_bytes()),
-            listeners: listeners.iter().map(advertised_listener).collect(),
-            rack: rack.unwrap_or_default(),
-            features: Some(SUPPORTED_FEATURES.to_proto()),
-        };
+        let request = registration::request(gateway.config(), &listeners);
         let reports = quota_reports::report(&gateway, request.gateway_id.clone());
+        let prepared = Notify::new();
         // Other gateways send clients to registered ones, so the registration ends before the listeners close.
-        let registration = async {
+        let registered = async {
+            let register = async {
+                // With a direct address, clients have no other gateway to try.
+                if !request.direct_addresses.is_empty() {
+                    prepared.notified().await;
+                }
+                registration::register(controller, metadata.clone(), request).await;
+            };
             tokio::select! {
                 () = shutdown.cancelled() => {}
-                () = register(controller, metadata.clone(), request) => {}
+                () = register => {}
             }
             pending::<Infallible>().await
         };
@@ -198,6 +169,7 @@ impl App {
             for listener in &listeners {
                 listener.security.prepare().await?;
             }
+            prepared.notify_one();
             let mut served = pin!(Listeners::new(gateway.clone(), shutdown.clone()).run(listeners));
             tokio::select! {
                 () = &mut served => return Ok(()),
@@ -211,7 +183,7 @@ impl App {
         tokio::select! {
             served = serve => served,
             watched = watch => watched.map_err(RunError::Metadata),
-            never = registration => match never {},
+            never = registered => match never {},
             never = reports => match never {},
             never = gateway.client_telemetry().run() => match never {},
         }
@@ -284,127 +256,11 @@ fn can_serve(metadata: &MetadataCache) -> bool {
     !image.cluster_id().is_empty() && image.live_brokers().next().is_some()
 }
 
-fn bound_listener(listener: KafkaListener, settings: &Settings) -> Result<BoundListener, BuildError> {
-    let KafkaListener {
-        name,
-        socket,
-        advertised,
-        broker_ports,
-        protocol,
-        broker_hosts,
-    } = listener;
-    let security = ListenerSecurity::from_settings(settings, &name, protocol)?;
-    let broker_hosts = broker_hosts.map(|pattern| {
-        let hosts = BrokerHosts::parse(&pattern).filter(|_| protocol.has_tls());
-        hosts.ok_or(BuildError::BrokerHosts(pattern))
-    });
-    let bound = socket.local_addr().map_err(|source| BuildError::Listener {
-        name: name.clone(),
-        source,
-    })?;
-    let (host, port) = advertised.unwrap_or_else(|| (String::new(), bound.port()));
-    let port = if port == 0 { bound.port() } else { port };
-    Ok(BoundListener {
-        socket,
-        security: Arc::new(security),
-        address: Arc::new(Address {
-            is_shared: settings.list("strom.kafka.shared.listeners").contains(&name),
-            name,
-            host,
-            port,
-            broker_ports,
-            broker_hosts: broker_hosts.transpose()?,
-        }),
-    })
-}
-
-/// The listener as registered with the controllers. Without an advertised host, it has the address to which it is
-/// bound.
-fn advertised_listener(listener: &BoundListener) -> v1::GatewayListener {
-    let address = &listener.address;
-    let bound = || listener.socket.local_addr().map(|bound| bound.ip().to_string());
-    let host = match address.host.as_str() {
-        "" => bound().unwrap_or_default(),
-        host => host.to_owned(),
-    };
-    v1::GatewayListener {
-        name: address.name.clone(),
-        host,
-        bootstrap_port: i32::from(address.port),
-        per_broker_port_base: address.broker_ports.map_or(0, i32::from),
-    }
-}
-
-/// Keeps the gateway registered. The registration lasts as long as its stream.
-async fn register(
-    controller: ControllerClient,
-    metadata: MetadataCache,
-    request: v1::RegisterGatewayRequest,
-) {
-    loop {
-        let target = controller.target();
-        let Err(reason) = hold_registration(&controller, &target, &metadata, &request).await;
-        debug!(controller = %target, %reason, "gateway registration ended; trying again");
-        controller.switch_controller(&target, "");
-        sleep(REGISTRATION_PAUSE).await;
-    }
-}
-
-/// Registers, and keeps the stream open until it fails.
-async fn hold_registration(
-    controller: &ControllerClient,
-    target: &str,
-    metadata: &MetadataCache,
-    request: &v1::RegisterGatewayRequest,
-) -> Result<Infallible, String> {
-    const ENDED: &str = "the controller ended the stream";
-    let mut stub = controller.stub_at(target).map_err(|e| e.to_string())?;
-    let (sender, requests) = mpsc::channel(1);
-    sender.send(request.clone()).await.map_err(|e| e.to_string())?;
-    let opened = timeout(
-        REGISTRATION_ANSWER_MAX,
-        stub.register_gateway(ReceiverStream::new(requests)),
-    );
-    let opened = opened.await.map_err(|e| e.to_string())?;
-    let mut replies = opened.map_err(|s| s.to_string())?.into_inner();
-    loop {
-        let reply = timeout(REGISTRATION_ANSWER_MAX, replies.message()).await;
-        let reply = reply.map_err(|e| e.to_string())?.map_err(|s| s.to_string())?;
-        let committed = reply.ok_or(ENDED)?.metadata_offset;
-        metadata.set_committed(MetadataOffset(committed));
-        // The controller only sends replies, so anything else means that the stream has ended.
-        if let Ok(unasked) = timeout(REGISTRATION_INTERVAL, replies.message()).await {
-            unasked.map_err(|s| s.to_string())?.ok_or(ENDED)?;
-        }
-        sender.send(request.clone()).await.map_err(|e| e.to_string())?;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use strom_runtime::config::{Sources, load};
 
     use super::*;
-
-    /// The controllers refuse a listener without a host.
-    #[tokio::test]
-    async fn a_listener_without_an_advertised_host_is_registered_with_its_bound_address() {
-        let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = i32::from(socket.local_addr().unwrap().port());
-        let listener = KafkaListener {
-            name: "PLAINTEXT".to_owned(),
-            socket,
-            advertised: None,
-            broker_ports: None,
-            protocol: SecurityProtocol::Plaintext,
-            broker_hosts: None,
-        };
-        let hold_registration = advertised_listener(&bound_listener(listener, &Settings::default()).unwrap());
-        assert_eq!(
-            (hold_registration.host.as_str(), hold_registration.bootstrap_port),
-            ("127.0.0.1", port)
-        );
-    }
 
     #[test]
     fn a_gateway_with_a_cluster_id_serves_no_other_cluster() {

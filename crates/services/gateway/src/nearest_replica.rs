@@ -1,13 +1,18 @@
 //! Lets consumers read from a replica in their own rack (KIP-392), or in that of their gateway.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use strom_locks::Mutex;
 use strom_metadata::{Image, PartitionState};
-use strom_types::{BrokerId, Mono};
+use strom_types::{BrokerId, Mono, TopicIdPartition};
 
 /// How long a consumer reads from the leader after a follower has failed to answer it.
 const LEADER_ONLY: Duration = Duration::from_secs(60);
+/// How long a redirect is remembered. librdkafka pauses a partition that is redirected more often.
+const REDIRECT_PERIOD: Duration = Duration::from_secs(60);
+/// Maximum number of redirects that a connection remembers. Further partitions wait for the next period.
+const REDIRECTS_MAX: usize = 10_000;
 
 /// Whether the consumer of a connection may read from followers.
 #[derive(Debug, Default)]
@@ -27,6 +32,47 @@ impl FollowerReads {
     }
 }
 
+/// The partitions for which a connection's consumer was recently sent to a follower's own gateway.
+///
+/// A consumer that requests such a partition again gets its records here. It probably cannot reach that gateway.
+#[derive(Debug, Default)]
+pub(crate) struct Redirects(Mutex<RedirectPeriod>);
+
+#[derive(Debug, Default)]
+struct RedirectPeriod {
+    end: Mono,
+    partitions: BTreeSet<TopicIdPartition>,
+}
+
+impl Redirects {
+    pub(crate) fn allows(&self, now: Mono, partition: TopicIdPartition) -> bool {
+        let period = self.0.lock();
+        let has_room = period.partitions.len() < REDIRECTS_MAX;
+        now >= period.end || (has_room && !period.partitions.contains(&partition))
+    }
+
+    pub(crate) fn record(&self, now: Mono, partitions: &[TopicIdPartition]) {
+        if partitions.is_empty() {
+            return;
+        }
+        let mut period = self.0.lock();
+        if now >= period.end {
+            period.end = now + REDIRECT_PERIOD;
+            period.partitions.clear();
+        }
+        let room = REDIRECTS_MAX.saturating_sub(period.partitions.len());
+        period.partitions.extend(partitions.iter().take(room));
+    }
+}
+
+/// Whether a client library returns to the leader when the follower to which it was redirected stops. Java's client and
+/// librdkafka with its bindings do. franz-go and KafkaJS can wait for that follower for minutes.
+pub(crate) fn returns_to_leader(software: &str) -> bool {
+    software == "apache-kafka-java"
+        || software.starts_with("confluent-kafka-")
+        || software.contains("rdkafka")
+}
+
 /// Returns an in-sync follower in the consumer's rack, or `None` if the leader is in that rack.
 pub(crate) fn follower_in_rack(image: &Image, state: &PartitionState, rack: &str) -> Option<BrokerId> {
     let is_there = |id: &BrokerId| {
@@ -37,4 +83,38 @@ pub(crate) fn follower_in_rack(image: &Image, state: &PartitionState, rack: &str
         return None;
     }
     state.isr.iter().copied().find(|id| is_there(id))
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_types::TopicId;
+
+    use super::*;
+
+    fn partition(index: i32) -> TopicIdPartition {
+        TopicIdPartition::new(TopicId::ZERO, index)
+    }
+
+    #[test]
+    fn each_partition_is_redirected_once_in_a_period() {
+        let (redirects, start) = (Redirects::default(), Mono(5));
+        assert!(redirects.allows(start, partition(0)));
+        redirects.record(start, &[partition(0)]);
+        let soon = start + REDIRECT_PERIOD / 2;
+        assert!(!redirects.allows(soon, partition(0)));
+        assert!(redirects.allows(soon, partition(1)));
+        let later = start + REDIRECT_PERIOD;
+        assert!(redirects.allows(later, partition(0)));
+        redirects.record(later, &[partition(1)]);
+        assert!(redirects.allows(later, partition(0)));
+    }
+
+    #[test]
+    fn partitions_beyond_the_limit_are_served_instead_of_redirected_again() {
+        let redirects = Redirects::default();
+        let all: Vec<_> = (0..).map(partition).take(REDIRECTS_MAX + 5).collect();
+        redirects.record(Mono(0), &all);
+        assert_eq!(redirects.0.lock().partitions.len(), REDIRECTS_MAX);
+        assert!(all.iter().all(|partition| !redirects.allows(Mono(0), *partition)));
+    }
 }

@@ -11,7 +11,7 @@ use strom_controller::ControllerConfig;
 use strom_gateway::{GatewayConfig, ListenerSecurityError, check_listener};
 use strom_runtime::endpoint::EndpointError;
 use strom_runtime::host_port::{AddressError, HostPort};
-use strom_runtime::listeners::ListenerError;
+use strom_runtime::listeners::{DIRECT_LISTENERS, ListenerError};
 use strom_runtime::tls::TlsError;
 use strom_runtime::{Endpoint, InternalTls, Listener, Listeners, Settings};
 use strom_types::{BrokerId, NodeId};
@@ -36,6 +36,10 @@ pub enum ConfigError {
     Voter(String),
     #[error("strom.kafka.broker.ports: {0:?} does not have the form PORT or LISTENER:PORT")]
     BrokerPorts(String),
+    #[error(
+        "{DIRECT_LISTENERS} is set, but this process runs no broker: unset it, or set process.roles=broker,gateway"
+    )]
+    DirectWithoutBroker,
     #[error("process.roles: unknown role {0:?}; the roles are controller, broker and gateway")]
     Role(String),
     #[error("strom.grpc.listener: {0}")]
@@ -141,6 +145,9 @@ impl NodeConfig {
         if roles.gateway {
             config.listeners = Listeners::from_settings(&config.settings)?.clients;
             config.gateway = Some(GatewayConfig::from_settings(&config.settings));
+            if config.has_direct_address() && !roles.broker {
+                return Err(ConfigError::DirectWithoutBroker);
+            }
         }
         if !alone {
             config.secure(&voters)?;
@@ -166,6 +173,10 @@ impl NodeConfig {
         });
         self.grpc = Some(endpoint);
         Ok(Some(advertised))
+    }
+
+    pub(crate) fn has_direct_address(&self) -> bool {
+        self.listeners.iter().any(|listener| listener.direct.is_some())
     }
 
     /// The roles' names, comma-separated.
@@ -261,13 +272,13 @@ fn set_node_id(settings: &mut Settings, controller_dir: &Path) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use strom_runtime::config::{Sources, load};
 
     use super::*;
 
     /// The configuration for the settings `KEY=VALUE …`.
-    pub(super) fn config(set: &str) -> Result<NodeConfig, ConfigError> {
+    pub(crate) fn config(set: &str) -> Result<NodeConfig, ConfigError> {
         let flags = set.split_whitespace().map(|entry| {
             let (key, value) = entry.split_once('=').unwrap();
             (key.to_owned(), value.to_owned())
@@ -329,6 +340,38 @@ mod tests {
         }
         let controller = "process.roles=controller strom.controller.bootstrap=1@127.0.0.1:1";
         config(&format!("{ENABLED} {controller}")).unwrap();
+    }
+
+    #[test]
+    fn a_direct_address_needs_a_broker_and_a_listener() {
+        let with = |roles: &str, direct: &str| {
+            let cluster = "node.id=0 strom.controller.bootstrap=1@127.0.0.1:1";
+            config(&format!(
+                "{cluster} process.roles={roles} {DIRECT_LISTENERS}={direct}"
+            ))
+        };
+        let direct = with("broker,gateway", "plaintext://b0:9092")
+            .unwrap()
+            .listeners
+            .remove(0)
+            .direct;
+        assert_eq!(direct.unwrap().to_string(), "b0:9092");
+        for (roles, direct, cause) in [
+            ("gateway", "PLAINTEXT://b0:9092", "runs no broker"),
+            ("broker,gateway", "OTHER://b0:9092", "no listener OTHER"),
+            (
+                "broker,gateway",
+                "PLAINTEXT://0.0.0.0:9092",
+                "clients cannot connect",
+            ),
+            ("broker,gateway", "b0:9092", "not of the form"),
+        ] {
+            let refused = with(roles, direct).unwrap_err().to_string();
+            assert!(
+                refused.starts_with(DIRECT_LISTENERS) && refused.contains(cause),
+                "{refused}"
+            );
+        }
     }
 
     #[test]

@@ -31,12 +31,14 @@ pub struct Node {
 impl Node {
     pub async fn bind(config: NodeConfig, environment: Environment) -> Result<Self, NodeError> {
         let mut kafka = Vec::new();
+        let broker = config.broker.as_ref().map(|broker| broker.broker_id);
         for listener in &config.listeners {
             let advertised = listener.advertised.as_ref();
             kafka.push(KafkaListener {
                 name: listener.name.clone(),
                 socket: bind(&listener.bind).await?,
                 advertised: advertised.map(|address| (address.host.clone(), address.port)),
+                direct: broker.zip(listener.direct.clone()),
                 broker_ports: config.broker_ports.of(&listener.name).copied(),
                 protocol: listener.protocol,
                 broker_hosts: config.broker_hosts.of(&listener.name).cloned(),
@@ -88,13 +90,7 @@ impl Node {
         let deadline = config.settings.millis("strom.shutdown.timeout.ms");
         let deadline = deadline.unwrap_or(Duration::from_secs(5));
         let mut supervisor = Supervisor::new(shutdown.clone());
-        // Stages stop in this order, and start in the reverse order.
-        let stages = Stages {
-            gateway: supervisor.stage("gateway"),
-            broker: supervisor.stage_with_grace("broker", FLUSH_MAX),
-            grpc: supervisor.stage("grpc"),
-            controller: supervisor.stage("controller"),
-        };
+        let stages = stages(&mut supervisor, &config, deadline);
         let admin_stage = supervisor.stage("admin");
         let token = config.settings.text("strom.admin.token");
         serve_admin(&admin_stage, admin, &environment, token);
@@ -115,6 +111,26 @@ impl Node {
         let outcome = supervisor.run(deadline).await;
         info!(reason = shutdown.reason().unwrap_or_default(), "stopped");
         Ok(outcome?)
+    }
+}
+
+/// Declares the stages in the order in which they stop.
+fn stages(supervisor: &mut Supervisor, config: &NodeConfig, deadline: Duration) -> Stages {
+    let (gateway, broker);
+    if config.has_direct_address() && !config.alone {
+        // Clients know no other way to this broker, so the gateway serves them until its partitions have other leaders.
+        broker = supervisor.stage_with_grace("broker", FLUSH_MAX);
+        // The gateway answers requests in flight for up to half of the deadline, however long the broker has taken.
+        gateway = supervisor.stage_with_grace("gateway", deadline / 2);
+    } else {
+        gateway = supervisor.stage("gateway");
+        broker = supervisor.stage_with_grace("broker", FLUSH_MAX);
+    }
+    Stages {
+        gateway,
+        broker,
+        grpc: supervisor.stage("grpc"),
+        controller: supervisor.stage("controller"),
     }
 }
 
@@ -155,4 +171,46 @@ async fn bind(address: &HostPort) -> Result<TcpListener, NodeError> {
         address: address.to_string(),
         source,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::sync::mpsc::channel;
+
+    use strom_runtime::Shutdown;
+
+    use super::*;
+    use crate::config::tests::config;
+
+    async fn first_to_stop(settings: &str) -> &'static str {
+        let (shutdown, deadline) = (Shutdown::new(), Duration::from_secs(60));
+        let mut supervisor = Supervisor::new(shutdown.clone());
+        let stages = stages(&mut supervisor, &config(settings).unwrap(), deadline);
+        let (sender, stopped) = channel();
+        for (role, stage) in [("gateway", &stages.gateway), ("broker", &stages.broker)] {
+            let sender = sender.clone();
+            stage.spawn(role, OnFailure::Log, move |stop| async move {
+                stop.cancelled().await;
+                sender.send(role).unwrap();
+                Ok::<_, Infallible>(())
+            });
+        }
+        shutdown.trigger("the test");
+        supervisor.run(deadline).await.unwrap();
+        stopped.recv().unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_gateway_with_a_direct_address_outlasts_its_broker() {
+        let both = "node.id=0 process.roles=broker,gateway strom.controller.bootstrap=1@127.0.0.1:1";
+        let direct = "strom.kafka.direct.listeners=PLAINTEXT://b0:9092";
+        assert_eq!(first_to_stop(both).await, "gateway");
+        assert_eq!(first_to_stop(&format!("{both} {direct}")).await, "broker");
+        assert_eq!(
+            first_to_stop(direct).await,
+            "gateway",
+            "no other broker can take over"
+        );
+    }
 }

@@ -303,8 +303,8 @@ fn registration(ctx: &mut NodeContext, index: usize) -> v1::RegisterGatewayReque
             bootstrap_port: 9092,
             per_broker_port_base: 0,
         }],
-        rack: String::new(),
         features: Some(strom_metadata::SUPPORTED_FEATURES.to_proto()),
+        ..Default::default()
     }
 }
 

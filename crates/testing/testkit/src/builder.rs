@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use strom_gateway::GatewayConfig;
 use strom_runtime::Endpoint;
+use strom_runtime::listeners::DIRECT_LISTENERS;
 use strom_types::{BrokerId, NodeId};
 use tempfile::TempDir;
 
@@ -42,6 +43,7 @@ pub struct ClusterBuilder {
     broker_dir: Option<PathBuf>,
     log_dirs: u16,
     has_racks: bool,
+    has_direct_addresses: bool,
     tune_gateway: Option<fn(&mut GatewayConfig)>,
 }
 
@@ -65,6 +67,7 @@ impl ClusterBuilder {
             broker_dir: None,
             log_dirs: 1,
             has_racks: false,
+            has_direct_addresses: false,
             tune_gateway: None,
         }
     }
@@ -128,10 +131,17 @@ impl ClusterBuilder {
         self
     }
 
-    /// Puts the n-th process of each role into the rack `rack-n`.
+    /// Puts the n-th process of each role into the rack `rack-n`. After the last broker's rack, they start again at 0.
     #[must_use]
     pub fn racks(mut self) -> Self {
         self.has_racks = true;
+        self
+    }
+
+    /// Sends clients to the gateway in each broker's process. Needs [`Wiring::InProcess`].
+    #[must_use]
+    pub fn direct_addresses(mut self) -> Self {
+        self.has_direct_addresses = true;
         self
     }
 
@@ -171,10 +181,9 @@ impl ClusterBuilder {
                 Endpoint::tcp(address.ip().to_string(), address.port())
             }),
         };
-        for spec in specs.iter_mut().filter(|_| self.has_racks) {
-            let n = spec.name.rsplit('-').next().unwrap_or_default();
-            spec.settings
-                .push(("broker.rack".to_owned(), format!("rack-{n}")));
+        for spec in &mut specs {
+            let routing = self.routing_settings(spec);
+            spec.settings.extend(routing);
         }
         let authority = Authority::new(dir.path(), "authority");
         if self.wiring == Wiring::Mtls {
@@ -191,6 +200,19 @@ impl ClusterBuilder {
             authority,
             allowed_logs: self.allowed_logs,
         })
+    }
+
+    fn routing_settings(&self, spec: &ProcessSpec) -> Vec<(String, String)> {
+        let mut settings = Vec::new();
+        if self.has_racks {
+            let n: Option<u16> = spec.name.rsplit('-').next().and_then(|n| n.parse().ok());
+            let rack = n.expect("a name that ends with a number") % self.brokers;
+            settings.push(("broker.rack".to_owned(), format!("rack-{rack}")));
+        }
+        if let (true, Some(_), Some(address)) = (self.has_direct_addresses, spec.broker, spec.gateway) {
+            settings.push((DIRECT_LISTENERS.to_owned(), format!("PLAINTEXT://{address}")));
+        }
+        settings
     }
 
     fn combined_processes(&self, dir: &TempDir, ports: &[Port]) -> Vec<ProcessSpec> {

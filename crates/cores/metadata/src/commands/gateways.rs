@@ -7,18 +7,24 @@ use uuid::Uuid;
 
 use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::STROM_VERSION;
+use crate::features::{DIRECT_ADDRESSES_LEVEL, STROM_VERSION};
 use crate::image::{GatewayImage, uuid_bytes};
 
 pub(super) fn register(
     builder: &mut MetadataBatchBuilder,
     request: &v1::RegisterGatewayRequest,
 ) -> Result<Reply, CommandError> {
+    let level = builder.image.feature_level();
     let record = v1::GatewayRecord {
         gateway_id: request.gateway_id.clone(),
         listeners: request.listeners.clone(),
         rack: request.rack.clone(),
         features: request.features,
+        // Gateways repeat their registration, so a change of the level takes effect without a restart.
+        direct_addresses: match level >= DIRECT_ADDRESSES_LEVEL {
+            true => request.direct_addresses.clone(),
+            false => Vec::new(),
+        },
     };
     let gateway = GatewayImage::from_record(&record)
         .map_err(|error| refuse(ErrorCode::InvalidRequest, error.to_string()))?;
@@ -28,7 +34,6 @@ pub(super) fn register(
             "the gateway has no id, or one of its listeners has no host",
         ));
     }
-    let level = builder.image.feature_level();
     if !gateway.features.contains(level) {
         return Err(refuse(
             ErrorCode::InvalidRequest,

@@ -147,6 +147,12 @@ fn full_image() -> Image {
             }],
             rack: String::new(),
             features: None,
+            direct_addresses: vec![v1::DirectAddress {
+                broker_id: 1,
+                listener: "PLAINTEXT".into(),
+                host: "b1".into(),
+                port: 9092,
+            }],
         }),
         topic(1, "b"),
         topic(2, "a"),

@@ -89,8 +89,8 @@ async fn a_gateway_is_registered_while_its_stream_is_open() {
             bootstrap_port: 9092,
             per_broker_port_base: 0,
         }],
-        rack: String::new(),
         features: Some(strom_metadata::SUPPORTED_FEATURES.to_proto()),
+        ..Default::default()
     };
     eventually("a leader", || node.health.ready().ok()).await;
     let (requests, stream) = tokio::sync::mpsc::channel(1);

@@ -19,7 +19,7 @@ use strom_proto::local_channel::{FileRange, FileRanges};
 use strom_proto::splice::SplicedMessage;
 use strom_proto::v1::FetchHead;
 use strom_security::quota::QuotaKey;
-use strom_types::{BrokerId, ErrorCode};
+use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
 use self::partition_data::unchanged;
@@ -36,6 +36,7 @@ use crate::slow_requests::LeaderTimes;
 const LEADER_HINTS_SINCE_VERSION: i16 = 16;
 /// From this version on, partitions have tagged fields for the current leader and the diverging epoch.
 const LEADER_EPOCHS_SINCE_VERSION: i16 = 12;
+const PREFERRED_REPLICA_SINCE_VERSION: i16 = 11;
 const READ_COMMITTED: i8 = 1;
 /// The broker replies within the client's maximum wait. If it is later than that by this margin, the stream is
 /// considered broken.
@@ -70,6 +71,8 @@ struct FetchAnswers {
     replies: Vec<Option<PartitionData>>,
     /// The replies that a broker may give as a follower.
     from_followers: Vec<usize>,
+    /// The partitions for which the consumer is sent to a follower's own gateway.
+    redirected: Vec<TopicIdPartition>,
     /// The rest of the records of those replies that have only their beginning.
     ranges: FileRanges,
     /// Total size of the records.
@@ -97,6 +100,7 @@ async fn handle(call: &Call, request: FetchRequest) -> Result<Reply, RequestFail
     };
     call.charge(QuotaKey::ConsumerByteRate, answers.bytes as f64);
     record_position(call, &fetch, &answers.replies);
+    call.connection.redirects.record(now, &answers.redirected);
     let missing = answers.missing_bytes();
     let mut response = respond(call, &image, &fetch, answers.replies);
     let (frame, gaps) = call.encode_with_gaps::<FetchRequest>(&mut response, missing)?;
@@ -214,6 +218,7 @@ impl FetchAnswers {
         FetchAnswers {
             replies: fetch.requested.iter().map(|_| None).collect(),
             from_followers: Vec::new(),
+            redirected: Vec::new(),
             ranges: FileRanges::new(),
             bytes: 0,
             memory: None,
@@ -332,8 +337,8 @@ const UNKNOWN: [i16; 2] = [
     ErrorCode::UnknownTopicId as i16,
 ];
 
-/// An error ends the wait for records. As in Kafka, an unknown partition does not, because a client that keeps
+/// An error or a redirect ends the wait for records. As in Kafka, an unknown partition does not, because a client that keeps
 /// requesting one beside other partitions would never pause.
 fn is_urgent(data: &PartitionData) -> bool {
-    data.error_code != 0 && !UNKNOWN.contains(&data.error_code)
+    (data.error_code != 0 && !UNKNOWN.contains(&data.error_code)) || data.preferred_read_replica >= 0
 }

@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use strom_kafka_codec::ByteStr;
-use strom_metadata::{BrokerImage, Image, PartitionState, replica_is_online};
+use strom_metadata::{BrokerImage, DirectAddress, Image, PartitionState, replica_is_online};
 use strom_types::BrokerId;
 
 use super::Call;
@@ -22,14 +22,10 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn of(call: &Call, broker: &BrokerImage) -> Self {
-        let listener = &call.connection.listener;
-        let (host, port) = listener.of_broker(broker.id);
-        let shared = listener
-            .is_shared
-            .then(|| shared_host(&call.gateway.metadata().image(), &listener.name, broker.id));
+        let (host, port) = address(call, &call.gateway.metadata().image(), broker);
         Node {
             id: broker.id.get(),
-            host: shared.flatten().unwrap_or_else(|| text(&host)),
+            host,
             port: i32::from(port),
             rack: broker.rack.as_deref().map(text),
             fenced: broker.fenced,
@@ -46,6 +42,41 @@ impl Node {
             fenced: false,
         }
     }
+}
+
+fn address(call: &Call, image: &Image, broker: &BrokerImage) -> (ByteStr, u16) {
+    if let Some(direct) = direct_address(call, image, broker) {
+        return (text(&direct.host), direct.port);
+    }
+    let listener = &call.connection.listener;
+    let (host, port) = listener.of_broker(broker.id);
+    let shared = listener
+        .is_shared
+        .then(|| shared_host(image, &listener.name, broker.id));
+    (shared.flatten().unwrap_or_else(|| text(&host)), port)
+}
+
+/// The address of the gateway in the broker's process, if this client should use it.
+pub(super) fn direct_address<'a>(
+    call: &Call,
+    image: &'a Image,
+    broker: &BrokerImage,
+) -> Option<&'a DirectAddress> {
+    let config = call.gateway.config();
+    let racks = config.rack.as_deref().zip(broker.rack.as_deref());
+    // A gateway takes its own rack for the client's, so the client must not meet gateways in other racks.
+    if config.reads_from_own_rack && racks.is_some_and(|(own, other)| own != other) {
+        return None;
+    }
+    let listener = &call.connection.listener.name;
+    let all = image.gateways().flat_map(|gateway| &gateway.direct_addresses);
+    undisputed(all.filter(|direct| direct.broker == broker.id && direct.listener == *listener))
+}
+
+/// The metadata keeps a stopped gateway for a few seconds, so it can have an old address beside the new one.
+fn undisputed<T: PartialEq>(mut addresses: impl Iterator<Item = T>) -> Option<T> {
+    let first = addresses.next()?;
+    addresses.all(|other| other == first).then_some(first)
 }
 
 fn shared_host(image: &Image, listener: &str, broker: BrokerId) -> Option<ByteStr> {
@@ -119,6 +150,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn a_broker_with_two_different_direct_addresses_has_none() {
+        let of = |addresses: &[&'static str]| undisputed(addresses.iter().copied());
+        assert_eq!(of(&["b0", "b0"]), Some("b0"));
+        assert_eq!(of(&["b0", "b0", "old"]), None);
+        assert_eq!(of(&[]), None);
+    }
 
     #[test]
     fn gateways_agree_on_a_brokers_host_and_few_brokers_move() {

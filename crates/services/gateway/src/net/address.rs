@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use strom_metadata::DirectAddress;
 use strom_types::BrokerId;
 
 use super::broker_hosts::BrokerHosts;
@@ -16,6 +17,8 @@ pub(crate) struct Address {
     /// Empty if it is not configured. Clients then get the address that they connected to.
     pub host: String,
     pub port: u16,
+    /// Set if this process also runs a broker, and clients are sent here for it.
+    pub direct: Option<DirectAddress>,
     /// Broker id `b` has this port + `b`. `None` = the bootstrap port, for all brokers.
     pub broker_ports: Option<u16>,
     /// Each broker id has its own host at the bootstrap port. TLS shows which one a client wants to reach.
@@ -44,6 +47,15 @@ impl Address {
         }
     }
 
+    /// The only broker for which clients are sent to the bootstrap address.
+    pub(crate) fn own_broker(&self) -> Option<BrokerId> {
+        let others_are_elsewhere = self.broker_ports.is_some() || self.broker_hosts.is_some();
+        self.direct
+            .as_ref()
+            .filter(|_| others_are_elsewhere)
+            .map(|direct| direct.broker)
+    }
+
     pub(crate) fn of_broker(&self, id: BrokerId) -> (Cow<'_, str>, u16) {
         if let Some(hosts) = &self.broker_hosts {
             return (hosts.host(id).into(), self.port);
@@ -54,5 +66,30 @@ impl Address {
             .zip(offset)
             .and_then(|(base, offset)| base.checked_add(offset));
         (self.host.as_str().into(), port.unwrap_or(self.port))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bootstrap_port_belongs_to_the_own_broker_only_if_others_have_their_ports() {
+        let address = |broker_ports| Address {
+            name: "PLAINTEXT".into(),
+            host: "b1".into(),
+            port: 9092,
+            direct: Some(DirectAddress {
+                broker: BrokerId(1),
+                listener: "PLAINTEXT".into(),
+                host: "b1".into(),
+                port: 9092,
+            }),
+            broker_ports,
+            broker_hosts: None,
+            is_shared: false,
+        };
+        assert_eq!(address(Some(9100)).own_broker(), Some(BrokerId(1)));
+        assert_eq!(address(None).own_broker(), None);
     }
 }

@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use super::{Address, ClientSoftware, ReplyLimit, RequestFailure, Throttle};
 use crate::login::Login;
-use crate::nearest_replica::FollowerReads;
+use crate::nearest_replica::{FollowerReads, Redirects};
 use crate::read_position::ReadPosition;
 use crate::share_sessions::ShareSessions;
 
@@ -21,11 +21,12 @@ pub(crate) struct ConnectionInfo {
     pub protocol: SecurityProtocol,
     pub login: Login,
     pub software: ClientSoftware,
-    /// The broker id whose port the client connected to.
+    /// The broker whose address the client connected to.
     pub broker: Option<BrokerId>,
     pub read_position: ReadPosition,
     pub reply_limit: ReplyLimit,
     pub follower_reads: FollowerReads,
+    pub redirects: Redirects,
     pub throttle: Throttle,
     pub share_sessions: ShareSessions,
 }

@@ -23,6 +23,8 @@ const SHARE_OF_BUILT_REPLIES: usize = 8;
 const SHARE_TAKEN_AT_ONCE: usize = 5;
 /// A reply gets at most the free memory divided by this number, so that many consumers get some.
 const SHARE_OF_ONE_REPLY: usize = 8;
+/// A request gets memory for bytes that have not arrived only up to the free memory divided by this number.
+const SHARE_OF_ONE_REQUEST: usize = 8;
 
 /// Cheap to clone.
 #[derive(Clone, Debug)]
@@ -84,6 +86,11 @@ impl MemoryBudget {
         };
         taken.forget();
         Some(self.reserved(units, 0))
+    }
+
+    /// Whether enough remains for others if a client that announces `bytes` never sends them.
+    pub(crate) fn can_spare(&self, bytes: usize) -> bool {
+        self.units_of(bytes) <= self.inner.free.available_permits() / SHARE_OF_ONE_REQUEST
     }
 
     /// Reserves memory for a reply before it is requested from a broker. Waits for at least `least` bytes, and returns

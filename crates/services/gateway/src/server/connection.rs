@@ -9,6 +9,8 @@ mod in_flight;
 mod reply_batch;
 mod timeouts;
 
+use std::future::poll_fn;
+use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +43,8 @@ const FIRST_FRAME_BYTES_MAX: usize = 64 * 1024;
 const READ_AHEAD_BYTES: usize = 16 * 1024;
 /// A larger request reserves memory before it is read, but no more than this until its bytes have arrived.
 const ANNOUNCED_BYTES_MAX: usize = 1024 * 1024;
+/// A request up to this size can get all its memory at once, if the client's previous request was at least half as large.
+const USUAL_BYTES_MAX: usize = 16 * 1024 * 1024;
 const SMALL_FRAME_BYTES: usize = 64 * 1024;
 
 pub(crate) struct Connection {
@@ -99,12 +103,14 @@ impl Connection {
     }
 
     /// Serves until one side closes the connection or `stop` is triggered. Returns the reason.
-    pub(crate) async fn serve(mut self, stop: &Shutdown) -> CloseReason {
+    pub(crate) async fn serve(&mut self, stop: &Shutdown) -> CloseReason {
         let mut stopped = pin!(stop.cancelled());
         loop {
             match self.step(stopped.as_mut()).await {
                 Ok(()) => {}
-                Err(CloseReason::Stopped) => return self.drain().await.err().unwrap_or(CloseReason::Stopped),
+                Err(CloseReason::Stopped) => {
+                    return Box::pin(self.drain()).await.err().unwrap_or(CloseReason::Stopped);
+                }
                 Err(closed) => return closed,
             }
         }
@@ -122,7 +128,7 @@ impl Connection {
             biased;
             () = stopped => Err(CloseReason::Stopped),
             Some(finished) = self.in_flight.next(), if !self.in_flight.is_empty() => self.answer(finished).await,
-            read = self.socket.read_buf(self.frames.buffer_mut()), if may_read => match read? {
+            read = receive(&mut self.socket, &mut self.frames), if may_read => match read? {
                 0 => Err(CloseReason::EndOfStream),
                 _ => {
                     self.timeouts.record_activity(Instant::now());
@@ -143,13 +149,21 @@ impl Connection {
     async fn has_room(&mut self) -> bool {
         if self.lacks_room() {
             let len = self.frames.next_header().map_or(0, |(len, ..)| len);
-            let expected = len.min(ANNOUNCED_BYTES_MAX).max(self.frames.partial_len());
+            let is_usual = len <= USUAL_BYTES_MAX && self.frames.has_usual_size();
+            let is_whole = is_usual && self.gateway.memory().can_spare(len);
+            let expected = match is_whole {
+                true => len,
+                false => len.min(ANNOUNCED_BYTES_MAX).max(self.frames.partial_len()),
+            };
             self.arriving = self
                 .gateway
                 .memory()
                 .reserve_request(expected, self.in_flight.is_empty())
                 .await;
             if self.arriving.is_some() {
+                if is_whole {
+                    self.frames.reserve_frame();
+                }
                 // Time spent waiting for memory does not count against the client.
                 self.timeouts.expect_rest_of_frame(Instant::now(), self.grace());
             }
@@ -290,14 +304,12 @@ impl Connection {
                     reply.parts().for_each(|part| together.extend_from_slice(part));
                 }
                 Ok(Reply::Frame(reply, in_use)) => {
-                    self.send_large(&mut together, (request, now), reply, in_use)
-                        .await?;
+                    Box::pin(self.send_large(&mut together, (request, now), reply, in_use)).await?;
                 }
                 Ok(Reply::WithFiles(reply, in_use)) => {
                     let file_bytes = reply.file_bytes();
                     let reply = FileSender::new(reply, self.gateway.file_send_permits().clone());
-                    self.send_large(&mut together, (request, now), reply, in_use)
-                        .await?;
+                    Box::pin(self.send_large(&mut together, (request, now), reply, in_use)).await?;
                     self.gateway.metrics().zero_copy_bytes(file_bytes);
                 }
                 // The replies before the failed request are still sent.
@@ -411,4 +423,16 @@ impl Connection {
             false => Ok(()),
         }
     }
+}
+
+/// Reads the bytes that have arrived. A connection with small requests has no buffer while it waits for the next one.
+async fn receive(socket: &mut ClientStream, frames: &mut FrameReader) -> io::Result<usize> {
+    poll_fn(|context| {
+        let read = pin!(socket.read_buf(frames.buffer_mut())).poll(context);
+        if read.is_pending() {
+            frames.release_small_buffer();
+        }
+        read
+    })
+    .await
 }

@@ -22,8 +22,10 @@ use super::connection::Connection;
 use super::listener_security::{AdmittedClient, ListenerSecurity};
 use super::unauthenticated::{UnauthenticatedConnection, UnauthenticatedConnections};
 use crate::gateway_state::GatewayState;
-use crate::nearest_replica::FollowerReads;
-use crate::net::{AcceptRate, Address, CloseReason, ConnectionCounts, ConnectionInfo, ReplyLimit, Throttle};
+use crate::nearest_replica::{FollowerReads, Redirects};
+use crate::net::{
+    AcceptRate, Address, Admission, CloseReason, ConnectionCounts, ConnectionInfo, ReplyLimit, Throttle,
+};
 use crate::read_position::ReadPosition;
 use crate::share_sessions::ShareSessions;
 
@@ -181,11 +183,7 @@ impl Listeners {
                     let config = self.gateway.config();
                     let max = config.connections_max(&image, &port.name, peer.ip());
                     if let Some(admission) = self.counts.admit(&port.name, peer.ip(), max) {
-                        let serve = self.clone().serve(stream, peer, port.clone());
-                        connections.spawn(async move {
-                            serve.await;
-                            drop(admission);
-                        });
+                        connections.spawn(self.clone().serve(stream, peer, port.clone(), admission));
                     } else {
                         self.gateway.metrics().connection_refused();
                         debug!(%peer, "refused a connection because too many are open");
@@ -207,7 +205,8 @@ impl Listeners {
         while connections.join_next().await.is_some() {}
     }
 
-    async fn serve(self: Arc<Self>, stream: TcpStream, peer: SocketAddr, port: Port) {
+    /// Every connection keeps this future in memory, so the large steps at its start and end are boxed.
+    async fn serve(self: Arc<Self>, stream: TcpStream, peer: SocketAddr, port: Port, _admission: Admission) {
         if let Err(error) = stream.set_nodelay(true) {
             debug!(%peer, %error, "cannot set TCP_NODELAY");
         }
@@ -224,10 +223,10 @@ impl Listeners {
         let served = async {
             let admitted = tokio::select! {
                 () = stop.cancelled() => return CloseReason::Stopped,
-                admitted = self.accept_client(stream, peer, &port, unauthenticated) => admitted,
+                admitted = Box::pin(self.accept_client(stream, peer, &port, unauthenticated)) => admitted,
             };
             match admitted {
-                Ok(connection) => {
+                Ok(mut connection) => {
                     info = Some(connection.info());
                     connection.serve(&stop).await
                 }
@@ -249,7 +248,7 @@ impl Listeners {
             Some(()) = OptionFuture::from(evicted) => CloseReason::Evicted,
         };
         if let Some(info) = info.filter(|_| stop.is_triggered()) {
-            info.share_sessions.end_for_restart().await;
+            Box::pin(info.share_sessions.end_for_restart()).await;
         }
         self.gateway.metrics().connection_closed(&closed);
         match closed {
@@ -270,7 +269,7 @@ impl Listeners {
         peer: SocketAddr,
         port: &Port,
         unauthenticated: Option<UnauthenticatedConnection>,
-    ) -> Result<Connection, CloseReason> {
+    ) -> Result<Box<Connection>, CloseReason> {
         let wait = self.gateway.connection_delay(peer.ip());
         if wait > NEW_CONNECTION_WAIT_MAX {
             return Err(CloseReason::TooManyNew);
@@ -289,24 +288,41 @@ impl Listeners {
             .await?;
         let server_name = server_name.as_deref();
         let hosts = port.address.broker_hosts.as_ref();
+        let named_broker = port.broker.or_else(|| hosts?.broker(server_name?));
         let info = ConnectionInfo {
             peer,
             listener: port.address.as_reached(server_name, local),
             protocol: port.security.protocol(),
             login,
             software: Default::default(),
-            broker: port.broker.or_else(|| hosts?.broker(server_name?)),
+            broker: named_broker.or(port.address.own_broker()),
             read_position: ReadPosition::default(),
             reply_limit: ReplyLimit::default(),
             follower_reads: FollowerReads::default(),
+            redirects: Redirects::default(),
             throttle: Throttle::default(),
             share_sessions: ShareSessions::default(),
         };
-        Ok(Connection::new(
+        Ok(Box::new(Connection::new(
             self.gateway.clone(),
             info,
             stream,
             unauthenticated,
-        ))
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn size_of_future<F>(_: impl Fn(Arc<Listeners>, TcpStream, SocketAddr, Port, Admission) -> F) -> usize {
+        size_of::<F>()
+    }
+
+    #[test]
+    fn the_task_of_a_connection_is_small() {
+        let bytes = size_of_future(Listeners::serve);
+        assert!(bytes <= 4096, "{bytes}");
     }
 }

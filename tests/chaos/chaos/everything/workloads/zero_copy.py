@@ -18,6 +18,11 @@ from chaos.everything.run import Workload
 RECORD_BYTES = 70_000
 
 
+def gateway_in(broker: Node, base_port: int) -> str:
+    """Each has its own loopback address, so that all gateways can open the same ports for broker ids."""
+    return f"127.0.0.{10 + broker[1]}:{base_port + 40}"
+
+
 class CorruptReply(Exception):
     """Its arguments are anomalies."""
 
@@ -50,8 +55,7 @@ class BacklogReader(Client):
 
 
 class ZeroCopy(Workload):
-    """One client writes large records, and reads the topic from its start after each one. Only this client uses the
-    gateways in the brokers."""
+    """One client writes large records, and reads the topic from its start after each one."""
 
     name, probability, server_key = "zero-copy", 0.3, "strom.fetch.zero.copy"
 
@@ -63,7 +67,7 @@ class ZeroCopy(Workload):
         self.run.nodes.own_settings.append(self.settings)
 
     def address(self, node: Node) -> str:
-        return f"127.0.0.1:{self.run.nodes.base_port + 40 + node[1]}"
+        return gateway_in(node, self.run.nodes.base_port)
 
     def settings(self, node: Node) -> dict[str, object]:
         if node not in BROKERS:

@@ -413,8 +413,8 @@ fn gateways_are_registered_and_removed() {
             bootstrap_port: 9092,
             per_broker_port_base: 0,
         }],
-        rack: String::new(),
         features: Some(SUPPORTED.to_proto()),
+        ..Default::default()
     };
     world
         .run(Command::RegisterGateway(request("g")))

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::super::{BrokerChange, Command};
-use crate::features::{FeatureRange, SUPPORTED, TRANSACTIONS_LEVEL};
+use crate::features::{DIRECT_ADDRESSES_LEVEL, FeatureRange, SUPPORTED, TRANSACTIONS_LEVEL};
 use crate::image::ImageError;
 use crate::testing::{TestBroker, World, uuid_bytes};
 use crate::v1;
@@ -110,6 +110,31 @@ fn a_level_is_raised_once_all_processes_support_it() {
         .run(Command::RegisterBroker(registration))
         .expect_err("too old now");
     assert_eq!(late.code, ErrorCode::InvalidRegistration as i32);
+}
+
+#[test]
+fn direct_addresses_follow_the_level_when_a_gateway_repeats_its_registration() {
+    let request = v1::RegisterGatewayRequest {
+        gateway_id: uuid_bytes(9),
+        features: Some(SUPPORTED.to_proto()),
+        direct_addresses: vec![v1::DirectAddress {
+            broker_id: 1,
+            listener: "PLAINTEXT".into(),
+            host: "b1".into(),
+            port: 9092,
+        }],
+        ..Default::default()
+    };
+    let mut world = World::with_active(&[1]);
+    let older = DIRECT_ADDRESSES_LEVEL - 1;
+    for (level, expected) in [(older, 0), (DIRECT_ADDRESSES_LEVEL, 1), (older, 0)] {
+        world = world.at_level(level);
+        world
+            .run(Command::RegisterGateway(request.clone()))
+            .expect("registers");
+        let gateway = world.image.gateways().next().expect("registered");
+        assert_eq!(gateway.direct_addresses.len(), expected, "at level {level}");
+    }
 }
 
 #[test]

@@ -10,11 +10,12 @@ use strom_proto::v1::{FetchHead, FetchPartition, FetchQuery};
 use strom_security::acl::Operation;
 use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 
-use super::partition_data::{failed, partition_data};
-use super::{Call, FetchAnswers, FetchParams, is_urgent};
+use super::partition_data::{failed, partition_data, redirected};
+use super::{Call, FetchAnswers, FetchParams, PREFERRED_REPLICA_SINCE_VERSION, is_urgent};
+use crate::api::nodes::direct_address;
 use crate::brokers::Broker;
 use crate::fetch_sessions::{NamedPartition, RequestedPartition, SessionFetch, TOPIC_IDS_SINCE_VERSION};
-use crate::nearest_replica::follower_in_rack;
+use crate::nearest_replica::{follower_in_rack, returns_to_leader};
 
 /// The partitions of a fetch that one broker serves. `indexes` are their positions in the fetch.
 pub(super) struct BrokerRequest {
@@ -32,16 +33,10 @@ pub(super) fn split(
     params: &FetchParams,
 ) -> (Vec<BrokerRequest>, FetchAnswers) {
     let mut broker_requests: BTreeMap<BrokerId, BrokerRequest> = BTreeMap::new();
-    let mut answers = FetchAnswers {
-        replies: Vec::with_capacity(fetch.requested.len()),
-        from_followers: Vec::new(),
-        ranges: FileRanges::new(),
-        bytes: 0,
-        memory: None,
-    };
+    let mut answers = FetchAnswers::empty(fetch);
     // The partitions of a topic usually follow each other, so its lookup and authorization are reused.
     let mut last: Option<(&NamedPartition, Result<&TopicImage, ErrorCode>)> = None;
-    for (index, wanted) in fetch.requested.iter().enumerate() {
+    for (index, (wanted, reply)) in fetch.requested.iter().zip(&mut answers.replies).enumerate() {
         let key = &wanted.key;
         let topic = match last {
             _ if params.claims_replica_id => Err(ErrorCode::TopicAuthorizationFailed),
@@ -54,6 +49,10 @@ pub(super) fn split(
         last = Some((key, topic));
         let found = topic.and_then(|topic| replica_of(call, image, topic, wanted, params));
         match found {
+            Ok((key, follower, false)) if redirects(call, image, key, follower.id) => {
+                *reply = Some(redirected(key.partition, follower.id));
+                answers.redirected.push(key);
+            }
             Ok((key, broker, is_leader)) => {
                 let broker_request = broker_requests.entry(broker.id).or_insert_with(|| BrokerRequest {
                     broker,
@@ -66,9 +65,8 @@ pub(super) fn split(
                 broker_request.query.any_replica |= !is_leader;
                 broker_request.query.partitions.push(query_partition(key, wanted));
                 broker_request.indexes.push(index);
-                answers.replies.push(None);
             }
-            Err(code) => answers.replies.push(Some(failed(wanted.key.partition, code))),
+            Err(code) => *reply = Some(failed(wanted.key.partition, code)),
         }
     }
     let count = u32::try_from(broker_requests.len()).unwrap_or(u32::MAX).max(1);
@@ -112,6 +110,25 @@ fn replica_of(
         Some(follower) => Ok((key, follower, false)),
         None => Ok((key, brokers.leader(image, state)?, true)),
     }
+}
+
+/// Whether the consumer is sent to the gateway in the follower's process, which needs no copies.
+fn redirects(call: &Call, image: &Image, partition: TopicIdPartition, follower: BrokerId) -> bool {
+    let connection = &call.connection;
+    // As in Kafka, only the leader redirects.
+    let is_leader = |id| {
+        image
+            .partition(partition)
+            .is_some_and(|state| state.leader == Some(id))
+    };
+    let direct = || direct_address(call, image, image.broker(follower)?);
+    call.version >= PREFERRED_REPLICA_SINCE_VERSION
+        && connection.software.name().is_some_and(returns_to_leader)
+        && connection.broker.is_none_or(is_leader)
+        && direct().is_some_and(|direct| connection.listener.direct.as_ref() != Some(direct))
+        && connection
+            .redirects
+            .allows(call.gateway.clock().mono(), partition)
 }
 
 fn query_partition(key: TopicIdPartition, wanted: &RequestedPartition) -> FetchPartition {

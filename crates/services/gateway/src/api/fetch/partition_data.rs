@@ -6,7 +6,7 @@ use strom_kafka_codec::messages::fetch_response::{
 };
 use strom_proto::convert::error_code;
 use strom_proto::v1::FetchPartitionReply;
-use strom_types::ErrorCode;
+use strom_types::{BrokerId, ErrorCode};
 
 use crate::error_codes::{client_code, kafka};
 
@@ -62,6 +62,14 @@ pub(super) fn failed(partition_index: i32, code: ErrorCode) -> PartitionData {
 /// No records and no changes: the client fetches again.
 pub(super) fn unchanged(partition_index: i32) -> PartitionData {
     failed(partition_index, ErrorCode::None)
+}
+
+/// No records: the client fetches from another replica (KIP-392).
+pub(super) fn redirected(partition_index: i32, replica: BrokerId) -> PartitionData {
+    PartitionData {
+        preferred_read_replica: replica.get(),
+        ..unchanged(partition_index)
+    }
 }
 
 #[cfg(test)]

@@ -163,6 +163,7 @@ pub(super) fn connection_of(principal: Principal, broker: Option<i32>) -> Arc<Co
             name: "PLAINTEXT".into(),
             host: "gateway.test".into(),
             port: BASE_PORT,
+            direct: None,
             broker_ports: Some(BASE_PORT),
             broker_hosts: None,
             is_shared: false,
@@ -171,6 +172,7 @@ pub(super) fn connection_of(principal: Principal, broker: Option<i32>) -> Arc<Co
         read_position: ReadPosition::default(),
         reply_limit: Default::default(),
         follower_reads: Default::default(),
+        redirects: Default::default(),
         throttle: Default::default(),
         share_sessions: Default::default(),
     })

@@ -74,6 +74,7 @@ fn serve(cluster: &Cluster, listeners: Vec<(TcpListener, ListenerSecurity)>) -> 
             name: "PLAINTEXT".into(),
             host: String::new(),
             port,
+            direct: None,
             broker_ports: None,
             broker_hosts: None,
             is_shared: false,

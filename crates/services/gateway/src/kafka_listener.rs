@@ -1,0 +1,75 @@
+//! A listener for Kafka clients, as the process passes it to the gateway.
+
+use std::sync::Arc;
+
+use strom_metadata::DirectAddress;
+use strom_runtime::host_port::HostPort;
+use strom_runtime::{SecurityProtocol, Settings};
+use strom_types::BrokerId;
+use tokio::net::TcpListener;
+
+use crate::error::BuildError;
+use crate::net::{Address, BrokerHosts};
+use crate::server::{BoundListener, ListenerSecurity};
+
+/// A bound Kafka listener and the address that it advertises.
+#[derive(Debug)]
+pub struct KafkaListener {
+    pub name: String,
+    pub socket: TcpListener,
+    /// Host and port for clients; `None` = the address that each client connected to.
+    pub advertised: Option<(String, u16)>,
+    /// The broker in this process, and an address that leads to this process only.
+    pub direct: Option<(BrokerId, HostPort)>,
+    /// Clients reach broker id `b` at this port + `b`. `None` = at the bootstrap port.
+    pub broker_ports: Option<u16>,
+    /// How clients authenticate.
+    pub protocol: SecurityProtocol,
+    /// The host name under which clients reach a single broker at the bootstrap port. `{id}` stands for the broker id.
+    /// Requires TLS.
+    pub broker_hosts: Option<String>,
+}
+
+impl KafkaListener {
+    pub(crate) fn into_bound(self, settings: &Settings) -> Result<BoundListener, BuildError> {
+        let KafkaListener {
+            name,
+            socket,
+            advertised,
+            direct,
+            broker_ports,
+            protocol,
+            broker_hosts,
+        } = self;
+        let security = ListenerSecurity::from_settings(settings, &name, protocol)?;
+        let broker_hosts = broker_hosts.map(|pattern| {
+            let hosts = BrokerHosts::parse(&pattern).filter(|_| protocol.has_tls());
+            hosts.ok_or(BuildError::BrokerHosts(pattern))
+        });
+        let bound = socket.local_addr().map_err(|source| BuildError::Listener {
+            name: name.clone(),
+            source,
+        })?;
+        let or_bound = |port| if port == 0 { bound.port() } else { port };
+        let (host, port) = advertised.unwrap_or_default();
+        let direct = direct.map(|(broker, HostPort { host, port })| DirectAddress {
+            broker,
+            listener: name.clone(),
+            host,
+            port: or_bound(port),
+        });
+        Ok(BoundListener {
+            socket,
+            security: Arc::new(security),
+            address: Arc::new(Address {
+                is_shared: settings.list("strom.kafka.shared.listeners").contains(&name),
+                name,
+                host,
+                port: or_bound(port),
+                direct,
+                broker_ports,
+                broker_hosts: broker_hosts.transpose()?,
+            }),
+        })
+    }
+}

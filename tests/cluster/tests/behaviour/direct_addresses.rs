@@ -1,0 +1,137 @@
+//! Clients are sent to the gateways in the brokers' processes.
+
+use strom_cluster::codes::*;
+use strom_cluster::raw::RawClient;
+use strom_cluster::replicas::*;
+use strom_cluster::requests::*;
+use strom_cluster::until;
+use strom_kafka_codec::messages::{ApiVersionsRequest, MetadataRequest};
+use strom_testkit::{Cluster, ClusterBuilder, Member};
+
+const TOPIC: &str = "direct";
+const JAVA: &str = "apache-kafka-java";
+/// The gateway without a broker. With racks, it is in that of broker 0.
+const FREE_STANDING: u16 = 3;
+
+fn builder() -> ClusterBuilder {
+    Cluster::builder().brokers(3).gateways(4).direct_addresses()
+}
+
+fn with_racks() -> ClusterBuilder {
+    builder().racks().setting("strom.fetch.from.own.rack", "true")
+}
+
+/// Waits until `asked` returns the addresses of these gateways for the live brokers, in the order of their ids.
+async fn wait_for_addresses(cluster: &Cluster, asked: u16, gateways: &[u16]) {
+    let expected: Vec<String> = gateways.iter().map(|n| cluster.gateway(*n)).collect();
+    until("the gateway returns these addresses", || async {
+        let mut raw = RawClient::connect(&cluster.gateway(asked)).await;
+        let brokers = raw.call(METADATA, &MetadataRequest::default()).await.brokers;
+        let addresses = brokers
+            .iter()
+            .map(|broker| format!("{}:{}", broker.host, broker.port));
+        addresses.eq(expected.iter().cloned()).then_some(())
+    })
+    .await;
+}
+
+async fn connect_as(software: &'static str, address: &str) -> RawClient {
+    let mut raw = RawClient::connect(address).await;
+    let request = ApiVersionsRequest {
+        client_software_name: software.into(),
+        client_software_version: "1".into(),
+    };
+    assert_eq!(raw.call(3, &request).await.error_code, NONE);
+    raw
+}
+
+/// Returns a cluster with one record. Broker 1 leads its partition, and broker 0 follows.
+async fn with_a_follower_in_the_rack() -> Cluster {
+    let cluster = with_racks().start().await;
+    wait_for_addresses(&cluster, FREE_STANDING, &[0, FREE_STANDING, FREE_STANDING]).await;
+    let mut raw = RawClient::connect(&cluster.gateway(FREE_STANDING)).await;
+    create_topic(&mut raw, TOPIC, 1, &[]).await;
+    for replicas in [&[1][..], &[1, 0]] {
+        assert_eq!(reassign(&cluster, TOPIC, 0, Some(replicas)).await, NONE);
+        until("the partition has moved", || async {
+            let mut raw = RawClient::connect(&cluster.gateway(FREE_STANDING)).await;
+            let partition = describe_topic(&mut raw, TOPIC, false).await.partitions.pop()?;
+            let is_done = partition.replica_nodes == replicas && partition.isr_nodes.len() == replicas.len();
+            (is_done && partition.leader_id == 1).then_some(())
+        })
+        .await;
+    }
+    wait_served(&mut raw, TOPIC, 0).await;
+    produce_values(&mut raw, TOPIC, 0, &["record"]).await;
+    until("the follower's gateway returns the record", || async {
+        let mut raw = connect_as(JAVA, &cluster.gateway(0)).await;
+        let data = fetch(&mut raw, TOPIC, 0, 0).await;
+        assert_eq!(data.preferred_read_replica, -1);
+        records_of(&data).pop()
+    })
+    .await;
+    cluster
+}
+
+#[tokio::test]
+async fn every_gateway_returns_the_direct_addresses_of_live_brokers() {
+    let mut cluster = builder().start().await;
+    for asked in 0..4 {
+        wait_for_addresses(&cluster, asked, &[0, 1, 2]).await;
+    }
+    cluster.stop(Member::Broker(2)).await;
+    wait_for_addresses(&cluster, FREE_STANDING, &[0, 1]).await;
+    cluster.restart(Member::Broker(2)).await;
+    wait_for_addresses(&cluster, FREE_STANDING, &[0, 1, 2]).await;
+}
+
+#[tokio::test]
+async fn a_gateway_that_reads_from_its_rack_sends_no_client_to_another_rack() {
+    let cluster = with_racks().start().await;
+    wait_for_addresses(&cluster, FREE_STANDING, &[0, FREE_STANDING, FREE_STANDING]).await;
+    wait_for_addresses(&cluster, 1, &[1, 1, 1]).await;
+}
+
+#[tokio::test]
+async fn a_consumer_is_redirected_to_the_follower_once_and_then_served() {
+    let cluster = with_a_follower_in_the_rack().await;
+    let mut raw = connect_as(JAVA, &cluster.gateway(FREE_STANDING)).await;
+    let mut request = fetch_request(TOPIC, 0, 0);
+    // A redirect does not wait for records.
+    request.max_wait_ms = 300_000;
+    let data = raw
+        .call(FETCH, &request)
+        .await
+        .responses
+        .remove(0)
+        .partitions
+        .remove(0);
+    assert_eq!((data.error_code, data.preferred_read_replica), (NONE, 0));
+    assert!(records_of(&data).is_empty());
+    let data = raw
+        .call(FETCH, &request)
+        .await
+        .responses
+        .remove(0)
+        .partitions
+        .remove(0);
+    assert_eq!((data.preferred_read_replica, records_of(&data).len()), (-1, 1));
+}
+
+#[tokio::test]
+async fn consumers_that_cannot_follow_or_ask_for_the_leader_are_not_redirected() {
+    let cluster = with_a_follower_in_the_rack().await;
+    for (software, version, rack) in [(JAVA, 10, ""), (JAVA, FETCH, "strom.leader"), ("kgo", FETCH, "")] {
+        let mut raw = connect_as(software, &cluster.gateway(FREE_STANDING)).await;
+        let mut request = fetch_request(TOPIC, 0, 0);
+        (request.rack_id, request.max_wait_ms) = (rack.into(), 300_000);
+        let data = raw
+            .call(version, &request)
+            .await
+            .responses
+            .remove(0)
+            .partitions
+            .remove(0);
+        assert_eq!(records_of(&data).len(), 1, "{software} {version} {rack}");
+    }
+}
