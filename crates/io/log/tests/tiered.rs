@@ -85,6 +85,29 @@ fn segments_end_with_a_producer_snapshot() {
 }
 
 #[test]
+fn a_complete_segment_has_its_producer_snapshot_before_it_is_sealed() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = filled(&dir);
+    let sealed_end = log.tiered().active_segment_base();
+    for sequence in 5..8 {
+        let producer = producer_batch(7, 0, sequence, 1);
+        log.append_as_leader(producer, lead(0)).unwrap();
+        log.append_as_leader(batch(1, 700, 1_000, 1), lead(0)).unwrap();
+    }
+    let unsealed = ranges(&log, sealed_end);
+    assert!(unsealed.len() > 1, "{unsealed:?}");
+    let snapshots = || -> Vec<_> {
+        let snapshot = |(_, end): &(Offset, Offset)| log.tiered().producer_snapshot(*end).unwrap();
+        unsealed.iter().map(snapshot).collect()
+    };
+    let before = snapshots();
+    assert!(before.iter().all(Option::is_some));
+    write_and_flush(&dir);
+    assert_eq!(snapshots(), before);
+}
+
+#[test]
 fn the_active_segment_is_completed_when_all_its_records_expire() {
     let disk = FaultStorage::default();
     let (dir, _) = on(&disk, manual());

@@ -106,9 +106,17 @@ impl TieredLog<'_> {
     /// The file with the state of all producers at `offset`. `None` if there is none. The log writes one at the end of
     /// each complete segment, and deletes those that it no longer needs itself. Reads from the disk.
     pub fn producer_snapshot(&self, offset: Offset) -> Result<Option<Vec<u8>>, LogError> {
-        if !self.log.opened()?.snapshots.offsets.contains(&offset) {
+        let state = self.log.opened()?;
+        // A segment is complete, and may be uploaded, before the writer has sealed it.
+        if let Some((_, producers)) = state.rolls.iter().find(|(base, _)| *base == offset) {
+            let producers = producers.clone();
+            drop(state);
+            return Ok(Some(encode_snapshot(&producers, 0)));
+        }
+        if !state.snapshots.offsets.contains(&offset) {
             return Ok(None);
         }
+        drop(state);
         let path = snapshot_path(&self.log.files.path, offset);
         read_file(&*self.log.files.dir.storage, &path, SNAPSHOT_BYTES_MAX)
             .map_err(|error| LogError::io("read", &path, error))

@@ -134,7 +134,7 @@ fn segment_state(partition: &Partition, upload: Upload) -> Result<SegmentState, 
         first_offset: transaction.first_offset,
         last_offset: transaction.last_offset,
     });
-    // Producers are only needed to restore a log faster.
+    // A log that begins after this segment takes them over, so that it recognizes batches that are sent again.
     let producers = log.tiered().producer_snapshot(upload.end_offset)?;
     let producers = producers.filter(|producers| (producers.len() as u64) < FOOTER_BYTES_MAX / 2);
     Ok(SegmentState {
