@@ -13,6 +13,9 @@ const LEADER_ONLY: Duration = Duration::from_secs(60);
 const REDIRECT_PERIOD: Duration = Duration::from_secs(60);
 /// Maximum number of redirects that a connection remembers. Further partitions wait for the next period.
 const REDIRECTS_MAX: usize = 10_000;
+/// The oldest librdkafka that is redirected. Version 1 waits up to five minutes for a follower that has stopped, and 2.1.0
+/// can crash when a redirect expires.
+const LIBRDKAFKA_MIN: (u16, u16) = (2, 2);
 
 /// Whether the consumer of a connection may read from followers.
 #[derive(Debug, Default)]
@@ -66,11 +69,17 @@ impl Redirects {
 }
 
 /// Whether a client library returns to the leader when the follower to which it was redirected stops. Java's client and
-/// librdkafka with its bindings do. franz-go and KafkaJS can wait for that follower for minutes.
-pub(crate) fn returns_to_leader(software: &str) -> bool {
+/// recent versions of librdkafka do. franz-go and KafkaJS can wait for that follower for minutes.
+pub(crate) fn returns_to_leader(software: &str, version: &str) -> bool {
+    let is_librdkafka = software.starts_with("confluent-kafka-") || software.contains("rdkafka");
     software == "apache-kafka-java"
-        || software.starts_with("confluent-kafka-")
-        || software.contains("rdkafka")
+        || is_librdkafka && librdkafka_version(version).is_some_and(|found| found >= LIBRDKAFKA_MIN)
+}
+
+/// The major and minor version. Some bindings put their own version first, as in `2.3.0-rdkafka-2.2.0`.
+fn librdkafka_version(version: &str) -> Option<(u16, u16)> {
+    let mut numbers = version.rsplit("rdkafka-").next()?.split('.').map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
 /// Returns an in-sync follower in the consumer's rack, or `None` if the leader is in that rack.
@@ -93,6 +102,26 @@ mod tests {
 
     fn partition(index: i32) -> TopicIdPartition {
         TopicIdPartition::new(TopicId::ZERO, index)
+    }
+
+    #[test]
+    fn only_libraries_that_return_to_the_leader_are_redirected() {
+        for (software, version, returns) in [
+            ("apache-kafka-java", "2.8.2", true),
+            ("librdkafka", "2.2.0", true),
+            ("librdkafka", "2.16.1-RC1", true),
+            ("librdkafka", "3.0.0", true),
+            ("confluent-kafka-python", "2.16.1-rdkafka-2.16.1", true),
+            ("confluent-kafka-go", "2.3.0", true),
+            ("librdkafka", "1.9.2", false),
+            ("librdkafka", "2.1.0", false),
+            ("confluent-kafka-python", "2.3.0-rdkafka-1.9.2", false),
+            ("librdkafka", "unknown", false),
+            ("kgo", "2.3.0", false),
+        ] {
+            let found = returns_to_leader(software, version);
+            assert_eq!(found, returns, "{software} {version}");
+        }
     }
 
     #[test]

@@ -122,8 +122,9 @@ fn redirects(call: &Call, image: &Image, partition: TopicIdPartition, follower: 
             .is_some_and(|state| state.leader == Some(id))
     };
     let direct = || direct_address(call, image, image.broker(follower)?);
+    let software = connection.software.name().zip(connection.software.version());
     call.version >= PREFERRED_REPLICA_SINCE_VERSION
-        && connection.software.name().is_some_and(returns_to_leader)
+        && software.is_some_and(|(name, version)| returns_to_leader(name, version))
         && connection.broker.is_none_or(is_leader)
         && direct().is_some_and(|direct| connection.listener.direct.as_ref() != Some(direct))
         && connection
