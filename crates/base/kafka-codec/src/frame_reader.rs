@@ -74,6 +74,13 @@ impl FrameReader {
         }
     }
 
+    /// Gives back the room that [`reserve_frame`](Self::reserve_frame) has made, for a frame that arrives slowly.
+    pub fn release_reserved_room(&mut self) {
+        if self.buffer.capacity() > 2 * self.buffer.len() + STEP_MAX {
+            self.buffer = BytesMut::from(self.buffer.as_ref());
+        }
+    }
+
     /// Frees an empty buffer of the minimum size. A larger one is kept, because the next frames share it with earlier ones.
     pub fn release_small_buffer(&mut self) {
         if self.buffer.is_empty() && self.step == STEP_MIN {

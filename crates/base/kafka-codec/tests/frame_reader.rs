@@ -150,6 +150,19 @@ fn only_a_frame_of_the_usual_size_is_allocated_in_advance() {
 }
 
 #[test]
+fn a_slow_frame_gives_back_its_reserved_room() {
+    let (mut reader, frame) = (FrameReader::new(LIMIT), framed(&vec![1; 3_000_000]));
+    feed(&mut reader, &frame);
+    let _in_use = reader.next_frame().unwrap();
+    feed(&mut reader, &frame[..100]);
+    reader.reserve_frame();
+    reader.release_reserved_room();
+    assert!(reader.buffer_mut().capacity() < 1_100_000);
+    feed(&mut reader, &frame[100..]);
+    assert!(reader.next_frame().unwrap().unwrap() == frame[4..]);
+}
+
+#[test]
 fn releasing_the_buffer_keeps_a_partial_frame() {
     let (mut reader, frame) = (FrameReader::new(LIMIT), framed(b"request"));
     for byte in frame {

@@ -407,6 +407,7 @@ impl Connection {
             // A slow request holds memory only for the bytes that have arrived.
             if let Some(arriving) = &mut self.arriving {
                 arriving.resize(arrived);
+                self.frames.release_reserved_room();
             }
             return match is_slow && self.waits_for_client() && !self.lacks_room() {
                 true => Err(CloseReason::SlowFrame),
