@@ -161,25 +161,28 @@ impl LogDir {
     }
 
     /// Replaces the checkpoint of high watermarks. After a crash they may be older than the real ones, never newer.
+    ///
+    /// A high watermark that falls for a truncation is stored only once the lent records are out of the log's files.
     pub fn checkpoint_high_watermarks(
         &self,
         offsets: &HashMap<TopicIdPartition, Offset>,
     ) -> Result<(), LogError> {
+        let lenders: Vec<_> = (offsets.iter())
+            .filter(|_| self.shared.config.lends_ranges)
+            .filter_map(|(id, offset)| Some((self.get(*id)?, *offset)))
+            .collect();
+        let mut stored = offsets.clone();
+        for (log, offset) in &lenders {
+            let loans = &mut log.state.lock().loans;
+            loans.limit = loans.limit.min(*offset);
+            stored.insert(log.id(), loans.end.max(*offset));
+        }
         let path = self.shared.path.join(HIGH_WATERMARK_FILE);
-        replace_file(
-            &*self.shared.storage,
-            &path,
-            &encode_high_watermarks(offsets),
-            true,
-        )
-        .map_err(|error| LogError::io("write", &path, error))?;
-        if self.shared.config.lends_ranges {
-            for (log, offset) in offsets
-                .iter()
-                .filter_map(|(id, offset)| Some((self.get(*id)?, offset)))
-            {
-                log.state.lock().loans.limit = *offset;
-            }
+        let encoded = encode_high_watermarks(&stored);
+        replace_file(&*self.shared.storage, &path, &encoded, true)
+            .map_err(|error| LogError::io("write", &path, error))?;
+        for (log, offset) in lenders {
+            log.state.lock().loans.limit = offset;
         }
         Ok(())
     }

@@ -256,7 +256,7 @@ impl BrokerContext {
         self.checkpointed.get(&key).copied().unwrap_or(0)
     }
 
-    pub(crate) fn high_watermark_advanced(&self) {
+    pub(crate) fn high_watermark_moved(&self) {
         self.checkpoint_due.store(true, Ordering::Relaxed);
     }
 

@@ -40,7 +40,7 @@ pub struct LentChunk {
 pub(crate) struct Loans {
     /// The high watermark in the checkpoint. Nothing beyond it is lent, so the next process knows what may have been.
     pub(crate) limit: Offset,
-    /// No record from this offset on has been lent.
+    /// No record from this offset on has been lent from the log's current files.
     pub(crate) end: Offset,
     /// A truncation has found no room for its copy.
     pub(crate) lacks_room: bool,
@@ -56,6 +56,9 @@ impl Log {
         bound: Offset,
         min_one: bool,
     ) -> Result<Option<LentChunk>, ReadError> {
+        if !min_one && (max_bytes as u64) < LENT_BYTES_MIN {
+            return Ok(None);
+        }
         let mut state = self.opened()?;
         let wanted = state.read_range(
             Offset::MAX,
@@ -69,12 +72,18 @@ impl Log {
         };
         let entries = plan.entries_in_memory(&state);
         drop(state);
+        // Saves the search in the index for a consumer that reads old segments for the first time.
+        if let PlanStart::Exact(start) = plan.start
+            && !plan.file.is_checked(start..start + LENT_BYTES_MIN)
+        {
+            return Ok(None);
+        }
         let entries = entries.or_else(|| plan.entries_in_file(&self.files));
         let Some(chunk) = entries.and_then(|(start, limit)| plan.select(start, limit)) else {
             return Ok(None);
         };
         let mut state = self.state.lock();
-        if state.layout() != plan.layout {
+        if state.layout() != plan.layout || chunk.next_offset > state.loans.limit {
             return Ok(None);
         }
         state.loans.end = state.loans.end.max(chunk.next_offset);

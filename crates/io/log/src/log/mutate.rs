@@ -154,6 +154,7 @@ impl MutationStep {
                 let mut state = log.state.lock();
                 log.files.check_open(&state)?;
                 state.is_cut_pending = false;
+                state.loans.end = state.loans.end.min(self.outcome);
                 if let Some((file, _)) = &cut.shortened {
                     (state.unsynced).record(cut.copy.as_ref().map_or(file, |copy| &copy.file).clone());
                     log.files.queue_flush(&mut state);

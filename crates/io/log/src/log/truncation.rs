@@ -357,7 +357,6 @@ impl LogState {
         let end = self.offsets.end;
         self.queued.start = self.queued.start.filter(|start| *start <= end);
         self.loans.limit = self.loans.limit.min(end);
-        self.loans.end = self.loans.end.min(end);
         self.generation += 1;
         self.cleaned = self.cleaned.up_to(self.offsets.end);
         self.reads.hints.clear();

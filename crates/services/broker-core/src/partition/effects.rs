@@ -74,7 +74,7 @@ impl Partition {
                 inner.fetches.advance(high_watermark);
                 let stable = self.log.known_last_stable_offset(high_watermark);
                 inner.committed_fetches.advance(stable);
-                self.context.high_watermark_advanced();
+                self.context.high_watermark_moved();
             }
             Effect::AlterPartition(change) => self.context.emit(PartitionEvent::AlterPartition(change)),
             Effect::AnswerFetch { answer, .. } => inner.fetch_answer = Some(answer),
@@ -182,7 +182,8 @@ impl Partition {
         match mutation {
             Mutation::AssignEpoch(epoch) => return Event::EpochStartPersisted { epoch: *epoch },
             Mutation::AdvanceStart(_) => return Event::LogAdvanced,
-            Mutation::TruncateTo(_) | Mutation::RestartAt(_) => {}
+            // The high watermark may have fallen.
+            Mutation::TruncateTo(_) | Mutation::RestartAt(_) => self.context.high_watermark_moved(),
             Mutation::AppendAcrossStart { records, .. } if end > self.log.local().log_start_offset() => {
                 self.context.metrics().replicated_in(records.len());
             }

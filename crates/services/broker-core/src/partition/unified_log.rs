@@ -1,5 +1,6 @@
 //! The records of a replica, on its disk and in the object store. Nothing here needs the partition's lock.
 
+mod lent_segment;
 mod read;
 
 use std::sync::Arc;

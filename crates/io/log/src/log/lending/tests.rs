@@ -181,6 +181,23 @@ fn a_truncation_changes_neither_sent_nor_unsent_bytes() {
 }
 
 #[test]
+fn the_checkpoint_covers_lent_records_until_they_are_truncated() {
+    let temporary = tempfile::tempdir().unwrap();
+    let lender = Lender::on_disk(temporary.path());
+    lender.append([10_000; 10], 1);
+    lender.checkpoint();
+    assert_eq!(lender.lend_all().unwrap().next_offset, 20);
+    let stored_for = |high_watermark| {
+        let offsets = [(lender.log.id(), high_watermark)];
+        lender.dir.checkpoint_high_watermarks(&offsets.into()).unwrap();
+        lender.dir.high_watermarks().unwrap()[&lender.log.id()]
+    };
+    assert_eq!(stored_for(4), 20);
+    lender.log.mutate(Mutation::TruncateTo(4)).unwrap();
+    assert_eq!(stored_for(4), 4);
+}
+
+#[test]
 fn a_truncation_behind_the_lent_bytes_copies_nothing() {
     let temporary = tempfile::tempdir().unwrap();
     let lender = Lender::on_disk(temporary.path());

@@ -1,18 +1,16 @@
 //! Reads the records for a consumer, within bounds that the partition has admitted.
 
-use std::io;
-use std::ops::Range;
-use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
-use strom_log::{Log, StorageFile};
-use strom_proto::local_channel::{FileRange, SendFile};
+use strom_log::Log;
+use strom_proto::local_channel::FileRange;
 use strom_replication::{EpochEnd, FetchBounds};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 
 use super::UnifiedLog;
+use super::lent_segment::LentSegment;
 use crate::partition::{RemoteRecords, Source};
 
 /// One partition of a fetch request.
@@ -55,15 +53,6 @@ struct RecordsRead {
     range: Option<FileRange>,
     len: usize,
     next_offset: Offset,
-}
-
-#[derive(Debug)]
-struct LentSegment(Arc<dyn StorageFile>);
-
-impl SendFile for LentSegment {
-    fn send(&self, socket: BorrowedFd<'_>, bytes: Range<u64>) -> io::Result<usize> {
-        self.0.send(socket, bytes)
-    }
 }
 
 impl UnifiedLog {
@@ -192,7 +181,7 @@ fn read_records(
     };
     if let Some(lent) = lent {
         let range = FileRange {
-            file: Arc::new(LentSegment(lent.file)),
+            file: Arc::new(LentSegment::new(lent.file)),
             bytes: lent.rest,
         };
         return Ok(Some(RecordsRead {
