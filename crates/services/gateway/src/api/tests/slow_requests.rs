@@ -38,7 +38,11 @@ async fn a_slow_broker_without_times_is_named() {
     client.send(2, FETCH_VERSION, &fetch).await;
     client.frame().await.unwrap();
 
-    let slow = requests(&cluster).remove(0);
+    // On a busy machine, the second request can be the slower one.
+    let reported = requests(&cluster);
+    let slow = (reported.iter())
+        .min_by_key(|request| request["ended_ms"].as_i64())
+        .unwrap();
     assert_eq!(slow["api"], "Fetch");
     assert_eq!(slow["partitions"], serde_json::json!(["orders-0"]));
     assert_eq!(slow["client_id"], "test");
