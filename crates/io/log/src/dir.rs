@@ -173,16 +173,14 @@ impl LogDir {
             .collect();
         let mut stored = offsets.clone();
         for (log, offset) in &lenders {
-            let loans = &mut log.state.lock().loans;
-            loans.limit = loans.limit.min(*offset);
-            stored.insert(log.id(), loans.end.max(*offset));
+            stored.insert(log.id(), log.lending().begin_checkpoint(*offset));
         }
         let path = self.shared.path.join(HIGH_WATERMARK_FILE);
         let encoded = encode_high_watermarks(&stored);
         replace_file(&*self.shared.storage, &path, &encoded, true)
             .map_err(|error| LogError::io("write", &path, error))?;
         for (log, offset) in lenders {
-            log.state.lock().loans.limit = offset;
+            log.lending().finish_checkpoint(offset);
         }
         Ok(())
     }

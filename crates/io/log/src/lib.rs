@@ -42,8 +42,8 @@ pub use dir::{LogDir, ScrubStep, Scrubber};
 pub use dirs::{LogDirs, MissingDir};
 pub use error::{AppendError, LogError, ReadError};
 pub use log::{
-    CompleteSegment, CompletedMutation, LentChunk, Log, LogExtent, LogLayout, LogListener, LogSegments,
-    Mutation, RecordHold, TieredLog, snapshot_stable_offset,
+    CompleteSegment, CompletedMutation, LendingLog, LentChunk, Log, LogExtent, LogLayout, LogListener,
+    LogSegments, Mutation, RecordHold, TieredLog, snapshot_stable_offset,
 };
 pub use producers::{AbortedTransaction, NewTransaction, ProducerError, ProducerState};
 pub use retention::Retention;

@@ -46,8 +46,31 @@ pub(crate) struct Loans {
     pub(crate) lacks_room: bool,
 }
 
+/// The operations of a log that use its loans.
+pub struct LendingLog<'a> {
+    log: &'a Log,
+}
+
 impl Log {
-    /// Like [`read`](Self::read), but returns a range of a file. `None` if the batches have to be read: they
+    pub fn lending(&self) -> LendingLog<'_> {
+        LendingLog { log: self }
+    }
+}
+
+impl LendingLog<'_> {
+    /// The offset to store for this high watermark. It covers everything that has been lent from the current files.
+    pub(crate) fn begin_checkpoint(&self, high_watermark: Offset) -> Offset {
+        let loans = &mut self.log.state.lock().loans;
+        loans.limit = loans.limit.min(high_watermark);
+        loans.end.max(high_watermark)
+    }
+
+    /// Call this when the checkpoint is durable.
+    pub(crate) fn finish_checkpoint(&self, high_watermark: Offset) {
+        self.log.state.lock().loans.limit = high_watermark;
+    }
+
+    /// Like [`Log::read`], but returns a range of a file. `None` if the batches have to be read: they
     /// are few or very new, this process has not checked their headers, or something is wrong with them.
     pub fn lend(
         &self,
@@ -59,7 +82,7 @@ impl Log {
         if !min_one && (max_bytes as u64) < LENT_BYTES_MIN {
             return Ok(None);
         }
-        let mut state = self.opened()?;
+        let mut state = self.log.opened()?;
         let wanted = state.read_range(
             Offset::MAX,
             from,
@@ -67,7 +90,7 @@ impl Log {
             bound.min(state.loans.limit),
             min_one,
         )?;
-        let Some(plan) = self.files.plan(&mut state, wanted, true)? else {
+        let Some(plan) = self.log.files.plan(&mut state, wanted, true)? else {
             return Ok(None);
         };
         let entries = plan.entries_in_memory(&state);
@@ -78,11 +101,11 @@ impl Log {
         {
             return Ok(None);
         }
-        let entries = entries.or_else(|| plan.entries_in_file(&self.files));
+        let entries = entries.or_else(|| plan.entries_in_file(&self.log.files));
         let Some(chunk) = entries.and_then(|(start, limit)| plan.select(start, limit)) else {
             return Ok(None);
         };
-        let mut state = self.state.lock();
+        let mut state = self.log.state.lock();
         if state.layout() != plan.layout || chunk.next_offset > state.loans.limit {
             return Ok(None);
         }

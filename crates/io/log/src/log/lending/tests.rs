@@ -77,7 +77,7 @@ impl Lender {
     }
 
     fn lend_all(&self) -> Option<LentChunk> {
-        self.log.lend(0, ALL, Offset::MAX, true).unwrap()
+        self.log.lending().lend(0, ALL, Offset::MAX, true).unwrap()
     }
 
     fn read_all(&self) -> Bytes {
@@ -113,7 +113,12 @@ fn a_lent_range_has_the_requested_batches() {
     for _ in 0..1_000 {
         let [from, bound] = [2_000, 4_000].map(|end| i64::try_from(random.below(end)).unwrap());
         let (bytes_max, min_one) = (random.index(600_000), random.chance(50));
-        let Some(chunk) = lender.log.lend(from, bytes_max, bound, min_one).unwrap() else {
+        let Some(chunk) = lender
+            .log
+            .lending()
+            .lend(from, bytes_max, bound, min_one)
+            .unwrap()
+        else {
             continue;
         };
         let rest = lender.log.read(from, ALL, Offset::MAX, true).unwrap().records;

@@ -176,7 +176,7 @@ fn read_records(
         Source::Memory => return Ok(None),
         Source::Files(_) => None,
         Source::FileRanges(_) => {
-            (log.lend(read.offset, read.max_bytes, end, read.min_one)).map_err(|e| e.code())?
+            (log.lending().lend(read.offset, read.max_bytes, end, read.min_one)).map_err(|e| e.code())?
         }
     };
     if let Some(lent) = lent {
