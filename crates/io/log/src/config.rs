@@ -47,7 +47,7 @@ pub struct LogDirConfig {
     pub tail_cache_ms_max: u64,
     /// Limit for recently written bytes that stay in the page cache, for all logs together.
     pub page_cache_bytes_max: u64,
-    /// Whether logs [lend](crate::Log::lend) ranges of their files, and assume that the last process did.
+    /// Whether logs [lend](crate::LendingLog::lend) ranges of their files, and assume that the last process did.
     pub lends_ranges: bool,
     /// Limit for idle segment files that stay open, for all logs together.
     pub open_files_idle_max: usize,
