@@ -34,7 +34,8 @@ pub struct FrameReader {
     buffer: BytesMut,
     limit: usize,
     step: usize,
-    last_len: usize,
+    /// The largest of the recent frames.
+    usual_len: usize,
 }
 
 impl FrameReader {
@@ -44,7 +45,7 @@ impl FrameReader {
             buffer: BytesMut::new(),
             limit,
             step: STEP_MIN,
-            last_len: 0,
+            usual_len: 0,
         }
     }
 
@@ -59,9 +60,9 @@ impl FrameReader {
         &mut self.buffer
     }
 
-    /// Whether a frame is announced that is at most twice as large as the last one.
+    /// Whether a frame is announced that is at most twice as large as a recent one.
     pub fn has_usual_size(&self) -> bool {
-        matches!(self.announced(), Some(Ok(len)) if len / 2 <= self.last_len)
+        matches!(self.announced(), Some(Ok(len)) if len / 2 <= self.usual_len)
     }
 
     /// Makes room for the rest of a frame of the [usual size](Self::has_usual_size), so that the buffer does not grow by
@@ -127,7 +128,8 @@ impl FrameReader {
         }
         // The step follows the size of the frames: it grows immediately and shrinks by halves.
         self.step = len.max(self.step / 2).clamp(STEP_MIN, STEP_MAX);
-        self.last_len = len;
+        // A producer's requests vary widely, because each has the batches that happen to be ready.
+        self.usual_len = len.max(self.usual_len - self.usual_len / 16);
         self.buffer.advance(4);
         Ok(Some(self.buffer.split_to(len).freeze()))
     }

@@ -150,6 +150,20 @@ fn only_a_frame_of_the_usual_size_is_allocated_in_advance() {
 }
 
 #[test]
+fn a_large_frame_stays_usual_for_a_few_small_ones() {
+    let is_usual_after = |small_frames: usize| {
+        let (mut reader, large) = (FrameReader::new(LIMIT), framed(&vec![1; 3_000_000]));
+        feed(&mut reader, &large);
+        feed(&mut reader, &framed(b"small").repeat(small_frames));
+        while reader.next_frame().unwrap().is_some() {}
+        feed(&mut reader, &large[..4]);
+        reader.has_usual_size()
+    };
+    assert!(is_usual_after(10));
+    assert!(!is_usual_after(11));
+}
+
+#[test]
 fn a_slow_frame_gives_back_its_reserved_room() {
     let (mut reader, frame) = (FrameReader::new(LIMIT), framed(&vec![1; 3_000_000]));
     feed(&mut reader, &frame);

@@ -43,7 +43,7 @@ const FIRST_FRAME_BYTES_MAX: usize = 64 * 1024;
 const READ_AHEAD_BYTES: usize = 16 * 1024;
 /// A larger request reserves memory before it is read, but no more than this until its bytes have arrived.
 const ANNOUNCED_BYTES_MAX: usize = 1024 * 1024;
-/// A request up to this size can get all its memory at once, if the client's previous request was at least half as large.
+/// A request up to this size can get all its memory at once, if one of the client's recent requests was at least half as large.
 const USUAL_BYTES_MAX: usize = 16 * 1024 * 1024;
 const SMALL_FRAME_BYTES: usize = 64 * 1024;
 
