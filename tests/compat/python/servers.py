@@ -261,12 +261,17 @@ class GatewaysInBrokers:
         (self.directory / "sock").mkdir(parents=True, exist_ok=True)
         voters = ",".join(f"{9000 + n}@{self._endpoint('controller', n)}" for n in range(self.NODES))
         cluster_id = base64.urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
-        shared = [f"strom.controller.bootstrap={voters}", f"strom.cluster.id={cluster_id}"]
+        self.settings += [f"strom.controller.bootstrap={voters}", f"strom.cluster.id={cluster_id}"]
         for n in range(self.NODES):
-            self.controllers.append(self._spawn("controller", n, [*shared, f"node.id={9000 + n}", "process.roles=controller"]))
-        for n, address in enumerate(self.addresses):
-            listeners = [f"{key}=PLAINTEXT://{address}" for key in ("listeners", "strom.kafka.direct.listeners")]
-            self.brokers.append(self._spawn("broker", n, [*shared, f"node.id={n}", "process.roles=broker,gateway", *listeners]))
+            self.controllers.append(self._spawn("controller", n, [f"node.id={9000 + n}", "process.roles=controller"]))
+        for n in range(self.NODES):
+            self.brokers.append(self._spawn("broker", n, [f"node.id={n}", "process.roles=broker,gateway", *self.broker_settings(n)]))
+        self.wait_ready()
+
+    def broker_settings(self, n: int) -> list[str]:
+        return [f"{key}=PLAINTEXT://{self.addresses[n]}" for key in ("listeners", "strom.kafka.direct.listeners")]
+
+    def wait_ready(self) -> None:
         for broker, address in zip(self.brokers, self.addresses):
             wait_ready(address, lambda: not broker.dead(), broker.log, addresses=self.addresses)
 
