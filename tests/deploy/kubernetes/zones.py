@@ -27,6 +27,8 @@ CROSSINGS, CROSSINGS_TOLERANCE = 2 + 2 / 3, 0.15
 # traffic. A single consumer group that reads from other zones without being counted would add 0.25.
 NODE_RATIO_MIN, NODE_RATIO_MAX = 0.98, 1.15
 WAIT_MAX = 60
+# Gateways close the connections from an outage 30 s after its end.
+RETURN_SECONDS = 35
 # Writes up to 200 records per second with the keys NAME-0, NAME-1, ..., until COUNT is reached or /tmp/stop exists.
 PRODUCER = f"""
 value=$(printf %0{RECORD_BYTES}d 0) n=0
@@ -179,8 +181,8 @@ class ZonesTest:
         self.release, self.nodes, self.image, self.log = release, release.nodes, image, log
         self.node_pods = [f"node-{n}" for n in range(len(self.nodes))]
         self.load = None
-        self.steps = [self.install, self.traffic, self.stopped_gateway, self.stopped_broker, self.gateways_in_brokers,
-                      self.direct_traffic, self.zero_copy, self.stopped_broker_with_gateway]
+        self.steps = [self.install, self.traffic, self.stopped_gateway, self.restarted_gateways, self.stopped_broker,
+                      self.gateways_in_brokers, self.direct_traffic, self.zero_copy, self.stopped_broker_with_gateway]
 
     def wait_healthy(self):
         self.release.wait_updated()
@@ -232,6 +234,14 @@ class ZonesTest:
 
     def stopped_gateway(self):
         self.outage("gateway")
+
+    def restarted_gateways(self):
+        """Each zone is without a gateway for a moment. Afterwards, the consumers must be in their own zones again."""
+        with self.load.producing():
+            kubectl("rollout", "restart", f"deploy/{RELEASE}-gateway")
+            self.wait_healthy()
+            time.sleep(RETURN_SECONDS)
+        self.measure()
 
     def stopped_broker(self):
         self.outage("broker")

@@ -20,6 +20,7 @@ const CONNECTIONS_MAX: usize = 10_000;
 const FETCH_BYTES_MAX: usize = 24 * MIB;
 const PARTIAL_FRAME_GRACE: Duration = Duration::from_secs(10);
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+const LOAD_BALANCER_DELAY: Duration = Duration::from_secs(30);
 
 /// Sizes are bytes. See docs/reference/configuration.md for the keys.
 #[derive(Clone, Debug)]
@@ -52,6 +53,8 @@ pub struct GatewayConfig {
     pub rack_aware_reads: bool,
     /// `strom.fetch.from.own.rack`. Topics can override it.
     pub reads_from_own_rack: bool,
+    /// The longest time between a gateway's start or stop in the metadata and the same change in the load balancer.
+    pub load_balancer_delay: Duration,
     /// `strom.fetch.zero.copy`.
     pub zero_copy: bool,
 }
@@ -104,6 +107,7 @@ impl GatewayConfig {
             legacy_requests: settings.bool("strom.legacy.requests.enable"),
             telemetry_bytes_max: settings.size("telemetry.max.bytes"),
             reads_from_own_rack: settings.bool("strom.fetch.from.own.rack"),
+            load_balancer_delay: LOAD_BALANCER_DELAY,
             zero_copy: settings.bool("strom.fetch.zero.copy"),
             rack_aware_reads: settings
                 .text("replica.selector.class")

@@ -1,4 +1,4 @@
-//! Metrics that show where `strom.fetch.from.own.rack` cannot keep reads in their rack.
+//! Shows where `strom.fetch.from.own.rack` cannot keep reads in their rack.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,7 +6,16 @@ use std::fmt;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use strom_grpc_client::MetadataCache;
+use strom_metadata::{GatewayImage, Image};
 use strom_runtime::admin::SeriesWriter;
+
+/// The gateways behind the bootstrap address. Those with a direct address count only if the cluster has no others.
+pub(crate) fn bootstrap_gateways(image: &Image) -> impl Iterator<Item = &GatewayImage> {
+    let all = || image.gateways().map(AsRef::as_ref);
+    let is_free_standing = |gateway: &GatewayImage| gateway.direct_addresses.is_empty();
+    let has_free_standing = all().any(is_free_standing);
+    all().filter(move |gateway| is_free_standing(gateway) == has_free_standing)
+}
 
 /// `strom cluster doctor` reads these metrics.
 pub(crate) struct RackCoverage {
@@ -22,7 +31,7 @@ impl Collector for RackCoverage {
         if racks.is_empty() {
             return Ok(());
         }
-        for rack in image.gateways().filter_map(|gateway| gateway.rack.as_deref()) {
+        for rack in bootstrap_gateways(&image).filter_map(|gateway| gateway.rack.as_deref()) {
             racks.remove(rack);
         }
         let mut out = SeriesWriter::new(encoder);

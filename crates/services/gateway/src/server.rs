@@ -5,6 +5,7 @@ mod file_sender;
 mod handling_time;
 mod listener_security;
 mod listeners;
+mod rack_outages;
 mod reply_writer;
 mod unauthenticated;
 

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use strom_gateway::GatewayConfig;
 use strom_node::{ConfigError, Environment, Node, NodeConfig, NodeError};
@@ -90,8 +91,12 @@ impl ProcessSpec {
             config.gateway = None;
             config.listeners.clear();
         }
-        if let (Some(gateway), Some(tune)) = (&mut config.gateway, self.tune_gateway) {
-            tune(gateway);
+        if let Some(gateway) = &mut config.gateway {
+            // Otherwise, a slow test with racks would lose its first connections.
+            gateway.load_balancer_delay = Duration::MAX;
+            if let Some(tune) = self.tune_gateway {
+                tune(gateway);
+            }
         }
         Ok(config)
     }

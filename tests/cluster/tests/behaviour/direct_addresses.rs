@@ -135,3 +135,19 @@ async fn consumers_that_cannot_follow_or_ask_for_the_leader_are_not_redirected()
         assert_eq!(records_of(&data).len(), 1, "{software} {version} {rack}");
     }
 }
+
+#[tokio::test]
+async fn a_rack_with_only_a_direct_address_is_reported_as_without_a_gateway() {
+    let cluster = with_racks().start().await;
+    let missing = |rack| {
+        cluster.metric(
+            Member::Gateway(1),
+            "strom_gateway_rack_without_gateway",
+            &[("rack", rack)],
+        )
+    };
+    until("only the free-standing gateway counts", || async {
+        (["rack-0", "rack-1", "rack-2"].map(missing) == [0.0, 1.0, 1.0]).then_some(())
+    })
+    .await;
+}

@@ -1,5 +1,7 @@
 //! Gateways read from the replica in their rack, and count the records that cross racks.
 
+use std::time::Duration;
+
 use strom_cluster::codes::*;
 use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::*;
@@ -125,4 +127,28 @@ async fn gateways_report_racks_without_a_gateway() {
     })
     .await;
     assert_eq!(metric("strom_gateway_own_rack_missing", &[]), 0.0);
+}
+
+#[tokio::test]
+async fn a_connection_from_another_racks_outage_is_closed_after_it() {
+    let mut cluster = Cluster::builder()
+        .wiring(Wiring::Grpc)
+        .brokers(2)
+        .gateways(2)
+        .racks()
+        .setting(OWN_RACK, "true")
+        .tune_gateway(|config| config.load_balancer_delay = Duration::from_millis(1))
+        .start()
+        .await;
+    cluster.stop(Member::Gateway(1)).await;
+    until("the outage is noticed", || async {
+        let labels = [("rack", "rack-1")];
+        let missing = cluster.metric(Member::Gateway(0), "strom_gateway_rack_without_gateway", &labels);
+        (missing == 1.0).then_some(())
+    })
+    .await;
+    let mut raw = RawClient::connect(&cluster.gateway(0)).await;
+    create_topic(&mut raw, TOPIC, 1, &[]).await;
+    cluster.restart(Member::Gateway(1)).await;
+    raw.expect_close().await;
 }

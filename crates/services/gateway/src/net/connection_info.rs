@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use strom_kafka_codec::FrameError;
-use strom_runtime::SecurityProtocol;
-use strom_types::BrokerId;
+use strom_runtime::{SecurityProtocol, Shutdown};
+use strom_types::{BrokerId, Mono};
 use thiserror::Error;
 
 use super::{Address, ClientSoftware, ReplyLimit, RequestFailure, Throttle};
@@ -17,6 +17,9 @@ use crate::share_sessions::ShareSessions;
 
 pub(crate) struct ConnectionInfo {
     pub peer: SocketAddr,
+    pub opened: Mono,
+    /// Closes the connection after the replies to its requests in flight.
+    pub stop: Shutdown,
     pub listener: Arc<Address>,
     pub protocol: SecurityProtocol,
     pub login: Login,
@@ -60,7 +63,9 @@ pub(crate) enum CloseReason {
     TooManyNew,
     #[error("the client does not read its replies")]
     SendTimeout,
-    #[error("the gateway is stopping, or the broker of this port was removed")]
+    #[error(
+        "the gateway is stopping, the broker of this port was removed, or another rack has a gateway again"
+    )]
     Stopped,
     /// The client closed the connection, which is normal.
     #[error("end of stream")]

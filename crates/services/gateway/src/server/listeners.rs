@@ -20,6 +20,7 @@ use tracing::{debug, info, warn};
 
 use super::connection::Connection;
 use super::listener_security::{AdmittedClient, ListenerSecurity};
+use super::rack_outages::close_connections_after_outages;
 use super::unauthenticated::{UnauthenticatedConnection, UnauthenticatedConnections};
 use crate::gateway_state::GatewayState;
 use crate::nearest_replica::{FollowerReads, Redirects};
@@ -84,6 +85,10 @@ impl Listeners {
     pub(crate) async fn run(self, listeners: Vec<BoundListener>) {
         let this = Arc::new(self);
         let mut tasks = JoinSet::new();
+        tasks.spawn(close_connections_after_outages(
+            this.gateway.clone(),
+            this.shutdown.clone(),
+        ));
         for listener in listeners {
             let BoundListener {
                 socket,
@@ -223,7 +228,7 @@ impl Listeners {
         let served = async {
             let admitted = tokio::select! {
                 () = stop.cancelled() => return CloseReason::Stopped,
-                admitted = Box::pin(self.accept_client(stream, peer, &port, unauthenticated)) => admitted,
+                admitted = Box::pin(self.accept_client(stream, peer, &port, &stop, unauthenticated)) => admitted,
             };
             match admitted {
                 Ok(mut connection) => {
@@ -268,6 +273,7 @@ impl Listeners {
         stream: TcpStream,
         peer: SocketAddr,
         port: &Port,
+        stop: &Shutdown,
         unauthenticated: Option<UnauthenticatedConnection>,
     ) -> Result<Box<Connection>, CloseReason> {
         let wait = self.gateway.connection_delay(peer.ip());
@@ -291,6 +297,8 @@ impl Listeners {
         let named_broker = port.broker.or_else(|| hosts?.broker(server_name?));
         let info = ConnectionInfo {
             peer,
+            opened: self.gateway.clock().mono(),
+            stop: stop.clone(),
             listener: port.address.as_reached(server_name, local),
             protocol: port.security.protocol(),
             login,

@@ -23,7 +23,7 @@ use strom_runtime::config::{Sources, load};
 use strom_runtime::{Clock, SecurityProtocol, Shutdown};
 use strom_security::Principal;
 use strom_security::authorizer::Client;
-use strom_types::{BrokerId, MetadataOffset, TopicId};
+use strom_types::{BrokerId, MetadataOffset, Mono, TopicId};
 use tonic::service::Routes;
 use uuid::Uuid;
 
@@ -156,6 +156,8 @@ pub(super) fn connection_of(principal: Principal, broker: Option<i32>) -> Arc<Co
     };
     Arc::new(ConnectionInfo {
         peer: ([127, 0, 0, 1], 4711).into(),
+        opened: Mono(0),
+        stop: Shutdown::new(),
         protocol,
         login: Login::without_sasl(Client::new(principal, [127, 0, 0, 1].into())),
         software: Default::default(),
