@@ -8,6 +8,9 @@ use uuid::Uuid;
 
 use crate::image::Image;
 
+/// A gateway needs longer than one grace period to notice that the previous leader hangs.
+const GRACE_PERIODS_AFTER_ELECTION: u32 = 3;
+
 #[derive(Clone, Copy, Debug, Default)]
 struct Lease {
     streams: u32,
@@ -32,13 +35,16 @@ impl GatewayLeases {
     /// Gives every gateway time to connect to a new leader.
     pub(super) fn restart(&mut self, image: &Image, now: Mono) {
         self.leases.clear();
-        self.follow(image, now);
+        self.add_missing(image, now + self.grace * GRACE_PERIODS_AFTER_ELECTION);
     }
 
     pub(super) fn follow(&mut self, image: &Image, now: Mono) {
         self.leases
             .retain(|id, lease| lease.streams > 0 || image.gateway(*id).is_some());
-        let end = now + self.grace;
+        self.add_missing(image, now + self.grace);
+    }
+
+    fn add_missing(&mut self, image: &Image, end: Mono) {
         for gateway in image.gateways() {
             self.leases.entry(gateway.id).or_insert(Lease { streams: 0, end });
         }

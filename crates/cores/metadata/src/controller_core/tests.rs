@@ -453,6 +453,25 @@ fn gateways_are_removed_after_a_grace_period_without_a_stream() {
 }
 
 #[test]
+fn a_new_leader_waits_for_gateways_that_still_use_a_hanging_one() {
+    let mut node = Node::leading(&[]);
+    let register = v1::RegisterGatewayRequest {
+        gateway_id: uuid_bytes(9),
+        ..Default::default()
+    };
+    node.core
+        .enqueue(Command::RegisterGateway(register), RequestId(1))
+        .expect("queued");
+    node.commit_all(0);
+    node.core.lost_leadership();
+    node.core.became_leader(node.image.clone(), "", 1, at(1_000));
+    node.commit_all(15_999);
+    assert_eq!(node.image.gateways().count(), 1);
+    node.commit_all(16_000);
+    assert_eq!(node.image.gateways().count(), 0);
+}
+
+#[test]
 fn preferred_leaders_are_elected_at_regular_intervals() {
     let mut node = Node::leading(&[1, 2].map(TestBroker::active));
     node.create("t", 1, &[1, 2]);
