@@ -28,7 +28,7 @@ pub enum FrameError {
 ///
 /// Read into [`buffer_mut`](Self::buffer_mut), then take frames until there are none. The buffer grows with the bytes
 /// that were *received*: at most to twice its content plus 1 MiB, and it grows by 1 MiB only for a connection that has
-/// sent frames of that size before. An announced length alone allocates nothing.
+/// sent frames of that size before. An announced length allocates nothing until the caller asks for that.
 #[derive(Debug)]
 pub struct FrameReader {
     buffer: BytesMut,

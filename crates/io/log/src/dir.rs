@@ -160,9 +160,10 @@ impl LogDir {
         self.inner.logs.read().get(&id).cloned()
     }
 
-    /// Replaces the checkpoint of high watermarks. After a crash they may be older than the real ones, never newer.
+    /// Replaces the checkpoint of high watermarks. After a crash they may be older than the real ones.
     ///
-    /// A high watermark that falls for a truncation is stored only once the lent records are out of the log's files.
+    /// One can be newer only during a truncation: a high watermark that falls for it is stored
+    /// only once the lent records are out of the log's files.
     pub fn checkpoint_high_watermarks(
         &self,
         offsets: &HashMap<TopicIdPartition, Offset>,

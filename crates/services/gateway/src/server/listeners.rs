@@ -245,6 +245,8 @@ impl Listeners {
         };
         let drain_ended = async {
             stop.cancelled().await;
+            // While the port stays open, nothing is urgent enough to drop a reply.
+            port.stop.cancelled().await;
             sleep(self.drain_max).await;
         };
         let closed = tokio::select! {

@@ -1,9 +1,9 @@
-//! Closes a connection when the gateway stops: requests in flight are answered, and no others start.
+//! Closes a connection gracefully: requests in flight are answered, and no others start.
 
 use std::time::Duration;
 
 use tokio::io::{AsyncWriteExt, copy, sink};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::Connection;
 use crate::net::CloseReason;
@@ -14,7 +14,7 @@ const LINGER_MAX: Duration = Duration::from_secs(1);
 impl Connection {
     /// Replies matter: a producer without idempotence would write its records again.
     pub(super) async fn drain(&mut self) -> Result<(), CloseReason> {
-        if !self.in_flight.expects_answer() {
+        if !self.in_flight.expects_answer() && self.timeouts.is_idle(Instant::now(), LINGER_MAX) {
             return Ok(());
         }
         while self.in_flight.expects_answer() {
