@@ -27,6 +27,8 @@ broker:
     limits: { memory: 8Gi }
   persistence:
     size: 500Gi
+    maxSize: 2Ti
+    replaceLost: true
 
 gateway:
   replicaCount: 3

@@ -114,6 +114,12 @@ broker:
   persistence:
     size: 4Gi
     storageClass: ""
+    # A volume that is 70 % full grows up to this size, if its storage class allows it (docs/deploying/volumes.md). Empty: never.
+    maxSize: ""
+    # Give a broker a new volume if the old one was on a node that no longer exists, and no partition needs it.
+    replaceLost: false
+    # How long that must be so.
+    replaceLostAfter: 5m
   terminationGracePeriodSeconds: 120
   podAntiAffinity: soft
   nodeSelector: {}
@@ -213,7 +219,8 @@ console:
   podLabels: {}
   extraEnv: []
 
-# An operator that applies Strimzi's KafkaTopic and KafkaUser resources (docs/deploying/kubernetes-resources.md).
+# An operator that applies Strimzi's KafkaTopic and KafkaUser resources (docs/deploying/kubernetes-resources.md). The same pod
+# grows and replaces volumes, so its settings below also apply with broker.persistence.maxSize or replaceLost.
 resources:
   enabled: false
   # Install definitions of the two kinds. Leave it off if Strimzi or another release has installed them.

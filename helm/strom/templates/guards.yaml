@@ -24,6 +24,11 @@
 {{- if gt (add (int .Values.gateway.brokerPortBase) $first $brokers) 65536 -}}
 {{- fail "gateway.brokerPortBase is too high: brokerPortBase + broker id must be a valid port" -}}
 {{- end -}}
+{{- with .Values.broker.persistence -}}
+{{- if and .maxSize (lt (include "strom.bytes" (.maxSize | default "0") | float64) (include "strom.bytes" .size | float64)) -}}
+{{- fail (printf "broker.persistence.maxSize is %s, less than broker.persistence.size (%s). Raise it, or set it to \"\"" .maxSize .size) -}}
+{{- end -}}
+{{- end -}}
 {{- $sasl := .Values.sasl | default dict -}}
 {{- if has "admin" ($sasl.users | default list) -}}
 {{- fail "sasl.users must not contain admin, which always exists" -}}

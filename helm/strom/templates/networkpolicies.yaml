@@ -34,7 +34,7 @@ spec:
       {{- end }}
     {{- end }}
 {{- end }}
-{{- if dig "enabled" false (.Values.resources | default dict) }}
+{{- if include "strom.operator" . }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

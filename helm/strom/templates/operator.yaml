@@ -1,7 +1,7 @@
-{{- /* Runs `strom operator`, which applies KafkaTopic and KafkaUser resources. */ -}}
-{{- if dig "enabled" false (.Values.resources | default dict) }}
+{{- /* Runs `strom operator`, which applies KafkaTopic and KafkaUser resources, and grows and replaces the brokers' volumes. */ -}}
+{{- if include "strom.operator" . }}
 {{- /* With --reuse-values, values from an older chart have no defaults for this section. */ -}}
-{{- $values := merge (dict) .Values.resources (dict "terminationGracePeriodSeconds" 15 "resyncInterval" "2m") -}}
+{{- $values := merge (dict) (.Values.resources | default dict) (dict "terminationGracePeriodSeconds" 15 "resyncInterval" "2m") -}}
 {{- $full := printf "%s-operator" (include "strom.fullname" .) -}}
 {{- $namespace := $values.namespace | default .Release.Namespace -}}
 {{- $selector := printf "%s\napp.kubernetes.io/component: operator" (include "strom.selector" .) -}}
@@ -46,6 +46,7 @@ spec:
               exec strom operator "$@"
             - operator
           args:
+            {{- if include "strom.operator.resources" . }}
             - --cluster={{ include "strom.resources.cluster" . }}
             - --namespace={{ $namespace }}
             - --resync-interval={{ $values.resyncInterval }}
@@ -58,6 +59,18 @@ spec:
             {{- if hasPrefix "SASL" (include "strom.protocol" .) }}
             {{- range .Values.sasl.users }}
             - --reserved-user={{ . }}
+            {{- end }}
+            {{- end }}
+            {{- end }}
+            {{- if include "strom.operator.volumes" . }}
+            {{- $persistence := .Values.broker.persistence }}
+            - --brokers={{ .Release.Namespace }}/{{ include "strom.fullname" . }}-broker
+            - --first-broker-id={{ int .Values.broker.nodeIdBase }}
+            {{- with $persistence.maxSize }}
+            - --max-volume-size={{ . }}
+            {{- end }}
+            {{- if $persistence.replaceLost }}
+            - --replace-lost-volumes-after={{ $persistence.replaceLostAfter | default "5m" }}
             {{- end }}
             {{- end }}
           env:
@@ -86,6 +99,7 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
 automountServiceAccountToken: false
+{{- if include "strom.operator.resources" . }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -133,5 +147,6 @@ metadata:
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ $full }}-{{ $.Release.Namespace }} }
 subjects:
   - { kind: ServiceAccount, name: {{ $full }}, namespace: {{ $.Release.Namespace | quote }} }
+{{- end }}
 {{- end }}
 {{- end }}

@@ -1,6 +1,7 @@
 //! The cluster as a whole: its brokers, controllers, groups and health.
 
 mod brokers;
+mod eligible_leaders;
 mod group_offsets;
 mod health;
 mod quorum;
@@ -11,6 +12,7 @@ use strom_kafka_codec::messages::{DescribeClusterRequest, DescribeClusterRespons
 pub use self::brokers::{
     BrokerSummary, LogDirs, active_brokers, describe_log_dirs, partition_sizes, summarize_brokers,
 };
+pub use self::eligible_leaders::eligible_leaders;
 pub use self::group_offsets::{GroupOffsets, groups_with_lag, groups_with_offsets};
 pub use self::health::{Health, QUORUM_TIMEOUT};
 pub use self::quorum::{METADATA_TOPIC, describe, describe_quorum, silent_voters, state_of};

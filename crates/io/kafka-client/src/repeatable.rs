@@ -20,6 +20,7 @@ pub(super) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::DescribeCluster
             | ApiKey::DescribeQuorum
             | ApiKey::DescribeLogDirs
+            | ApiKey::DescribeTopicPartitions
             | ApiKey::ListPartitionReassignments
             | ApiKey::DescribeProducers
             | ApiKey::DescribeTransactions

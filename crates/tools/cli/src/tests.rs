@@ -17,6 +17,7 @@ mod mirror_check;
 mod mirror_clusters;
 mod mirror_plan;
 mod mistakes;
+mod partition_evidence;
 mod producer;
 mod record_copy;
 mod scripted_cluster;

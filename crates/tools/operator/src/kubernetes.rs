@@ -1,4 +1,4 @@
-//! A client of the Kubernetes API for a pod that manages custom resources and Secrets in one namespace.
+//! A client of the Kubernetes API for a pod that manages objects in one namespace.
 //!
 //! `kube` builds the requests and has the types. They are sent with the HTTP client that Strom already has, because
 //! kube's own client would add a second HTTP stack, and enable logging features of `tracing` for all services.
@@ -8,9 +8,11 @@
 
 mod client;
 mod error;
+mod events;
 mod json;
 mod objects;
 mod secrets;
+mod workloads;
 
 pub(crate) use k8s_openapi::ByteString;
 pub(crate) use k8s_openapi::api::core::v1::Secret;
@@ -18,4 +20,6 @@ pub(crate) use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Owne
 
 pub(crate) use self::client::KubernetesClient;
 pub(crate) use self::error::KubernetesError;
+pub(crate) use self::events::NewEvent;
 pub(crate) use self::objects::{CustomKind, Listing, Object};
+pub(crate) use self::workloads::CoreKind;

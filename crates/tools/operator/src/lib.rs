@@ -1,4 +1,5 @@
-//! Applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace to a Kafka cluster continuously.
+//! Applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace to a Kafka cluster continuously. A
+//! separate loop in `volumes` grows and replaces the volumes of the brokers.
 //!
 //! `watch` lists the resources of a kind whenever one changes. `task` decides what each one needs, `spec` translates it
 //! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. These four do no I/O.
@@ -14,6 +15,7 @@ mod secret;
 mod spec;
 mod status;
 mod task;
+mod volumes;
 mod watch;
 
 #[cfg(test)]
@@ -23,23 +25,33 @@ use std::cell::RefCell;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::join_all;
 use strom_kafka_client::Client;
 use strom_types::WallMs;
 
 pub use kind::ResourceKind;
 pub use task::Policy;
+pub use volumes::{InvalidQuantity, Quantity, VolumePolicy};
 
 use kubernetes::{KubernetesClient, KubernetesError};
 use reconcile::Reconciler;
+use volumes::VolumeLoop;
 
-/// Where the operator finds its resources, and which of them it applies.
+/// How the operator reaches Kubernetes, and what it looks after.
 #[derive(Debug)]
 pub struct Config {
     pub kubernetes_host: String,
     pub kubernetes_port: u16,
     /// The directory with the files `token`, `ca.crt` and `namespace`.
     pub service_account: PathBuf,
+    pub resources: Option<ResourceConfig>,
+    pub volumes: Option<VolumePolicy>,
+}
+
+/// Where the operator finds its resources, and which of them it applies.
+#[derive(Debug)]
+pub struct ResourceConfig {
     /// `None` selects the namespace of the service account.
     pub namespace: Option<String>,
     /// `None` selects both kinds.
@@ -65,24 +77,37 @@ pub async fn run(
     log_line: impl Fn(&str),
 ) -> Result<(), Error> {
     let (host, port) = (&config.kubernetes_host, config.kubernetes_port);
-    let kubernetes =
-        KubernetesClient::new(host, port, &config.service_account, config.namespace).map_err(Error)?;
-    // Each kind has its own loop and connections, so that one does not delay the other.
-    let kinds = [ResourceKind::Topics, ResourceKind::Users].into_iter();
-    let loops = kinds
-        .filter(|kind| config.only.is_none_or(|only| only == *kind))
-        .map(|kind| {
+    let client_for =
+        |namespace| KubernetesClient::new(host, port, &config.service_account, namespace).map_err(Error);
+    // Each loop has its own connections to the cluster, so that one does not delay the others.
+    let kubernetes;
+    let mut loops = Vec::new();
+    if let Some(resources) = &config.resources {
+        kubernetes = client_for(resources.namespace.clone())?;
+        let kinds = [ResourceKind::Topics, ResourceKind::Users].into_iter();
+        for kind in kinds.filter(|kind| resources.only.is_none_or(|only| only == *kind)) {
             let reconciler = Reconciler {
                 kind,
-                policy: &config.policy,
+                policy: &resources.policy,
                 kubernetes: &kubernetes,
                 kafka: connect(),
                 passwords: RefCell::default(),
                 clock,
                 log_line: &log_line,
             };
-            Box::pin(watch::run(reconciler, config.resync_interval))
-        });
+            loops.push(watch::run(reconciler, resources.resync_interval).boxed_local());
+        }
+    }
+    if let Some(policy) = &config.volumes {
+        let volumes = VolumeLoop {
+            kubernetes: client_for(Some(policy.namespace.clone()))?,
+            policy: policy.clone(),
+            connect: &connect,
+            clock,
+            log_line: &log_line,
+        };
+        loops.push(volumes.run().boxed_local());
+    }
     join_all(loops).await;
     Ok(())
 }

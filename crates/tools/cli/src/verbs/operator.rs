@@ -1,10 +1,11 @@
-//! `strom operator`: applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace continuously.
+//! `strom operator`: applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace continuously, and
+//! looks after the volumes of the brokers.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
-use strom_operator::{Config, Policy, ResourceKind};
+use clap::{ArgGroup, Args, ValueEnum};
+use strom_operator::{Config, Policy, Quantity, ResourceConfig, ResourceKind, VolumePolicy};
 use strom_types::WallMs;
 
 use crate::args::{ConnectionArgs, TimeSpan};
@@ -17,10 +18,12 @@ const EXAMPLES: &str = "\
 Examples:
   strom operator --cluster my-cluster                  resources with the label strimzi.io/cluster=my-cluster
   strom operator --cluster my-cluster --only users     leaves KafkaTopic resources to another operator
+  strom operator --brokers log/strom-broker --max-volume-size 2Ti
 
-The Helm chart runs this command with resources.enabled. docs/deploying/kubernetes-resources.md describes the resources.";
+The Helm chart runs this command. docs/deploying/kubernetes-resources.md describes the resources,
+and docs/deploying/volumes.md the volumes.";
 
-/// Apply the KafkaTopic and KafkaUser resources of a Kubernetes namespace continuously
+/// Apply KafkaTopic and KafkaUser resources, and look after the brokers' volumes in Kubernetes
 ///
 /// The resources have the format of Strimzi. The command reports the result in the status of each resource, and runs
 /// until a signal stops it.
@@ -28,8 +31,8 @@ The Helm chart runs this command with resources.enabled. docs/deploying/kubernet
 #[command(after_help = EXAMPLES)]
 pub struct OperatorArgs {
     /// Value of the label strimzi.io/cluster that selects the resources
-    #[arg(long, value_name = "LABEL", value_parser = kubernetes_name)]
-    cluster: String,
+    #[arg(long, value_name = "LABEL", value_parser = kubernetes_name, required_unless_present = "brokers")]
+    cluster: Option<String>,
     /// Namespace of the resources [default: the one of the service account]
     #[arg(long, value_parser = kubernetes_name)]
     namespace: Option<String>,
@@ -45,6 +48,8 @@ pub struct OperatorArgs {
     /// Time between two comparisons of all resources with the cluster
     #[arg(long, value_name = "TIME", default_value = "2m")]
     resync_interval: TimeSpan,
+    #[command(flatten)]
+    volumes: VolumeArgs,
     /// Host of the API server
     #[arg(
         long,
@@ -71,6 +76,36 @@ pub struct OperatorArgs {
     service_account: PathBuf,
     #[command(flatten)]
     connect: ConnectionArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+#[command(group = ArgGroup::new("volume_changes").multiple(true).requires("brokers"))]
+struct VolumeArgs {
+    /// StatefulSet of the brokers whose volumes to grow or replace
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name, requires = "volume_changes")]
+    brokers: Option<(String, String)>,
+    /// Id of the broker in the StatefulSet's first pod
+    #[arg(long, value_name = "ID", default_value_t = 0)]
+    first_broker_id: i32,
+    /// Size up to which a volume grows when it is 70 % full, such as 2Ti
+    #[arg(long, value_name = "SIZE", group = "volume_changes")]
+    max_volume_size: Option<Quantity>,
+    /// Time after which a volume is replaced if its node no longer exists and no partition needs it
+    #[arg(long, value_name = "TIME", group = "volume_changes")]
+    replace_lost_volumes_after: Option<TimeSpan>,
+}
+
+impl VolumeArgs {
+    fn policy(self) -> Option<VolumePolicy> {
+        let (namespace, stateful_set) = self.brokers?;
+        Some(VolumePolicy {
+            namespace,
+            stateful_set,
+            first_broker_id: self.first_broker_id,
+            size_max: self.max_volume_size,
+            replace_after: self.replace_lost_volumes_after.map(|time| time.0),
+        })
+    }
 }
 
 /// A value of `--only`.
@@ -103,6 +138,11 @@ fn kubernetes_name(text: &str) -> Result<String, &'static str> {
         .ok_or("expected up to 63 letters and digits, with -, _ or . between them")
 }
 
+fn namespaced_name(text: &str) -> Result<(String, String), &'static str> {
+    let (namespace, name) = text.split_once('/').ok_or("expected NAMESPACE/NAME")?;
+    Ok((kubernetes_name(namespace)?, kubernetes_name(name)?))
+}
+
 pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), Error> {
     args.connect.apply(output);
     let mut interrupts = Interrupts::listen()?;
@@ -117,14 +157,17 @@ pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), E
         kubernetes_host: args.kubernetes_host,
         kubernetes_port: args.kubernetes_port,
         service_account: args.service_account,
-        namespace: args.namespace,
-        only: args.only.map(KindChoice::kind),
-        policy: Policy {
-            cluster: args.cluster,
-            deletes_topics: args.delete_topics,
-            reserved_users,
-        },
-        resync_interval: args.resync_interval.0,
+        resources: args.cluster.map(|cluster| ResourceConfig {
+            namespace: args.namespace,
+            only: args.only.map(KindChoice::kind),
+            policy: Policy {
+                cluster,
+                deletes_topics: args.delete_topics,
+                reserved_users,
+            },
+            resync_interval: args.resync_interval.0,
+        }),
+        volumes: args.volumes.policy(),
     };
     let output = RefCell::new(output);
     let operator = strom_operator::run(

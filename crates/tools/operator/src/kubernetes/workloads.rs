@@ -1,0 +1,89 @@
+//! Reads and changes a StatefulSet's pods and their storage.
+
+use kube::core::Request;
+use kube::core::params::{DeleteParams, GetParams, ListParams, Patch, Preconditions};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::client::{KubernetesClient, patch_params};
+use super::error::{KubernetesError, if_found};
+use super::objects::Object;
+
+/// A kind that is built into Kubernetes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum CoreKind {
+    StatefulSet,
+    Pod,
+    Claim,
+    Volume,
+}
+
+#[derive(Deserialize)]
+struct Nodes {
+    items: Vec<IgnoredAny>,
+}
+
+impl CoreKind {
+    /// The fields `apiVersion` and `kind`.
+    pub(super) fn type_meta(self) -> (&'static str, &'static str) {
+        match self {
+            CoreKind::StatefulSet => ("apps/v1", "StatefulSet"),
+            CoreKind::Pod => ("v1", "Pod"),
+            CoreKind::Claim => ("v1", "PersistentVolumeClaim"),
+            CoreKind::Volume => ("v1", "PersistentVolume"),
+        }
+    }
+
+    fn collection(self, namespace: &str) -> Request {
+        Request::new(match self {
+            CoreKind::StatefulSet => format!("/apis/apps/v1/namespaces/{namespace}/statefulsets"),
+            CoreKind::Pod => format!("/api/v1/namespaces/{namespace}/pods"),
+            CoreKind::Claim => format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims"),
+            CoreKind::Volume => "/api/v1/persistentvolumes".to_owned(),
+        })
+    }
+}
+
+impl KubernetesClient {
+    pub(crate) async fn get(&self, kind: CoreKind, name: &str) -> Result<Option<Object>, KubernetesError> {
+        let request = kind
+            .collection(&self.namespace)
+            .get(name, &GetParams::default())?;
+        if_found(self.call(request).await)
+    }
+
+    /// Deletes exactly this version of the object, and never a successor with its name.
+    pub(crate) async fn delete(&self, kind: CoreKind, object: &Object) -> Result<(), KubernetesError> {
+        let params = DeleteParams::default().preconditions(Preconditions {
+            uid: Some(object.uid().to_owned()),
+            resource_version: object.metadata.resource_version.clone(),
+        });
+        let request = kind.collection(&self.namespace).delete(object.name(), &params)?;
+        self.call(request).await.map(|IgnoredAny| ())
+    }
+
+    pub(crate) async fn request_storage(&self, claim: &Object, size: &str) -> Result<(), KubernetesError> {
+        let patch = Patch::Merge(json!({
+            "metadata": {"resourceVersion": claim.metadata.resource_version},
+            "spec": {"resources": {"requests": {"storage": size}}},
+        }));
+        let claims = CoreKind::Claim.collection(&self.namespace);
+        let request = claims.patch(claim.name(), &patch_params(), &patch)?;
+        self.call(request).await.map(|IgnoredAny| ())
+    }
+
+    /// Whether a node has this label, or the label's value as its name. A node that has joined again gets the labels
+    /// of a storage driver only later. This lists nodes, because a 404 could also come from a proxy.
+    pub(crate) async fn has_node(&self, label: &str, value: &str) -> Result<bool, KubernetesError> {
+        let by_label = ListParams::default().labels(&format!("{label}={value}"));
+        let by_name = ListParams::default().fields(&format!("metadata.name={value}"));
+        for params in [by_label, by_name] {
+            let nodes: Nodes = self.call(Request::new("/api/v1/nodes").list(&params)?).await?;
+            if !nodes.items.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

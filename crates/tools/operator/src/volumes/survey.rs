@@ -1,0 +1,102 @@
+//! Reads the facts about volumes from Kubernetes and from the cluster.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use strom_kafka_client::cluster::{
+    Health, active_brokers, describe_cluster, describe_quorum, eligible_leaders,
+};
+use strom_kafka_client::{Client, KafkaError};
+
+use super::VolumePolicy;
+use super::broker_pod::{BrokerPod, VolumeNode, is_unscheduled, only_node};
+use super::growth::Disk;
+use super::replacement::Replicas;
+use crate::kubernetes::{CoreKind, KubernetesClient, KubernetesError};
+
+/// The chart mounts the claim here. A broker may have further log directories on other volumes.
+const MOUNT_PATH: &str = "/var/lib/strom";
+
+pub(super) async fn broker_pod(
+    kubernetes: &KubernetesClient,
+    policy: &VolumePolicy,
+    ordinal: i32,
+) -> Result<BrokerPod, KubernetesError> {
+    let name = format!("{}-{ordinal}", policy.stateful_set);
+    // A StatefulSet creates the claim before the pod. In this order, a new pod is never seen without its claim.
+    let pod = match policy.replace_after {
+        Some(_) => kubernetes.get(CoreKind::Pod, &name).await?,
+        None => None,
+    };
+    let mut found = BrokerPod {
+        ordinal,
+        broker_id: policy.first_broker_id.saturating_add(ordinal),
+        unscheduled_pod: pod.filter(is_unscheduled),
+        claim: kubernetes.get(CoreKind::Claim, &format!("data-{name}")).await?,
+        node: None,
+    };
+    if found.unscheduled_pod.is_some()
+        && let Some(claim) = found.bound_claim()
+        && let Some(volume) = claim.volume_name()
+        && let Some(volume) = kubernetes.get(CoreKind::Volume, volume).await?
+        && let Some((label, node)) = only_node(&volume)
+    {
+        found.node = Some(match kubernetes.has_node(label, node).await? {
+            true => VolumeNode::Exists(node.to_owned()),
+            false => VolumeNode::Lost(node.to_owned()),
+        });
+    }
+    Ok(found)
+}
+
+/// Leaves out the brokers that are down or do not answer.
+pub(super) async fn disks(kafka: &Client) -> Result<BTreeMap<i32, Disk>, KafkaError> {
+    let brokers = active_brokers(&describe_cluster(kafka).await?);
+    let requests = brokers.into_iter().map(|id| async move {
+        let dirs = kafka.log_dirs_with(id, Some(Vec::new())).await;
+        (id, dirs)
+    });
+    let mut disks = BTreeMap::new();
+    for (id, dirs) in join_all(requests).await {
+        let dirs = match dirs {
+            Err(error) if error.is_denied() => return Err(error),
+            dirs => dirs.unwrap_or_default(),
+        };
+        let on_claim = dirs
+            .iter()
+            .find(|dir| dirs.len() == 1 || dir.log_dir.ends_with(MOUNT_PATH));
+        // The sizes of an offline directory are -1.
+        if let Some(dir) = on_claim
+            && let (Ok(total_bytes), Ok(usable_bytes)) =
+                (dir.total_bytes.try_into(), dir.usable_bytes.try_into())
+        {
+            disks.insert(
+                id,
+                Disk {
+                    total_bytes,
+                    usable_bytes,
+                },
+            );
+        }
+    }
+    Ok(disks)
+}
+
+pub(super) async fn replicas(kafka: &Client) -> Result<Replicas, KafkaError> {
+    // A gateway that cannot reach the controllers answers all other requests from outdated metadata.
+    describe_quorum(kafka).await?;
+    kafka.check_all_topics_visible().await?;
+    let brokers = describe_cluster(kafka).await?.brokers;
+    let topics = kafka.all_topics().await?;
+    let min_isr = Health::fetch_min_isr(kafka, &topics).await?.into_iter();
+    let fenced = brokers.iter().filter(|broker| broker.is_fenced);
+    Ok(Replicas {
+        fenced_brokers: fenced.map(|broker| broker.broker_id).collect(),
+        min_isr: min_isr
+            .filter_map(|(topic, value)| Some((topic, value.parse().ok()?)))
+            .collect(),
+        eligible_leaders: eligible_leaders(kafka).await?,
+        reassignments: kafka.reassignments().await?,
+        topics,
+    })
+}

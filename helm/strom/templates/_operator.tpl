@@ -1,0 +1,13 @@
+{{/* What the operator does. Each template is "true", or empty. With --reuse-values, values from an older chart may lack these keys. */}}
+
+{{- define "strom.operator.resources" -}}
+{{- if dig "enabled" false (.Values.resources | default dict) }}true{{ end -}}
+{{- end -}}
+
+{{- define "strom.operator.volumes" -}}
+{{- if or .Values.broker.persistence.maxSize .Values.broker.persistence.replaceLost }}true{{ end -}}
+{{- end -}}
+
+{{- define "strom.operator" -}}
+{{- or (include "strom.operator.resources" .) (include "strom.operator.volumes" .) -}}
+{{- end -}}
