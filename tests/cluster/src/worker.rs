@@ -111,9 +111,13 @@ impl Worker {
         let _ = self.task.await;
         let consumer = self.consumer;
         // Closing blocks until the consumer has left the group.
-        tokio::task::spawn_blocking(move || drop(consumer))
-            .await
-            .expect("a closed consumer");
+        tokio::time::timeout(
+            crate::PATIENCE,
+            tokio::task::spawn_blocking(move || drop(consumer)),
+        )
+        .await
+        .expect("the consumer closes in time")
+        .expect("a closed consumer");
     }
 }
 

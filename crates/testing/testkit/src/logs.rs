@@ -48,7 +48,8 @@ impl fmt::Display for LogLine {
     }
 }
 
-/// Collects the lines of one cluster until it is dropped.
+/// Collects the lines of one cluster. It stays registered after its end: the threads of a killed log may still find their
+/// directory deleted, and that error must not count for another cluster.
 pub(crate) struct LogWatch {
     id: u64,
     lines: Arc<Mutex<Vec<LogLine>>>,
@@ -79,12 +80,6 @@ impl LogWatch {
 
     pub(crate) fn lines(&self) -> Vec<LogLine> {
         self.lines.lock().clone()
-    }
-}
-
-impl Drop for LogWatch {
-    fn drop(&mut self) {
-        WATCHED.lock().clusters.remove(&self.id);
     }
 }
 
