@@ -1,5 +1,6 @@
 //! Finds few moves that drain or rebalance brokers. Pure: the same cluster always gets the same plan.
 
+mod leaders;
 mod rebalance;
 #[cfg(test)]
 mod tests;

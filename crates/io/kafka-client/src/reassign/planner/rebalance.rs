@@ -1,7 +1,7 @@
 //! Balances brokers: racks first, then replicas, bytes and leaderships.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use super::{Broker, Layout, Load, Partition, Plan};
 
@@ -9,6 +9,13 @@ use super::{Broker, Layout, Load, Partition, Plan};
 const BYTES_TOLERATED: u64 = 64 << 20;
 /// One kind of balancing may enable more moves of another, so they are repeated up to this many times.
 const ROUNDS_MAX: usize = 8;
+/// Number of a topic's partitions that are compared for one move.
+const SAMPLE_SIZE: usize = 64;
+/// A large prime.
+const SAMPLE_STRIDE: usize = 1_000_003;
+
+/// Topics by their surplus on one broker against another. Moves lower it, so an entry is checked before its use.
+type TopicQueue = BinaryHeap<(i64, Reverse<usize>)>;
 
 /// Balances replicas, bytes and leaderships among the brokers that take replicas. Other brokers keep what they have.
 pub fn rebalance(brokers: &[Broker], partitions: &[Partition]) -> Plan {
@@ -31,7 +38,7 @@ pub fn rebalance(brokers: &[Broker], partitions: &[Partition]) -> Plan {
 }
 
 impl Layout<'_> {
-    fn can_change(&self, at: usize) -> bool {
+    pub(super) fn can_change(&self, at: usize) -> bool {
         self.partitions
             .get(at)
             .is_some_and(|partition| partition.has_leader)
@@ -52,7 +59,7 @@ impl Layout<'_> {
     }
 
     /// The brokers with their loads by `of`, the largest first.
-    fn ranked(&self, of: impl Fn(&Load) -> u64) -> Vec<(u64, i32)> {
+    pub(super) fn ranked(&self, of: impl Fn(&Load) -> u64) -> Vec<(u64, i32)> {
         let mut ranked: Vec<(u64, i32)> = self.loads.iter().map(|(id, load)| (of(load), *id)).collect();
         ranked.sort_by_key(|(load, id)| (Reverse(*load), *id));
         ranked
@@ -84,46 +91,82 @@ impl Layout<'_> {
         let mut changed = false;
         // Pairs of brokers between which no replica can move, until one of the two brokers changes.
         let mut closed: BTreeSet<(i32, i32)> = BTreeSet::new();
-        loop {
-            let ranked = self.ranked(|load| load.replicas.into());
-            let pairs = ranked.iter().flat_map(|(most, from)| {
-                let less = ranked
-                    .iter()
-                    .rev()
-                    .take_while(move |(least, _)| least + 2 <= *most);
-                less.map(move |(_, to)| (*from, *to))
+        let mut queues: BTreeMap<(i32, i32), TopicQueue> = BTreeMap::new();
+        while let Some((from, to)) = self.most_uneven_pair(&closed) {
+            let queue = queues.entry((from, to)).or_default();
+            let found = self.next_replica(queue, from, to).or_else(|| {
+                *queue = self.topic_queue(from, to);
+                self.next_replica(queue, from, to)
             });
-            let open: Vec<(i32, i32)> = pairs.filter(|pair| !closed.contains(pair)).collect();
-            let found = open.into_iter().find_map(|(from, to)| {
-                let fitting = self.fitting(from, to);
-                if fitting.is_none() {
-                    closed.insert((from, to));
-                }
-                fitting.map(|at| (at, from, to))
-            });
-            let Some((at, from, to)) = found else {
-                return changed;
+            let Some(at) = found else {
+                closed.insert((from, to));
+                continue;
             };
             self.replace(at, from, to);
             closed.retain(|(source, target)| *source != to && *target != from);
             changed = true;
         }
+        changed
     }
 
-    /// The best partition to move: of a topic that `from` has more partitions of, and of a size that balances the
-    /// bytes.
-    fn fitting(&self, from: i32, to: i32) -> Option<usize> {
+    fn most_uneven_pair(&self, closed: &BTreeSet<(i32, i32)>) -> Option<(i32, i32)> {
+        let ranked = self.ranked(|load| load.replicas.into());
+        let mut pairs = ranked.iter().flat_map(|(most, from)| {
+            let less = ranked
+                .iter()
+                .rev()
+                .take_while(move |(least, _)| least + 2 <= *most);
+            less.map(move |(_, to)| (*from, *to))
+        });
+        pairs.find(|pair| !closed.contains(pair))
+    }
+
+    /// How many more partitions of the topic `from` has than `to`.
+    fn surplus(&self, topic: usize, from: i32, to: i32) -> i64 {
+        let count = |id| self.loads.get(&id).map_or(0, |load| load.of_topic(topic)) as i64;
+        count(from) - count(to)
+    }
+
+    fn topic_queue(&self, from: i32, to: i32) -> TopicQueue {
+        let topics = self
+            .loads
+            .get(&from)
+            .into_iter()
+            .flat_map(|load| load.held.keys());
+        topics
+            .map(|topic| (self.surplus(*topic, from, to), Reverse(*topic)))
+            .collect()
+    }
+
+    /// The best partition to move, of the topic with the largest surplus.
+    fn next_replica(&self, queue: &mut TopicQueue, from: i32, to: i32) -> Option<usize> {
+        loop {
+            let (queued, Reverse(topic)) = *queue.peek()?;
+            let surplus = self.surplus(topic, from, to);
+            if surplus < queued {
+                queue.pop();
+                queue.push((surplus, Reverse(topic)));
+            } else if let Some(at) = self.fitting(topic, from, to) {
+                return Some(at);
+            } else {
+                queue.pop();
+            }
+        }
+    }
+
+    /// A partition of the topic with a size that balances the bytes.
+    fn fitting(&self, topic: usize, from: i32, to: i32) -> Option<usize> {
         let (source, target) = (self.loads.get(&from)?, self.loads.get(&to)?);
         let ideal = source.bytes.saturating_sub(target.bytes) / 2;
-        let topics = source.held.iter();
-        let mut topics: Vec<(i64, &BTreeSet<usize>)> = topics
-            .map(|(topic, held)| (held.len() as i64 - target.of_topic(*topic) as i64, held))
-            .collect();
-        topics.sort_by_key(|(surplus, _)| Reverse(*surplus));
-        topics.into_iter().find_map(|(_, held)| {
-            let can_go = held.iter().copied().filter(|at| self.may_move(*at, from, to));
-            can_go.min_by_key(|at| (self.is_changed(*at), self.bytes(*at).abs_diff(ideal)))
-        })
+        let held = source.held.get(&topic)?;
+        // A large topic is sampled at another place each time. Otherwise, the sample would soon have only rejects.
+        let (first, last) = (*held.first()?, *held.last()?);
+        let start = first + target.of_topic(topic).wrapping_mul(SAMPLE_STRIDE) % (last - first + 1);
+        let rotated = held.range(start..).chain(held.range(..start)).copied();
+        let sample = rotated
+            .filter(|at| self.may_move(*at, from, to))
+            .take(SAMPLE_SIZE);
+        sample.min_by_key(|at| (self.is_changed(*at), self.bytes(*at).abs_diff(ideal), *at))
     }
 
     /// Swaps large replicas for small ones, until the brokers differ by at most a tenth or a swap gains too little.
@@ -167,74 +210,4 @@ impl Layout<'_> {
         let large = there.min_by_key(|at| gain(*at).abs_diff(gap / 2))?;
         Some((large, small))
     }
-
-    /// Ends when no broker is the preferred leader of two partitions more than another one that could lead one of them.
-    /// Copies no data, since only the order of replicas changes.
-    fn balance_leaders(&mut self) {
-        loop {
-            let ranked = self.ranked(|load| load.led.len() as u64);
-            let mut paths = ranked
-                .iter()
-                .filter_map(|(_, from)| self.path_to_fewer_leaderships(*from));
-            let Some(path) = paths.next() else {
-                return;
-            };
-            for (at, leader) in path {
-                self.lead(at, leader);
-            }
-        }
-    }
-
-    fn lead(&mut self, at: usize, leader: i32) {
-        let Some(replicas) = self.replicas.get_mut(at) else {
-            return;
-        };
-        let before = replicas.first().copied();
-        if let Some(index) = replicas.iter().position(|id| *id == leader) {
-            replicas.swap(0, index);
-        }
-        if let Some(load) = before.and_then(|id| self.loads.get_mut(&id)) {
-            load.led.remove(&at);
-        }
-        if let Some(load) = self.loads.get_mut(&leader) {
-            load.led.insert(at);
-        }
-    }
-
-    /// A chain of partitions and their new leaders that moves one leadership from `from` to a broker with fewer. The
-    /// brokers in between give one away and get one.
-    fn path_to_fewer_leaderships(&self, from: i32) -> Option<Vec<(usize, i32)>> {
-        let few = self.loads.get(&from)?.led.len().checked_sub(2)?;
-        let mut reached: BTreeMap<i32, (usize, i32)> = BTreeMap::new();
-        let mut queue = VecDeque::from([from]);
-        while let Some(leader) = queue.pop_front() {
-            let led = self.loads.get(&leader).into_iter().flat_map(|load| &load.led);
-            for at in led.copied().filter(|at| self.can_change(*at)) {
-                for next in self.replicas(at) {
-                    let Some(load) = self.loads.get(next) else {
-                        continue;
-                    };
-                    if *next == from || reached.contains_key(next) {
-                        continue;
-                    }
-                    reached.insert(*next, (at, leader));
-                    if load.led.len() <= few {
-                        return Some(path(&reached, *next));
-                    }
-                    queue.push_back(*next);
-                }
-            }
-        }
-        None
-    }
-}
-
-/// Follows the steps from `to` back to the start.
-fn path(reached: &BTreeMap<i32, (usize, i32)>, to: i32) -> Vec<(usize, i32)> {
-    let (mut steps, mut at) = (Vec::new(), to);
-    while let Some((partition, leader)) = reached.get(&at) {
-        steps.push((*partition, at));
-        at = *leader;
-    }
-    steps
 }

@@ -273,6 +273,36 @@ fn a_new_broker_gets_its_share_with_few_moves() {
 }
 
 #[test]
+fn a_fourth_broker_gets_little_more_than_its_share_of_uneven_partitions() {
+    let brokers: Vec<Broker> = (0..4).map(|id| broker(id, None)).collect();
+    for (seed, per_topic) in [(1, 1), (2, 10), (3, 2000)] {
+        let mut random = Random(seed);
+        let partitions: Vec<Partition> = (0..2000)
+            .map(|n| {
+                let replicas = vec![n % 3, (n + 1) % 3, (n + 2) % 3];
+                partition(
+                    &format!("t{}", n / per_topic),
+                    n,
+                    replicas,
+                    1 << (20 + random.below(13)),
+                )
+            })
+            .collect();
+        let plan = rebalance(&brokers, &partitions);
+        let share = partitions
+            .iter()
+            .map(|partition| partition.bytes * 3)
+            .sum::<u64>()
+            / 4;
+        let copied: u64 = plan.moves.iter().map(|planned| planned.bytes).sum();
+        assert!(copied <= share + share / 5, "seed {seed}: {copied} for {share}");
+        let [replicas, leaders, bytes] = spread(&brokers, &after(&partitions, &plan));
+        assert_eq!((replicas, leaders), ((1500, 1500), (500, 500)), "seed {seed}");
+        assert!(bytes.1 - bytes.0 <= share / 10, "seed {seed}: {bytes:?}");
+    }
+}
+
+#[test]
 fn large_partitions_are_swapped_for_small_ones() {
     let brokers: Vec<Broker> = (0..2).map(|id| broker(id, None)).collect();
     let size = |n: i32| if n % 2 == 0 { 10 << 30 } else { 1 << 20 };
