@@ -89,8 +89,8 @@ pub fn drain(brokers: &[Broker], partitions: &[Partition]) -> Plan {
 struct Load {
     /// Partitions by their topics.
     held: BTreeMap<usize, BTreeSet<usize>>,
-    /// The partitions whose preferred leader it is.
-    led: BTreeSet<usize>,
+    /// Number of partitions whose preferred leader it is.
+    led: u32,
     replicas: u32,
     bytes: u64,
 }
@@ -173,18 +173,17 @@ impl<'a> Layout<'a> {
         load.held.entry(topic).or_default().insert(at);
         load.replicas += 1;
         load.bytes = load.bytes.saturating_add(bytes);
-        if leads {
-            load.led.insert(at);
-        }
+        load.led += u32::from(leads);
     }
 
     fn take(&mut self, at: usize, id: i32) {
         let (topic, bytes) = (self.topic(at), self.bytes(at));
+        let leads = self.replicas(at).first() == Some(&id);
         let Some(load) = self.loads.get_mut(&id) else {
             return;
         };
         load.held.entry(topic).or_default().remove(&at);
-        load.led.remove(&at);
+        load.led -= u32::from(leads);
         load.replicas -= 1;
         load.bytes = load.bytes.saturating_sub(bytes);
     }
@@ -227,7 +226,7 @@ impl<'a> Layout<'a> {
             .sum::<usize>() as f64
             / self.loads.len().max(1) as f64;
         let cost = |load: &Load| {
-            let led = if leads { load.led.len() as f64 } else { 0.0 };
+            let led = if leads { f64::from(load.led) } else { 0.0 };
             relative(led, self.leaders_mean)
                 + relative(f64::from(load.replicas), self.replicas_mean)
                 + relative(load.bytes as f64, self.bytes_mean)

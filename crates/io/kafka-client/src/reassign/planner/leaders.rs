@@ -33,7 +33,7 @@ impl Layout<'_> {
             handovers.update(self.replicas(at), |partitions| partitions.insert(at));
         }
         loop {
-            let ranked = self.ranked(|load| load.led.len() as u64);
+            let ranked = self.ranked(|load| load.led.into());
             let mut sources = ranked.iter();
             let Some(path) = sources.find_map(|(_, from)| self.path_to_fewer_leaderships(&handovers, *from))
             else {
@@ -56,17 +56,17 @@ impl Layout<'_> {
             replicas.swap(0, index);
         }
         if let Some(load) = before.and_then(|id| self.loads.get_mut(&id)) {
-            load.led.remove(&at);
+            load.led -= 1;
         }
         if let Some(load) = self.loads.get_mut(&leader) {
-            load.led.insert(at);
+            load.led += 1;
         }
     }
 
     /// A chain of partitions and their new leaders that moves one leadership from `from` to a broker with fewer. The
     /// brokers in between give one away and get one.
     fn path_to_fewer_leaderships(&self, handovers: &Handovers, from: i32) -> Option<Vec<(usize, i32)>> {
-        let led = |id: i32| self.loads.get(&id).map(|load| load.led.len());
+        let led = |id: i32| self.loads.get(&id).map(|load| load.led);
         let few = led(from)?.checked_sub(2)?;
         let mut reached: BTreeMap<i32, (usize, i32)> = BTreeMap::new();
         let mut queue = VecDeque::from([from]);

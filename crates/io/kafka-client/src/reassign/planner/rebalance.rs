@@ -159,7 +159,7 @@ impl Layout<'_> {
         let (source, target) = (self.loads.get(&from)?, self.loads.get(&to)?);
         let ideal = source.bytes.saturating_sub(target.bytes) / 2;
         let held = source.held.get(&topic)?;
-        // A large topic is sampled at another place each time. Otherwise, the sample would soon have only rejects.
+        // The sample starts at another place each time. A fixed one would fill with partitions that fit badly.
         let (first, last) = (*held.first()?, *held.last()?);
         let start = first + target.of_topic(topic).wrapping_mul(SAMPLE_STRIDE) % (last - first + 1);
         let rotated = held.range(start..).chain(held.range(..start)).copied();

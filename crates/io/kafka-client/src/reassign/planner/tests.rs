@@ -107,7 +107,7 @@ fn spread(brokers: &[Broker], partitions: &[Partition]) -> [(u64, u64); 3] {
     };
     [
         of(|load| load.replicas.into()),
-        of(|load| load.led.len() as u64),
+        of(|load| load.led.into()),
         of(|load| load.bytes),
     ]
 }
