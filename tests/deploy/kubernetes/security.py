@@ -34,6 +34,10 @@ def kubectl(*words):
     return output("kubectl", "-n", NAMESPACE, *words)
 
 
+def strom(*arguments):
+    return kubectl("exec", f"deploy/{RELEASE}-gateway", "--", "strom", *arguments)
+
+
 def librdkafka(folder):
     """Converts client.properties to settings of librdkafka, which cannot read Java's."""
     lines = (folder / "client.properties").read_text().splitlines()

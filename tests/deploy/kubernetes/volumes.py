@@ -9,7 +9,7 @@ import shlex
 import time
 
 from confluent_kafka.admin import AdminClient, NewTopic
-from security import NAMESPACE, RELEASE, kubectl, output
+from security import NAMESPACE, RELEASE, kubectl, output, strom
 from storage_driver import STORAGE_CLASS, StorageDriver
 
 SIZE, GROWN_SIZE, SIZE_MAX = "512Mi", "768Mi", "1Gi"
@@ -23,10 +23,6 @@ def wait_for(what, condition):
     while not condition():
         assert time.monotonic() < deadline, f"timeout after {WAIT_MAX} s: {what}"
         time.sleep(1)
-
-
-def strom(*arguments):
-    return kubectl("exec", f"deploy/{RELEASE}-gateway", "--", "strom", *arguments)
 
 
 def field(name, path):

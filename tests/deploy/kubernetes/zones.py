@@ -15,7 +15,7 @@ import subprocess
 import time
 import urllib.request
 
-from security import NAMESPACE, RELEASE, kubectl, output
+from security import NAMESPACE, RELEASE, kubectl, output, strom
 
 from console import port_forward
 
@@ -55,10 +55,6 @@ def wait_for(what, condition):
     while not condition():
         assert time.monotonic() < deadline, f"timeout after {WAIT_MAX} s: {what}"
         time.sleep(1)
-
-
-def strom(*arguments):
-    return kubectl("exec", f"deploy/{RELEASE}-gateway", "--", "strom", *arguments)
 
 
 def pods(tier, *more):
