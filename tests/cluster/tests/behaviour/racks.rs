@@ -7,7 +7,8 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::*;
 use strom_cluster::requests::*;
 use strom_cluster::until;
-use strom_testkit::{Cluster, Member, Wiring};
+use strom_kafka_codec::messages::ProduceResponse;
+use strom_testkit::{Cluster, ClusterBuilder, Member, Wiring};
 
 const TOPIC: &str = "zoned";
 const OWN_RACK: &str = "strom.fetch.from.own.rack";
@@ -129,9 +130,9 @@ async fn gateways_report_racks_without_a_gateway() {
     assert_eq!(metric("strom_gateway_own_rack_missing", &[]), 0.0);
 }
 
-#[tokio::test]
-async fn a_connection_from_another_racks_outage_is_closed_after_it() {
-    let mut cluster = Cluster::builder()
+/// Starts two racks, and stops the gateway of the second.
+async fn during_an_outage(builder: ClusterBuilder) -> Cluster {
+    let mut cluster = builder
         .wiring(Wiring::Grpc)
         .brokers(2)
         .gateways(2)
@@ -147,8 +148,40 @@ async fn a_connection_from_another_racks_outage_is_closed_after_it() {
         (missing == 1.0).then_some(())
     })
     .await;
+    cluster
+}
+
+#[tokio::test]
+async fn a_connection_from_another_racks_outage_is_closed_after_it() {
+    let mut cluster = during_an_outage(Cluster::builder()).await;
     let mut raw = RawClient::connect(&cluster.gateway(0)).await;
     create_topic(&mut raw, TOPIC, 1, &[]).await;
     cluster.restart(Member::Gateway(1)).await;
+    raw.expect_close().await;
+}
+
+/// Without the reply, a producer without idempotence would store its batch again.
+#[tokio::test]
+async fn the_close_after_an_outage_waits_for_a_slow_reply() {
+    let builder = Cluster::builder()
+        .setting("default.replication.factor", "2")
+        .setting("strom.broker.session.timeout.ms", "600000")
+        .setting("strom.shutdown.timeout.ms", "1000");
+    let mut cluster = during_an_outage(builder).await;
+    let mut raw = RawClient::connect(&cluster.gateway(0)).await;
+    create_topic(&mut raw, TOPIC, 1, &[]).await;
+    let follower = 1 - wait_in_sync(&cluster, TOPIC, 2).await;
+    produce_values(&mut raw, TOPIC, 0, &["first"]).await;
+    // The controller misses the end of the follower, which therefore stays in the ISR.
+    cluster.kill(Member::Controller(0)).await;
+    cluster.kill(broker(follower)).await;
+    cluster.restart(Member::Controller(0)).await;
+    let mut request = produce_request(TOPIC, 0, batch(&["second"]), -1);
+    request.timeout_ms = 6_000;
+    raw.send(PRODUCE, &request).await;
+    cluster.restart(Member::Gateway(1)).await;
+    let (_, reply) = raw.receive::<ProduceResponse>(PRODUCE).await;
+    let code = reply.responses[0].partition_responses[0].error_code;
+    assert_eq!(code, REQUEST_TIMED_OUT);
     raw.expect_close().await;
 }
