@@ -18,6 +18,7 @@ controller:
     size: 10Gi
 
 broker:
+  balancer: full
   # Clients in the cluster reach the brokers without a hop. Disable it if you set gateway.advertisedHost.
   gateway:
     enabled: true

@@ -93,10 +93,15 @@ broker:
   # - force: leave the replicas on the volumes of the removed brokers.
   scaleIn: guard
   # Maximum rate at which each broker sends and receives replicas during a drain, in bytes per second, such as 50m. Empty: no
-  # limit.
+  # limit, or strom.reassignment.rate if the balancer is on.
   drainThrottle: ""
   # What to do when replicaCount increases. none: leave existing replicas where they are. rebalance: move some to the new brokers.
   scaleOut: none
+  # Which replicas move automatically (docs/operating/balancer.md).
+  # - "off": none.
+  # - repair: those of brokers that stay down, and of disks that fill up.
+  # - full: also those of brokers that are new or uneven.
+  balancer: "off"
   nodeIdBase: 0
   config: {}
   # Annotations of the brokers' service account, such as the cloud role with access to the object store of tiered storage.

@@ -9,6 +9,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "metadata",
         "restore",
         "mirror",
+        "balancer",
         "controller",
         "raft",
         "broker",

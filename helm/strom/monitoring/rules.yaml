@@ -133,6 +133,43 @@ groups:
           summary: "An fsync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}."
           description: "Producers wait for it. The disk is too slow for this load, or another process uses it."
 
+      # The balancer
+      - alert: StromRepairImpossible
+        expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"no_leader|no_broker|no_room"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The balancer cannot replace lost replicas ({{ $labels.reason }})."
+          description: "`strom cluster health` names the cause. Start the lost broker, add a broker, or enlarge the volumes."
+      - alert: StromNoRoomForReplicas
+        expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"disk_full"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A disk of broker {{ $labels.broker }} is nearly full, and its replicas cannot move."
+          description: "Its volume has not grown, and no other broker has room. The operator's events say why a volume cannot grow."
+      - alert: StromBrokerUnstable
+        expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"unstable_broker"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.broker }} fails repeatedly."
+          description: "The balancer leaves it out. Look for the cause in its log and in the events of its pod."
+      - alert: StromBrokerSizesUnknown
+        expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"no_report|wrong_report"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.broker }} reports wrong sizes or none ({{ $labels.reason }})."
+          description: "It gets no replicas, and balancing waits. `strom cluster health` names the cause."
+      - alert: StromReassignmentStalled
+        expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"stalled"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The reassignments have made no progress for 30 minutes."
+          description: "Check the brokers that get the replicas, and the throttle. `kafka-reassign-partitions.sh --list` shows the moves."
+
       # Object store: tiered storage and backups
       - alert: StromRestorePointOld
         expr: max(strom_controller_restore_point_age_seconds{job="strom"}) > 300

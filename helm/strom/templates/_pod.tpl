@@ -16,6 +16,10 @@ as sasl and backup. */}}
 {{- if and (eq .tier "gateway") (include "strom.zones" .root) -}}
 {{- $_ := set $others "strom.fetch.from.own.rack" true -}}
 {{- end -}}
+{{- /* YAML reads an unquoted off as false. */ -}}
+{{- if has .root.Values.broker.balancer (list "repair" "full") -}}
+{{- $_ := set $others "strom.balancer.mode" .root.Values.broker.balancer -}}
+{{- end -}}
 {{- $gateway := include "strom.broker.gateway" . | empty | ternary dict .root.Values.gateway.config -}}
 {{- include "strom.properties" (include "strom.config.merge" (list $others .root.Values.config $gateway .values.config) | fromJson) -}}
 {{- end -}}

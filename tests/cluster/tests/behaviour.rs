@@ -17,6 +17,7 @@ macro_rules! in_both_wirings {
     )+};
 }
 
+mod balancer;
 mod brokers;
 mod connections;
 mod controllers;

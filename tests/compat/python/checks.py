@@ -11,6 +11,7 @@ import sys
 import threading
 import time
 import traceback
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 CHECKS = []
@@ -78,6 +79,17 @@ class Results:
             self.counts[verdict] += 1
             detail = f": {text}" if text else ""
             print(f"  {verdict:<4}  {name} ({seconds:.1f} s){detail}", flush=True)
+
+    def run_in_order(self, steps: Iterable[Callable[[], None]]) -> None:
+        """Runs steps that build on each other, up to the first failure."""
+        for step in steps:
+            started = time.monotonic()
+            try:
+                step()
+            except Exception as error:  # noqa: BLE001
+                self.add("FAIL", step.__name__, time.monotonic() - started, f"{type(error).__name__}: {error}{_where(error)}")
+                return
+            self.add("ok", step.__name__, time.monotonic() - started)
 
     def closing_line(self):
         return f"{self.counts['ok']} passed, {self.counts['FAIL']} failed, {self.counts['skip']} skipped"

@@ -159,14 +159,7 @@ class Scenario:
         steps = [self.consumers_are_redirected, self.a_stopped_follower, self.a_killed_follower,
                  self.each_record_is_read_once_and_in_order, self.no_log_shows_a_bug]
         try:
-            for step in steps:
-                started = time.monotonic()
-                try:
-                    step()
-                except Exception as error:  # noqa: BLE001
-                    results.add("FAIL", step.__name__, time.monotonic() - started, f"{type(error).__name__}: {error}")
-                    return
-                results.add("ok", step.__name__, time.monotonic() - started)
+            results.run_in_order(steps)
         finally:
             for reader in self.readers.values():
                 reader.close()

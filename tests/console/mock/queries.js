@@ -85,6 +85,7 @@ function overview(cluster) {
     healthy: problems.length === 0,
     problems,
     quorum_problems: [],
+    balancer: cluster.balancer ?? null,
     failures: cluster.down.map((broker) => ({ broker, since: cluster.started - 12 * 60_000 })),
     controller: 101,
     brokers: cluster.brokerIds.length,

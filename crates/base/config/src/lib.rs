@@ -2,6 +2,7 @@
 
 mod alter;
 mod backup;
+mod balancer;
 mod client_metrics;
 mod contradictions;
 mod describe;
@@ -32,6 +33,7 @@ mod verdict;
 
 pub use alter::{AlterOp, alter};
 pub use backup::TopicBackup;
+pub use balancer::{BalancerConfig, BalancerMode};
 pub use client_metrics::{ALL_METRICS, ClientMetricsSubscription, ClientProperty};
 pub use contradictions::{Contradiction, contradictions};
 pub use describe::{

@@ -71,6 +71,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/RestoreCluster", &[Broker]),
     ("Controller/CompleteRestore", &[Broker]),
     ("Controller/RestorePoints", &[Broker]),
+    ("Controller/ReportLoad", &[Broker]),
     ("Controller/FollowMirror", &[Broker]),
     ("Controller/ReportMirrorPartitions", &[Broker]),
     // Brokers and gateways both follow the metadata.
@@ -87,6 +88,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/ElectLeaders", &[Gateway]),
     ("Controller/AlterPartitionReassignments", &[Gateway]),
     ("Controller/DescribeQuorum", &[Gateway]),
+    ("Controller/DescribeBalancer", &[Gateway]),
     ("Controller/UpdateFeatures", &[Gateway]),
     ("Controller/RestoreTopic", &[Gateway]),
     ("Controller/AlterMirror", &[Gateway]),

@@ -16,6 +16,7 @@ mod producer_order;
 mod rules;
 mod time;
 mod topic_name;
+mod topic_partition;
 
 pub use append_queue::AppendQueue;
 pub use causes::root_cause;
@@ -35,6 +36,7 @@ pub use plural::quantity;
 pub use producer_order::{AdmittedBatch, FailedBatch, ProducerBatch, ProducerOrder, leaves_gap};
 pub use time::{Mono, WallMs};
 pub use topic_name::{TopicNameError, collision_key, validate_topic_name};
+pub use topic_partition::TopicPartition;
 
 /// A position in a partition's log. The first record has offset 0. Negative values have special meanings in Kafka's
 /// protocol, such as `-1` for none.

@@ -6,6 +6,7 @@ mod alter_partition;
 mod alter_partition_reassignments;
 mod assign_replicas_to_dirs;
 mod assignment;
+mod balance;
 mod change_broker;
 mod change_controllers;
 mod client_quotas;
@@ -44,6 +45,7 @@ pub use delegation_tokens::DelegationTokenChange;
 pub(crate) use delete_topics::needs_restore_point;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 
+use crate::balancer::BalancerMove;
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::{BulkChange, Event};
 use crate::features::{FeatureRange, SECURITY_LEVEL, STROM_VERSION};
@@ -81,6 +83,8 @@ pub enum Command {
     RemoveGateway(Uuid),
     AlterPartition(v1::AlterPartitionRequest),
     AlterPartitionReassignments(v1::AlterPartitionReassignmentsRequest),
+    /// Begins the balancer's moves, except those that are outdated.
+    Balance(Vec<BalancerMove>),
     AllocateProducerIds(v1::AllocateProducerIdsRequest),
     AssignReplicasToDirs(v1::AssignReplicasToDirsRequest),
     ForgetRemovedTopics(v1::ForgetRemovedTopicsRequest),
@@ -299,10 +303,7 @@ fn dispatch(
         Command::AlterConfigs(request) => alter_configs::alter_configs(builder, context, &request),
         Command::ElectLeaders(request) => elect_leaders::elect_leaders(builder, context, &request),
         Command::RebalanceLeaders => elect_leaders::rebalance(builder),
-        Command::ElectLeaderless => context
-            .bulk_change(builder, Event::LeaderlessElection, None)
-            .map(|()| Reply::Change(v1::ChangeReply::default()))
-            .map_err(|error| broken(&error)),
+        Command::ElectLeaderless => elect_leaders::elect_leaderless(builder, context),
         Command::RegisterBroker(request) => register_broker::register_broker(builder, context, &request),
         Command::UnregisterBroker(request) => {
             unregister_broker::unregister_broker(builder, context, &request)
@@ -319,6 +320,7 @@ fn dispatch(
         Command::AlterPartitionReassignments(request) => {
             alter_partition_reassignments::alter_partition_reassignments(builder, context, &request)
         }
+        Command::Balance(moves) => balance::balance(builder, context, &moves),
         Command::AllocateProducerIds(request) => producer_ids::allocate(builder, &request),
         Command::AssignReplicasToDirs(request) => {
             assign_replicas_to_dirs::assign_replicas_to_dirs(builder, &request)

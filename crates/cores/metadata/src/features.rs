@@ -77,6 +77,10 @@ pub(crate) const OWN_RACK_TOPICS_LEVEL: i32 = 9;
 /// and clients would reconnect after each Metadata request.
 pub(crate) const DIRECT_ADDRESSES_LEVEL: i32 = 9;
 
+/// Brokers report their load, and the active controller moves replicas. Older controllers would refuse the reports, and
+/// older brokers would not limit the rate of the moves.
+pub const BALANCER_LEVEL: i32 = 9;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

@@ -1,6 +1,7 @@
 //! The cluster's metadata as a pure state machine: the image, its records and deltas, and the commands that change it.
 
 mod apply;
+mod balancer;
 mod batch_builder;
 mod bulk_change;
 mod commands;
@@ -19,6 +20,7 @@ mod sessions;
 mod testing;
 mod topic_settings;
 
+pub use balancer::{Balancer, BalancerMove, BalancerRule};
 pub use commands::{
     BrokerChange, Command, Context, ControllerChange, ControllerSettings, DelegationTokenChange, Outcome,
     PRODUCER_ID_BLOCK, Reply, evaluate,
@@ -29,9 +31,10 @@ pub use controller_core::{
 };
 pub use election::{Candidates, ElectedLeader, ElectionKind, elect};
 pub use features::{
-    BACKUP_LEVEL, COMPACTION_LEVEL, DEAD_LETTER_FAILURES_LEVEL, FIRST_LEVEL, FeatureRange, MIRRORS_LEVEL,
-    PENDING_DELETIONS_LEVEL, RETENTION_LEVEL, SECURITY_LEVEL, SHARE_GROUPS_LEVEL, STANDBY_MIRRORS_LEVEL,
-    STROM_VERSION, SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL,
+    BACKUP_LEVEL, BALANCER_LEVEL, COMPACTION_LEVEL, DEAD_LETTER_FAILURES_LEVEL, FIRST_LEVEL, FeatureRange,
+    MIRRORS_LEVEL, PENDING_DELETIONS_LEVEL, RETENTION_LEVEL, SECURITY_LEVEL, SHARE_GROUPS_LEVEL,
+    STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL,
+    TRANSACTIONS_LEVEL,
 };
 pub use image::{
     BrokerImage, ConfigResource, ControllerId, ControllerImage, Delta, DirectAddress, DynamicConfigs,

@@ -1,6 +1,6 @@
 //! Whether replicas may lead, by the state of their brokers and log directories.
 
-use strom_types::BrokerId;
+use strom_types::{BrokerId, DirectoryIndex};
 
 use crate::image::{BrokerImage, Image, PartitionState};
 use crate::partition_change::{ChangedPartition, PartitionChange, before_election, change_partition};
@@ -14,7 +14,11 @@ pub(crate) fn replica_is_live(image: &Image, state: &PartitionState, id: BrokerI
 
 /// Whether the directory of the broker's replica is online.
 pub fn replica_is_online(broker: &BrokerImage, state: &PartitionState) -> bool {
-    let directory = broker.directory(state.directory_of(broker.id));
+    directory_is_online(broker, state.directory_of(broker.id))
+}
+
+pub(crate) fn directory_is_online(broker: &BrokerImage, index: DirectoryIndex) -> bool {
+    let directory = broker.directory(index);
     directory.map_or(broker.directories.is_empty(), |dir| dir.online)
 }
 

@@ -43,6 +43,19 @@ pub(crate) fn is_cordoned(image: &Image, broker: &BrokerImage) -> bool {
     own.and_then(|own| own.get(CORDONED)).is_some_and(names_all) || broker.all_online(|dir| dir.cordoned)
 }
 
+/// Why a reassignment cannot add a replica to the broker now.
+pub(crate) fn unavailability(image: &Image, broker: &BrokerImage) -> Option<&'static str> {
+    if broker.fenced || broker.has_no_directory() {
+        Some("it is not running")
+    } else if is_cordoned(image, broker) {
+        Some("all its log directories are cordoned")
+    } else if broker.disk_full || broker.all_online(|dir| dir.full) {
+        Some("its disk is full")
+    } else {
+        None
+    }
+}
+
 /// Brokers for new replicas, ordered so that neighbours are in different racks.
 pub struct Placement {
     active: Vec<(BrokerId, Option<String>)>,

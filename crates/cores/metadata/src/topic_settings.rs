@@ -3,7 +3,7 @@
 use strom_config::{BrokerLayers, ConfigError, ConfigMap, Effective};
 use strom_types::TopicId;
 
-use crate::features::{OWN_RACK_TOPICS_LEVEL, STROM_VERSION};
+use crate::features::{BALANCER_LEVEL, OWN_RACK_TOPICS_LEVEL, STROM_VERSION};
 use crate::image::{ConfigResource, DynamicConfigs, Image, is_true};
 
 /// Topic config that cannot change after the creation of the topic.
@@ -19,6 +19,10 @@ pub(crate) const RESTORE_TOPIC: &str = "strom.restore.topic";
 pub const BACKUP_DISABLE: &str = "strom.backup.disable";
 /// Topic config: gateways read from the replica in their rack.
 const FROM_OWN_RACK: &str = "strom.fetch.from.own.rack";
+/// Topic config: the balancer moves only lost replicas.
+const PINNED: &str = "strom.balancer.pinned";
+/// Broker configs that only the active controller applies.
+pub(crate) const BALANCER_PREFIX: &str = "strom.balancer.";
 /// Broker config.
 pub(crate) const BACKUP_ENABLE: &str = "strom.backup.enable";
 /// Broker config.
@@ -125,16 +129,22 @@ pub(crate) fn is_page_cache(own: Option<&DynamicConfigs>) -> bool {
 
 /// Fails if a topic's own configs need a higher feature level.
 pub(crate) fn check_topic_level(image: &Image, own: &ConfigMap) -> Result<(), ConfigError> {
-    match own.contains_key(FROM_OWN_RACK) && image.feature_level() < OWN_RACK_TOPICS_LEVEL {
-        true => Err(ConfigError::Conflict(format!(
-            "{FROM_OWN_RACK} needs {STROM_VERSION} {OWN_RACK_TOPICS_LEVEL} as a topic config. Raise the level: strom \
-             features upgrade"
+    let mut levels = [(FROM_OWN_RACK, OWN_RACK_TOPICS_LEVEL), (PINNED, BALANCER_LEVEL)].into_iter();
+    match levels.find(|(key, level)| own.contains_key(*key) && image.feature_level() < *level) {
+        Some((key, level)) => Err(ConfigError::Conflict(format!(
+            "{key} needs {STROM_VERSION} {level} as a topic config. Raise the level: strom features upgrade"
         ))),
-        false => Ok(()),
+        None => Ok(()),
     }
 }
 
 impl Image {
+    /// Whether the topic has `strom.balancer.pinned` set.
+    pub(crate) fn is_pinned(&self, id: TopicId) -> bool {
+        let own = self.config(&ConfigResource::Topic(id));
+        is_true(own.and_then(|own| own.get(PINNED)))
+    }
+
     /// The topic's own `strom.fetch.from.own.rack`.
     pub fn is_read_from_own_rack(&self, id: TopicId) -> Option<bool> {
         let value = self.config(&ConfigResource::Topic(id))?.get(FROM_OWN_RACK)?;

@@ -1,14 +1,11 @@
 //! The backup of a cluster. Only Strom has this request.
 
 use strom_kafka_codec::ByteStr;
-use strom_kafka_codec::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, DescribeBackupRequest, DescribeBackupResponse,
-};
+use strom_kafka_codec::messages::{DescribeBackupRequest, DescribeBackupResponse};
 
+use super::supported_level::supports_level;
 use super::{Client, Deadline, KafkaError, Target};
 
-/// Servers that support this level of `strom.version` have the request, at any finalized level. Other servers would
-/// close the connection.
 const DESCRIBE_BACKUP_LEVEL: i16 = 9;
 
 impl Client {
@@ -19,15 +16,7 @@ impl Client {
         topic: Option<&str>,
     ) -> Result<Option<DescribeBackupResponse>, KafkaError> {
         let subject = "describing the backup";
-        let build = |_: i16, _: Deadline| ApiVersionsRequest {
-            client_software_name: "strom".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-        };
-        let failure =
-            |response: &ApiVersionsResponse| KafkaError::from_code(subject, response.error_code, None);
-        let versions = self.request_ok(Target::Any, subject, build, failure).await?;
-        let mut features = versions.supported_features.iter();
-        if !features.any(|one| &*one.name == "strom.version" && one.max_version >= DESCRIBE_BACKUP_LEVEL) {
+        if !supports_level(self, DESCRIBE_BACKUP_LEVEL, subject).await? {
             return Ok(None);
         }
         let build = |_: i16, _: Deadline| DescribeBackupRequest {

@@ -1,5 +1,6 @@
 //! The cluster as a whole: its brokers, controllers, groups and health.
 
+mod balancer;
 mod brokers;
 mod eligible_leaders;
 mod group_offsets;
@@ -9,6 +10,7 @@ mod unhealthy_partitions;
 
 use strom_kafka_codec::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
+pub use self::balancer::{BalancerObstacle, BalancerStatus, describe_balancer};
 pub use self::brokers::{
     BrokerSummary, LogDirs, active_brokers, describe_log_dirs, partition_sizes, summarize_brokers,
 };

@@ -17,6 +17,7 @@ pub(super) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::ListGroups
             | ApiKey::DescribeConfigs
             | ApiKey::DescribeBackup
+            | ApiKey::DescribeBalancer
             | ApiKey::DescribeCluster
             | ApiKey::DescribeQuorum
             | ApiKey::DescribeLogDirs

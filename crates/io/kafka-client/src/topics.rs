@@ -1,14 +1,13 @@
 //! Topics and their partitions, from metadata responses.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use strom_kafka_codec::messages::MetadataResponse;
 use strom_kafka_codec::messages::metadata_response::MetadataResponseTopic;
 use strom_security::acl::{AclFilter, PatternType, ResourceType};
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, TopicPartition};
 use uuid::Uuid;
 
 use super::{Client, KafkaError};
@@ -17,28 +16,6 @@ use super::{Client, KafkaError};
 const UNKNOWN_TOPIC_TIMEOUT: Duration = Duration::from_secs(1);
 /// A name, or the end of one, that no ACL is expected to have.
 const UNUSED_NAME: &str = "_any_other_topic";
-
-/// One partition of a topic, by name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TopicPartition {
-    pub topic: Arc<str>,
-    pub partition: i32,
-}
-
-impl TopicPartition {
-    pub fn new(topic: &str, partition: i32) -> Self {
-        Self {
-            topic: topic.into(),
-            partition,
-        }
-    }
-}
-
-impl fmt::Display for TopicPartition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.topic, self.partition)
-    }
-}
 
 /// A partition's leader and replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]

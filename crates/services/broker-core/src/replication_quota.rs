@@ -1,5 +1,5 @@
-//! Replication quotas: `leader.replication.throttled.rate`, `follower.replication.throttled.rate` and
-//! `mirror.replication.throttled.rate`.
+//! Replication quotas: `leader.replication.throttled.rate`, `follower.replication.throttled.rate`,
+//! `mirror.replication.throttled.rate` and `strom.reassignment.rate`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -18,6 +18,9 @@ pub struct ReplicationQuotas {
     pub follower: ReplicationQuota,
     /// For what this broker copies from other clusters.
     pub mirror: ReplicationQuota,
+    /// For replicas that a reassignment adds, unless `leader` or `follower` applies.
+    pub reassignment_out: ReplicationQuota,
+    pub reassignment_in: ReplicationQuota,
 }
 
 /// Counts transferred bytes, minus the bytes that the rate has allowed since.

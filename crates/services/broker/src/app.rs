@@ -42,7 +42,7 @@ use crate::grpc::{Control, Groups, Mirrors, Transactions};
 use crate::lifecycle::{AlterPartitions, BrokerStatus, Heartbeat};
 use crate::tasks::{
     Cleaner, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records, report_health,
-    run_coordinators, scrub, sort_partition_events, tick,
+    report_load, run_coordinators, scrub, sort_partition_events, tick,
 };
 use crate::tiering::RemoteLogs;
 use remote_runtime::RemoteRuntime;
@@ -270,6 +270,7 @@ fn spawn_upkeep(tasks: &TaskGroup, broker: &Broker, mirrors: BrokerMirrors) {
     spawn(tasks, "restores", |stop| Restores::new(broker.clone()).run(stop));
     spawn(tasks, "mirrors", |stop| mirrors.run(stop));
     spawn(tasks, "checkpoints", |stop| checkpoint(broker.clone(), stop));
+    spawn(tasks, "load reports", |stop| report_load(broker.clone(), stop));
     spawn(tasks, "scrub", |stop| scrub(broker.clone(), stop));
     spawn(tasks, "retention", |stop| {
         delete_old_records(broker.clone(), stop)

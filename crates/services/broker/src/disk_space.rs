@@ -6,6 +6,8 @@ use std::path::Path;
 pub(crate) struct DiskSpace {
     pub(crate) total_bytes: i64,
     pub(crate) usable_bytes: i64,
+    /// Blocks that are reserved for root are neither used nor usable.
+    pub(crate) used_bytes: i64,
 }
 
 impl DiskSpace {
@@ -16,6 +18,7 @@ impl DiskSpace {
         Some(DiskSpace {
             total_bytes: bytes(stat.f_blocks),
             usable_bytes: bytes(stat.f_bavail),
+            used_bytes: bytes(stat.f_blocks.saturating_sub(stat.f_bfree)),
         })
     }
 }

@@ -1,9 +1,10 @@
 //! The broker's background tasks: metadata, partition events, ticks, checkpoints, retention, compaction, scrubbing,
-//! moves between log directories, and health.
+//! moves between log directories, load reports, and health.
 
 mod alter_log_dirs;
 mod compaction;
 mod health;
+mod load_reports;
 mod metadata;
 mod partition_events;
 mod retention;
@@ -13,6 +14,7 @@ mod upkeep;
 pub(crate) use alter_log_dirs::alter_log_dirs;
 pub(crate) use compaction::{Cleaner, compact};
 pub(crate) use health::report_health;
+pub(crate) use load_reports::report_load;
 pub(crate) use metadata::apply_metadata;
 pub(crate) use partition_events::{run_coordinators, sort_partition_events};
 #[cfg(test)]

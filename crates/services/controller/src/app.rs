@@ -17,6 +17,7 @@ use tonic::service::Routes;
 use tracing::info;
 
 use crate::active::{ActiveController, Dependencies};
+use crate::balancer::{BalancerHandle, BalancerTask};
 use crate::cluster_id;
 use crate::config::ControllerConfig;
 use crate::error::{BuildError, RunError};
@@ -53,6 +54,7 @@ pub struct App {
     raft: RaftHandle,
     log: MetadataLog,
     active: ActiveController,
+    balancer: BalancerTask,
     service: Service,
     admission: Admission,
     configured: BTreeMap<NodeId, String>,
@@ -90,6 +92,8 @@ impl App {
         core.handover_grace = handover_grace(&config.endpoint, &raft_config);
         let (node, raft) = RaftNode::open(&raft_config, machine, transport.clone())?;
         health.set_not_ready(COMPONENT, "waiting for the quorum's leader");
+        let balancer = BalancerHandle::new(&metrics);
+        let settings = core.settings.clone();
         let metrics = Arc::new(Metrics::new(&metrics, log.clone(), raft.clone(), clock.clone()));
         let restore_points = metrics.restore_points.subscribe();
         let (active_loop, active) = ActiveController::new(Dependencies {
@@ -114,6 +118,7 @@ impl App {
         let service = Service::new(Inner {
             node_id: config.node_id,
             active,
+            balancer,
             log: log.clone(),
             raft: raft.clone(),
             clock,
@@ -127,6 +132,7 @@ impl App {
             raft,
             log,
             active: active_loop,
+            balancer: service.balancer_task(settings),
             service,
             admission,
             configured,
@@ -176,6 +182,7 @@ impl App {
             raft,
             log,
             active,
+            balancer,
             service,
             admission,
             configured,
@@ -198,6 +205,7 @@ impl App {
         let work = async {
             tokio::join!(
                 Box::pin(active.run(stop_work.clone())),
+                Box::pin(balancer.run(stop_work.clone())),
                 members::follow(node_id, configured, transport, log.clone(), stop_work.clone()),
                 report(
                     COMPONENT,

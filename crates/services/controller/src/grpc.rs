@@ -13,6 +13,7 @@ macro_rules! change {
     };
 }
 
+mod balancer;
 mod controller;
 mod gateway;
 mod heartbeat;
@@ -37,6 +38,7 @@ use strom_types::{ErrorCode, NodeId};
 use tonic::{Response, Status};
 
 use crate::active::ActiveControllerHandle;
+use crate::balancer::BalancerHandle;
 use crate::state_machine::MetadataLog;
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -52,6 +54,7 @@ pub(crate) struct Service {
 pub(crate) struct Inner {
     pub(crate) node_id: NodeId,
     pub(crate) active: ActiveControllerHandle,
+    pub(crate) balancer: BalancerHandle,
     pub(crate) log: MetadataLog,
     pub(crate) raft: RaftHandle,
     pub(crate) clock: Clock,

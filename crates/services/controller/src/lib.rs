@@ -2,6 +2,7 @@
 
 mod active;
 mod app;
+mod balancer;
 mod cluster_id;
 mod config;
 mod error;

@@ -29,6 +29,7 @@ mod delete_records;
 mod delete_share_group_offsets;
 mod delete_topics;
 mod describe_backup;
+mod describe_balancer;
 mod describe_cluster;
 mod describe_configs;
 mod describe_groups;

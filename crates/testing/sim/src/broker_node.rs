@@ -11,6 +11,7 @@ mod effects;
 mod groups;
 mod heartbeats;
 mod led_log;
+mod load_reports;
 mod metadata;
 mod mutations;
 mod partition;
@@ -199,6 +200,7 @@ impl BrokerNode {
 
     pub(crate) fn wake(&mut self, ctx: &mut NodeContext) -> u64 {
         self.call_controllers(ctx);
+        self.report_load(ctx);
         self.check_damage(ctx);
         for key in self.partitions() {
             self.tick(ctx, key);

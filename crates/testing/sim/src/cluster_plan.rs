@@ -103,7 +103,10 @@ impl ClusterPlan {
         ClusterPlan {
             controllers: founders + joining,
             founders,
-            brokers: 3 + usize::from(ctx.rng.one_in(4)),
+            brokers: match scenario {
+                Scenario::Balancer => 5,
+                _ => 3 + usize::from(ctx.rng.one_in(4)),
+            },
             gateways: 1 + ctx.rng.index(2),
             page_cache,
             sole_copies: !page_cache && ctx.rng.one_in(3),
@@ -159,7 +162,7 @@ impl ClusterPlan {
                 }
                 return clients;
             }
-            Scenario::Mixed | Scenario::Plain | Scenario::Backups => return clients,
+            Scenario::Mixed | Scenario::Plain | Scenario::Backups | Scenario::Balancer => return clients,
         }
         if ctx.scenario.has_groups() {
             for id in ["p", "q"] {

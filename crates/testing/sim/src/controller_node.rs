@@ -1,6 +1,7 @@
 //! A controller: raft-rs on a virtual disk, and the active controller around `ControllerCore`.
 
 mod active;
+mod balancing;
 mod broker_streams;
 mod members;
 mod outbox;

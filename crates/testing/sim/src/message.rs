@@ -190,6 +190,7 @@ pub(crate) enum ControllerRequest {
     /// Opens a stream of metadata updates.
     Watch(v1::WatchMetadataRequest),
     RestorePoint(v1::RestorePointReport),
+    Load(v1::ReportLoadRequest),
 }
 
 impl ControllerRequest {
@@ -206,6 +207,7 @@ impl ControllerRequest {
             ControllerRequest::RegisterGateway(_) => "register-gateway",
             ControllerRequest::Watch(_) => "watch",
             ControllerRequest::RestorePoint(_) => "restore-point",
+            ControllerRequest::Load(_) => "load",
         }
     }
 }

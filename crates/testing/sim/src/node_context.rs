@@ -57,6 +57,8 @@ pub(crate) struct NodeContext {
     pub scenario: Scenario,
     /// EndTxn requests that arrived while a later transaction of their producer was open.
     pub late_ends: u64,
+    /// When the balancer has started its moves.
+    pub balancer_moves: Vec<u64>,
     next_number: u64,
 }
 
@@ -79,6 +81,7 @@ impl NodeContext {
             throttled: false,
             scenario: settings.scenario.of(seed),
             late_ends: 0,
+            balancer_moves: Vec::new(),
             next_number: 0,
         }
     }

@@ -41,6 +41,7 @@ impl Summary {
                 total.restore_points += outcome.restore_points;
                 total.expired_points += outcome.expired_points;
                 total.log_copies += outcome.log_copies;
+                total.balancer_moves += outcome.balancer_moves;
             }
             Err(what) => {
                 self.failed.push((seed, what));

@@ -12,6 +12,7 @@ use crate::disk::uncommitted;
 use crate::invariants::PartitionFacts;
 use crate::message::Addr;
 use crate::node_context::NodeContext;
+use crate::scenario::Scenario;
 use crate::settings::Settings;
 use crate::world::World;
 
@@ -55,6 +56,8 @@ pub struct Outcome {
     pub expired_points: u64,
     /// Copies of compacted logs.
     pub log_copies: u64,
+    /// Reassignments that the balancer has started.
+    pub balancer_moves: u64,
 }
 
 /// Runs a seed. An error describes the violation and the state of the cluster.
@@ -79,7 +82,9 @@ fn run_phases(settings: Settings) -> Result<Outcome, String> {
     world.heal();
     let settled = world.ctx.now + SETTLE;
     world.run_to(settled)?;
-    if !world.recover_controllers()? {
+    if world.ctx.scenario == Scenario::Balancer {
+        world.lose_broker()?;
+    } else if !world.recover_controllers()? {
         world.lose_controller();
     }
     world.converge()?;
@@ -306,6 +311,7 @@ impl World {
             restore_points: u64::try_from(self.ctx.restore_points.stored.len()).unwrap_or(0),
             expired_points: self.ctx.restore_points.expired,
             log_copies: u64::try_from(self.ctx.restore_points.copies.len()).unwrap_or(0),
+            balancer_moves: u64::try_from(self.ctx.balancer_moves.len()).unwrap_or(0),
         }
     }
 }

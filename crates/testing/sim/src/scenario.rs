@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use strom_config::ConfigMap;
+
 /// The topic that brokers compact. Its records have few keys.
 pub(crate) const COMPACTED_TOPIC: &str = "c";
 /// Transactional ids that a coordinator keeps in [`Scenario::Idle`].
@@ -17,7 +19,7 @@ pub(crate) const COPY_INTERVAL: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Scenario {
     #[default]
-    /// Each seed has one of the scenarios `Plain`, `Shares`, `Transactions`, `Idle` and `Backups`.
+    /// Each seed has one of the scenarios `Plain`, `Shares`, `Transactions`, `Idle`, `Backups` and `Balancer`.
     Mixed,
     /// No transactions.
     Plain,
@@ -30,6 +32,8 @@ pub enum Scenario {
     Idle,
     /// No transactions. The cluster has restore points.
     Backups,
+    /// No transactions. Five brokers have a balancer, and one of them is lost after the healing.
+    Balancer,
 }
 
 /// One in this many seeds has the scenario `Transactions`.
@@ -40,15 +44,18 @@ const IDLE_EVERY: u64 = 8;
 const SHARES_EVERY: u64 = 6;
 /// Of the rest, one in this many has the scenario `Backups`.
 const BACKUPS_EVERY: u64 = 7;
+/// Of those that are left then, one in this many has the scenario `Balancer`.
+const BALANCER_EVERY: u64 = 11;
 
 impl Scenario {
-    const NAMES: [(&'static str, Scenario); 6] = [
+    const NAMES: [(&'static str, Scenario); 7] = [
         ("plain", Scenario::Plain),
         ("shares", Scenario::Shares),
         ("transactions", Scenario::Transactions),
         ("late-end-txn", Scenario::LateEndTxn),
         ("idle", Scenario::Idle),
         ("backups", Scenario::Backups),
+        ("balancer", Scenario::Balancer),
     ];
 
     pub fn named(name: &str) -> Option<Scenario> {
@@ -69,9 +76,30 @@ impl Scenario {
             Scenario::Mixed if seed.is_multiple_of(IDLE_EVERY) => Scenario::Idle,
             Scenario::Mixed if seed.is_multiple_of(SHARES_EVERY) => Scenario::Shares,
             Scenario::Mixed if seed.is_multiple_of(BACKUPS_EVERY) => Scenario::Backups,
+            Scenario::Mixed if seed.is_multiple_of(BALANCER_EVERY) => Scenario::Balancer,
             Scenario::Mixed => Scenario::Plain,
             scenario => scenario,
         }
+    }
+
+    /// The static configuration of the controllers.
+    pub(crate) fn controller_configs(self) -> ConfigMap {
+        let configs: &[(&str, &str)] = match self {
+            Scenario::Backups => &[
+                ("strom.backup.enable", "true"),
+                ("strom.backup.interval.ms", "1000"),
+            ],
+            Scenario::Balancer => &[
+                ("strom.balancer.mode", "full"),
+                ("strom.balancer.broker.timeout.ms", "600"),
+                ("strom.internal.balancer.interval.ms", "50"),
+            ],
+            _ => &[],
+        };
+        configs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect()
     }
 
     pub(crate) fn has_transactions(self) -> bool {

@@ -1,6 +1,7 @@
 //! All nodes of a run, and the event loop.
 
 mod injection;
+mod lost_broker;
 mod members;
 mod recovery;
 

@@ -1,6 +1,7 @@
 //! The output of a command: results as a table, JSON or YAML on stdout, everything else on stderr.
 
 mod confirmation;
+mod duration;
 mod escape;
 mod table;
 mod terminal;
@@ -13,6 +14,7 @@ use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use clap::ValueEnum;
 use serde::Serialize;
 
+pub(crate) use self::duration::human_duration;
 pub(crate) use self::escape::{lines, one_line};
 pub(crate) use self::table::Table;
 pub(crate) use self::terminal::{Terminal, Tone};

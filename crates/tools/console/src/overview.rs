@@ -104,6 +104,7 @@ impl Overview {
             ..Health::default()
         };
         health.add_quorum(&quorum, &cluster);
+        health.add_balancer(quorum_client).await;
         let quorum_problems = health.reasons.clone();
         health.add_brokers(&cluster, &topics);
         health.add_partitions(&topics, &min_isr.unwrap_or_default());

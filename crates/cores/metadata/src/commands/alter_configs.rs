@@ -17,7 +17,7 @@ use crate::bulk_change::Event;
 use crate::features::{JAVA_PATTERNS_LEVEL, LOG_LEVELS_LEVEL, STROM_VERSION};
 use crate::image::{ConfigResource, Image, ImageError, config_record};
 use crate::topic_settings::{
-    ClusterConfigs, DURABILITY, MIN_ISR, RESTORE_TOPIC, UNCLEAN_ELECTION, check_topic_level,
+    BALANCER_PREFIX, ClusterConfigs, DURABILITY, MIN_ISR, RESTORE_TOPIC, UNCLEAN_ELECTION, check_topic_level,
 };
 
 pub(super) fn alter_configs(
@@ -241,6 +241,11 @@ fn check(
         {
             invalid(format!(
                 "Changing log levels needs {STROM_VERSION} {LOG_LEVELS_LEVEL}."
+            ))
+        }
+        ConfigResource::Broker(id) if changed.keys().any(|key| key.starts_with(BALANCER_PREFIX)) => {
+            invalid(format!(
+                "The balancer cannot be configured for broker {id} alone. Set the default of all brokers."
             ))
         }
         ConfigResource::Broker(id) => match [MIN_ISR, DURABILITY]

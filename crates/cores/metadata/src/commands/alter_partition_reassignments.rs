@@ -7,11 +7,11 @@ use super::assignment::{check_replicas, invalid};
 use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{REASSIGNMENT_LEVEL, STROM_VERSION};
-use crate::image::{BrokerImage, Image, PartitionState};
+use crate::image::{Image, PartitionState};
 use crate::partition_change::PartitionChange;
-use crate::placement::is_cordoned;
+use crate::placement::unavailability;
 use crate::reassignment::Assignment;
-use crate::topic_settings::ClusterConfigs;
+use crate::topic_settings::{ClusterConfigs, TopicSettings};
 
 pub(super) fn alter_partition_reassignments(
     builder: &mut MetadataBatchBuilder,
@@ -78,18 +78,21 @@ fn plan(
         }
         Assignment::towards(state, &target)
     };
-    let settings = configs.topic(image, topic.id);
-    let change = PartitionChange {
+    let change = reassign(assignment, configs.topic(image, topic.id));
+    Ok((TopicIdPartition::new(topic.id, wanted.partition), change))
+}
+
+pub(super) fn reassign(assignment: Assignment, settings: TopicSettings) -> PartitionChange {
+    PartitionChange {
         min_isr: Some(settings.effective_min_isr(assignment.replicas.len())),
         assignment: Some(assignment),
         ..Default::default()
-    };
-    Ok((TopicIdPartition::new(topic.id, wanted.partition), change))
+    }
 }
 
 /// Checks that new replicas can be created at once. Kafka accepts dead and full brokers. The request then succeeds, but
 /// the reassignment never completes.
-fn check_new_replicas(
+pub(super) fn check_new_replicas(
     image: &Image,
     state: &PartitionState,
     target: &[BrokerId],
@@ -104,18 +107,6 @@ fn check_new_replicas(
         }
     }
     Ok(())
-}
-
-fn unavailability(image: &Image, broker: &BrokerImage) -> Option<&'static str> {
-    if broker.fenced || broker.has_no_directory() {
-        Some("it is not running")
-    } else if is_cordoned(image, broker) {
-        Some("all its log directories are cordoned")
-    } else if broker.disk_full || broker.all_online(|dir| dir.full) {
-        Some("its disk is full")
-    } else {
-        None
-    }
 }
 
 fn check_replication_factor(state: &PartitionState, wanted: usize) -> Result<(), CommandError> {

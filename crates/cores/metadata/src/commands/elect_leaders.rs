@@ -116,6 +116,15 @@ fn outcome(after: &Image, key: TopicIdPartition, unclean: bool) -> Result<(), Er
     }
 }
 
+pub(super) fn elect_leaderless(
+    builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
+) -> Result<Reply, CommandError> {
+    let elected = context.bulk_change(builder, Event::LeaderlessElection, None);
+    elected.map_err(|error| broken(&error))?;
+    Ok(Reply::Change(v1::ChangeReply::default()))
+}
+
 pub(super) fn rebalance(builder: &mut MetadataBatchBuilder) -> Result<Reply, CommandError> {
     let base = builder.image.clone();
     let change = PartitionChange {

@@ -74,6 +74,11 @@ impl PartitionState {
         self.min_isr.min(settled.max(1))
     }
 
+    /// Whether the ISR is too small for records with `acks=all`.
+    pub fn is_below_min_isr(&self) -> bool {
+        usize::try_from(self.min_isr_in_force()).is_ok_and(|min| self.isr.len() < min)
+    }
+
     /// The log directory of the broker's replica.
     pub fn directory_of(&self, id: BrokerId) -> DirectoryIndex {
         let at = self.replicas.iter().position(|replica| *replica == id);

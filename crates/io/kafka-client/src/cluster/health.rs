@@ -8,8 +8,8 @@ use strom_kafka_codec::messages::DescribeClusterResponse;
 use strom_kafka_codec::messages::describe_quorum_response::PartitionData as QuorumState;
 
 use super::{
-    MIN_ISR, UnhealthyPartitions, active_brokers, describe_cluster, describe_quorum, is_under_replicated,
-    silent_voters,
+    BalancerStatus, MIN_ISR, UnhealthyPartitions, active_brokers, describe_balancer, describe_cluster,
+    describe_quorum, is_under_replicated, silent_voters,
 };
 use crate::configs::Resource;
 use crate::partition_names::{counted, named};
@@ -33,6 +33,9 @@ pub struct Health {
     pub partitions: usize,
     #[serde(flatten)]
     pub unhealthy: UnhealthyPartitions,
+    /// `None` if it is off or does not answer. It has no influence on `healthy`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balancer: Option<BalancerStatus>,
 }
 
 /// Whether the cluster was started from a backup. `false` if the caller may not know that.
@@ -72,8 +75,10 @@ impl Health {
         let cluster = describe_cluster(client).await?;
         let topics = client.all_topics().await?;
         self.cluster_id = Some(cluster.cluster_id.as_str().to_owned());
-        let quorum = describe_quorum(&client.with_own_connections(QUORUM_TIMEOUT)).await;
+        let quorum_client = client.with_own_connections(QUORUM_TIMEOUT);
+        let quorum = describe_quorum(&quorum_client).await;
         self.add_quorum(&quorum, &cluster);
+        self.add_balancer(&quorum_client).await;
         self.add_brokers(&cluster, &topics);
         let min_isr = match Self::fetch_min_isr(client, &topics).await {
             Ok(found) => found,
@@ -133,6 +138,13 @@ impl Health {
             Err(error) => self
                 .reasons
                 .push(format!("the active controller is unknown: {error}")),
+        }
+    }
+
+    /// Call this after [`add_quorum`](Self::add_quorum). Without an active controller, nothing would answer.
+    pub async fn add_balancer(&mut self, client: &Client) {
+        if self.controller.is_some() {
+            self.balancer = describe_balancer(client).await.ok().flatten();
         }
     }
 

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Broker, Partition, Plan};
+use strom_planner::{Broker, Mobility, Partition, Plan};
+
 use crate::cluster::{active_brokers, describe_cluster, describe_log_dirs, partition_sizes};
 use crate::log_dirs::LOG_DIRS_TIMEOUT;
 use crate::reassignments::Reassignment;
@@ -57,6 +58,7 @@ pub async fn survey(client: &Client, leaving: &BTreeSet<i32>) -> Result<Survey, 
                 replicas,
                 leaving: leaving_replicas,
                 has_leader: view.leader >= 0,
+                mobility: Mobility::Free,
                 bytes: sizes.get(&(&*key.topic, key.partition)).copied().unwrap_or(0),
                 key,
             });
@@ -66,6 +68,7 @@ pub async fn survey(client: &Client, leaving: &BTreeSet<i32>) -> Result<Survey, 
         id: broker.broker_id,
         rack: broker.rack.as_ref().map(|rack| rack.as_str().to_owned()),
         takes_replicas: takes_replicas(&broker.broker_id) && !leaving.contains(&broker.broker_id),
+        room: u64::MAX,
     });
     Ok(Survey {
         brokers: brokers.collect(),

@@ -6,7 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_config::{BrokerLayers, Durability, Effective, RemoteLogMode, TopicBackup, TopicConfig};
+use strom_config::{
+    BalancerConfig, BrokerLayers, Durability, Effective, RemoteLogMode, TopicBackup, TopicConfig,
+};
 use strom_log::LogConfig;
 use strom_metadata::{BACKUP_LEVEL, ConfigResource, Delta, Image, TopicImage};
 use strom_remote_log::backup::BackupUse;
@@ -85,6 +87,10 @@ impl Partitions {
         quotas.leader.set_rate(leader);
         quotas.follower.set_rate(follower);
         quotas.mirror.set_rate(mirror);
+        let rate = self.with_layers(image, BalancerConfig::of).rate;
+        let rate = rate.and_then(|rate| i64::try_from(rate).ok()).unwrap_or(i64::MAX);
+        quotas.reassignment_out.set_rate(rate);
+        quotas.reassignment_in.set_rate(rate);
     }
 
     /// Resolves the topic's configuration.

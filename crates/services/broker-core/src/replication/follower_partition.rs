@@ -57,13 +57,13 @@ impl FollowerPartition {
         self.progress.lock().position()
     }
 
-    /// Whether records below the high watermark have not been sent yet.
-    pub(super) fn lags(&self) -> bool {
-        let lags = |at: SendPosition| {
-            let watermarks = self.partition.watermarks_in(at.epoch);
-            watermarks.is_some_and(|watermarks| at.next < watermarks.high_watermark)
+    /// The number of offsets below the high watermark that have not been sent yet.
+    pub(super) fn lag(&self) -> i64 {
+        let lag = |at: SendPosition| {
+            let watermarks = self.partition.watermarks_in(at.epoch)?;
+            Some(watermarks.high_watermark.saturating_sub(at.next))
         };
-        self.position().is_some_and(lags)
+        self.position().and_then(lag).unwrap_or(0).max(0)
     }
 
     /// See [`SendProgress::serve`].

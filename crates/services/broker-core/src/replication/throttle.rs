@@ -4,7 +4,7 @@
 //! every replica that is in the ISR or proposed for it, so these are never throttled, and a replica that has caught
 //! up can join the ISR.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use strom_types::{BrokerId, TopicIdPartition};
@@ -12,13 +12,34 @@ use tokio::time::Instant;
 
 use super::ReplicationParts;
 use super::follower_partition::FollowerPartition;
+use crate::partition::Partition;
+use crate::replication_quota::ReplicationQuota;
 
-/// Throttles one follower stream on the leader (`leader.replication.throttled.replicas`).
+/// The setting that throttles a replica on its leader. Kafka's has precedence.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Limit {
+    /// `leader.replication.throttled.replicas`.
+    ThrottledReplicas,
+    /// `strom.reassignment.rate`.
+    ReassignmentRate,
+}
+
+impl Limit {
+    fn quota(self, parts: &ReplicationParts) -> &ReplicationQuota {
+        let quotas = parts.context.replication_quotas();
+        match self {
+            Limit::ThrottledReplicas => &quotas.leader,
+            Limit::ReassignmentRate => &quotas.reassignment_out,
+        }
+    }
+}
+
+/// Throttles one follower stream on the leader.
 pub struct LeaderThrottle {
     parts: Arc<ReplicationParts>,
     follower: BrokerId,
-    /// Partitions with records that wait for the quota.
-    held_back: Vec<Arc<FollowerPartition>>,
+    /// Partitions with records that wait for a quota, and when to check them again.
+    held_back: BTreeMap<Limit, (Instant, Vec<Arc<FollowerPartition>>)>,
 }
 
 impl LeaderThrottle {
@@ -26,58 +47,82 @@ impl LeaderThrottle {
         LeaderThrottle {
             parts,
             follower,
-            held_back: Vec::new(),
+            held_back: BTreeMap::new(),
         }
     }
 
-    fn is_throttled(&self, of: &FollowerPartition) -> bool {
-        let quota = &self.parts.context.replication_quotas().leader;
+    /// The limit that the partition's last records count towards.
+    fn limit(&self, of: &FollowerPartition) -> Option<Limit> {
+        let (parts, key) = (&self.parts, of.key());
         let config = || of.partition().config();
-        quota.is_limited()
-            && config()
+        let is_listed = || {
+            config()
                 .leader_throttled_replicas
-                .contains(of.key().partition, self.parts.id.get())
+                .contains(key.partition, parts.id.get())
+        };
+        if Limit::ThrottledReplicas.quota(parts).is_limited() && is_listed() {
+            return Some(Limit::ThrottledReplicas);
+        }
+        let is_gaining = || {
+            parts
+                .partitions
+                .with_catch_up(key, self.follower, |copy| copy.is_gaining)
+        };
+        (Limit::ReassignmentRate.quota(parts).is_limited() && is_gaining()?)
+            .then_some(Limit::ReassignmentRate)
     }
 
     pub(super) fn sent(&self, of: &FollowerPartition, bytes: usize) {
-        if self.parts.partitions.is_being_added(of.key(), self.follower) {
+        let partitions = &self.parts.partitions;
+        if partitions.is_being_added(of.key(), self.follower) {
             self.parts.context.metrics().reassigned_out(bytes);
+            let lag = of.lag();
+            partitions.with_catch_up(of.key(), self.follower, |copy| copy.advance(lag));
         }
-        if self.is_throttled(of) {
-            self.parts.context.replication_quotas().leader.record(bytes);
+        if let Some(limit) = self.limit(of) {
+            limit.quota(&self.parts).record(bytes);
         }
     }
 
-    /// Whether the partition must wait for the quota. If so, it is kept for [`release`](Self::release).
+    /// Whether the partition must wait for a quota. If so, it is kept for [`release`](Self::release).
     pub fn holds_back(&mut self, next: &Arc<FollowerPartition>) -> bool {
-        let quota = &self.parts.context.replication_quotas().leader;
-        let held_back = self.is_throttled(next) && quota.exceeded_until().is_some() && next.lags();
-        if held_back && next.keep_mark() {
-            self.held_back.push(next.clone());
+        let exceeded = |limit: Limit| Some((limit, limit.quota(&self.parts).exceeded_until()?));
+        let Some((limit, until)) = self.limit(next).and_then(exceeded).filter(|_| next.lag() > 0) else {
+            return false;
+        };
+        if next.keep_mark() {
+            let (_, partitions) = self.held_back.entry(limit).or_insert((until, Vec::new()));
+            partitions.push(next.clone());
         }
-        held_back
+        true
     }
 
     #[cfg(any(test, feature = "test-hooks"))]
     pub fn held_back(&self) -> usize {
-        self.held_back.len()
+        self.held_back
+            .values()
+            .map(|(_, partitions)| partitions.len())
+            .sum()
     }
 
     /// When to call [`release`](Self::release).
     pub(super) fn due(&self) -> Option<Instant> {
-        let quota = &self.parts.context.replication_quotas().leader;
-        (!self.held_back.is_empty()).then(|| quota.exceeded_until().unwrap_or_else(Instant::now))
+        self.held_back.values().map(|(until, _)| *until).min()
     }
 
-    /// Queues the partitions that were held back, once the quota allows it.
+    /// Queues the partitions that were held back, once their quota allows it. While it does not, they are also queued every
+    /// second, because their limit may no longer apply.
     pub fn release(&mut self) {
-        if self.due().is_some_and(|due| due <= Instant::now()) {
-            self.held_back.drain(..).for_each(|next| next.queue_again());
-        }
+        let released = self.held_back.extract_if(.., |limit, (until, _)| {
+            *until <= Instant::now() || limit.quota(&self.parts).exceeded_until().is_none()
+        });
+        released
+            .flat_map(|(_, (_, partitions))| partitions)
+            .for_each(|next| next.queue_again());
     }
 }
 
-/// Throttles one stream on the follower (`follower.replication.throttled.replicas`).
+/// Throttles one stream on the follower.
 pub(super) struct FollowerThrottle {
     parts: Arc<ReplicationParts>,
     /// Partitions for which the leader sends nothing until it gets their next position.
@@ -92,6 +137,24 @@ impl FollowerThrottle {
         }
     }
 
+    /// The quota that the partition's last records count towards.
+    fn quota(&self, key: TopicIdPartition) -> Option<&ReplicationQuota> {
+        let (parts, quotas) = (&self.parts, self.parts.context.replication_quotas());
+        let is_listed = |partition: Arc<Partition>| {
+            let throttled = &partition.config().follower_throttled_replicas;
+            throttled.contains(key.partition, parts.id.get())
+        };
+        if quotas.follower.is_limited() && parts.partitions.get(key).is_some_and(is_listed) {
+            return Some(&quotas.follower);
+        }
+        let is_gaining = || {
+            parts
+                .partitions
+                .with_catch_up(key, parts.id, |copy| copy.is_gaining)
+        };
+        (quotas.reassignment_in.is_limited() && is_gaining()?).then_some(&quotas.reassignment_in)
+    }
+
     /// Counts received records. If the quota is exceeded, the leader must stop sending the partition, and this
     /// returns when to resume. `lag` is the number of records that are still missing below the leader's high
     /// watermark.
@@ -104,18 +167,14 @@ impl FollowerThrottle {
         if bytes == 0 {
             return None;
         }
-        if self.parts.partitions.is_being_added(key, self.parts.id) {
-            self.parts.context.metrics().reassigned_in(bytes);
+        let parts = &self.parts;
+        if parts.partitions.is_being_added(key, parts.id) {
+            parts.context.metrics().reassigned_in(bytes);
+            parts
+                .partitions
+                .with_catch_up(key, parts.id, |copy| copy.advance(lag));
         }
-        let quota = &self.parts.context.replication_quotas().follower;
-        if !quota.is_limited() {
-            return None;
-        }
-        let partition = self.parts.partitions.get(key)?;
-        let throttled = &partition.config().follower_throttled_replicas;
-        if !throttled.contains(key.partition, self.parts.id.get()) {
-            return None;
-        }
+        let quota = self.quota(key)?;
         quota.record(bytes);
         let until = quota.exceeded_until()?;
         (lag > 0 && self.paused.insert(key)).then_some(until)
@@ -128,9 +187,9 @@ impl FollowerThrottle {
     /// Ends a partition's pause, or returns its new end if the quota is still exceeded.
     pub(super) fn resume(&mut self, key: TopicIdPartition) -> Option<Instant> {
         let until = self
-            .is_paused(key)
-            .then(|| self.parts.context.replication_quotas().follower.exceeded_until());
-        let until = until.flatten();
+            .quota(key)
+            .filter(|_| self.is_paused(key))
+            .and_then(ReplicationQuota::exceeded_until);
         if until.is_none() {
             self.paused.remove(&key);
         }

@@ -119,6 +119,18 @@ impl Controller for Service {
         Ok(Response::new(commands))
     }
 
+    async fn report_load(&self, request: Request<v1::ReportLoadRequest>) -> Answer<v1::ChangeReply> {
+        let request = own(request, "ReportLoad", |request| request.broker_id)?;
+        self.load_report(request).map(Response::new)
+    }
+
+    async fn describe_balancer(
+        &self,
+        _: Request<v1::DescribeBalancerRequest>,
+    ) -> Answer<v1::DescribeBalancerReply> {
+        self.balancer_status().map(Response::new)
+    }
+
     async fn alter_mirror(&self, request: Request<v1::AlterMirrorRequest>) -> Answer<v1::ChangeReply> {
         change!(self, request.into_inner(), AlterMirror => Change)
     }

@@ -63,6 +63,7 @@ rows! { SERIAL:
     DeleteTopics => delete_topics::start, [Delete Cluster, Delete Topic, Describe Topic];
     DescribeAcls => acls::describe, (cluster Describe);
     DescribeBackup => describe_backup::start, (cluster Describe);
+    DescribeBalancer => describe_balancer::start, (cluster Describe);
     DescribeClientQuotas => client_quotas::describe, (cluster DescribeConfigs);
     DescribeCluster => describe_cluster::start, [Describe Cluster];
     DescribeConfigs => describe_configs::start, [DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster];

@@ -15,6 +15,7 @@ use strom_raft_node::{ProposalId, ProposeError, ReadId};
 use strom_types::{BrokerEpoch, ErrorCode, MetadataOffset, Mono};
 use uuid::Uuid;
 
+use super::balancing::Balancing;
 use super::broker_streams::BrokerStreams;
 use super::{HANDOVER_GRACE, Raft};
 use crate::broker_node::broker_id;
@@ -22,7 +23,6 @@ use crate::controller_client::{CLUSTER_ID, endpoint};
 use crate::message::{Addr, Body, ControllerReply, ControllerRequest, Death};
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
-use crate::scenario::Scenario;
 
 pub(crate) const SESSION: Duration = Duration::from_millis(900);
 /// The process was paused if a turn is later than this.
@@ -42,19 +42,14 @@ pub(super) struct Active {
     /// Answers to heartbeats, which wait for the same confirmation.
     heartbeats: BTreeMap<ReadId, ((Addr, u64), v1::BrokerHeartbeatReply)>,
     broker_streams: BrokerStreams,
+    balancing: Option<Balancing>,
 }
 
 impl Active {
     pub(super) fn new(ctx: &NodeContext, index: usize, now: Mono) -> Self {
-        let backups = [
-            ("strom.backup.enable", "true"),
-            ("strom.backup.interval.ms", "1000"),
-        ];
-        let configs = backups.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let configs = configs.into_iter().filter(|_| ctx.scenario == Scenario::Backups);
         let config = CoreConfig {
             settings: ControllerSettings {
-                static_configs: configs.collect(),
+                static_configs: ctx.scenario.controller_configs(),
                 ..ControllerSettings::default()
             },
             restore_point_rules: ctx.mutant.map(Mutant::restore_point_rules).unwrap_or_default(),
@@ -74,6 +69,7 @@ impl Active {
             confirmations: BTreeMap::new(),
             heartbeats: BTreeMap::new(),
             broker_streams: BrokerStreams::default(),
+            balancing: None,
         }
     }
 
@@ -123,6 +119,13 @@ impl Active {
             // The watchers handle this request.
             ControllerRequest::Watch(_) => return,
             ControllerRequest::RestorePoint(report) => return self.follow_restore_point(ctx, from, report),
+            ControllerRequest::Load(report) => {
+                let now = ctx.mono(self.addr());
+                return self
+                    .balancing
+                    .iter_mut()
+                    .for_each(|own| own.balancer.report(&report, now));
+            }
             ControllerRequest::RegisterGateway(request) => {
                 if let Ok(id) = Uuid::from_slice(&request.gateway_id) {
                     self.leadership.core().gateway_connected(id);
@@ -229,8 +232,20 @@ impl Active {
                 self.reply(ctx, to, ControllerReply::Heartbeat(reply));
             }
         }
+        self.balance(ctx, raft, now);
         if self.proposal.is_none() {
             self.propose(ctx, raft);
+        }
+    }
+
+    fn balance(&mut self, ctx: &mut NodeContext, raft: &Raft, now: Mono) {
+        self.balancing.take_if(|_| !self.leadership.is_leading());
+        if let Some(balancing) = &mut self.balancing
+            && let Some(command) = balancing.step(ctx, raft.machine().image(), now)
+        {
+            self.last_request += 1;
+            let id = RequestId(self.last_request);
+            balancing.submitted = self.leadership.core().enqueue(command, id).ok().map(|()| id);
         }
     }
 
@@ -245,6 +260,7 @@ impl Active {
             self.drop_unconfirmed(ctx);
         }
         if change.gained {
+            self.balancing = Balancing::new(ctx.scenario, now);
             let term = self.leadership.term();
             ctx.trace.line(
                 ctx.now,
@@ -307,6 +323,9 @@ impl Active {
     fn answer(&mut self, ctx: &mut NodeContext, answers: Vec<Answer>) {
         for answer in answers {
             self.writing.take_if(|own| *own == answer.request);
+            if let Some(balancing) = &mut self.balancing {
+                balancing.submitted.take_if(|own| *own == answer.request);
+            }
             let Some(to) = self.waiting.remove(&answer.request) else {
                 continue;
             };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::Serialize;
+use strom_kafka_client::cluster::BalancerStatus;
 
 use crate::app::App;
 use crate::error::{ApiError, Json};
@@ -36,6 +37,7 @@ pub(super) struct Cluster {
     under_replicated: usize,
     under_min_isr: usize,
     lagging: usize,
+    balancer: Option<BalancerStatus>,
     rights: Option<Vec<String>>,
     as_of: i64,
 }
@@ -75,6 +77,7 @@ impl Cluster {
             under_replicated: health.unhealthy.under_replicated.len(),
             under_min_isr: health.unhealthy.under_min_isr.len(),
             lagging: overview.lagging,
+            balancer: health.balancer.clone(),
             rights: overview.rights.clone(),
             as_of: overview.as_of,
         }

@@ -1,5 +1,6 @@
 // The problems of the cluster: one entry for each cause, with advice. Pure functions.
 
+import { balancerProblems } from "./balancer-state.js";
 import { connectorPath, shortError } from "./connector-state.js";
 import { diskShare, fullest, NEARLY_FULL } from "./disks.js";
 import { bytes, clock, count, duration, plural } from "./format.js";
@@ -22,6 +23,7 @@ export const problemsOf = (cluster, brokers, connect = [], mirrors = []) =>
     rejected(cluster),
     lagging(cluster),
     fullDisks(brokers),
+    ...balancerProblems(cluster.balancer),
     ...mirrors.map(troubledMirror),
     failedConnectors(connect),
     ...connect.map(({ error }) => error && unreachable(error)),

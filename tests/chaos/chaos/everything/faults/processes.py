@@ -4,8 +4,9 @@ import signal
 import time
 
 from chaos import power_cut
+from chaos.cluster import wait_for
 from chaos.everything.ledger import Period
-from chaos.everything.nodes import BROKERS, GATEWAY
+from chaos.everything.nodes import BROKERS, DEADLINE_S, GATEWAY
 from chaos.everything.run import BUCKET, Fault
 
 HOUR_S = 3600
@@ -21,6 +22,28 @@ class Kills(Fault):
         nodes.stop(node)
         time.sleep(self.rng.choice([0.2, 2.0, 3.0, 3.0]))
         nodes.start(node)
+
+
+class LostBrokers(Fault):
+    """A broker stays down until other brokers have its replicas of the shared topics."""
+
+    name, needs, probability = "lost-brokers", ("balancer",), 0.8
+
+    def inject(self) -> None:
+        run, node = self.run, self.rng.choice(BROKERS)
+        names = {topic.name for topic in run.ledger.shared_topics()}
+
+        def is_replaced() -> bool:
+            placements = [placement for key, placement in run.client.placements().items() if key[0] in names]
+            return all(node[1] not in placement.replicas or placement.leader < 0 for placement in placements)
+
+        run.wait_in_sync()
+        run.log(f"broker-{node[1]} is lost")
+        run.nodes.stop(node)
+        try:
+            wait_for(f"other brokers have the replicas of broker-{node[1]}", is_replaced, DEADLINE_S, every=0.25)
+        finally:
+            run.nodes.start(node)
 
 
 class Pauses(Fault):

@@ -275,6 +275,20 @@ impl Controller for FakeController {
         }
     }
 
+    async fn report_load(
+        &self,
+        _: Request<v1::ReportLoadRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        Err(Status::unimplemented("only brokers report their load"))
+    }
+
+    async fn describe_balancer(
+        &self,
+        _: Request<v1::DescribeBalancerRequest>,
+    ) -> Result<Response<v1::DescribeBalancerReply>, Status> {
+        Ok(Response::new(v1::DescribeBalancerReply::default()))
+    }
+
     async fn describe_quorum(
         &self,
         _: Request<v1::DescribeQuorumRequest>,

@@ -1,7 +1,6 @@
 //! `strom backup list`: shows the times and the deleted topics that can be restored.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use serde::Serialize;
 use strom_backup_reader::{Backup, BackupError, Timeline};
@@ -11,7 +10,7 @@ use strom_kafka_codec::messages::describe_backup_response as response;
 use crate::datetime::rfc3339;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::output::{Block, Output, View};
+use crate::output::{Block, Output, View, human_duration};
 
 #[derive(Serialize)]
 struct RestorableTimes {
@@ -74,10 +73,10 @@ impl View for RestorableTimes {
             "{} to {}, every {}{missing}",
             self.first,
             self.last,
-            duration(self.interval_ms)
+            human_duration(self.interval_ms)
         );
         let gap = |gap: &Gap| {
-            let length = duration(gap.duration_ms);
+            let length = human_duration(gap.duration_ms);
             vec![gap.from.clone(), gap.until.clone(), length]
         };
         let mut blocks = vec![
@@ -175,44 +174,4 @@ fn show(backup: &DescribeBackupResponse, output: &mut Output) -> Result<(), Erro
         ));
     }
     output.show(&RestorableTimes::of(backup))
-}
-
-/// The two largest units, such as `2 h 5 min`.
-fn duration(ms: u64) -> String {
-    let seconds = Duration::from_millis(ms).as_secs();
-    let units = [
-        (seconds / 86_400, "d"),
-        (seconds / 3_600 % 24, "h"),
-        (seconds / 60 % 60, "min"),
-        (seconds % 60, "s"),
-    ];
-    let first = units.iter().position(|(count, _)| *count > 0);
-    let shown = units.iter().skip(first.unwrap_or(units.len())).take(2);
-    let shown: Vec<String> = shown
-        .filter(|(count, _)| *count > 0)
-        .map(|(count, unit)| format!("{count} {unit}"))
-        .collect();
-    match shown.is_empty() {
-        true => format!("{ms} ms"),
-        false => shown.join(" "),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_have_two_units() {
-        for (ms, text) in [
-            (500, "500 ms"),
-            (10_000, "10 s"),
-            (3_600_000, "1 h"),
-            (2_460_000, "41 min"),
-            (7_505_000, "2 h 5 min"),
-            (90_000_000, "1 d 1 h"),
-        ] {
-            assert_eq!(duration(ms), text);
-        }
-    }
 }

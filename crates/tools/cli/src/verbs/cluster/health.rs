@@ -5,8 +5,8 @@ use clap::Args;
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
-use crate::kafka::cluster::Health;
-use crate::output::{Block, Output, View, or_dash};
+use crate::kafka::cluster::{BalancerStatus, Health};
+use crate::output::{Block, Output, View, human_bytes, human_duration, or_dash};
 
 /// Check whether the cluster is healthy; if not, show the reasons and exit with code 3
 #[derive(Args, Clone, Debug)]
@@ -26,13 +26,19 @@ impl View for Health {
     fn blocks(&self) -> Vec<Block> {
         let reasons = self.reasons.iter();
         let reasons = reasons.map(|reason| Block::Line(format!("  {reason}")));
-        std::iter::once(headline(self)).chain(reasons).collect()
+        let balancer = self.balancer.iter().flat_map(balancer_lines);
+        std::iter::once(headline(self))
+            .chain(reasons)
+            .chain(balancer)
+            .collect()
     }
 
     fn terminal_blocks(&self) -> Vec<Block> {
         let reasons = self.reasons.iter();
         let reasons = reasons.map(|reason| vec![String::new(), reason.clone()]);
-        vec![headline(self), Block::table(&["", ""], reasons.collect())]
+        let mut blocks = vec![headline(self), Block::table(&["", ""], reasons.collect())];
+        blocks.extend(self.balancer.iter().flat_map(balancer_lines));
+        blocks
     }
 }
 
@@ -48,6 +54,34 @@ fn headline(health: &Health) -> Block {
         health.partitions,
     );
     Block::State(state, numbers)
+}
+
+fn balancer_lines(status: &BalancerStatus) -> Vec<Block> {
+    let activity = match status.rule.as_deref() {
+        Some("repair") => "replacing lost replicas",
+        Some("free_space") => "freeing disk space",
+        Some(_) => "balancing",
+        None if status.moves_running > 0 => "other reassignments are running",
+        None if status.obstacles.is_empty() => "nothing to do",
+        None => "waiting",
+    };
+    let mut line = format!("balancer ({}): {activity}", status.mode);
+    if status.moves_running > 0 || status.moves_waiting > 0 {
+        let (running, waiting, bytes) = (
+            status.moves_running,
+            status.moves_waiting,
+            human_bytes(status.bytes_left),
+        );
+        line += &format!(", {running} moving, {waiting} waiting, {bytes} to copy");
+    }
+    if let Some(ms) = status.time_left_ms.filter(|ms| *ms >= 1000) {
+        line += &format!(", about {} left", human_duration(ms));
+    }
+    let obstacles = status
+        .obstacles
+        .iter()
+        .map(|obstacle| format!("  {}", obstacle.message));
+    std::iter::once(line).chain(obstacles).map(Block::Line).collect()
 }
 
 pub(super) async fn run(
@@ -92,4 +126,33 @@ fn show(health: &Health, watching: bool, output: &mut Output) -> Result<(), Erro
         return output.flush();
     }
     output.show(health)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kafka::cluster::BalancerObstacle;
+
+    #[test]
+    fn the_balancer_has_a_line_and_each_obstacle_another() {
+        let status = BalancerStatus {
+            mode: "full".to_owned(),
+            rule: Some("repair".to_owned()),
+            moves_running: 4,
+            moves_waiting: 20,
+            bytes_left: 3 << 30,
+            time_left_ms: Some(61_000),
+            obstacles: vec![BalancerObstacle {
+                reason: "broker_down".to_owned(),
+                broker: Some(2),
+                message: "broker 2 is down".to_owned(),
+            }],
+        };
+        let lines = balancer_lines(&status).into_iter().map(|block| match block {
+            Block::Line(line) => line,
+            _ => unreachable!("only lines"),
+        });
+        let first = "balancer (full): replacing lost replicas, 4 moving, 20 waiting, 3.0 GiB to copy, about 1 min 1 s left";
+        assert_eq!(lines.collect::<Vec<_>>(), [first, "  broker 2 is down"]);
+    }
 }

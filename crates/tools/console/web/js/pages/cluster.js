@@ -1,6 +1,7 @@
 // The start page: health of the cluster, brokers and controllers.
 
 import { backupFact, loadBackup } from "../backup-state.js";
+import { balancerFact, balancerSection } from "../balancer-state.js";
 import { rateChart } from "../chart.js";
 import { diskMeter, fullest } from "../disks.js";
 import { ago, byteRate, bytes, clock, count, duration, plural, rate } from "../format.js";
@@ -37,6 +38,7 @@ export const clusterPage = {
     !(page.data.cluster && isLoaded(page)) && heading({ title: "Cluster" }, page),
     part(page, "cluster", (cluster) => isLoaded(page) && overview(page, cluster)),
     isLoaded(page) && [
+      balancerSection(page.data.cluster?.balancer),
       page.data.cluster && traffic(page, page.data.traffic),
       page.data.behind?.total > 0 && behind(page.data.behind),
       part(page, "brokers", (list) => brokers(page, list)),
@@ -86,6 +88,7 @@ function overview(page, cluster) {
       fact("Partitions", count(cluster.partitions)),
       cluster.under_replicated > 0 && fact("Under-replicated", unwell(cluster.under_replicated), true),
       backupFact(page.data.backup, cluster.as_of),
+      balancerFact(cluster.balancer),
       crossRack && fact("Traffic between racks", byteRate(crossRack.now)),
     ),
   );

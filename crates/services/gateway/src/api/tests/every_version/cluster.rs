@@ -74,6 +74,7 @@ pub(super) async fn cluster_wide(round: &mut Round) {
         .await;
     round.api(|_| ListConfigResourcesRequest::default()).await;
     round.api(|_| DescribeBackupRequest::default()).await;
+    round.api(|_| DescribeBalancerRequest::default()).await;
     round.api(|_| DescribeMirrorsRequest::default()).await;
     round.api(|_| GetTelemetrySubscriptionsRequest::default()).await;
     round.api(|_| PushTelemetryRequest::default()).await;

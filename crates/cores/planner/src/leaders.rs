@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::Layout;
+use crate::layout::Layout;
+use crate::model::Mobility;
 
 /// For each leader and follower, the partitions that the follower could take over.
 #[derive(Default)]
@@ -27,10 +28,12 @@ impl Handovers {
 
 impl Layout<'_> {
     /// Ends when no broker is the preferred leader of two partitions more than another one that could lead one of them.
-    pub(super) fn balance_leaders(&mut self) {
+    pub(crate) fn balance_leaders(&mut self) {
         let mut handovers = Handovers::default();
-        for at in (0..self.partitions.len()).filter(|at| self.can_change(*at)) {
-            handovers.update(self.replicas(at), |partitions| partitions.insert(at));
+        for (at, partition) in self.partitions.iter().enumerate() {
+            if partition.has_leader && partition.mobility != Mobility::Pinned {
+                handovers.update(self.replicas(at), |partitions| partitions.insert(at));
+            }
         }
         loop {
             let ranked = self.ranked(|load| load.led.into());

@@ -1,8 +1,12 @@
 //! Properties of all plans, checked on random clusters.
 
+use std::collections::BTreeSet;
+
 use strom_datadriven::Random;
+use strom_types::TopicPartition;
 
 use super::*;
+use crate::layout::{Layout, Load};
 
 /// `count` different ids.
 fn pick(random: &mut Random, ids: &[i32], count: usize) -> Vec<i32> {
@@ -17,6 +21,7 @@ fn broker(id: i32, rack: Option<&str>) -> Broker {
         id,
         rack: rack.map(str::to_owned),
         takes_replicas: true,
+        room: u64::MAX,
     }
 }
 
@@ -26,6 +31,7 @@ fn partition(topic: &str, index: i32, replicas: Vec<i32>, bytes: u64) -> Partiti
         replicas,
         leaving: Vec::new(),
         has_leader: true,
+        mobility: Mobility::Free,
         bytes,
     }
 }
@@ -326,4 +332,105 @@ fn racks_come_first() {
     for partition in &balanced {
         assert_eq!(racks_of(&brokers, &partition.replicas), 2, "{partition:?}");
     }
+}
+
+#[test]
+fn bytes_are_balanced_between_brokers_with_many_small_replicas() {
+    let brokers: Vec<Broker> = (0..4).map(|id| broker(id, None)).collect();
+    let size = |n: i32| if n % 4 == 0 { 100 << 20 } else { 50 << 20 };
+    let partitions: Vec<Partition> = (0..4000)
+        .map(|n| partition("t", n, vec![n % 4], size(n)))
+        .collect();
+    let [replicas, _, bytes] = spread(&brokers, &after(&partitions, &rebalance(&brokers, &partitions)));
+    assert_eq!(replicas, (1000, 1000));
+    assert!(bytes.1 - bytes.0 <= 6250 << 20, "{bytes:?}");
+}
+
+#[test]
+fn no_plan_exceeds_a_brokers_room_or_moves_a_pinned_partition() {
+    for seed in 0..500 {
+        let (mut brokers, mut partitions) = random_cluster(seed);
+        let mut random = Random(seed + 2_000_000);
+        brokers
+            .iter_mut()
+            .for_each(|one| one.room = random.below(3) * random.below(4 << 30));
+        for partition in &mut partitions {
+            partition.mobility = [Mobility::Free, Mobility::LeaderOnly, Mobility::Pinned][random.index(3)];
+        }
+        let on_first = (0..partitions.len()).filter(|at| partitions[*at].replicas.contains(&0));
+        let disk = FullDisk {
+            broker: 0,
+            excess: 8 << 30,
+            partitions: on_first.collect(),
+        };
+        let of = |planned: &Move| partitions.iter().find(|one| one.key == planned.key).unwrap();
+        let plans = [
+            rebalance(&brokers, &partitions),
+            free_space(&brokers, &partitions, &[disk]),
+        ];
+        for planned in plans.iter().flat_map(|plan| &plan.moves) {
+            let copies = planned.to.iter().any(|id| !planned.from.contains(id));
+            let mobility = of(planned).mobility;
+            assert!(
+                mobility == Mobility::Free || (mobility == Mobility::LeaderOnly && !copies),
+                "seed {seed}"
+            );
+            assert!(
+                racks_of(&brokers, &planned.to) >= racks_of(&brokers, &planned.from),
+                "seed {seed}"
+            );
+        }
+        let mut lost = partitions.clone();
+        lost.iter_mut()
+            .for_each(|one| one.leaving.extend(one.replicas.iter().filter(|id| **id == 0)));
+        for plan in plans.iter().chain([&repair(&brokers, &lost)]) {
+            for broker in &brokers {
+                let gets =
+                    |planned: &&Move| planned.to.contains(&broker.id) && !planned.from.contains(&broker.id);
+                let sizes: Vec<u64> = plan.moves.iter().filter(gets).map(|one| of(one).bytes).collect();
+                assert!(
+                    sizes.is_empty() || sizes.iter().sum::<u64>() < broker.room,
+                    "seed {seed}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_repair_replaces_as_many_replicas_as_it_can() {
+    let brokers = [broker(0, None), broker(3, None)];
+    let partitions = [Partition {
+        leaving: vec![1, 2],
+        ..partition("t", 0, vec![0, 1, 2], 7)
+    }];
+    let plan = repair(&brokers, &partitions);
+    assert_eq!((&plan.moves[0].to, plan.stuck.len()), (&vec![0, 3, 2], 1));
+    assert_eq!(drain(&brokers, &partitions).moves, []);
+}
+
+#[test]
+fn a_small_imbalance_is_left_alone() {
+    let brokers: Vec<Broker> = (0..2).map(|id| broker(id, None)).collect();
+    for (on_first, moves) in [(59, 0), (61, 11)] {
+        let on = |n: i32| vec![i32::from(n >= on_first)];
+        let partitions: Vec<Partition> = (0..100).map(|n| partition("t", n, on(n), 0)).collect();
+        assert_eq!(rebalance_if_uneven(&brokers, &partitions).moves.len(), moves);
+    }
+}
+
+#[test]
+fn an_imbalance_that_racks_cause_starts_no_rebalance() {
+    let racks = (0..).zip(["a", "a", "b"]);
+    let brokers: Vec<Broker> = racks.map(|(id, rack)| broker(id, Some(rack))).collect();
+    let on = |n: i32| {
+        if n % 3 == 0 {
+            vec![2, i32::from(n >= 156)]
+        } else {
+            vec![i32::from(n >= 156), 2]
+        }
+    };
+    let partitions: Vec<Partition> = (0..300).map(|n| partition("t", n, on(n), 0)).collect();
+    assert_ne!(rebalance(&brokers, &partitions).moves, []);
+    assert_eq!(rebalance_if_uneven(&brokers, &partitions).moves, []);
 }

@@ -1,127 +1,54 @@
-//! Finds few moves that drain or rebalance brokers. Pure: the same cluster always gets the same plan.
-
-mod leaders;
-mod rebalance;
-#[cfg(test)]
-mod tests;
+//! The planned replicas of all partitions, and the load that they put on each broker.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::rebalance::rebalance;
-
-use crate::TopicPartition;
-
-#[derive(Clone, Debug)]
-pub struct Broker {
-    pub id: i32,
-    pub rack: Option<String>,
-    /// Whether it can get more replicas: it is up, not cordoned and not drained.
-    pub takes_replicas: bool,
-}
-
-#[derive(Clone, Debug)]
-pub struct Partition {
-    pub key: TopicPartition,
-    /// The preferred leader first.
-    pub replicas: Vec<i32>,
-    /// The replicas that have to move to other brokers.
-    pub leaving: Vec<i32>,
-    /// A partition without a leader has no replica to copy from.
-    pub has_leader: bool,
-    /// Size of one replica.
-    pub bytes: u64,
-}
-
-/// New replicas for a partition, or the same replicas in another order.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Move {
-    pub key: TopicPartition,
-    pub from: Vec<i32>,
-    pub to: Vec<i32>,
-    /// Number of bytes to copy.
-    pub bytes: u64,
-}
-
-/// Why a replica cannot leave its broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
-    NoLeader,
-    NoBroker,
-}
-
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Plan {
-    /// The largest first, since they take longest.
-    pub moves: Vec<Move>,
-    pub stuck: BTreeMap<TopicPartition, Obstacle>,
-}
-
-/// Finds new brokers for all replicas that have to move: in racks without a replica of the partition, with the least
-/// load.
-pub fn drain(brokers: &[Broker], partitions: &[Partition]) -> Plan {
-    let mut layout = Layout::of(brokers, partitions);
-    let mut stuck = BTreeMap::new();
-    let mut order: Vec<(usize, &Partition)> = partitions.iter().enumerate().collect();
-    order.retain(|(_, partition)| !partition.leaving.is_empty());
-    order.sort_by_key(|(_, partition)| Reverse(partition.bytes));
-    for (at, partition) in order {
-        if !partition.has_leader {
-            stuck.insert(partition.key.clone(), Obstacle::NoLeader);
-            continue;
-        }
-        for old in &partition.leaving {
-            match layout.best_broker(at, *old) {
-                Some(new) => layout.replace(at, *old, new),
-                None => {
-                    stuck.insert(partition.key.clone(), Obstacle::NoBroker);
-                }
-            }
-        }
-    }
-    let mut moves = layout.moves();
-    moves.retain(|planned| !stuck.contains_key(&planned.key));
-    Plan { moves, stuck }
-}
+use crate::model::{Broker, Mobility, Move, Partition};
 
 /// What a broker holds. Partitions and topics are numbered.
 #[derive(Debug, Default)]
-struct Load {
+pub(crate) struct Load {
     /// Partitions by their topics.
-    held: BTreeMap<usize, BTreeSet<usize>>,
+    pub(crate) held: BTreeMap<usize, BTreeSet<usize>>,
     /// Number of partitions whose preferred leader it is.
-    led: u32,
-    replicas: u32,
-    bytes: u64,
+    pub(crate) led: u32,
+    pub(crate) replicas: u32,
+    pub(crate) bytes: u64,
+    /// What is left of [`Broker::room`].
+    pub(crate) room: u64,
 }
 
 impl Load {
-    fn all(&self) -> impl Iterator<Item = usize> + '_ {
+    pub(crate) fn all(&self) -> impl Iterator<Item = usize> + '_ {
         self.held.values().flatten().copied()
     }
 
-    fn of_topic(&self, topic: usize) -> usize {
+    pub(crate) fn of_topic(&self, topic: usize) -> usize {
         self.held.get(&topic).map_or(0, BTreeSet::len)
     }
 }
 
 /// The planned replicas of all partitions, and the resulting load of the brokers.
-struct Layout<'a> {
-    partitions: &'a [Partition],
+pub(crate) struct Layout<'a> {
+    pub(crate) partitions: &'a [Partition],
     topics: Vec<usize>,
-    replicas: Vec<Vec<i32>>,
+    pub(crate) replicas: Vec<Vec<i32>>,
     racks: BTreeMap<i32, &'a str>,
-    loads: BTreeMap<i32, Load>,
+    pub(crate) loads: BTreeMap<i32, Load>,
     /// Averages over the brokers that take replicas.
     replicas_mean: f64,
     leaders_mean: f64,
-    bytes_mean: f64,
+    pub(crate) bytes_mean: f64,
 }
 
 impl<'a> Layout<'a> {
-    fn of(brokers: &'a [Broker], partitions: &'a [Partition]) -> Self {
+    pub(crate) fn of(brokers: &'a [Broker], partitions: &'a [Partition]) -> Self {
         let usable = brokers.iter().filter(|broker| broker.takes_replicas);
-        let loads: BTreeMap<_, _> = usable.map(|broker| (broker.id, Load::default())).collect();
+        let empty = |broker: &Broker| Load {
+            room: broker.room,
+            ..Load::default()
+        };
+        let loads: BTreeMap<_, _> = usable.map(|broker| (broker.id, empty(broker))).collect();
         let racks = brokers
             .iter()
             .filter_map(|broker| Some((broker.id, broker.rack.as_deref()?)));
@@ -151,7 +78,7 @@ impl<'a> Layout<'a> {
         layout
     }
 
-    fn replicas(&self, at: usize) -> &[i32] {
+    pub(crate) fn replicas(&self, at: usize) -> &[i32] {
         self.replicas.get(at).map_or(&[], Vec::as_slice)
     }
 
@@ -159,13 +86,37 @@ impl<'a> Layout<'a> {
         self.topics.get(at).copied().unwrap_or_default()
     }
 
-    fn bytes(&self, at: usize) -> u64 {
+    pub(crate) fn bytes(&self, at: usize) -> u64 {
         self.partitions.get(at).map_or(0, |partition| partition.bytes)
+    }
+
+    /// Whether the partition's replicas may move for the sake of the brokers' load.
+    pub(crate) fn can_move(&self, at: usize) -> bool {
+        let partition = self.partitions.get(at);
+        partition.is_some_and(|partition| partition.has_leader && partition.mobility == Mobility::Free)
+    }
+
+    /// The bytes that `id` has to copy for a replica. `None` if it has one already.
+    fn bytes_to_copy(&self, at: usize, id: i32) -> Option<u64> {
+        let partition = self.partitions.get(at)?;
+        (!partition.replicas.contains(&id)).then_some(partition.bytes)
+    }
+
+    pub(crate) fn fits(&self, at: usize, id: i32) -> bool {
+        let room = self.loads.get(&id).map_or(0, |load| load.room);
+        self.bytes_to_copy(at, id).is_none_or(|bytes| bytes < room)
+    }
+
+    /// The brokers with their loads by `of`, the largest first.
+    pub(crate) fn ranked(&self, of: impl Fn(&Load) -> u64) -> Vec<(u64, i32)> {
+        let mut ranked: Vec<(u64, i32)> = self.loads.iter().map(|(id, load)| (of(load), *id)).collect();
+        ranked.sort_by_key(|(load, id)| (Reverse(*load), *id));
+        ranked
     }
 
     /// Adds a replica to the load of its broker.
     fn put(&mut self, at: usize, id: i32) {
-        let (topic, bytes) = (self.topic(at), self.bytes(at));
+        let (topic, bytes, copied) = (self.topic(at), self.bytes(at), self.bytes_to_copy(at, id));
         let leads = self.replicas(at).first() == Some(&id);
         let Some(load) = self.loads.get_mut(&id) else {
             return;
@@ -173,11 +124,12 @@ impl<'a> Layout<'a> {
         load.held.entry(topic).or_default().insert(at);
         load.replicas += 1;
         load.bytes = load.bytes.saturating_add(bytes);
+        load.room = load.room.saturating_sub(copied.unwrap_or(0));
         load.led += u32::from(leads);
     }
 
     fn take(&mut self, at: usize, id: i32) {
-        let (topic, bytes) = (self.topic(at), self.bytes(at));
+        let (topic, bytes, copied) = (self.topic(at), self.bytes(at), self.bytes_to_copy(at, id));
         let leads = self.replicas(at).first() == Some(&id);
         let Some(load) = self.loads.get_mut(&id) else {
             return;
@@ -186,10 +138,11 @@ impl<'a> Layout<'a> {
         load.led -= u32::from(leads);
         load.replicas -= 1;
         load.bytes = load.bytes.saturating_sub(bytes);
+        load.room = load.room.saturating_add(copied.unwrap_or(0));
     }
 
     /// Replaces a replica and keeps the order of the others.
-    fn replace(&mut self, at: usize, old: i32, new: i32) {
+    pub(crate) fn replace(&mut self, at: usize, old: i32, new: i32) {
         self.take(at, old);
         let replicas = self.replicas.get_mut(at);
         let slot = replicas.and_then(|all| all.iter_mut().find(|id| **id == old));
@@ -200,7 +153,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Number of other replicas in the rack of `id` if `id` replaced `old`.
-    fn replicas_in_same_rack(&self, at: usize, old: i32, id: i32) -> usize {
+    pub(crate) fn replicas_in_same_rack(&self, at: usize, old: i32, id: i32) -> usize {
         let Some(rack) = self.racks.get(&id) else {
             return 0;
         };
@@ -213,9 +166,14 @@ impl<'a> Layout<'a> {
         others.filter(|other| self.racks.get(other) == Some(rack)).count()
     }
 
+    /// Whether the partition has at least as many racks if `new` replaces `old`.
+    pub(crate) fn keeps_racks(&self, at: usize, old: i32, new: i32) -> bool {
+        self.replicas_in_same_rack(at, old, new) <= self.replicas_in_same_rack(at, old, old)
+    }
+
     /// The best broker to replace `old`: in a rack without other replicas, then with the fewest replicas, bytes,
     /// partitions of the same topic and, for a preferred leader, leaderships.
-    fn best_broker(&self, at: usize, old: i32) -> Option<i32> {
+    pub(crate) fn best_broker(&self, at: usize, old: i32) -> Option<i32> {
         let relative = |load: f64, mean: f64| if mean > 0.0 { load / mean } else { 0.0 };
         let leads = self.replicas(at).first() == Some(&old);
         let topic = self.topic(at);
@@ -235,13 +193,13 @@ impl<'a> Layout<'a> {
         let free = self
             .loads
             .iter()
-            .filter(|(id, _)| !self.replicas(at).contains(id));
+            .filter(|(id, _)| !self.replicas(at).contains(id) && self.fits(at, **id));
         let ranked = free.map(|(id, load)| (self.replicas_in_same_rack(at, old, *id), cost(load), *id));
         let best = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         best.map(|(_, _, id)| id)
     }
 
-    fn moves(&self) -> Vec<Move> {
+    pub(crate) fn moves(&self) -> Vec<Move> {
         let all = self.partitions.iter().zip(&self.replicas);
         let changed = all.filter(|(partition, to)| partition.replicas != **to);
         let mut moves: Vec<Move> = changed

@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use super::{Broker, Layout, Load, Partition, Plan};
+use crate::layout::{Layout, Load};
+use crate::model::{Broker, Partition, Plan};
 
 /// Smaller differences between brokers are not worth a copy.
 const BYTES_TOLERATED: u64 = 64 << 20;
 /// One kind of balancing may enable more moves of another, so they are repeated up to this many times.
-const ROUNDS_MAX: usize = 8;
+const ROUNDS_MAX: usize = 16;
 /// Number of a topic's partitions that are compared for one move.
 const SAMPLE_SIZE: usize = 64;
 /// A large prime.
@@ -19,29 +20,80 @@ type TopicQueue = BinaryHeap<(i64, Reverse<usize>)>;
 
 /// Balances replicas, bytes and leaderships among the brokers that take replicas. Other brokers keep what they have.
 pub fn rebalance(brokers: &[Broker], partitions: &[Partition]) -> Plan {
+    Layout::of(brokers, partitions).balance()
+}
+
+/// Like [`rebalance`], but only if a partition could use more racks, or a broker is more than 20 % from the mean. The plan
+/// must also change that broker by 10 % of the mean, because racks of different sizes keep a cluster uneven.
+pub fn rebalance_if_uneven(brokers: &[Broker], partitions: &[Partition]) -> Plan {
     let mut layout = Layout::of(brokers, partitions);
-    for _ in 0..ROUNDS_MAX {
-        let changed = [
-            layout.spread_over_racks(),
-            layout.balance_replicas(),
-            layout.balance_bytes(),
-        ];
-        if changed == [false; 3] {
-            break;
-        }
+    let outliers = layout.outliers();
+    let gains_racks = layout.spread_over_racks();
+    if !gains_racks && outliers.is_empty() {
+        return Plan::default();
     }
-    layout.balance_leaders();
-    Plan {
-        moves: layout.moves(),
-        ..Default::default()
+    let plan = layout.balance();
+    match gains_racks || outliers.iter().any(|outlier| outlier.has_changed(&layout)) {
+        true => plan,
+        false => Plan::default(),
+    }
+}
+
+type Measure = fn(&Load) -> u64;
+
+/// A broker that is far from the mean in one measure.
+struct Outlier {
+    broker: i32,
+    measure: Measure,
+    value: u64,
+    mean: u64,
+}
+
+impl Outlier {
+    fn has_changed(&self, layout: &Layout<'_>) -> bool {
+        let now = layout.loads.get(&self.broker).map_or(self.value, self.measure);
+        now.abs_diff(self.value) > self.mean / 10
     }
 }
 
 impl Layout<'_> {
-    pub(super) fn can_change(&self, at: usize) -> bool {
-        self.partitions
-            .get(at)
-            .is_some_and(|partition| partition.has_leader)
+    fn outliers(&self) -> Vec<Outlier> {
+        let measures: [(Measure, u64); 3] = [
+            (|load| load.replicas.into(), 0),
+            (|load| load.led.into(), 0),
+            (|load| load.bytes, BYTES_TOLERATED),
+        ];
+        let mut outliers = Vec::new();
+        for (measure, tolerated) in measures {
+            let sum = self.loads.values().map(measure).fold(0, u64::saturating_add);
+            let mean = sum.div_ceil(self.loads.len().max(1) as u64);
+            let all = self.loads.iter().map(|(id, load)| Outlier {
+                broker: *id,
+                measure,
+                value: measure(load),
+                mean,
+            });
+            outliers.extend(all.filter(|one| one.value.abs_diff(mean) > tolerated.max(mean / 5)));
+        }
+        outliers
+    }
+
+    fn balance(&mut self) -> Plan {
+        for _ in 0..ROUNDS_MAX {
+            let changed = [
+                self.spread_over_racks(),
+                self.balance_replicas(),
+                self.balance_bytes(),
+            ];
+            if changed == [false; 3] {
+                break;
+            }
+        }
+        self.balance_leaders();
+        Plan {
+            moves: self.moves(),
+            ..Default::default()
+        }
     }
 
     /// Whether the partition already moves. It is better to move one replica of several partitions than all of one.
@@ -51,24 +103,17 @@ impl Layout<'_> {
             .is_some_and(|partition| partition.replicas != self.replicas(at))
     }
 
-    /// Whether the replica can move to `to` without reducing the number of the partition's racks.
     fn may_move(&self, at: usize, from: i32, to: i32) -> bool {
-        self.can_change(at)
+        self.can_move(at)
             && !self.replicas(at).contains(&to)
-            && self.replicas_in_same_rack(at, from, to) <= self.replicas_in_same_rack(at, from, from)
-    }
-
-    /// The brokers with their loads by `of`, the largest first.
-    pub(super) fn ranked(&self, of: impl Fn(&Load) -> u64) -> Vec<(u64, i32)> {
-        let mut ranked: Vec<(u64, i32)> = self.loads.iter().map(|(id, load)| (of(load), *id)).collect();
-        ranked.sort_by_key(|(load, id)| (Reverse(*load), *id));
-        ranked
+            && self.keeps_racks(at, from, to)
+            && self.fits(at, to)
     }
 
     fn spread_over_racks(&mut self) -> bool {
         let mut changed = false;
         for at in (0..self.partitions.len())
-            .filter(|at| self.can_change(*at))
+            .filter(|at| self.can_move(*at))
             .collect::<Vec<_>>()
         {
             for id in self.replicas(at).to_vec() {
@@ -169,45 +214,61 @@ impl Layout<'_> {
         sample.min_by_key(|at| (self.is_changed(*at), self.bytes(*at).abs_diff(ideal), *at))
     }
 
-    /// Swaps large replicas for small ones, until the brokers differ by at most a tenth or a swap gains too little.
+    /// Swaps large replicas for small ones, until the brokers differ by at most a tenth or no swap gains enough.
     fn balance_bytes(&mut self) -> bool {
         let tolerated = BYTES_TOLERATED.max((self.bytes_mean / 10.0) as u64);
         let mut changed = false;
-        for _ in 0..self.partitions.len() {
+        // Pairs of brokers without a swap. The next round tries them again.
+        let mut closed: BTreeSet<(i32, i32)> = BTreeSet::new();
+        loop {
             let ranked = self.ranked(|load| load.bytes);
             let mut pairs = ranked.iter().flat_map(|(most, from)| {
-                let gaps = ranked
-                    .iter()
-                    .rev()
-                    .map(move |(least, to)| (most.saturating_sub(*least), *to));
-                let wide = gaps.take_while(|(gap, _)| *gap > tolerated);
-                wide.map(move |(gap, to)| (gap, *from, to))
+                let less = ranked.iter().rev();
+                let less = less.take_while(move |(least, _)| most.saturating_sub(*least) > tolerated);
+                less.map(move |(least, to)| (most - least, *from, *to))
             });
-            let swap = pairs.find_map(|(gap, from, to)| {
-                let (large, small) = self.swap(gap, tolerated / 4, from, to)?;
-                Some((large, small, from, to))
-            });
-            let Some((large, small, from, to)) = swap else {
-                break;
+            let Some((gap, from, to)) = pairs.find(|(_, from, to)| !closed.contains(&(*from, *to))) else {
+                return changed;
             };
-            self.replace(large, from, to);
+            match self.narrow(gap, tolerated, from, to) {
+                true => changed = true,
+                false => drop(closed.insert((from, to))),
+            }
+        }
+    }
+
+    /// Swaps replicas until the gap between two brokers is tolerable. Returns whether there was a swap.
+    fn narrow(&mut self, mut gap: u64, tolerated: u64, from: i32, to: i32) -> bool {
+        let (mut large, mut changed) = (self.movable_by_size(from, to), false);
+        for (small_bytes, small) in self.movable_by_size(to, from) {
+            let room = self.loads.get(&to).map_or(0, |load| load.room);
+            let ideal = small_bytes.saturating_add(gap / 2).min(room);
+            let nearest = [
+                large.range(..(ideal, 0)).next_back(),
+                large.range((ideal, 0)..).next(),
+            ];
+            let gain = |bytes: u64| bytes.saturating_sub(small_bytes);
+            // A swap must narrow the gap by a tenth of the larger copy.
+            let is_worth = |bytes: u64| gain(bytes).min(gap.saturating_sub(gain(bytes))) > bytes / 20;
+            let useful = nearest.into_iter().flatten().copied();
+            let useful = useful.filter(|(bytes, at)| is_worth(*bytes) && self.fits(*at, to));
+            let best = useful.min_by_key(|(bytes, _)| bytes.abs_diff(ideal));
+            let Some((bytes, at)) = best.filter(|_| gap > tolerated && self.fits(small, from)) else {
+                continue;
+            };
+            large.remove(&(bytes, at));
+            self.replace(at, from, to);
             self.replace(small, to, from);
+            gap = gap.saturating_sub(gain(bytes).saturating_mul(2));
             changed = true;
         }
         changed
     }
 
-    /// A large and a small replica whose exchange moves about half of the gap.
-    fn swap(&self, gap: u64, gain_min: u64, from: i32, to: i32) -> Option<(usize, usize)> {
-        let (source, target) = (self.loads.get(&from)?, self.loads.get(&to)?);
-        let back = target.all().filter(|at| self.may_move(*at, to, from));
-        let small = back.min_by_key(|at| self.bytes(*at))?;
-        let gain = |at: usize| self.bytes(at).saturating_sub(self.bytes(small));
-        let there = source.all().filter(|at| {
-            let gain = gain(*at);
-            gain >= gain_min.max(1) && gain < gap && self.may_move(*at, from, to)
-        });
-        let large = there.min_by_key(|at| gain(*at).abs_diff(gap / 2))?;
-        Some((large, small))
+    /// The sizes and indexes of the partitions that can move.
+    fn movable_by_size(&self, from: i32, to: i32) -> BTreeSet<(u64, usize)> {
+        let held = self.loads.get(&from).into_iter().flat_map(Load::all);
+        let movable = held.filter(|at| self.may_move(*at, from, to));
+        movable.map(|at| (self.bytes(at), at)).collect()
     }
 }

@@ -1,0 +1,113 @@
+//! The planner's input, from the metadata and the brokers' reports.
+
+use std::collections::BTreeMap;
+
+use strom_planner::{Broker, Mobility, Partition};
+use strom_types::{BrokerId, TopicIdPartition, TopicPartition};
+
+use super::outages::Location;
+use super::reports::{Disk, Reports};
+use crate::image::{BrokerImage, Image, PartitionState};
+use crate::placement::unavailability;
+
+/// The cluster as it will be when all reassignments are complete.
+pub(super) struct Survey<'a> {
+    image: &'a Image,
+    reports: &'a Reports,
+    /// In the same order as `partitions`.
+    states: Vec<(TopicIdPartition, &'a PartitionState)>,
+    pub(super) partitions: Vec<Partition>,
+    contents: BTreeMap<Location, Contents>,
+}
+
+/// The replicas in a log directory.
+#[derive(Default)]
+pub(super) struct Contents {
+    /// Indexes of the partitions whose replica stays here, and the bytes that they have here now.
+    pub(super) partitions: Vec<usize>,
+    pub(super) bytes: i128,
+    /// Bytes that have yet to be copied here, or that came after the last report.
+    incoming: i128,
+}
+
+impl<'a> Survey<'a> {
+    pub(super) fn of(image: &'a Image, reports: &'a Reports) -> Self {
+        let mut survey = Survey {
+            image,
+            reports,
+            states: Vec::new(),
+            partitions: Vec::new(),
+            contents: BTreeMap::new(),
+        };
+        for topic in image.topics() {
+            for (index, state) in &topic.partitions {
+                let name = TopicPartition {
+                    topic: topic.name.clone(),
+                    partition: *index,
+                };
+                survey.add(name, TopicIdPartition::new(topic.id, *index), state);
+            }
+        }
+        survey
+    }
+
+    fn add(&mut self, name: TopicPartition, key: TopicIdPartition, state: &'a PartitionState) {
+        let bytes = self.reports.partition_size(key, state);
+        for id in state.target_replicas() {
+            let contents = self.contents.entry((id, state.directory_of(id))).or_default();
+            let here = self.reports.replica_size(id, key).unwrap_or(0);
+            contents.partitions.push(self.partitions.len());
+            contents.bytes += i128::from(here);
+            contents.incoming += i128::from(bytes.saturating_sub(here));
+        }
+        self.states.push((key, state));
+        self.partitions.push(Partition {
+            key: name,
+            replicas: state.target_replicas().map(BrokerId::get).collect(),
+            leaving: Vec::new(),
+            has_leader: state.leader.is_some(),
+            mobility: Mobility::Pinned,
+            bytes,
+        });
+    }
+
+    /// Lets a rule state which replicas must move and which ones may.
+    pub(super) fn prepare(&mut self, mut set: impl FnMut(TopicIdPartition, &PartitionState, &mut Partition)) {
+        for ((key, state), partition) in self.states.iter().zip(&mut self.partitions) {
+            partition.leaving.clear();
+            set(*key, state, partition);
+        }
+    }
+
+    /// The brokers, with the room that their disks have below `percent`.
+    pub(super) fn brokers(&self, percent: u64) -> Vec<Broker> {
+        let describe = |broker: &BrokerImage| Broker {
+            id: broker.id.get(),
+            rack: broker.rack.clone(),
+            takes_replicas: broker.is_active() && unavailability(self.image, broker).is_none(),
+            room: self.room(broker, percent).unwrap_or(0),
+        };
+        self.image.brokers().map(|broker| describe(broker)).collect()
+    }
+
+    /// A new replica may be placed in any of the broker's usable directories, so the fullest one counts.
+    fn room(&self, broker: &BrokerImage, percent: u64) -> Option<u64> {
+        let usable = broker.directories.iter();
+        let usable = usable.filter(|dir| dir.online && !dir.cordoned && !dir.full);
+        let rooms = usable.map(|dir| {
+            let disk = self.reports.disk(broker.id, dir.index)?;
+            let incoming = self
+                .contents
+                .get(&(broker.id, dir.index))
+                .map_or(0, |all| all.incoming);
+            u64::try_from(disk.bytes_at(percent) - i128::from(disk.used) - incoming).ok()
+        });
+        rooms.min()?
+    }
+
+    /// The log directories with replicas and a known size.
+    pub(super) fn disks(&self) -> impl Iterator<Item = (Location, &Disk, &Contents)> {
+        let contents = self.contents.iter();
+        contents.filter_map(|(at, contents)| Some((*at, self.reports.disk(at.0, at.1)?, contents)))
+    }
+}

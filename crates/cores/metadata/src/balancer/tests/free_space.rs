@@ -1,0 +1,159 @@
+//! Full disks, and reports that are missing or wrong.
+
+use strom_types::BrokerId;
+
+use super::cluster::{CAPACITY, Cluster, GIB};
+
+/// Each broker has 150 GiB of replicas.
+fn with_a_disk_at(percent: u64, mode: &str, racks: &str) -> Cluster {
+    let mut cluster = Cluster::new(mode, racks);
+    cluster.fill(4, 200, GIB);
+    cluster
+        .other_bytes
+        .insert(0, CAPACITY / 100 * percent - 150 * GIB);
+    cluster
+}
+
+#[test]
+fn replicas_leave_a_full_disk_until_it_is_at_seventy_percent() {
+    let mut cluster = with_a_disk_at(80, "full", "    ");
+    cluster.run(60);
+    assert_eq!(cluster.started, []);
+    *cluster.other_bytes.get_mut(&0).unwrap() += 10 * GIB;
+    cluster.run(60);
+    cluster.skip_a_day();
+    cluster.run(30);
+    assert_eq!(cluster.used(0), 700 * GIB);
+    assert_eq!(
+        cluster.bytes_moved(),
+        110 * GIB,
+        "balancing does not bring them back"
+    );
+    assert!(cluster.is_whole() && cluster.reasons().is_empty());
+}
+
+#[test]
+fn a_cluster_without_room_moves_nothing() {
+    let mut cluster = with_a_disk_at(90, "full", "    ");
+    cluster.other_bytes.extend((1..4).map(|id| (id, 560 * GIB)));
+    cluster.run(60);
+    assert_eq!(cluster.started, []);
+    let message = "broker 0 has a disk that is 90 % full, and no other broker can take its replicas and stay below 70 %";
+    assert_eq!(cluster.message("disk_full"), message);
+}
+
+#[test]
+fn no_partition_loses_a_rack_for_space() {
+    let mut cluster = Cluster::new("repair", "abcb");
+    cluster.fill(3, 30, GIB);
+    cluster.other_bytes.insert(0, 850 * GIB);
+    cluster.run(60);
+    assert_eq!((cluster.started.len(), cluster.reasons()), (0, vec!["disk_full"]));
+}
+
+#[test]
+fn a_full_disk_waits_for_a_broker_that_restarts() {
+    let mut cluster = with_a_disk_at(85, "repair", "     ");
+    cluster.set_up(3, false);
+    cluster.run(10);
+    assert_eq!(cluster.started, []);
+    cluster.set_up(3, true);
+    cluster.run(1);
+    assert_ne!(cluster.started, []);
+}
+
+#[test]
+fn a_pinned_topic_moves_only_for_a_repair() {
+    let mut cluster = Cluster::new("full", "     ");
+    let topic = cluster
+        .world
+        .create("t", &[&[0, 1, 2][..]; 20], &[("strom.balancer.pinned", "true")]);
+    let keys: Vec<_> = cluster
+        .world
+        .image
+        .partitions()
+        .map(|(key, _)| (key, GIB))
+        .collect();
+    cluster.sizes.extend(keys);
+    cluster.other_bytes.insert(0, 850 * GIB);
+    cluster.run(60);
+    assert_eq!(cluster.started, []);
+    cluster.set_up(2, false);
+    cluster.run(30);
+    assert!(cluster.is_whole() && cluster.world.partition(topic, 0).replicas.contains(&BrokerId(0)));
+}
+
+#[test]
+fn a_broker_with_a_missing_or_wrong_report_gets_no_replicas() {
+    type Tamper = fn(&mut strom_proto::v1::ReportLoadRequest, strom_types::Mono) -> bool;
+    let faults: [(Tamper, &str); 5] = [
+        (|report, _| report.broker_id != 4, "no_report"),
+        (
+            |report, _| {
+                report.broker_epoch -= i64::from(report.broker_id == 4);
+                true
+            },
+            "no_report",
+        ),
+        (
+            |report, _| {
+                report.directories.retain(|_| report.broker_id != 4);
+                true
+            },
+            "wrong_report",
+        ),
+        (
+            |report, _| {
+                report.directories[0].used_bytes |= if report.broker_id == 4 { u64::MAX } else { 0 };
+                true
+            },
+            "wrong_report",
+        ),
+        (
+            |report, _| {
+                let huge = strom_proto::v1::ReplicaSize {
+                    bytes: u64::MAX,
+                    ..Default::default()
+                };
+                report.directories[0]
+                    .replicas
+                    .extend(vec![huge; if report.broker_id == 4 { 2 } else { 0 }]);
+                true
+            },
+            "wrong_report",
+        ),
+    ];
+    for (tamper, reason) in faults {
+        let mut cluster = with_a_disk_at(20, "full", "     ");
+        cluster.tamper = tamper;
+        cluster.run(60);
+        assert!(cluster.message(reason).starts_with("broker 4 "));
+        assert_eq!(
+            cluster.message("unsettled"),
+            "balancing waits for the sizes of broker 4"
+        );
+        cluster.set_up(3, false);
+        cluster.run(60);
+        assert!(cluster.is_whole() && cluster.replicas_on(4) == 0);
+    }
+}
+
+#[test]
+fn brokers_that_report_a_full_disk_in_turn_cause_no_loop() {
+    let mut cluster = with_a_disk_at(20, "full", "    ");
+    cluster.tamper = |report, now| {
+        if now.0 / 1_800_000_000_000 % 4 == u64::from(report.broker_id.unsigned_abs()) {
+            (
+                report.directories[0].used_bytes,
+                report.directories[0].usable_bytes,
+            ) = (950 * GIB, 50 * GIB);
+        }
+        true
+    };
+    cluster.run(8 * 60);
+    assert!(
+        cluster.bytes_moved() <= 2 * 200 * GIB,
+        "once for space and once for balance"
+    );
+    assert!(cluster.is_whole());
+}

@@ -1,0 +1,86 @@
+//! Reports the usage of the disks and the sizes of the replicas to the balancer, while it is on.
+
+use std::time::Duration;
+
+use strom_broker_core::broker::Broker;
+use strom_config::{BalancerConfig, BalancerMode};
+use strom_grpc_client::RetrySafety;
+use strom_log::LogDir;
+use strom_metadata::BALANCER_LEVEL;
+use strom_proto::convert::topic_id_bytes;
+use strom_proto::v1;
+use strom_runtime::Shutdown;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::debug;
+
+use crate::disk_space::DiskSpace;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) async fn report_load(broker: Broker, stop: Shutdown) {
+    let reports = async {
+        loop {
+            let image = broker.metadata().image();
+            let config = broker.partitions().with_layers(&image, BalancerConfig::of);
+            let is_wanted = config.mode != BalancerMode::Off && image.feature_level() >= BALANCER_LEVEL;
+            drop(image);
+            if is_wanted {
+                send(&broker, config.rate).await;
+            }
+            sleep(config.interval).await;
+        }
+    };
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = reports => {}
+    }
+}
+
+async fn send(broker: &Broker, rate: Option<u64>) {
+    let measured = broker.clone();
+    // The file system may be slow to answer.
+    let measure = move || {
+        measured
+            .dirs()
+            .online()
+            .filter_map(|dir| load_of(&measured, dir))
+            .collect()
+    };
+    let Ok(directories) = spawn_blocking(measure).await else {
+        return;
+    };
+    let request = v1::ReportLoadRequest {
+        broker_id: broker.id().get(),
+        broker_epoch: broker.epoch().get(),
+        directories,
+        reassignment_rate: rate.unwrap_or(0),
+    };
+    let reply = broker.controller().call(
+        CALL_TIMEOUT,
+        RetrySafety::Idempotent,
+        request,
+        |mut stub, request| async move { stub.report_load(request).await },
+    );
+    // The balancer names the brokers whose reports are missing.
+    if let Err(error) = reply.await {
+        debug!(%error, "cannot report the sizes of the replicas");
+    }
+}
+
+fn load_of(broker: &Broker, dir: &LogDir) -> Option<v1::DirectoryLoad> {
+    let space = DiskSpace::of(dir.path())?;
+    let mut hosted = broker.partitions().all();
+    hosted.retain(|partition| partition.log().data_dir() == dir.path());
+    let replicas = hosted.iter().map(|partition| v1::ReplicaSize {
+        topic_id: topic_id_bytes(partition.key().topic_id),
+        partition: partition.key().partition,
+        bytes: partition.log().size_bytes(),
+    });
+    Some(v1::DirectoryLoad {
+        index: dir.index().get().into(),
+        used_bytes: space.used_bytes.unsigned_abs(),
+        usable_bytes: space.usable_bytes.unsigned_abs(),
+        replicas: replicas.collect(),
+    })
+}

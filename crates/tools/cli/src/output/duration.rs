@@ -1,0 +1,41 @@
+//! Durations for people.
+
+/// The two largest units, such as `2 h 5 min`.
+pub(crate) fn human_duration(ms: u64) -> String {
+    let seconds = ms / 1000;
+    let units = [
+        (seconds / 86_400, "d"),
+        (seconds / 3_600 % 24, "h"),
+        (seconds / 60 % 60, "min"),
+        (seconds % 60, "s"),
+    ];
+    let first = units.iter().position(|(count, _)| *count > 0);
+    let shown = units.iter().skip(first.unwrap_or(units.len())).take(2);
+    let shown: Vec<String> = shown
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, unit)| format!("{count} {unit}"))
+        .collect();
+    match shown.is_empty() {
+        true => format!("{ms} ms"),
+        false => shown.join(" "),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_have_two_units() {
+        for (ms, text) in [
+            (500, "500 ms"),
+            (10_000, "10 s"),
+            (3_600_000, "1 h"),
+            (2_460_000, "41 min"),
+            (7_505_000, "2 h 5 min"),
+            (90_000_000, "1 d 1 h"),
+        ] {
+            assert_eq!(human_duration(ms), text);
+        }
+    }
+}
