@@ -32,9 +32,9 @@ impl GatewayLeases {
         }
     }
 
-    /// Gives every gateway time to connect to a new leader.
+    /// Gives every gateway time to connect to a new leader. Some have connected while it was applying earlier entries.
     pub(super) fn restart(&mut self, image: &Image, now: Mono) {
-        self.leases.clear();
+        self.leases.retain(|_, lease| lease.streams > 0);
         self.add_missing(image, now + self.grace * GRACE_PERIODS_AFTER_ELECTION);
     }
 

@@ -472,6 +472,24 @@ fn a_new_leader_waits_for_gateways_that_still_use_a_hanging_one() {
 }
 
 #[test]
+fn a_gateway_that_connects_before_the_leader_is_ready_stays() {
+    let mut node = Node::leading(&[]);
+    let register = v1::RegisterGatewayRequest {
+        gateway_id: uuid_bytes(9),
+        ..Default::default()
+    };
+    node.core.lost_leadership();
+    node.core.gateway_connected(Uuid::from_u128(9));
+    node.core.became_leader(node.image.clone(), "", 1, at(1_000));
+    node.core
+        .enqueue(Command::RegisterGateway(register), RequestId(1))
+        .expect("queued");
+    node.commit_all(1_000);
+    node.commit_all(60_000);
+    assert_eq!(node.image.gateways().count(), 1);
+}
+
+#[test]
 fn preferred_leaders_are_elected_at_regular_intervals() {
     let mut node = Node::leading(&[1, 2].map(TestBroker::active));
     node.create("t", 1, &[1, 2]);

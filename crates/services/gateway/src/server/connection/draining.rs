@@ -24,8 +24,12 @@ impl Connection {
             self.answer(finished).await?;
         }
         // Unread requests would make the kernel reset the connection, and the client could lose its replies.
-        self.socket.shutdown().await?;
-        let _ = timeout(LINGER_MAX, copy(&mut self.socket, &mut sink())).await;
+        let linger = async {
+            // With TLS, this writes, and so waits for a client that does not read.
+            self.socket.shutdown().await?;
+            copy(&mut self.socket, &mut sink()).await
+        };
+        let _ = timeout(LINGER_MAX, linger).await;
         Ok(())
     }
 }
