@@ -84,7 +84,8 @@ fn run_phases(settings: Settings) -> Result<Outcome, String> {
     world.run_to(settled)?;
     if world.ctx.scenario == Scenario::Balancer {
         world.lose_broker()?;
-    } else if !world.recover_controllers()? {
+    }
+    if !world.recover_controllers()? {
         world.lose_controller();
     }
     world.converge()?;
