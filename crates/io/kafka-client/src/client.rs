@@ -128,7 +128,7 @@ impl Client {
     fn open_to(&self, address: &Address) -> Option<Arc<Connection>> {
         let cache = self.cache();
         let open = cache.connections.get(address);
-        open.filter(|open| !open.is_broken() && !open.expires_soon())
+        open.filter(|open| !open.is_broken() && !open.is_stalled() && !open.expires_soon())
             .cloned()
     }
 

@@ -49,6 +49,8 @@ struct State {
     /// Set if the server does not speak Kafka's protocol.
     other_protocol: Option<OtherProtocol>,
     replies: u64,
+    /// Whether a request has timed out since the last reply.
+    is_stalled: bool,
 }
 
 #[derive(Debug)]
@@ -62,6 +64,7 @@ impl State {
     /// Counts a reply, and returns the caller that waits for it.
     fn next_waiting(&mut self) -> Option<Waiting> {
         self.replies += 1;
+        self.is_stalled = false;
         self.waiting.pop_front()
     }
 }
@@ -116,7 +119,7 @@ impl<R: Response> Reply<R> {
     /// Waits for the reply. Returns [`KafkaError::Lost`] if the connection fails.
     pub async fn wait(self, deadline: Deadline) -> Result<R, KafkaError> {
         let api = R::KEY;
-        let address = self.address.clone();
+        let (address, shared) = (self.address.clone(), Arc::clone(&self.shared));
         let work = async move {
             let Ok(frame) = self.receiver.await else {
                 let reason = lock(&self.shared).broken.clone().unwrap_or_default();
@@ -136,7 +139,11 @@ impl<R: Response> Reply<R> {
                 }),
             }
         };
-        deadline.run(|| format!("{api} to {address}"), work).await
+        let outcome = deadline.run(|| format!("{api} to {address}"), work).await;
+        if outcome.as_ref().is_err_and(KafkaError::is_timeout) {
+            lock(&shared).is_stalled = true;
+        }
+        outcome
     }
 }
 
@@ -257,6 +264,12 @@ impl Connection {
     /// Whether the connection has failed. New requests then fail at once.
     pub fn is_broken(&self) -> bool {
         lock(&self.shared).broken.is_some()
+    }
+
+    /// Whether new requests would wait behind one that has timed out. The server's machine may be gone, while its address
+    /// leads to another one.
+    pub(super) fn is_stalled(&self) -> bool {
+        lock(&self.shared).is_stalled
     }
 
     /// Whether the login is about to expire. The server will then refuse new requests on this connection.

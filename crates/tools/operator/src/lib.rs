@@ -102,7 +102,7 @@ pub async fn run(
         let volumes = VolumeLoop {
             kubernetes: client_for(Some(policy.namespace.clone()))?,
             policy: policy.clone(),
-            connect: &connect,
+            kafka: connect(),
             clock,
             log_line: &log_line,
         };

@@ -1,9 +1,10 @@
 //! The eligible leader replicas of partitions (KIP-966), which only DescribeTopicPartitions returns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strom_kafka_codec::messages::describe_topic_partitions_request::Cursor;
 use strom_kafka_codec::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
+use strom_types::ErrorCode;
 
 use crate::{Client, Deadline, KafkaError, Target, TopicPartition};
 
@@ -14,7 +15,7 @@ pub async fn eligible_leaders(client: &Client) -> Result<BTreeMap<TopicPartition
         let mut topics = response.topics.iter();
         topics.find_map(|topic| KafkaError::from_code(subject, topic.error_code, None))
     };
-    let (mut found, mut cursor) = (BTreeMap::new(), None);
+    let (mut found, mut visited, mut cursor) = (BTreeMap::new(), BTreeSet::new(), None);
     loop {
         let build = |_: i16, _: Deadline| DescribeTopicPartitionsRequest {
             cursor: cursor.clone(),
@@ -34,6 +35,13 @@ pub async fn eligible_leaders(client: &Client) -> Result<BTreeMap<TopicPartition
         let Some(next) = page.next_cursor else {
             return Ok(found);
         };
+        if !visited.insert(TopicPartition::new(&next.topic_name, next.partition_index)) {
+            return Err(KafkaError::Server {
+                subject: subject.to_owned(),
+                code: ErrorCode::UnknownServerError,
+                message: Some("the server repeats a page".to_owned()),
+            });
+        }
         cursor = Some(Cursor {
             topic_name: next.topic_name,
             partition_index: next.partition_index,

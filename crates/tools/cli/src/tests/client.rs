@@ -13,7 +13,7 @@ use strom_types::ErrorCode;
 use super::fake_broker::{Answer, Call, FakeBroker, api_versions};
 use super::strom;
 use crate::ExitCode;
-use crate::kafka::{Client, ClientSecurity, Options};
+use crate::kafka::{Client, ClientSecurity, Deadline, Options};
 
 fn created(call: &Call, code: ErrorCode) -> Answer {
     let request: CreateTopicsRequest = call.read();
@@ -243,6 +243,26 @@ async fn a_server_that_starts_to_hang_is_replaced_by_the_next_one() {
     client.topic("orders").await.unwrap();
     assert_eq!(second.count(ApiKey::Metadata), 2);
     assert_eq!(first.count(ApiKey::Metadata), asked, "it is not asked again");
+}
+
+#[tokio::test]
+async fn a_request_does_not_wait_behind_one_that_has_timed_out() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::Metadata => Answer::Silence,
+        _ => call.basics(&[]),
+    })
+    .await;
+    let client = Client::new(Options {
+        bootstrap: broker.address.parse().unwrap(),
+        client_id: "test".to_owned(),
+        security: ClientSecurity::default(),
+        timeout: Duration::from_secs(60),
+    });
+    let first = client.any(client.deadline()).await.unwrap();
+    let unanswered = client.metadata_once(None, Deadline::after(Duration::ZERO)).await;
+    assert!(unanswered.unwrap_err().is_timeout());
+    let second = client.any(client.deadline()).await.unwrap();
+    assert!(!Arc::ptr_eq(&first, &second));
 }
 
 #[tokio::test]

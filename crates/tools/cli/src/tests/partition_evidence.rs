@@ -85,3 +85,17 @@ async fn eligible_leaders_are_read_from_all_pages() {
     let of = |partition, id| (TopicPartition::new("orders", partition), vec![id]);
     assert_eq!(found, [of(1, 7), of(2, 8)].into());
 }
+
+#[tokio::test]
+async fn a_page_that_is_repeated_is_an_error() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::DescribeTopicPartitions => call.reply(&DescribeTopicPartitionsResponse {
+            next_cursor: Some(Cursor::default()),
+            ..Default::default()
+        }),
+        _ => call.basics(&[]),
+    })
+    .await;
+    let error = eligible_leaders(&client_of(&broker)).await.unwrap_err();
+    assert!(error.to_string().contains("repeats a page"), "{error}");
+}

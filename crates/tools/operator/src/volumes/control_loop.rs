@@ -20,23 +20,20 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct VolumeLoop<'a> {
     pub(crate) policy: VolumePolicy,
     pub(crate) kubernetes: KubernetesClient,
-    pub(crate) connect: &'a dyn Fn() -> Client,
+    pub(crate) kafka: Client,
     pub(crate) clock: fn() -> WallMs,
     pub(crate) log_line: &'a dyn Fn(&str),
 }
 
 /// One check of all volumes.
-struct Round<'a> {
+struct Round {
     now: Mono,
-    kafka: &'a Client,
     stateful_set: Object,
     /// Each with the object that it is about.
     events: Vec<(CoreKind, Object, Event)>,
-    /// Whether the cluster has left a request unanswered.
-    lacks_answer: bool,
 }
 
-impl Round<'_> {
+impl Round {
     fn add(&mut self, kind: CoreKind, object: &Object, event: Event) {
         self.events.push((kind, object.clone(), event));
     }
@@ -54,14 +51,12 @@ impl VolumeLoop<'_> {
         self.log(&self.policy.stateful_set, "watching the volumes of its pods");
         let mut growth = self.policy.size_max.map(Growth::new);
         let mut replacement = self.policy.replace_after.map(Replacement::new);
-        let (started, mut kafka, mut recent) = (Instant::now(), (self.connect)(), RecentEvents::default());
+        let (started, mut recent) = (Instant::now(), RecentEvents::default());
         loop {
             let mut round = Round {
                 now: Mono(0) + started.elapsed(),
-                kafka: &kafka,
                 stateful_set: Object::default(),
                 events: Vec::new(),
-                lacks_answer: false,
             };
             let pods = Box::pin(self.broker_pods(&mut round)).await;
             if let Some(growth) = &mut growth {
@@ -76,16 +71,12 @@ impl VolumeLoop<'_> {
                     self.report(*kind, object, event).await;
                 }
             }
-            // A connection to a lost node stays open for minutes, and a broker's address can change.
-            if round.lacks_answer {
-                kafka = (self.connect)();
-            }
             sleep(CHECK_INTERVAL).await;
         }
     }
 
     /// Reads the StatefulSet, and returns those of its pods that can be read.
-    async fn broker_pods(&self, round: &mut Round<'_>) -> Vec<BrokerPod> {
+    async fn broker_pods(&self, round: &mut Round) -> Vec<BrokerPod> {
         let name = &self.policy.stateful_set;
         round.stateful_set.metadata.name = Some(name.clone());
         let found = self.kubernetes.get(CoreKind::StatefulSet, name).await;
@@ -106,12 +97,11 @@ impl VolumeLoop<'_> {
         pods
     }
 
-    async fn grow(&self, growth: &mut Growth, pods: &[BrokerPod], round: &mut Round<'_>) {
-        let disks = survey::disks(round.kafka).await.unwrap_or_else(|error| {
+    async fn grow(&self, growth: &mut Growth, pods: &[BrokerPod], round: &mut Round) {
+        let disks = survey::disks(&self.kafka).await.unwrap_or_else(|error| {
             round.add_failure(format!("cannot read the usage of the disks: {error}"));
             Default::default()
         });
-        round.lacks_answer |= pods.iter().any(|pod| !disks.contains_key(&pod.broker_id));
         for step in growth.steps(pods, &disks, round.now, (self.clock)()) {
             let (claim, mut event) = (step.claim.object, step.event);
             if let Some(size) = step.size {
@@ -127,12 +117,11 @@ impl VolumeLoop<'_> {
         }
     }
 
-    async fn replace(&self, replacement: &mut Replacement, pods: &[BrokerPod], round: &mut Round<'_>) {
+    async fn replace(&self, replacement: &mut Replacement, pods: &[BrokerPod], round: &mut Round) {
         let replicas = match pods.iter().any(|pod| pod.lost_volume().is_some()) {
-            true => survey::replicas(round.kafka).await,
+            true => survey::replicas(&self.kafka).await,
             false => Ok(Replicas::default()),
         };
-        round.lacks_answer |= replicas.is_err();
         let replicas = replicas.map_err(|error| format!("the state of the partitions is unknown: {error}"));
         for step in replacement.steps(pods, replicas.as_ref().map_err(String::as_str), round.now) {
             let (kind, object, event, done) = match step {
