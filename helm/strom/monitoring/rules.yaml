@@ -141,6 +141,20 @@ groups:
         annotations:
           summary: "The balancer cannot replace lost replicas ({{ $labels.reason }})."
           description: "`strom cluster health` names the cause. Start the lost broker, add a broker, or enlarge the volumes."
+      - alert: StromLargeOutage
+        expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"large_outage"}) > 0
+        for: 45m
+        labels: { severity: warning }
+        annotations:
+          summary: "A third of the brokers or a whole rack is still down, so the balancer does not replace their replicas."
+          description: "Start the brokers. If they will not return, add others, or move their replicas with `strom broker drain`."
+      - alert: StromStrayLogsKept
+        expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"stray_logs"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.broker }} keeps stray logs after a recovery of the controllers, so it gets no replicas."
+          description: "Check the topics. Then remove keep.strays from its meta.properties, and restart it."
       - alert: StromNoRoomForReplicas
         expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"disk_full"}) > 0
         for: 10m
@@ -154,7 +168,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.broker }} fails repeatedly."
-          description: "The balancer leaves it out. Look for the cause in its log and in the events of its pod."
+          description: "The balancer avoids it. Look for the cause in its log and in the events of its pod."
       - alert: StromBrokerSizesUnknown
         expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"no_report|wrong_report"}) > 0
         for: 10m

@@ -71,7 +71,8 @@ class Volumes:
 
     def create_topic_on(self, name, broker):
         admin = AdminClient({"bootstrap.servers": self.cluster.bootstrap})
-        admin.create_topics([NewTopic(name, 1, replica_assignment=[[broker]], config={"min.insync.replicas": "1"})])[name].result(WAIT_MAX)
+        config = {"min.insync.replicas": "1", "strom.balancer.pinned": "true"}
+        admin.create_topics([NewTopic(name, 1, replica_assignment=[[broker]], config=config)])[name].result(WAIT_MAX)
 
     def expect_claim_is_kept(self):
         time.sleep(2 * REPLACE_AFTER)
@@ -79,7 +80,7 @@ class Volumes:
         assert not field(claim(self.lost_broker), ".metadata.deletionTimestamp"), "the claim is being deleted"
 
     def install(self):
-        """Each node has one broker. The last node has nothing else."""
+        """Each node has one broker. The last node has nothing else. The balancer is on, as in values-production.yaml."""
         self.driver = StorageDriver(self.node_command)
         for node in self.nodes:
             self.driver.provide(node, SIZE)
@@ -87,7 +88,7 @@ class Volumes:
         for tier in ("controller", "gateway", "console", "resources"):
             self.values |= {f"{tier}.{rule}.key": "metadata.name", f"{tier}.{rule}.operator": "NotIn", f"{tier}.{rule}.values[0]": self.lost_node}
         persistence = {"storageClass": STORAGE_CLASS, "size": SIZE, "maxSize": SIZE_MAX, "replaceLost": "true", "replaceLostAfter": f"{REPLACE_AFTER}s"}
-        self.values |= {f"broker.persistence.{key}": value for key, value in persistence.items()}
+        self.values |= {f"broker.persistence.{key}": value for key, value in persistence.items()} | {"broker.balancer": "full"}
         super().install()
         broker_on = {field(pod(broker), ".spec.nodeName"): broker for broker in range(3)}
         self.filled_broker, self.lost_broker = broker_on[self.nodes[0]], broker_on[self.lost_node]

@@ -2,10 +2,12 @@
 //!
 //! It stores nothing. A new active controller begins with a new balancer, whose timers start again.
 
+mod full_disks;
 mod moves;
 mod obstacle;
 mod outages;
 mod reports;
+mod round;
 mod rules;
 mod survey;
 #[cfg(test)]
@@ -24,7 +26,8 @@ use moves::Moves;
 use obstacle::{Obstacle, Reason};
 use outages::Outages;
 use reports::Reports;
-use rules::{Round, Rules};
+use round::Round;
+use rules::Rules;
 
 pub use moves::{BalancerMove, BalancerRule};
 
@@ -46,7 +49,8 @@ pub struct Balancer {
     outages: Outages,
     rules: Rules,
     moves: Moves,
-    next_plan: Mono,
+    /// `None` until the step after a plan, so that a slow plan is not outdated at once.
+    next_plan: Option<Mono>,
     /// What has hindered the last plan.
     obstacles: Vec<Obstacle>,
     status: v1::DescribeBalancerReply,
@@ -61,7 +65,7 @@ impl Balancer {
             outages: Outages::new(now),
             rules: Rules::default(),
             moves: Moves::default(),
-            next_plan: now,
+            next_plan: Some(now),
             obstacles: Vec::new(),
             status: v1::DescribeBalancerReply {
                 mode: BalancerMode::Off.name().to_owned(),
@@ -94,10 +98,11 @@ impl Balancer {
             is_outdated |= self.moves.waiting_rule() == Some(BalancerRule::Balance);
         }
         // The image is old when a plan is done, so its moves begin in the next step.
-        let started = if is_outdated || now >= self.next_plan {
+        let started = if is_outdated || self.next_plan.is_some_and(|due| now >= due) {
             self.plan(image, now);
             Vec::new()
         } else {
+            self.next_plan.get_or_insert(now + config.interval);
             self.moves.start(image, config.mode, now)
         };
         self.status = self.moves.describe(image, &self.reports, &config, now);
@@ -130,14 +135,14 @@ impl Balancer {
         let (planned, obstacles) = self.rules.plan(&round);
         self.obstacles = obstacles;
         self.moves.replace_waiting(planned, &self.config, now);
-        self.next_plan = now + self.config.interval;
+        self.next_plan = None;
     }
 
     fn stay_off(&mut self, now: Mono) {
         self.reports = Reports::default();
         self.rules = Rules::default();
         self.moves.replace_waiting(Vec::new(), &self.config, now);
-        self.next_plan = now;
+        self.next_plan = Some(now);
         let message =
             format!("the balancer needs {STROM_VERSION} {BALANCER_LEVEL}; run `strom features upgrade`");
         let level = Obstacle::new(Reason::FeatureLevel, message).to_proto();

@@ -16,6 +16,7 @@ pub(crate) struct Load {
     pub(crate) bytes: u64,
     /// What is left of [`Broker::room`].
     pub(crate) room: u64,
+    is_last_resort: bool,
 }
 
 impl Load {
@@ -46,6 +47,7 @@ impl<'a> Layout<'a> {
         let usable = brokers.iter().filter(|broker| broker.takes_replicas);
         let empty = |broker: &Broker| Load {
             room: broker.room,
+            is_last_resort: broker.is_last_resort,
             ..Load::default()
         };
         let loads: BTreeMap<_, _> = usable.map(|broker| (broker.id, empty(broker))).collect();
@@ -171,8 +173,8 @@ impl<'a> Layout<'a> {
         self.replicas_in_same_rack(at, old, new) <= self.replicas_in_same_rack(at, old, old)
     }
 
-    /// The best broker to replace `old`: in a rack without other replicas, then with the fewest replicas, bytes,
-    /// partitions of the same topic and, for a preferred leader, leaderships.
+    /// The best broker to replace `old`: no last resort, then in a rack without other replicas, then with the fewest
+    /// replicas, bytes, partitions of the same topic and, for a preferred leader, leaderships.
     pub(crate) fn best_broker(&self, at: usize, old: i32) -> Option<i32> {
         let relative = |load: f64, mean: f64| if mean > 0.0 { load / mean } else { 0.0 };
         let leads = self.replicas(at).first() == Some(&old);
@@ -194,7 +196,10 @@ impl<'a> Layout<'a> {
             .loads
             .iter()
             .filter(|(id, _)| !self.replicas(at).contains(id) && self.fits(at, **id));
-        let ranked = free.map(|(id, load)| (self.replicas_in_same_rack(at, old, *id), cost(load), *id));
+        let ranked = free.map(|(id, load)| {
+            let class = (load.is_last_resort, self.replicas_in_same_rack(at, old, *id));
+            (class, cost(load), *id)
+        });
         let best = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         best.map(|(_, _, id)| id)
     }

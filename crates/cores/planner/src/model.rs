@@ -10,6 +10,8 @@ pub struct Broker {
     pub rack: Option<String>,
     /// Whether it can get more replicas: it is up, not cordoned and not drained.
     pub takes_replicas: bool,
+    /// It gets a replica that has to move only if no other broker can take it.
+    pub is_last_resort: bool,
     /// New replicas must together be smaller than this. Replicas that leave do not add to it, because they leave later.
     pub room: u64,
 }

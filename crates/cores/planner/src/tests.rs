@@ -21,6 +21,7 @@ fn broker(id: i32, rack: Option<&str>) -> Broker {
         id,
         rack: rack.map(str::to_owned),
         takes_replicas: true,
+        is_last_resort: false,
         room: u64::MAX,
     }
 }

@@ -64,6 +64,14 @@ impl BalancerMove {
     pub fn new_replicas(&self) -> impl Iterator<Item = BrokerId> + Clone + '_ {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
+
+    /// Keeps the places of the replicas that stay. A new leader would restart the copy of a compacted partition.
+    pub(super) fn in_old_order(self) -> Self {
+        let mut new: Vec<BrokerId> = self.new_replicas().collect();
+        let place = |id: &BrokerId| self.to.contains(id).then_some(*id).or_else(|| new.pop());
+        let to = self.from.iter().filter_map(place).collect();
+        BalancerMove { to, ..self }
+    }
 }
 
 /// The replicas that a reassignment still has to copy.

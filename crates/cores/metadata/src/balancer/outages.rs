@@ -163,6 +163,12 @@ impl Outages {
         !self.affected.is_empty()
     }
 
+    /// Whether a broker is down that may still return in time, and does not fail all the time.
+    pub(super) fn awaits_stable_broker(&self, config: &BalancerConfig, now: Mono) -> bool {
+        let mut awaited = self.affected.iter().filter(|at| !self.is_lost(**at, config, now));
+        awaited.any(|(id, _)| self.instability(*id, config, now).is_none())
+    }
+
     /// The brokers that are down, but may still return in time.
     pub(super) fn awaited(&self, image: &Image, config: &BalancerConfig, now: Mono) -> Vec<Obstacle> {
         let waits = self.affected.iter().filter_map(|at| {
@@ -202,7 +208,7 @@ impl Outages {
         Some(Obstacle::new(Reason::LargeOutage, message))
     }
 
-    /// Set if the broker should get no replicas for balance.
+    /// Set if the broker should get only replicas that nobody else can repair.
     pub(super) fn instability(&self, id: BrokerId, config: &BalancerConfig, now: Mono) -> Option<Obstacle> {
         let history = self.brokers.get(&id)?;
         let mut limits = [
@@ -219,7 +225,7 @@ impl Outages {
             let span = now.since(*times.get(count - 1)?);
             (span < config.interval.saturating_mul(intervals)).then(|| {
                 let predicate = format!(
-                    "{event} {count} times in {}, so it is left out of balancing",
+                    "{event} {count} times in {}, so the balancer avoids it",
                     rounded(span)
                 );
                 Obstacle::of_broker(Reason::UnstableBroker, id, &predicate)

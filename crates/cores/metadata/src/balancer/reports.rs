@@ -7,6 +7,7 @@ use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
 use strom_types::{BrokerEpoch, BrokerId, DirectoryIndex, Mono, TopicIdPartition};
 
+use super::obstacle::Reason;
 use crate::image::{Image, PartitionState};
 
 /// A report is valid for this many intervals.
@@ -16,14 +17,17 @@ const OTHER_BYTES_REPORTS: usize = 5;
 /// Replicas can be larger than their disk if its file system compresses them, but not by this factor.
 const COMPRESSION_MAX: u128 = 20;
 
+/// Why a broker gets no replicas. The text continues the sentence "broker 3 reports …".
+pub(super) type Fault = (Reason, &'static str);
+
 #[derive(Default)]
 pub(super) struct Reports(BTreeMap<BrokerId, Report>);
 
 struct Report {
     epoch: BrokerEpoch,
     received: Mono,
-    /// Why the report cannot be true. It then has no disks and sizes.
-    fault: Option<&'static str>,
+    /// A report with a fault has no disks and sizes.
+    fault: Option<Fault>,
     rate: Option<u64>,
     disks: BTreeMap<DirectoryIndex, Disk>,
     sizes: BTreeMap<TopicIdPartition, u64>,
@@ -54,7 +58,22 @@ fn replica_bytes(directory: &v1::DirectoryLoad) -> u64 {
     sizes.fold(0, u64::saturating_add)
 }
 
-fn fault_of(directory: &v1::DirectoryLoad) -> Option<&'static str> {
+fn fault_of(request: &v1::ReportLoadRequest) -> Option<Fault> {
+    let wrong = match request.directories.is_empty() {
+        true => Some("no size for its disks"),
+        false => request.directories.iter().find_map(wrong_size),
+    };
+    // A new replica would truncate the stray log of its partition, which may be the only copy of some records.
+    let strays = (
+        Reason::StrayLogs,
+        "stray logs that are kept after a recovery of the controllers",
+    );
+    wrong
+        .map(|text| (Reason::WrongReport, text))
+        .or(request.keeps_strays.then_some(strays))
+}
+
+fn wrong_size(directory: &v1::DirectoryLoad) -> Option<&'static str> {
     match directory.used_bytes.checked_add(directory.usable_bytes) {
         None | Some(0) => Some("an impossible size for a disk"),
         Some(capacity) if u128::from(replica_bytes(directory)) > u128::from(capacity) * COMPRESSION_MAX => {
@@ -71,10 +90,7 @@ impl Reports {
         let mut report = Report {
             epoch: BrokerEpoch(request.broker_epoch),
             received: now,
-            fault: match request.directories.is_empty() {
-                true => Some("no size for its disks"),
-                false => request.directories.iter().find_map(fault_of),
-            },
+            fault: fault_of(request),
             rate: Some(request.reassignment_rate).filter(|rate| *rate > 0),
             disks: BTreeMap::new(),
             sizes: BTreeMap::new(),
@@ -112,8 +128,8 @@ impl Reports {
         });
     }
 
-    /// `None` = the broker has no report. The error describes what is wrong with it.
-    pub(super) fn check(&self, id: BrokerId) -> Option<Result<(), &'static str>> {
+    /// `None` = the broker has no report.
+    pub(super) fn check(&self, id: BrokerId) -> Option<Result<(), Fault>> {
         self.0.get(&id).map(|report| report.fault.map_or(Ok(()), Err))
     }
 

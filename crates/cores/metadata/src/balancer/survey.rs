@@ -39,6 +39,13 @@ impl<'a> Survey<'a> {
             partitions: Vec::new(),
             contents: BTreeMap::new(),
         };
+        for broker in image.brokers() {
+            let empty = broker
+                .directories
+                .iter()
+                .map(|dir| ((broker.id, dir.index), Contents::default()));
+            survey.contents.extend(empty);
+        }
         for topic in image.topics() {
             for (index, state) in &topic.partitions {
                 let name = TopicPartition {
@@ -80,11 +87,12 @@ impl<'a> Survey<'a> {
     }
 
     /// The brokers, with the room that their disks have below `percent`.
-    pub(super) fn brokers(&self, percent: u64) -> Vec<Broker> {
+    pub(super) fn brokers(&self, percent: u64, is_unstable: impl Fn(BrokerId) -> bool) -> Vec<Broker> {
         let describe = |broker: &BrokerImage| Broker {
             id: broker.id.get(),
             rack: broker.rack.clone(),
             takes_replicas: broker.is_active() && unavailability(self.image, broker).is_none(),
+            is_last_resort: is_unstable(broker.id),
             room: self.room(broker, percent).unwrap_or(0),
         };
         self.image.brokers().map(|broker| describe(broker)).collect()
@@ -105,7 +113,7 @@ impl<'a> Survey<'a> {
         rooms.min()?
     }
 
-    /// The log directories with replicas and a known size.
+    /// The log directories with a known size.
     pub(super) fn disks(&self) -> impl Iterator<Item = (Location, &Disk, &Contents)> {
         let contents = self.contents.iter();
         contents.filter_map(|(at, contents)| Some((*at, self.reports.disk(at.0, at.1)?, contents)))

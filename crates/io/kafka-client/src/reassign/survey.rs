@@ -68,6 +68,7 @@ pub async fn survey(client: &Client, leaving: &BTreeSet<i32>) -> Result<Survey, 
         id: broker.broker_id,
         rack: broker.rack.as_ref().map(|rack| rack.as_str().to_owned()),
         takes_replicas: takes_replicas(&broker.broker_id) && !leaving.contains(&broker.broker_id),
+        is_last_resort: false,
         room: u64::MAX,
     });
     Ok(Survey {

@@ -41,13 +41,10 @@ async fn send(broker: &Broker, rate: Option<u64>) {
     let measured = broker.clone();
     // The file system may be slow to answer.
     let measure = move || {
-        measured
-            .dirs()
-            .online()
-            .filter_map(|dir| load_of(&measured, dir))
-            .collect()
+        let loads = measured.dirs().online().filter_map(|dir| load_of(&measured, dir));
+        (loads.collect(), keeps_strays(&measured))
     };
-    let Ok(directories) = spawn_blocking(measure).await else {
+    let Ok((directories, keeps_strays)) = spawn_blocking(measure).await else {
         return;
     };
     let request = v1::ReportLoadRequest {
@@ -55,6 +52,7 @@ async fn send(broker: &Broker, rate: Option<u64>) {
         broker_epoch: broker.epoch().get(),
         directories,
         reassignment_rate: rate.unwrap_or(0),
+        keeps_strays,
     };
     let reply = broker.controller().call(
         CALL_TIMEOUT,
@@ -66,6 +64,17 @@ async fn send(broker: &Broker, rate: Option<u64>) {
     if let Err(error) = reply.await {
         debug!(%error, "cannot report the sizes of the replicas");
     }
+}
+
+fn keeps_strays(broker: &Broker) -> bool {
+    let (image, id) = (broker.metadata().image(), broker.id());
+    let is_stray = |key| {
+        image
+            .partition(key)
+            .is_none_or(|state| !state.replicas.contains(&id))
+    };
+    let mut dirs = broker.dirs().online();
+    dirs.any(|dir| dir.keeps_strays() && dir.partition_ids().into_iter().any(is_stray))
 }
 
 fn load_of(broker: &Broker, dir: &LogDir) -> Option<v1::DirectoryLoad> {

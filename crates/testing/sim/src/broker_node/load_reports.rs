@@ -44,7 +44,7 @@ impl BrokerNode {
                 usable_bytes: CAPACITY.saturating_sub(used_bytes),
                 replicas,
             }],
-            reassignment_rate: 0,
+            ..Default::default()
         });
         let (to, call) = (
             controller(process.controller_session.search.target()),

@@ -49,6 +49,11 @@ fn a_fourth_broker_gets_its_share_and_little_more() {
             .iter()
             .map(|one| one.new_replicas().next().is_none());
         assert!(is_reorder.is_sorted(), "leaders change after the last copy");
+        let mut copies = cluster
+            .started
+            .iter()
+            .filter(|one| one.new_replicas().next().is_some());
+        assert!(copies.all(|one| one.to[0] == one.from[0] || !one.from.contains(&one.to[0])));
         let status = cluster.balancer.status();
         assert_eq!((&*status.rule, status.obstacles.len()), ("", 0));
     }

@@ -213,6 +213,7 @@ impl Cluster {
                     replicas: replicas.collect(),
                 }],
                 reassignment_rate: self.rate,
+                keeps_strays: false,
             };
             if (self.tamper)(&mut report, self.world.now) {
                 self.balancer.report(&report, self.world.now);

@@ -84,9 +84,16 @@ fn a_pinned_topic_moves_only_for_a_repair() {
 }
 
 #[test]
-fn a_broker_with_a_missing_or_wrong_report_gets_no_replicas() {
+fn a_broker_with_stray_logs_or_without_a_valid_report_gets_no_replicas() {
     type Tamper = fn(&mut strom_proto::v1::ReportLoadRequest, strom_types::Mono) -> bool;
-    let faults: [(Tamper, &str); 5] = [
+    let faults: [(Tamper, &str); 6] = [
+        (
+            |report, _| {
+                report.keeps_strays = report.broker_id == 4;
+                true
+            },
+            "stray_logs",
+        ),
         (|report, _| report.broker_id != 4, "no_report"),
         (
             |report, _| {
@@ -156,4 +163,60 @@ fn brokers_that_report_a_full_disk_in_turn_cause_no_loop() {
         "once for space and once for balance"
     );
     assert!(cluster.is_whole());
+}
+
+#[test]
+fn a_broker_that_fails_all_the_time_does_not_hold_up_a_full_disk() {
+    let mut cluster = with_a_disk_at(20, "repair", "      ");
+    for _ in 0..4 {
+        cluster.set_up(3, true);
+        cluster.run(1);
+        cluster.set_up(3, false);
+        cluster.run(1);
+    }
+    cluster.other_bytes.insert(0, 660 * GIB);
+    cluster.run(5);
+    assert!(cluster.reasons().contains(&"broker_down") && !cluster.started.is_empty());
+}
+
+#[test]
+fn a_full_disk_is_reported_while_a_broker_is_down() {
+    let mut cluster = with_a_disk_at(90, "repair", "    ");
+    cluster.other_bytes.extend((1..4).map(|id| (id, 560 * GIB)));
+    cluster.set_up(3, false);
+    cluster.run(5);
+    assert_eq!(cluster.reasons(), ["broker_down", "disk_full"]);
+}
+
+#[test]
+fn other_files_that_fill_a_disk_are_named() {
+    let mut cluster = with_a_disk_at(90, "repair", "    ");
+    cluster.run(60);
+    assert_eq!((cluster.replicas_on(0), cluster.reasons().len()), (0, 0));
+    cluster.other_bytes.insert(0, 950 * GIB);
+    cluster.run(5);
+    assert_eq!(
+        cluster.message("disk_full"),
+        "broker 0 has a disk that is 95 % full, and files other than replicas take 95 %"
+    );
+}
+
+#[test]
+fn usage_that_swings_every_day_moves_replicas_once() {
+    let mut cluster = with_a_disk_at(82, "full", "    ");
+    for _ in 0..3 {
+        for other_bytes in [670, 500] {
+            cluster.other_bytes.insert(0, other_bytes * GIB);
+            cluster.run(45);
+            cluster.skip_a_day();
+        }
+    }
+    assert_eq!(cluster.bytes_moved(), 120 * GIB);
+    (0..6).for_each(|_| cluster.skip_a_day());
+    cluster.run(60);
+    assert_eq!(
+        cluster.replicas_on(0),
+        150,
+        "after a week, the broker gets its share again"
+    );
 }

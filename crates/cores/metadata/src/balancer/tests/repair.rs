@@ -26,7 +26,7 @@ fn other_brokers_get_the_replicas_of_a_lost_one() {
         "broker 3 is down, and counts as lost in 2 min"
     );
     cluster.rate = 1 << 20;
-    cluster.run(2);
+    cluster.run(3);
     let status = cluster.balancer.status();
     assert_eq!(
         (&*status.rule, status.moves_running, status.moves_waiting),
@@ -258,4 +258,42 @@ fn moves_without_progress_are_reported() {
     cluster.rate = 1;
     cluster.run(1);
     assert_eq!(cluster.reasons().len(), 0);
+}
+
+#[test]
+fn brokers_that_are_lost_in_turn_do_not_pass_replicas_back_and_forth() {
+    let mut cluster = Cluster::new("repair", "      ");
+    cluster.fill(6, 60, GIB / 8);
+    let mut moves = Vec::new();
+    for id in [4, 5, 4, 5, 4, 5, 4, 5] {
+        cluster.set_up(id, false);
+        cluster.run(25);
+        cluster.set_up(id, true);
+        cluster.run(2);
+        moves.push(std::mem::take(&mut cluster.started).len());
+    }
+    assert!(cluster.is_whole() && moves.ends_with(&[0; 3]), "{moves:?}");
+}
+
+#[test]
+fn an_unstable_broker_gets_replicas_if_no_other_can() {
+    let (mut cluster, _) = four_brokers("repair");
+    for is_up in [false, true].repeat(4) {
+        cluster.set_up(0, is_up);
+        cluster.run(1);
+    }
+    cluster.set_up(3, false);
+    cluster.run(25);
+    assert!(cluster.is_whole() && cluster.reasons() == ["unstable_broker"]);
+}
+
+#[test]
+fn moves_begin_even_if_a_plan_takes_longer_than_the_interval() {
+    let (mut cluster, _) = four_brokers("repair");
+    cluster.set_up(3, false);
+    let begins = (0..60).any(|_| {
+        cluster.world.now = cluster.world.now + std::time::Duration::from_secs(25);
+        !cluster.step().is_empty()
+    });
+    assert!(begins);
 }

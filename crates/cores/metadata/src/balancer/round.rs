@@ -1,0 +1,185 @@
+//! What one plan is based on, and the questions that the rules ask about it.
+
+use std::collections::BTreeMap;
+
+use strom_config::BalancerConfig;
+use strom_planner::{Broker, Mobility, Move, Partition, Plan};
+use strom_types::{BrokerId, Mono, TopicIdPartition, TopicPartition, quantity};
+
+use super::moves::{BalancerMove, BalancerRule, Moves};
+use super::obstacle::{Obstacle, Reason};
+use super::outages::Outages;
+use super::reports::{REPORT_INTERVALS, Reports};
+use super::survey::Survey;
+use crate::image::{Image, PartitionState};
+
+/// Only repairs fill a disk to its limit. Other moves stay this many points below it, so that they do not undo each other.
+const DISK_MARGIN_PERCENT: u64 = 10;
+
+pub(super) struct Round<'a> {
+    pub(super) image: &'a Image,
+    pub(super) config: &'a BalancerConfig,
+    pub(super) reports: &'a Reports,
+    pub(super) outages: &'a Outages,
+    pub(super) moves: &'a Moves,
+    pub(super) now: Mono,
+}
+
+impl Round<'_> {
+    pub(super) fn disk_goal(&self) -> u64 {
+        self.config.disk_percent.saturating_sub(DISK_MARGIN_PERCENT)
+    }
+
+    pub(super) fn is_unstable(&self, id: BrokerId) -> bool {
+        self.outages.instability(id, self.config, self.now).is_some()
+    }
+
+    /// The brokers for all moves except repairs. The unstable ones take no replicas.
+    pub(super) fn stable_brokers(&self, survey: &Survey<'_>) -> Vec<Broker> {
+        let mut brokers = survey.brokers(self.disk_goal(), |id| self.is_unstable(id));
+        for broker in &mut brokers {
+            broker.takes_replicas &= !broker.is_last_resort;
+        }
+        brokers
+    }
+
+    pub(super) fn is_lost(&self, state: &PartitionState, id: BrokerId) -> bool {
+        self.outages
+            .is_lost((id, state.directory_of(id)), self.config, self.now)
+    }
+
+    fn partition(&self, name: &TopicPartition) -> Option<(TopicIdPartition, &PartitionState)> {
+        let topic = self.image.topic_by_name(&name.topic)?;
+        let state = topic.partitions.get(&name.partition)?;
+        Some((TopicIdPartition::new(topic.id, name.partition), state))
+    }
+
+    /// A reassignment to a lost broker never completes. Without another broker, the replica that it was to replace stays.
+    /// Returns the stuck partitions as they are after the plan.
+    pub(super) fn withdraw_lost_targets(&self, plan: &mut Plan, partitions: &[Partition]) -> Vec<Partition> {
+        let moves = std::mem::take(&mut plan.moves).into_iter();
+        let mut moves: BTreeMap<TopicPartition, Move> = moves.map(|one| (one.key.clone(), one)).collect();
+        let mut stuck = Vec::new();
+        for partition in partitions.iter().filter(|one| plan.stuck.contains_key(&one.key)) {
+            let Some((_, state)) = self.partition(&partition.key) else {
+                continue;
+            };
+            let planned = moves.remove(&partition.key).map(|planned| planned.to);
+            let mut to = planned.unwrap_or_else(|| partition.replicas.clone());
+            if partition.has_leader {
+                to = self.without_lost_targets(state, &to);
+            }
+            let leaving = to.iter().copied().filter(|id| partition.leaving.contains(id));
+            stuck.push(Partition {
+                leaving: leaving.collect(),
+                replicas: to.clone(),
+                ..partition.clone()
+            });
+            if to != partition.replicas {
+                let (key, from) = (partition.key.clone(), partition.replicas.clone());
+                plan.moves.push(Move {
+                    key,
+                    from,
+                    to,
+                    bytes: 0,
+                });
+            }
+        }
+        plan.moves.extend(moves.into_values());
+        stuck
+    }
+
+    fn without_lost_targets(&self, state: &PartitionState, target: &[i32]) -> Vec<i32> {
+        let mut spare: Vec<BrokerId> = state
+            .settled_replicas()
+            .filter(|id| !target.contains(&id.get()))
+            .collect();
+        spare.sort_by_key(|id| state.isr.contains(id));
+        let keep = |id: BrokerId| match state.adding.contains(&id) && self.is_lost(state, id) {
+            true => spare.pop(),
+            false => Some(id),
+        };
+        target
+            .iter()
+            .copied()
+            .map(BrokerId)
+            .filter_map(keep)
+            .map(BrokerId::get)
+            .collect()
+    }
+
+    pub(super) fn set_mobility(&self, survey: &mut Survey<'_>, rule: BalancerRule) {
+        survey.prepare(|key, state, partition| {
+            partition.mobility = if state.is_reassigning() || self.image.is_pinned(key.topic_id) {
+                Mobility::Pinned
+            } else if self.moves.is_recent(key, rule) {
+                Mobility::LeaderOnly
+            } else {
+                Mobility::Free
+            };
+        });
+    }
+
+    pub(super) fn moves_of(&self, moves: Vec<Move>, rule: BalancerRule) -> Vec<BalancerMove> {
+        let ids = |brokers: Vec<i32>| brokers.into_iter().map(BrokerId).collect();
+        let convert = |planned: Move| {
+            let (key, state) = self.partition(&planned.key)?;
+            Some(BalancerMove {
+                key,
+                rule,
+                partition_epoch: state.partition_epoch,
+                from: ids(planned.from),
+                to: ids(planned.to),
+                bytes: self.reports.partition_size(key, state),
+                is_urgent: state.is_below_min_isr(),
+            })
+        };
+        moves.into_iter().filter_map(convert).collect()
+    }
+
+    /// Set if balancing must wait, although all replicas are on brokers that run.
+    pub(super) fn reason_to_wait(&self) -> Option<Obstacle> {
+        let wait = |message: String| Obstacle::new(Reason::Unsettled, message);
+        let lags = |state: &PartitionState| state.settled_replicas().any(|id| !state.isr.contains(&id));
+        let lagging = self.image.partitions().filter(|(_, state)| lags(state)).count();
+        let mut active = self.image.brokers().filter(|broker| broker.is_active());
+        if let Some(obstacle) = self.outages.unsettled(self.config, self.now) {
+            Some(obstacle)
+        } else if lagging > 0 {
+            Some(wait(format!(
+                "balancing waits for replicas of {} to catch up",
+                quantity(lagging, "partition")
+            )))
+        } else {
+            let silent = active.find(|broker| self.reports.check(broker.id) != Some(Ok(())))?;
+            Some(wait(format!(
+                "balancing waits for the sizes of broker {}",
+                silent.id
+            )))
+        }
+    }
+
+    /// The brokers that fail often, or whose reports are missing or wrong.
+    pub(super) fn faulty_brokers(&self) -> impl Iterator<Item = Obstacle> {
+        let patience = self.config.interval.saturating_mul(REPORT_INTERVALS);
+        self.image.brokers().flat_map(move |broker| {
+            let id = broker.id;
+            let is_due = broker.is_active() && self.outages.unchanged_for(id, self.now) > patience;
+            let report = match self.reports.check(id) {
+                Some(Err((reason, fault))) => {
+                    Some((reason, format!("reports {fault}, so it gets no replicas")))
+                }
+                None if is_due => {
+                    let predicate =
+                        "does not report its sizes, so it gets no replicas; check its strom.balancer.mode";
+                    Some((Reason::NoReport, predicate.to_owned()))
+                }
+                _ => None,
+            };
+            let report = report.map(|(reason, predicate)| Obstacle::of_broker(reason, id, &predicate));
+            report
+                .into_iter()
+                .chain(self.outages.instability(id, self.config, self.now))
+        })
+    }
+}
