@@ -6,6 +6,7 @@ Each volume is a tmpfs on its node.
 import json
 import re
 import threading
+import uuid
 
 from security import NAMESPACE, kubectl, output
 
@@ -25,6 +26,8 @@ class StorageDriver(threading.Thread):
     def __init__(self, node_command):
         super().__init__(daemon=True)
         self.node_command, self.node_of, self.stopping = node_command, {}, threading.Event()
+        # The volumes of an earlier run remain until its namespace is deleted.
+        self.run_id = uuid.uuid4().hex[:8]
         create({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": STORAGE_CLASS},
                 "provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"})
         self.start()
@@ -34,7 +37,7 @@ class StorageDriver(threading.Thread):
         return output(*self.node_command, "run", self.node_of[volume], "sh", "-ec", script, "sh", f"{FOLDER}/{volume}")
 
     def provide(self, node, size):
-        volume = f"{STORAGE_CLASS}-{len(self.node_of)}"
+        volume = f"{STORAGE_CLASS}-{self.run_id}-{len(self.node_of)}"
         self.node_of[volume] = node
         self.shell(volume, f"mkdir -p $1; mount -t tmpfs -o size={mebibytes(size)}m tmpfs $1")
         term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}]}
