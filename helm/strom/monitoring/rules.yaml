@@ -153,8 +153,8 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Broker {{ $labels.broker }} keeps stray logs after a recovery of the controllers, so it gets no replicas."
-          description: "Check the topics. Then remove keep.strays from its meta.properties, and restart it."
+          summary: "Broker {{ $labels.broker }} may have stray logs after a recovery of the controllers, so it gets no replicas."
+          description: "Restart it. When all topics are correct, remove keep.strays from its meta.properties, and restart it again."
       - alert: StromNoRoomForReplicas
         expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"disk_full"}) > 0
         for: 10m

@@ -24,7 +24,9 @@ def health() -> dict:
 
 def is_at_rest() -> bool:
     balancer = health().get("balancer")
-    return bool(balancer) and not (balancer["moves_running"] or balancer["moves_waiting"] or balancer["obstacles"])
+    if not balancer or balancer["moves_running"] or balancer["moves_waiting"]:
+        return False
+    return all(obstacle["reason"] == "was_full" for obstacle in balancer["obstacles"])
 
 
 def wait_for_obstacle(reason: str) -> str:

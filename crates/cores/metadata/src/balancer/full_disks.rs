@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use strom_planner::{self as planner, FullDisk, Move};
-use strom_types::{BrokerId, Mono};
+use strom_types::{BrokerId, Mono, TopicIdPartition, quantity};
 
 use super::moves::{BalancerMove, BalancerRule};
-use super::obstacle::{Obstacle, Reason};
+use super::obstacle::{Obstacle, Reason, rounded};
 use super::outages::{DAY_INTERVALS, Location};
 use super::reports::Disk;
 use super::round::Round;
@@ -31,6 +31,22 @@ impl FullDisks {
     /// Whether a disk of the broker was full recently, and has not grown since.
     pub(super) fn was_full(&self, id: BrokerId) -> bool {
         self.recent.keys().any(|(broker, _)| *broker == id)
+    }
+
+    /// The brokers that balancing avoids, although their disks have been relieved.
+    pub(super) fn avoided(&self, round: &Round<'_>) -> impl Iterator<Item = Obstacle> {
+        let period = round.config.interval.saturating_mul(AVOIDED_INTERVALS);
+        let relieved = self
+            .recent
+            .iter()
+            .filter(|(at, _)| !self.relieving.contains_key(at));
+        let left: BTreeMap<_, _> = relieved
+            .map(|((id, _), (at, _))| (*id, period.saturating_sub(round.now.since(*at))))
+            .collect();
+        left.into_iter().map(|(id, left)| {
+            let predicate = format!("had a full disk, so balancing avoids it for {}", rounded(left));
+            Obstacle::of_broker(Reason::WasFull, id, &predicate)
+        })
     }
 
     pub(super) fn plan(
@@ -80,9 +96,15 @@ impl FullDisks {
             let other_bytes = disk.other_bytes().min(held.unwrap_or(i128::MAX));
             let usage = other_bytes + contents.bytes;
             let is_critical = usage > disk.bytes_at(config.disk_percent);
+            let stays = |key: TopicIdPartition| {
+                round.image.is_pinned(key.topic_id) || round.moves.has_come_for_space(key, at.0)
+            };
+            let indexes = contents.partitions.iter().copied();
+            let (fixed, movable): (Vec<_>, Vec<_>) =
+                indexes.partition(|index| survey.key(*index).is_some_and(stays));
             if is_critical {
                 self.recent.insert(at, (now, disk.capacity));
-                causes.insert(at.0, cause(round, disk, usage, other_bytes));
+                causes.insert(at.0, cause(round, disk, usage, other_bytes, fixed.len()));
             }
             if let Ok(excess @ 1..) = u64::try_from(usage - disk.bytes_at(round.disk_goal()))
                 && (is_critical || earlier.contains_key(&at))
@@ -91,7 +113,7 @@ impl FullDisks {
                 disks.push(FullDisk {
                     broker: at.0.get(),
                     excess,
-                    partitions: contents.partitions.clone(),
+                    partitions: movable,
                 });
             }
         }
@@ -99,14 +121,18 @@ impl FullDisks {
     }
 }
 
-fn cause(round: &Round<'_>, disk: &Disk, usage: i128, other_bytes: i128) -> String {
+/// `fixed` replicas must stay on the disk.
+fn cause(round: &Round<'_>, disk: &Disk, usage: i128, other_bytes: i128, fixed: usize) -> String {
     let percent = |bytes: i128| bytes * 100 / i128::from(disk.capacity.max(1));
-    let reason = match other_bytes > disk.bytes_at(round.config.disk_percent) {
-        true => format!("files other than replicas take {} %", percent(other_bytes)),
-        false => format!(
-            "no other broker can take its replicas and stay below {} %",
-            round.disk_goal()
-        ),
+    let (goal, replicas) = (round.disk_goal(), quantity(fixed, "replica"));
+    let reason = if other_bytes > disk.bytes_at(round.config.disk_percent) {
+        format!("files other than replicas take {} %", percent(other_bytes))
+    } else if fixed == 0 {
+        format!("no other broker can take its replicas and stay below {goal} %")
+    } else {
+        format!(
+            "{replicas} must stay (pinned, or moved here within a day), and no broker has room for any other"
+        )
     };
     format!("has a disk that is {} % full, and {reason}", percent(usage))
 }

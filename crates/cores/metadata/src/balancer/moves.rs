@@ -88,8 +88,8 @@ pub(super) struct Moves {
     started: BTreeMap<TopicIdPartition, BalancerMove>,
     /// All partitions that are being reassigned.
     running: BTreeSet<TopicIdPartition>,
-    /// When and why a partition was last copied, except for a repair. Entries expire after a day.
-    recent: BTreeMap<TopicIdPartition, (Mono, BalancerRule)>,
+    /// When and why brokers have got a replica, except for a repair. Entries expire after a day.
+    recent: BTreeMap<(TopicIdPartition, BrokerId), (Mono, BalancerRule)>,
     /// The number of running moves and the bytes that they have copied, and since when these are the same.
     progress: Option<((usize, u64), Mono)>,
 }
@@ -126,9 +126,18 @@ impl Moves {
         self.started.values().map(|own| own.rule).min()
     }
 
-    /// Whether this rule or a more important one has copied the partition within a day.
-    pub(super) fn is_recent(&self, key: TopicIdPartition, rule: BalancerRule) -> bool {
-        self.recent.get(&key).is_some_and(|(_, by)| *by <= rule)
+    /// Whether the partition has moved for space or balance within a day.
+    pub(super) fn is_recent(&self, key: TopicIdPartition) -> bool {
+        let mut arrivals = self
+            .recent
+            .range((key, BrokerId(i32::MIN))..=(key, BrokerId(i32::MAX)));
+        arrivals.next().is_some()
+    }
+
+    /// Whether the replica has come from a full disk within a day.
+    pub(super) fn has_come_for_space(&self, key: TopicIdPartition, id: BrokerId) -> bool {
+        let arrival = self.recent.get(&(key, id));
+        arrival.is_some_and(|(_, rule)| *rule == BalancerRule::FreeSpace)
     }
 
     /// Takes the next moves whose brokers can copy another replica. Drops those that are outdated.
@@ -163,8 +172,9 @@ impl Moves {
         for own in &started {
             self.progress = None;
             self.started.insert(own.key, own.clone());
-            if own.rule != BalancerRule::Repair && own.new_replicas().next().is_some() {
-                self.recent.insert(own.key, (now, own.rule));
+            if own.rule != BalancerRule::Repair {
+                self.recent
+                    .extend(own.new_replicas().map(|id| ((own.key, id), (now, own.rule))));
             }
         }
         started

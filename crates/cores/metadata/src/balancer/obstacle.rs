@@ -14,6 +14,7 @@ pub(super) enum Reason {
     NoBroker,
     NoRoom,
     DiskFull,
+    WasFull,
     NoReport,
     WrongReport,
     StrayLogs,
@@ -33,6 +34,7 @@ impl Reason {
             Reason::NoBroker => "no_broker",
             Reason::NoRoom => "no_room",
             Reason::DiskFull => "disk_full",
+            Reason::WasFull => "was_full",
             Reason::NoReport => "no_report",
             Reason::WrongReport => "wrong_report",
             Reason::StrayLogs => "stray_logs",
@@ -81,6 +83,7 @@ impl Obstacle {
 pub(super) fn rounded(time: Duration) -> String {
     match time.as_millis().div_ceil(1000) {
         seconds @ ..60 => format!("{seconds} s"),
-        seconds => format!("{} min", seconds.div_ceil(60)),
+        seconds @ ..86_400 => format!("{} min", seconds.div_ceil(60)),
+        seconds => format!("{} h", seconds.div_ceil(3600)),
     }
 }

@@ -1,14 +1,13 @@
 //! The last report of each broker: the usage of its disks and the sizes of its replicas.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use strom_config::BalancerConfig;
 use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
 use strom_types::{BrokerEpoch, BrokerId, DirectoryIndex, Mono, TopicIdPartition};
 
-use super::obstacle::Reason;
-use crate::image::{Image, PartitionState};
+use crate::image::{BrokerImage, Image, PartitionState};
 
 /// A report is valid for this many intervals.
 pub(super) const REPORT_INTERVALS: u32 = 4;
@@ -17,20 +16,19 @@ const OTHER_BYTES_REPORTS: usize = 5;
 /// Replicas can be larger than their disk if its file system compresses them, but not by this factor.
 const COMPRESSION_MAX: u128 = 20;
 
-/// Why a broker gets no replicas. The text continues the sentence "broker 3 reports …".
-pub(super) type Fault = (Reason, &'static str);
-
 #[derive(Default)]
 pub(super) struct Reports(BTreeMap<BrokerId, Report>);
 
 struct Report {
     epoch: BrokerEpoch,
     received: Mono,
-    /// A report with a fault has no disks and sizes.
-    fault: Option<Fault>,
+    /// Why the report cannot be true. It then has no disks and sizes.
+    fault: Option<&'static str>,
+    keeps_strays: bool,
     rate: Option<u64>,
     disks: BTreeMap<DirectoryIndex, Disk>,
     sizes: BTreeMap<TopicIdPartition, u64>,
+    catching_up: BTreeSet<TopicIdPartition>,
 }
 
 /// The file system of a log directory.
@@ -58,22 +56,7 @@ fn replica_bytes(directory: &v1::DirectoryLoad) -> u64 {
     sizes.fold(0, u64::saturating_add)
 }
 
-fn fault_of(request: &v1::ReportLoadRequest) -> Option<Fault> {
-    let wrong = match request.directories.is_empty() {
-        true => Some("no size for its disks"),
-        false => request.directories.iter().find_map(wrong_size),
-    };
-    // A new replica would truncate the stray log of its partition, which may be the only copy of some records.
-    let strays = (
-        Reason::StrayLogs,
-        "stray logs that are kept after a recovery of the controllers",
-    );
-    wrong
-        .map(|text| (Reason::WrongReport, text))
-        .or(request.keeps_strays.then_some(strays))
-}
-
-fn wrong_size(directory: &v1::DirectoryLoad) -> Option<&'static str> {
+fn fault_of(directory: &v1::DirectoryLoad) -> Option<&'static str> {
     match directory.used_bytes.checked_add(directory.usable_bytes) {
         None | Some(0) => Some("an impossible size for a disk"),
         Some(capacity) if u128::from(replica_bytes(directory)) > u128::from(capacity) * COMPRESSION_MAX => {
@@ -90,10 +73,15 @@ impl Reports {
         let mut report = Report {
             epoch: BrokerEpoch(request.broker_epoch),
             received: now,
-            fault: fault_of(request),
+            fault: match request.directories.is_empty() {
+                true => Some("no size for its disks"),
+                false => request.directories.iter().find_map(fault_of),
+            },
+            keeps_strays: request.keeps_strays,
             rate: Some(request.reassignment_rate).filter(|rate| *rate > 0),
             disks: BTreeMap::new(),
             sizes: BTreeMap::new(),
+            catching_up: BTreeSet::new(),
         };
         for directory in &request.directories {
             let (None, Ok(index)) = (report.fault, u16::try_from(directory.index).map(DirectoryIndex)) else {
@@ -108,12 +96,12 @@ impl Reports {
                 other,
             };
             report.disks.insert(index, disk);
-            report
-                .sizes
-                .extend(directory.replicas.iter().filter_map(|replica| {
-                    let key = topic_id_partition(&replica.topic_id, replica.partition).ok()?;
-                    Some((key, replica.bytes))
-                }));
+            for replica in &directory.replicas {
+                if let Ok(key) = topic_id_partition(&replica.topic_id, replica.partition) {
+                    report.sizes.insert(key, replica.bytes);
+                    report.catching_up.extend(replica.is_catching_up.then_some(key));
+                }
+            }
         }
         self.0.insert(id, report);
     }
@@ -128,9 +116,20 @@ impl Reports {
         });
     }
 
-    /// `None` = the broker has no report.
-    pub(super) fn check(&self, id: BrokerId) -> Option<Result<(), Fault>> {
+    /// `None` = the broker has no report. The error describes what is wrong with it.
+    pub(super) fn check(&self, id: BrokerId) -> Option<Result<(), &'static str>> {
         self.0.get(&id).map(|report| report.fault.map_or(Ok(()), Err))
+    }
+
+    /// Set from a recovery of the controllers until an operator has checked the broker. A new replica could truncate a
+    /// stray log that is the only copy of some records, and its copy of a compacted log could mix two leaders.
+    pub(super) fn stray_risk(&self, image: &Image, broker: &BrokerImage) -> Option<&'static str> {
+        // Its report may be older than the recovery.
+        if broker.epoch.timeline() < image.index.timeline() {
+            return Some("has not restarted since the recovery of the controllers");
+        }
+        let keeps_strays = self.0.get(&broker.id)?.keeps_strays;
+        keeps_strays.then_some("keeps stray logs after a recovery of the controllers")
     }
 
     pub(super) fn rate(&self, id: BrokerId) -> Option<u64> {
@@ -143,6 +142,19 @@ impl Reports {
 
     pub(super) fn replica_size(&self, id: BrokerId, key: TopicIdPartition) -> Option<u64> {
         self.0.get(&id)?.sizes.get(&key).copied()
+    }
+
+    /// The bytes that a replica has copied since its report, or has yet to copy. Replicas in sync can differ in size
+    /// for good, because each broker compacts its own log.
+    pub(super) fn missing_bytes(&self, id: BrokerId, key: TopicIdPartition, state: &PartitionState) -> u64 {
+        let was_behind = self
+            .0
+            .get(&id)
+            .is_some_and(|report| report.catching_up.contains(&key));
+        match self.replica_size(id, key) {
+            Some(_) if !was_behind && state.isr.contains(&id) => 0,
+            here => self.partition_size(key, state).saturating_sub(here.unwrap_or(0)),
+        }
     }
 
     /// The size of the largest replica in sync. 0 if it is unknown.

@@ -112,7 +112,7 @@ impl Round<'_> {
         survey.prepare(|key, state, partition| {
             partition.mobility = if state.is_reassigning() || self.image.is_pinned(key.topic_id) {
                 Mobility::Pinned
-            } else if self.moves.is_recent(key, rule) {
+            } else if rule == BalancerRule::Balance && self.moves.is_recent(key) {
                 Mobility::LeaderOnly
             } else {
                 Mobility::Free
@@ -159,16 +159,17 @@ impl Round<'_> {
         }
     }
 
-    /// The brokers that fail often, or whose reports are missing or wrong.
+    /// The brokers that fail often, may have stray logs, or whose reports are missing or wrong.
     pub(super) fn faulty_brokers(&self) -> impl Iterator<Item = Obstacle> {
         let patience = self.config.interval.saturating_mul(REPORT_INTERVALS);
         self.image.brokers().flat_map(move |broker| {
             let id = broker.id;
             let is_due = broker.is_active() && self.outages.unchanged_for(id, self.now) > patience;
             let report = match self.reports.check(id) {
-                Some(Err((reason, fault))) => {
-                    Some((reason, format!("reports {fault}, so it gets no replicas")))
-                }
+                Some(Err(fault)) => Some((
+                    Reason::WrongReport,
+                    format!("reports {fault}, so it gets no replicas"),
+                )),
                 None if is_due => {
                     let predicate =
                         "does not report its sizes, so it gets no replicas; check its strom.balancer.mode";
@@ -176,9 +177,14 @@ impl Round<'_> {
                 }
                 _ => None,
             };
-            let report = report.map(|(reason, predicate)| Obstacle::of_broker(reason, id, &predicate));
-            report
-                .into_iter()
+            let strays = self
+                .reports
+                .stray_risk(self.image, broker)
+                .filter(|_| broker.is_active());
+            let strays = strays.map(|risk| (Reason::StrayLogs, format!("{risk}, so it gets no replicas")));
+            let faults = report.into_iter().chain(strays);
+            faults
+                .map(move |(reason, predicate)| Obstacle::of_broker(reason, id, &predicate))
                 .chain(self.outages.instability(id, self.config, self.now))
         })
     }

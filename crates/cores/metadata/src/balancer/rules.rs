@@ -51,6 +51,9 @@ impl Rules {
                 None => moves = self.balance(round, &mut survey),
             }
         }
+        if config.mode == BalancerMode::Full {
+            obstacles.extend(self.full_disks.avoided(round));
+        }
         obstacles.extend(round.faulty_brokers());
         (moves, obstacles)
     }
@@ -121,7 +124,8 @@ fn describe_stuck(stuck: &[Partition], brokers: &[Broker], percent: u64) -> Vec<
         (Reason::NoLeader, "there is no leader to copy from".to_owned()),
         (
             Reason::NoBroker,
-            "all other brokers have a replica already, or are down, cordoned or full".to_owned(),
+            "all other brokers have a replica already, or are down, cordoned, full or may have stray logs"
+                .to_owned(),
         ),
         (
             Reason::NoRoom,

@@ -26,7 +26,7 @@ pub(super) struct Contents {
     /// Indexes of the partitions whose replica stays here, and the bytes that they have here now.
     pub(super) partitions: Vec<usize>,
     pub(super) bytes: i128,
-    /// Bytes that have yet to be copied here, or that came after the last report.
+    /// Bytes of copies to this directory that the last report does not include.
     incoming: i128,
 }
 
@@ -65,7 +65,7 @@ impl<'a> Survey<'a> {
             let here = self.reports.replica_size(id, key).unwrap_or(0);
             contents.partitions.push(self.partitions.len());
             contents.bytes += i128::from(here);
-            contents.incoming += i128::from(bytes.saturating_sub(here));
+            contents.incoming += i128::from(self.reports.missing_bytes(id, key, state));
         }
         self.states.push((key, state));
         self.partitions.push(Partition {
@@ -76,6 +76,10 @@ impl<'a> Survey<'a> {
             mobility: Mobility::Pinned,
             bytes,
         });
+    }
+
+    pub(super) fn key(&self, partition: usize) -> Option<TopicIdPartition> {
+        self.states.get(partition).map(|(key, _)| *key)
     }
 
     /// Lets a rule state which replicas must move and which ones may.
@@ -91,7 +95,9 @@ impl<'a> Survey<'a> {
         let describe = |broker: &BrokerImage| Broker {
             id: broker.id.get(),
             rack: broker.rack.clone(),
-            takes_replicas: broker.is_active() && unavailability(self.image, broker).is_none(),
+            takes_replicas: broker.is_active()
+                && unavailability(self.image, broker).is_none()
+                && self.reports.stray_risk(self.image, broker).is_none(),
             is_last_resort: is_unstable(broker.id),
             room: self.room(broker, percent).unwrap_or(0),
         };

@@ -42,7 +42,7 @@ async fn send(broker: &Broker, rate: Option<u64>) {
     // The file system may be slow to answer.
     let measure = move || {
         let loads = measured.dirs().online().filter_map(|dir| load_of(&measured, dir));
-        (loads.collect(), keeps_strays(&measured))
+        (loads.collect(), measured.dirs().keeps_strays())
     };
     let Ok((directories, keeps_strays)) = spawn_blocking(measure).await else {
         return;
@@ -66,25 +66,21 @@ async fn send(broker: &Broker, rate: Option<u64>) {
     }
 }
 
-fn keeps_strays(broker: &Broker) -> bool {
-    let (image, id) = (broker.metadata().image(), broker.id());
-    let is_stray = |key| {
-        image
-            .partition(key)
-            .is_none_or(|state| !state.replicas.contains(&id))
-    };
-    let mut dirs = broker.dirs().online();
-    dirs.any(|dir| dir.keeps_strays() && dir.partition_ids().into_iter().any(is_stray))
-}
-
 fn load_of(broker: &Broker, dir: &LogDir) -> Option<v1::DirectoryLoad> {
     let space = DiskSpace::of(dir.path())?;
+    let image = broker.metadata().image();
+    let is_in_sync = |key| {
+        image
+            .partition(key)
+            .is_some_and(|state| state.isr.contains(&broker.id()))
+    };
     let mut hosted = broker.partitions().all();
     hosted.retain(|partition| partition.log().data_dir() == dir.path());
     let replicas = hosted.iter().map(|partition| v1::ReplicaSize {
         topic_id: topic_id_bytes(partition.key().topic_id),
         partition: partition.key().partition,
         bytes: partition.log().size_bytes(),
+        is_catching_up: !is_in_sync(partition.key()),
     });
     Some(v1::DirectoryLoad {
         index: dir.index().get().into(),

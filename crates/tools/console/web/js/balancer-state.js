@@ -16,7 +16,7 @@ const ADVICE = {
   disk_full: "Enlarge the volumes, add a broker, or lower the retention.",
   no_report: null,
   wrong_report: "Check the file system of its log directories.",
-  stray_logs: "Check the topics. Then remove keep.strays from its meta.properties, and restart it.",
+  stray_logs: "Restart it. When all topics are correct, remove keep.strays from its meta.properties, and restart it again.",
   unstable_broker: "Look for the cause in its log.",
   stalled: "Check the brokers that get the replicas, and the throttle.",
 };

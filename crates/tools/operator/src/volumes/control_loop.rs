@@ -119,7 +119,8 @@ impl VolumeLoop<'_> {
 
     async fn replace(&self, replacement: &mut Replacement, pods: &[BrokerPod], round: &mut Round) {
         let replicas = match pods.iter().any(|pod| pod.lost_volume().is_some()) {
-            true => survey::replicas(&self.kafka).await,
+            // An earlier connection may lead to a gateway that is cut off from the controllers.
+            true => survey::replicas(&self.kafka.with_own_connections(Duration::MAX)).await,
             false => Ok(Replicas::default()),
         };
         let replicas = replicas.map_err(|error| format!("the state of the partitions is unknown: {error}"));

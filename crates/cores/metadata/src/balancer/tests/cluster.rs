@@ -201,6 +201,7 @@ impl Cluster {
                 topic_id: topic_id_bytes(key.topic_id),
                 partition: key.partition,
                 bytes: *bytes,
+                is_catching_up: !self.world.image.partition(*key).unwrap().isr.contains(&broker.id),
             });
             let used_bytes = self.used(broker.id.get());
             let mut report = v1::ReportLoadRequest {

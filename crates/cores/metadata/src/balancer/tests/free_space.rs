@@ -29,7 +29,9 @@ fn replicas_leave_a_full_disk_until_it_is_at_seventy_percent() {
         110 * GIB,
         "balancing does not bring them back"
     );
-    assert!(cluster.is_whole() && cluster.reasons().is_empty());
+    assert!(cluster.is_whole() && cluster.reasons() == ["was_full"]);
+    let message = cluster.message("was_full");
+    assert!(message.starts_with("broker 0 had a full disk, so balancing avoids it for "));
 }
 
 #[test]
@@ -78,22 +80,22 @@ fn a_pinned_topic_moves_only_for_a_repair() {
     cluster.other_bytes.insert(0, 850 * GIB);
     cluster.run(60);
     assert_eq!(cluster.started, []);
+    *cluster.other_bytes.get_mut(&0).unwrap() = 790 * GIB;
+    cluster.run(5);
+    assert!(
+        cluster
+            .message("disk_full")
+            .contains("20 replicas must stay (pinned,")
+    );
     cluster.set_up(2, false);
     cluster.run(30);
     assert!(cluster.is_whole() && cluster.world.partition(topic, 0).replicas.contains(&BrokerId(0)));
 }
 
 #[test]
-fn a_broker_with_stray_logs_or_without_a_valid_report_gets_no_replicas() {
+fn a_broker_without_a_valid_report_gets_no_replicas() {
     type Tamper = fn(&mut strom_proto::v1::ReportLoadRequest, strom_types::Mono) -> bool;
-    let faults: [(Tamper, &str); 6] = [
-        (
-            |report, _| {
-                report.keeps_strays = report.broker_id == 4;
-                true
-            },
-            "stray_logs",
-        ),
+    let faults: [(Tamper, &str); 5] = [
         (|report, _| report.broker_id != 4, "no_report"),
         (
             |report, _| {
@@ -159,8 +161,8 @@ fn brokers_that_report_a_full_disk_in_turn_cause_no_loop() {
     };
     cluster.run(8 * 60);
     assert!(
-        cluster.bytes_moved() <= 2 * 200 * GIB,
-        "once for space and once for balance"
+        cluster.bytes_moved() <= (3 + 1) * 200 * GIB,
+        "each replica once for space, and each partition once for balance"
     );
     assert!(cluster.is_whole());
 }
@@ -219,4 +221,19 @@ fn usage_that_swings_every_day_moves_replicas_once() {
         150,
         "after a week, the broker gets its share again"
     );
+}
+
+#[test]
+fn a_growing_partition_leaves_the_disks_of_its_replicas_in_turn() {
+    let mut cluster = Cluster::new("repair", "     ");
+    let topic = cluster.create("t", 1, |_| (vec![0, 1, 2], 10 * GIB));
+    for id in [0, 1] {
+        cluster.other_bytes.insert(id, 795 * GIB);
+        cluster.run(15);
+        assert_eq!(cluster.replicas_on(id), 0);
+    }
+    cluster.other_bytes = [(3, 795 * GIB)].into();
+    cluster.run(15);
+    assert!(cluster.world.partition(topic, 0).replicas.contains(&BrokerId(3)));
+    assert!(cluster.message("disk_full").contains("1 replica must stay"));
 }

@@ -53,11 +53,9 @@ fn the_cluster_heals_and_comes_to_rest() {
             cluster.skip_a_day();
             cluster.run(20);
         }
-        assert_eq!(
-            (cluster.started.len(), cluster.reasons()),
-            (0, vec![]),
-            "seed {seed}"
-        );
+        let mut reasons = cluster.reasons();
+        reasons.retain(|reason| *reason != "was_full");
+        assert_eq!((cluster.started.len(), reasons), (0, vec![]), "seed {seed}");
     }
     assert!(moves > 1000, "{moves}");
 }

@@ -5,6 +5,7 @@ use strom_types::{BrokerId, TopicIdPartition};
 use uuid::Uuid;
 
 use super::cluster::{CAPACITY, Cluster, GIB};
+use crate::balancer::BalancerMove;
 use crate::commands::{BrokerChange, Command};
 use crate::testing::ids;
 
@@ -296,4 +297,64 @@ fn moves_begin_even_if_a_plan_takes_longer_than_the_interval() {
         !cluster.step().is_empty()
     });
     assert!(begins);
+}
+
+#[test]
+fn a_broker_that_keeps_stray_logs_gets_no_replicas_but_its_disk_is_relieved() {
+    let mut cluster = Cluster::new("full", "     ");
+    cluster.tamper = |report, _| {
+        report.keeps_strays = matches!(report.broker_id, 0 | 4);
+        true
+    };
+    cluster.fill(4, 40, GIB);
+    cluster.set_up(3, false);
+    cluster.run(60);
+    assert!(
+        cluster
+            .started
+            .iter()
+            .flat_map(BalancerMove::new_replicas)
+            .all(|id| matches!(id.get(), 1 | 2))
+    );
+    assert!(
+        cluster
+            .message("stray_logs")
+            .starts_with("broker 0 keeps stray logs")
+    );
+    cluster.set_up(3, true);
+    cluster.other_bytes.insert(0, 790 * GIB);
+    cluster.run(60);
+    assert_eq!((cluster.replicas_on(0), cluster.replicas_on(4)), (0, 0));
+}
+
+#[test]
+fn reports_from_before_a_recovery_of_the_controllers_allow_no_moves() {
+    let (mut cluster, _) = four_brokers("repair");
+    cluster.world.image.index = cluster.world.image.index.in_next_timeline();
+    cluster.replace_controller();
+    cluster.other_bytes.insert(0, 790 * GIB);
+    cluster.run(5);
+    cluster.set_up(3, false);
+    cluster.run(60);
+    assert_eq!(cluster.started, []);
+    assert_eq!(
+        cluster.message("stray_logs"),
+        "broker 0 has not restarted since the recovery of the controllers, so it gets no replicas"
+    );
+}
+
+#[test]
+fn a_replica_that_is_larger_than_the_others_does_not_use_up_their_room() {
+    let (mut cluster, _) = four_brokers("repair");
+    cluster.create("compacted", 1, |_| (vec![0, 1, 2], 0));
+    cluster.tamper = |report, _| {
+        let replicas = report.directories[0].replicas.iter_mut();
+        for replica in replicas.filter(|replica| replica.bytes == 0 && !replica.is_catching_up) {
+            replica.bytes = if report.broker_id == 0 { 900 * GIB } else { 0 };
+        }
+        true
+    };
+    cluster.set_up(3, false);
+    cluster.run(60);
+    assert!(cluster.is_whole() && cluster.replicas_on(3) == 0);
 }
