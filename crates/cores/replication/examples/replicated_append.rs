@@ -133,6 +133,7 @@ fn elected() -> Event {
             unclean_epoch: None,
             min_isr: 2,
             is_compacted: false,
+            may_be_only_copy: false,
         },
         brokers: vec![registration(LEADER), registration(FOLLOWER)],
     }

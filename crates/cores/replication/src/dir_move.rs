@@ -185,6 +185,7 @@ impl DirMove {
             unclean_epoch: Some(epoch),
             min_isr: 1,
             is_compacted: false,
+            may_be_only_copy: false,
         };
         let broker = |id| BrokerState {
             id,

@@ -50,6 +50,9 @@ pub enum Alarm {
         log_end: Offset,
         leader_log_start: Offset,
     },
+    /// The log must be set aside, so that the copy can begin again (rule F6).
+    #[error("this incomplete copy of a compacted log cannot continue with another leader")]
+    CopyOfOtherLeader,
     #[error("the log can no longer be written")]
     LogFailed,
 }

@@ -58,6 +58,7 @@ impl Follower {
         } else {
             begin_truncation(core, core.high_watermark, effects);
         }
+        core.copied_from = Some(leader);
         follower
     }
 
@@ -313,8 +314,8 @@ impl Follower {
 /// Rule F6: compaction may have progressed further on one leader than on another. One may still have a value whose
 /// tombstone the other has already dropped, since all replicas had seen it. A copy made from both would keep the value.
 /// The same applies to the batches of a transaction and its marker.
-fn mixes_leaders(core: &mut ReplicaCore, leader: BrokerId) -> bool {
-    let is_other = core.copied_from.replace(leader) != Some(leader);
+pub(crate) fn mixes_leaders(core: &ReplicaCore, leader: BrokerId) -> bool {
+    let is_other = core.copied_from != Some(leader);
     let has_records = core.log.latest_epoch != LeaderEpoch::NONE;
     is_other
         && has_records

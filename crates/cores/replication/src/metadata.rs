@@ -31,6 +31,9 @@ pub struct PartitionState {
     pub min_isr: usize,
     /// From the topic's `cleanup.policy`. Not part of the partition record.
     pub is_compacted: bool,
+    /// The controllers may have lost the record that this replica is complete, so its files must not be deleted. Not part
+    /// of the partition record.
+    pub may_be_only_copy: bool,
 }
 
 impl PartitionState {
@@ -48,6 +51,7 @@ impl PartitionState {
             unclean_epoch: None,
             min_isr: 1,
             is_compacted: false,
+            may_be_only_copy: false,
         }
     }
 }

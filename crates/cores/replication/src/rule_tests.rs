@@ -73,6 +73,7 @@ impl Bench {
                 unclean_epoch: None,
                 min_isr: 2,
                 is_compacted: false,
+                may_be_only_copy: false,
             },
         }
     }

@@ -113,6 +113,9 @@ impl Partitions {
     pub fn apply(&self, change: &MetadataChange) {
         let MetadataChange { image, delta } = change;
         self.context.emit(PartitionEvent::MetadataChanged(change.clone()));
+        if image.index.timeline() > self.broker_epoch.timeline() {
+            self.dirs.keep_strays();
+        }
         self.apply_mirrors(image);
         self.apply_pending_deletions(image);
         self.track_reassignments(change);
@@ -157,7 +160,7 @@ impl Partitions {
         if delta.lost.is_some() {
             self.keep_lost_logs(image, &gone);
         } else {
-            self.delete_logs(&gone);
+            self.remove_logs(image, gone);
         }
     }
 
@@ -170,6 +173,16 @@ impl Partitions {
             .iter()
             .for_each(|partition| partition.step(Event::Removed(removal)));
         removed.iter().map(|partition| partition.key()).collect()
+    }
+
+    fn remove_logs(&self, image: &Image, mut keys: Vec<TopicIdPartition>) {
+        if self.dirs.keeps_strays() {
+            let moved: Vec<_> = keys
+                .extract_if(.., |key| image.partition(*key).is_some())
+                .collect();
+            self.keep_moved_logs(&moved);
+        }
+        self.delete_logs(&keys);
     }
 
     fn delete_logs(&self, keys: &[TopicIdPartition]) {
@@ -189,9 +202,12 @@ impl Partitions {
         state: &PartitionState,
         config: &Arc<TopicConfig>,
     ) {
-        // After a loss of metadata, a replica in `started_empty` may be the only copy, so it never starts over.
-        let is_compacted = config.cleanup_policy.compact && !self.dirs.keeps_strays();
-        let event = metadata_applied(image, state, is_compacted);
+        let event = metadata_applied(
+            image,
+            state,
+            config.cleanup_policy.compact,
+            self.dirs.keeps_strays(),
+        );
         if let Some(partition) = self.get(key) {
             self.follow_assigned_dir(&partition, state);
             return partition.step(event);
@@ -248,7 +264,7 @@ impl Partitions {
                 None => gone.push(key),
             }
         }
-        self.delete_logs(&gone);
+        self.remove_logs(image, gone);
     }
 
     /// The partition's state, if this broker has a replica of it.

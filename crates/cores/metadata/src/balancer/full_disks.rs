@@ -56,7 +56,7 @@ impl FullDisks {
         obstacles: &mut Vec<Obstacle>,
     ) -> Vec<BalancerMove> {
         let (disks, mut causes) = self.find(round, survey);
-        if disks.is_empty() {
+        if disks.is_empty() && causes.is_empty() {
             return Vec::new();
         }
         round.set_mobility(survey, BalancerRule::FreeSpace);
@@ -97,17 +97,22 @@ impl FullDisks {
             let usage = other_bytes + contents.bytes;
             let is_critical = usage > disk.bytes_at(config.disk_percent);
             let stays = |key: TopicIdPartition| {
-                round.image.is_pinned(key.topic_id) || round.moves.has_come_for_space(key, at.0)
+                let is_moving = round
+                    .image
+                    .partition(key)
+                    .is_some_and(|state| state.is_reassigning());
+                is_moving || round.image.is_pinned(key.topic_id) || round.moves.has_come_for_space(key, at.0)
             };
             let indexes = contents.partitions.iter().copied();
             let (fixed, movable): (Vec<_>, Vec<_>) =
                 indexes.partition(|index| survey.key(*index).is_some_and(stays));
             if is_critical {
                 self.recent.insert(at, (now, disk.capacity));
-                causes.insert(at.0, cause(round, disk, usage, other_bytes, fixed.len()));
+                causes.insert(at.0, cause(round, at.0, disk, (usage, other_bytes), fixed.len()));
             }
             if let Ok(excess @ 1..) = u64::try_from(usage - disk.bytes_at(round.disk_goal()))
                 && (is_critical || earlier.contains_key(&at))
+                && !round.has_stray_risk(at.0)
             {
                 self.relieving.insert(at, other_bytes);
                 disks.push(FullDisk {
@@ -122,16 +127,24 @@ impl FullDisks {
 }
 
 /// `fixed` replicas must stay on the disk.
-fn cause(round: &Round<'_>, disk: &Disk, usage: i128, other_bytes: i128, fixed: usize) -> String {
+fn cause(
+    round: &Round<'_>,
+    id: BrokerId,
+    disk: &Disk,
+    (usage, other_bytes): (i128, i128),
+    fixed: usize,
+) -> String {
     let percent = |bytes: i128| bytes * 100 / i128::from(disk.capacity.max(1));
     let (goal, replicas) = (round.disk_goal(), quantity(fixed, "replica"));
     let reason = if other_bytes > disk.bytes_at(round.config.disk_percent) {
         format!("files other than replicas take {} %", percent(other_bytes))
+    } else if round.has_stray_risk(id) {
+        "it would keep the logs of replicas that move away".to_owned()
     } else if fixed == 0 {
         format!("no other broker can take its replicas and stay below {goal} %")
     } else {
         format!(
-            "{replicas} must stay (pinned, or moved here within a day), and no broker has room for any other"
+            "{replicas} must stay (pinned, being moved, or moved here within a day), and no broker has room for any other"
         )
     };
     format!("has a disk that is {} % full, and {reason}", percent(usage))

@@ -34,6 +34,11 @@ impl Round<'_> {
         self.outages.instability(id, self.config, self.now).is_some()
     }
 
+    pub(super) fn has_stray_risk(&self, id: BrokerId) -> bool {
+        let broker = self.image.broker(id);
+        broker.is_some_and(|broker| self.reports.stray_risk(self.image, broker).is_some())
+    }
+
     /// The brokers for all moves except repairs. The unstable ones take no replicas.
     pub(super) fn stable_brokers(&self, survey: &Survey<'_>) -> Vec<Broker> {
         let mut brokers = survey.brokers(self.disk_goal(), |id| self.is_unstable(id));

@@ -54,6 +54,7 @@ impl Controller {
                 unclean_epoch: None,
                 min_isr,
                 is_compacted: false,
+                may_be_only_copy: false,
             },
             log: vec![],
         };

@@ -3,9 +3,9 @@
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, PartitionEpoch};
 
 use super::Replica;
-use crate::effect::{Effect, FetchAnswer};
+use crate::effect::{Alarm, Effect, FetchAnswer};
 use crate::event::FollowerFetch;
-use crate::follower::Follower;
+use crate::follower::{Follower, mixes_leaders};
 use crate::invariants;
 use crate::leader::Leader;
 use crate::metadata::{BrokerState, PartitionState};
@@ -129,6 +129,11 @@ impl Replica {
             TargetRole::Lead => {
                 let known_followers = std::mem::take(&mut self.kept_progress);
                 Role::Leader(Leader::begin(&mut self.core, cx, known_followers, effects))
+            }
+            TargetRole::Follow(leader)
+                if self.core.partition.may_be_only_copy && mixes_leaders(&self.core, leader) =>
+            {
+                return self.quarantine(Alarm::CopyOfOtherLeader, effects);
             }
             TargetRole::Follow(leader) => {
                 Role::Follower(Follower::begin(&mut self.core, cx, leader, effects))

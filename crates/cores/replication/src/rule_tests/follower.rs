@@ -298,6 +298,19 @@ fn f6_an_incomplete_copy_of_a_compacted_log_restarts_with_a_new_leader() {
 }
 
 #[test]
+fn f6_a_log_that_may_be_the_only_copy_neither_restarts_nor_continues() {
+    let mut bench = Bench::new(ToyLog::default());
+    bench.partition.isr = vec![B2, B3];
+    (bench.partition.is_compacted, bench.partition.may_be_only_copy) = (true, true);
+    bench.follow(B2, 5);
+    bench.append(5, 3);
+    assert!(!quarantined(&bench.follow(B2, 6)), "the same leader");
+    let effects = bench.follow(B3, 7);
+    let acts = |effect: &Effect| matches!(effect, Effect::RestartAt { .. } | Effect::SendPosition { .. });
+    assert!(quarantined(&effects) && !effects.iter().any(acts), "{effects:?}");
+}
+
+#[test]
 fn f6_a_copy_from_before_a_restart_or_removal_restarts() {
     let started_empty = |bench: &mut Bench| {
         bench.partition.isr = vec![B2, B3];

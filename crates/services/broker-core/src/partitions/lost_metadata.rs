@@ -1,6 +1,8 @@
 //! Handles lost metadata after `strom controller recover` on a disk without the last entries. Topics, reassignments
 //! and ISR changes may be missing that this broker has applied. It keeps the data that only it has.
 
+use std::time::Duration;
+
 use strom_grpc_client::MetadataChange;
 use strom_metadata::Image;
 use strom_replication::Event;
@@ -20,6 +22,21 @@ impl Partitions {
         self.dirs.keep_strays();
         let mut unopened = self.unopened.lock();
         unopened.retain(|key| self.assigned(image, *key).is_some());
+    }
+
+    /// Sets the logs of replicas aside that were taken from this broker. The end of their move may be among the lost
+    /// metadata, so that a cancellation removes the only copy.
+    pub(super) fn keep_moved_logs(&self, keys: &[TopicIdPartition]) {
+        // A directory that was added later would delete them.
+        self.dirs.keep_strays();
+        for dir in self.dirs.online() {
+            let here: Vec<_> = keys.iter().copied().filter(|key| dir.holds(*key)).collect();
+            if !here.is_empty()
+                && let Err(error) = dir.set_aside(&here, Duration::ZERO)
+            {
+                error!(%error, logs = here.len(), "cannot set logs aside; they are kept");
+            }
+        }
     }
 
     /// Takes replicas out of service that the recovered metadata wrongly lists as in sync. They are reported as

@@ -5,7 +5,12 @@ use strom_replication::{BrokerState, Event, RecoveryState};
 use strom_types::{BrokerEpoch, BrokerId};
 
 /// The event that passes a partition's state to its replica, with the brokers that have replicas.
-pub fn metadata_applied(image: &Image, state: &PartitionState, is_compacted: bool) -> Event {
+pub fn metadata_applied(
+    image: &Image,
+    state: &PartitionState,
+    is_compacted: bool,
+    keeps_strays: bool,
+) -> Event {
     let recovery_state = match state.recovering {
         true => RecoveryState::Recovering,
         false => RecoveryState::Recovered,
@@ -22,6 +27,7 @@ pub fn metadata_applied(image: &Image, state: &PartitionState, is_compacted: boo
         unclean_epoch: state.unclean_epoch,
         min_isr: usize::try_from(state.min_isr_in_force()).unwrap_or(1).max(1),
         is_compacted,
+        may_be_only_copy: keeps_strays,
     };
     let brokers = state.replicas.iter().map(|id| broker_state(image, *id)).collect();
     Event::MetadataApplied { partition, brokers }

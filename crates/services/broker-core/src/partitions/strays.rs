@@ -27,9 +27,6 @@ impl Partitions {
         if !is_current || !ours || self.strays_swept.swap(true, Ordering::Relaxed) {
             return;
         }
-        if image.index.timeline() > self.broker_epoch.timeline() {
-            self.dirs.keep_strays();
-        }
         let delay = self.topic_config(image, TopicId::ZERO).file_delete_delay_ms;
         let delay = Duration::from_millis(u64::try_from(delay).unwrap_or(0));
         for dir in self.dirs.online() {

@@ -29,7 +29,10 @@ impl BrokerNode {
             topic_id: topic_id_bytes(key.topic_id),
             partition: key.partition,
             bytes: log.end().abs_diff(log.start()),
-            ..Default::default()
+            is_catching_up: process
+                .image
+                .partition(*key)
+                .is_none_or(|state| !state.isr.contains(&self.id())),
         });
         let replicas: Vec<v1::ReplicaSize> = replicas.collect();
         let turn = usize::try_from(ctx.now / (2 * SECOND) % 8).unwrap_or(0);

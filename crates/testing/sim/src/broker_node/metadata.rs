@@ -97,7 +97,7 @@ impl BrokerNode {
         key: TopicIdPartition,
         state: &PartitionState,
     ) {
-        let event = metadata_applied(image, state, ctx.invariants.facts(key).is_compacted);
+        let event = metadata_applied(image, state, ctx.invariants.facts(key).is_compacted, false);
         if !self.partitions().contains(&key) {
             let name = image
                 .topic(key.topic_id)

@@ -300,8 +300,8 @@ fn moves_begin_even_if_a_plan_takes_longer_than_the_interval() {
 }
 
 #[test]
-fn a_broker_that_keeps_stray_logs_gets_no_replicas_but_its_disk_is_relieved() {
-    let mut cluster = Cluster::new("full", "     ");
+fn a_broker_that_keeps_stray_logs_gets_no_replicas_and_cannot_free_space() {
+    let mut cluster = Cluster::new("repair", "     ");
     cluster.tamper = |report, _| {
         report.keeps_strays = matches!(report.broker_id, 0 | 4);
         true
@@ -324,7 +324,12 @@ fn a_broker_that_keeps_stray_logs_gets_no_replicas_but_its_disk_is_relieved() {
     cluster.set_up(3, true);
     cluster.other_bytes.insert(0, 790 * GIB);
     cluster.run(60);
-    assert_eq!((cluster.replicas_on(0), cluster.replicas_on(4)), (0, 0));
+    assert_eq!((cluster.replicas_on(0), cluster.replicas_on(4)), (30, 0));
+    assert!(
+        cluster
+            .message("disk_full")
+            .ends_with("it would keep the logs of replicas that move away")
+    );
 }
 
 #[test]

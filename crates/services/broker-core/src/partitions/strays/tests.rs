@@ -318,6 +318,20 @@ fn logs_without_metadata_remain_after_a_recovery_of_the_controllers() {
     }
 }
 
+/// The recovered metadata may show a move as running whose old replica is gone.
+#[test]
+fn a_replica_that_is_taken_away_after_a_recovery_is_set_aside() {
+    let disk = FaultStorage::default();
+    let mut life = RunningBroker::begin(&disk, 8, 0);
+    life.apply_image(image(CLUSTER, 8, &[(MOVED, &[2, 1])]));
+    life.append(MOVED);
+    life.apply_image(image(CLUSTER, RECOVERED + 1, &[(MOVED, &[2, 1])]));
+    life.apply_image(image(CLUSTER, RECOVERED + 2, &[(MOVED, &[2])]));
+    assert_eq!(on_disk(&disk), (vec![], vec![MOVED]));
+    life.apply_image(image(CLUSTER, RECOVERED + 3, &[(MOVED, &[2, 1])]));
+    assert_eq!((life.log_end(MOVED), on_disk(&disk).1), (0, vec![MOVED]));
+}
+
 /// The broker was registered, but had no metadata yet when the controllers were lost.
 #[test]
 fn a_broker_with_only_the_recovered_metadata_deletes_nothing() {
