@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use strom_kafka_client::TopicPartition;
 use strom_records::{Record, RecordHeader};
+use strom_schemas::{EncodeError, EncodedMessage, Schema, from_printable_or_hex};
 use strom_types::Offset;
 use tokio::task::spawn_blocking;
 
@@ -13,9 +14,8 @@ use super::selected_format::selected_format;
 use super::subjects::SubjectAccess;
 use crate::app::App;
 use crate::error::{ApiError, ErrorKind};
-use crate::format_bytes::from_printable_or_hex;
 use crate::messages::{Format, SelectedFormat, encode_fixed_size, read_one};
-use crate::schemas::{EncodeError, EncodedMessage, Schema};
+use crate::schemas::SchemaError;
 use crate::user::User;
 
 /// A message that is sent again.
@@ -100,7 +100,7 @@ impl PayloadInput {
                 // Mistakes reveal the names of fields.
                 SubjectAccess::of(app, user).await?.check(&subject)?;
                 let registered = app.schemas()?.registered(&subject, version).await?;
-                let schema = Schema::of(&registered.definition)?;
+                let schema = Schema::of(&registered.definition).map_err(SchemaError::Invalid)?;
                 let encoded = encode(move || schema.encode(&json, message_type.as_deref()), warnings).await?;
                 [&[0][..], &registered.id.to_be_bytes(), &encoded].concat()
             }

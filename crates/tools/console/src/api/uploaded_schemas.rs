@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
+use strom_schemas::SchemaKind;
 
 use crate::app::App;
 use crate::error::{ApiError, Json};
 use crate::input::Input;
-use crate::schemas::{SchemaKind, UploadedFile};
+use crate::schemas::UploadedFile;
 use crate::user::User;
 
 const BODY_MAX: usize = 2 << 20;

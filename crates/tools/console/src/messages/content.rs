@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::IgnoredAny;
+use strom_schemas::{hex, printable};
 
 use super::deserializer::{Payload, SchemaInfo};
 use super::format::Format;
-use crate::format_bytes::{hex, printable};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Content {

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::Serialize;
 use strom_records::Headers;
+use strom_schemas::{
+    DecodeError, DecodedMessage, REGISTRY_HEADER_LEN, SchemaId, SchemaKind, decode_cbor, decode_message_pack,
+    printable,
+};
 
 use super::fixed_size;
 use super::format::{Format, SelectedFormat, SelectedFormats};
 use super::masks::MaskedFields;
-use crate::format_bytes::printable;
-use crate::schemas::{
-    DecodeError, DecodedMessage, REGISTRY_HEADER_LEN, SchemaId, SchemaKind, Schemas, WaitBudget, decode_cbor,
-    decode_message_pack,
-};
+use crate::schemas::{Schemas, WaitBudget};
 
 /// A part of a record that has a format of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

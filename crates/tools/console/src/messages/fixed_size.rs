@@ -1,9 +1,9 @@
 //! Numbers and UUIDs in binary form, as Kafka's Java serializers write them.
 
+use strom_schemas::parse_float;
 use uuid::Uuid;
 
 use super::format::Format;
-use crate::decimal::parse_float;
 
 /// Significant digits of a decimal number that a person or program would write. Other binary data has more.
 const DOUBLE_DIGITS_MAX: usize = 10;

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-
-use crate::schemas::Schema;
+use strom_schemas::Schema;
 
 /// The format of a key, value or header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use serde_json::Value;
+use strom_schemas::json_tokens;
 
 use crate::config::Mask;
-use crate::exact_json::json_tokens;
 
 const HIDDEN: &str = "\"***\"";
 /// Limits the work for one message.

@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use http::StatusCode;
 use strom_http_clients::RestError;
 use strom_http_clients::registry::{Reference, SCHEMA_BYTES_MAX, SchemaRegistry, SchemaText};
+use strom_schemas::{Definition, SchemaId, SchemaKind, Source};
 use thiserror::Error;
 
-use super::schema::SchemaKind;
-use super::schema_id::SchemaId;
 use crate::error::{ApiError, ErrorKind};
 use crate::service_error::service_error;
 
@@ -53,21 +52,6 @@ impl From<SchemaError> for ApiError {
 /// The error of an API request that needed the registry.
 pub(crate) fn registry_error(error: &RestError) -> ApiError {
     service_error("the schema registry", error)
-}
-
-/// A schema with its references.
-#[derive(Clone, Debug)]
-pub(crate) struct Definition {
-    pub(crate) kind: SchemaKind,
-    /// The references, in the order of their dependencies. The schema itself is last.
-    pub(crate) sources: Vec<Source>,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Source {
-    /// The name in references to this source. Empty for the schema itself.
-    pub(crate) name: String,
-    pub(crate) text: String,
 }
 
 /// The current schema of a subject, for new messages.

@@ -10,13 +10,12 @@ use strom_http_clients::RestError;
 use strom_http_clients::registry::SchemaRegistry;
 use strom_locks::Mutex;
 use strom_runtime::Clock;
+use strom_schemas::{Schema, SchemaId};
 use strom_types::Mono;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::registry::{self, RegisteredSchema, SchemaError, registry_error};
-use super::schema::Schema;
-use super::schema_id::SchemaId;
 use crate::cached::Cached;
 use crate::error::ApiError;
 
@@ -173,8 +172,8 @@ async fn load(registry: &SchemaRegistry, id: SchemaId) -> Result<(Schema, usize)
     let text_bytes = definition.sources.iter().map(|source| source.text.len()).sum();
     // Parsing a large schema takes long, so it must not block the runtime.
     let schema = spawn_blocking(move || Schema::of(&definition)).await;
-    let failed = |_| SchemaError::Invalid("the parser failed".to_owned());
-    Ok((schema.map_err(failed)??, text_bytes))
+    let schema = schema.unwrap_or_else(|_| Err("the parser failed".to_owned()));
+    Ok((schema.map_err(SchemaError::Invalid)?, text_bytes))
 }
 
 /// Removes the least recently used schemas.

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use strom_schemas::SchemaKind;
 
 use super::incompatibility::{Incompatibility, explain};
-use super::schema_text::{Reference, SCHEMA_LIMITS, SchemaKind};
+use super::schema_text::{Reference, SCHEMA_LIMITS};
 use super::settings::SchemaRegistry;
 use super::subjects::SubjectVersion;
 use crate::client::segment;

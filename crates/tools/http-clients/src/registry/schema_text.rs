@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strom_schemas::SchemaKind;
 
 use crate::Limits;
 
@@ -13,15 +14,6 @@ pub(super) const SCHEMA_LIMITS: Limits = Limits {
     time: Duration::from_secs(3),
     bytes: 2 * SCHEMA_BYTES_MAX,
 };
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum SchemaKind {
-    Avro,
-    Protobuf,
-    /// JSON Schema. It is not needed to decode messages, which are JSON already.
-    Json,
-}
 
 /// A schema, as registries return it.
 #[derive(Clone, Debug, Deserialize)]

@@ -7,8 +7,9 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use strom_http_clients::registry::{
-    NewSchema, Reference, SCHEMA_BYTES_MAX, SchemaKind, SchemaRegistry, Verdict, without_comments,
+    NewSchema, Reference, SCHEMA_BYTES_MAX, SchemaKind, SchemaRegistry, Verdict,
 };
+use strom_schemas::without_comments;
 use strom_text_file::read_text;
 
 use super::failure;

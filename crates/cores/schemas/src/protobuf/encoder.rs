@@ -16,8 +16,8 @@ use strom_records::put_varlong;
 use super::json::{NULL_VALUE, WRAPPERS};
 use super::options::{has_presence, map_fields};
 use crate::decimal::{Decimal, parse_float};
+use crate::encode_error::EncodeError;
 use crate::exact_json::ExactJson;
-use crate::schemas::encode_error::EncodeError;
 
 /// As deep as JSON can be nested. Google's libraries only read 100 levels.
 const DEPTH_MAX: usize = 128;

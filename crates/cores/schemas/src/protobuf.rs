@@ -20,8 +20,8 @@ use strom_records::{put_varlong, take_varlong};
 use self::editions::{as_proto2, as_proto3_text, decode_with_features};
 use self::json::Writer;
 use self::options::without_options;
+use super::definition::Source;
 use super::encode_error::EncodeError;
-use super::registry::Source;
 use super::schema::{DecodeError, REGISTRY_HEADER_LEN};
 use crate::exact_json::ExactJson;
 
@@ -30,7 +30,7 @@ const FILES_MAX: usize = 200;
 const NESTING_MAX: i64 = 32;
 
 #[derive(Debug)]
-pub(crate) struct ProtobufSchema {
+pub struct ProtobufSchema {
     pool: DescriptorPool,
     /// Full names of the schema's messages by their index path: the index of the outer message, then of the one inside
     /// it, and so on.

@@ -5,14 +5,14 @@ use std::fmt;
 use uuid::Uuid;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SchemaId {
+pub enum SchemaId {
     Number(u32),
     Guid(Uuid),
 }
 
 impl SchemaId {
     /// Parses the value of a header. Also returns the bytes after the id, which select a Protobuf message type.
-    pub(crate) fn of_header(value: &[u8]) -> Option<(Self, &[u8])> {
+    pub fn of_header(value: &[u8]) -> Option<(Self, &[u8])> {
         match value {
             [0, rest @ ..] => {
                 let (id, rest) = rest.split_first_chunk::<4>()?;

@@ -116,7 +116,7 @@ impl ExactJson {
 }
 
 /// Checks that `text` is JSON, and splits it into punctuation, texts in quotes, numbers and keywords.
-pub(crate) fn json_tokens(text: &str) -> Result<impl Iterator<Item = &str>, Error> {
+pub fn json_tokens(text: &str) -> Result<impl Iterator<Item = &str>, Error> {
     serde_json::from_str::<IgnoredAny>(text)?;
     let mut rest = text;
     Ok(std::iter::from_fn(move || {

@@ -1,5 +1,6 @@
 //! Converts Avro's binary encoding (specification 1.12) to JSON and back.
 
+mod comments;
 mod encoder;
 mod logical;
 mod parser;
@@ -10,12 +11,13 @@ mod union;
 use serde_json::{Map, Value};
 use strom_records::take_varlong;
 
+pub use self::comments::without_comments;
 use self::logical::{DecimalType, time, uuid};
 use self::parser::{Branch, Node, Parser, RecordField};
 use self::union::{TYPE_FIELD, cost, has_fields, named_branch};
 use super::decode_budget::{DecodeBudget, double, single};
+use super::definition::Source;
 use super::encode_error::EncodeError;
-use super::registry::Source;
 use super::schema::{DecodeError, EncodedMessage};
 use crate::exact_json::ExactJson;
 use crate::format_bytes::{hex, printable_or_hex};
@@ -24,7 +26,7 @@ use crate::format_bytes::{hex, printable_or_hex};
 const UNION_COST_MAX: usize = 50_000_000;
 
 #[derive(Debug)]
-pub(crate) struct AvroSchema {
+pub struct AvroSchema {
     /// Types refer to each other by their index in this list.
     nodes: Vec<Node>,
     root: usize,

@@ -3,8 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use strom_http_clients::registry::without_comments;
-
+use super::comments::without_comments;
 use super::logical::{DecimalType, Time, logical};
 use crate::exact_json::ExactJson;
 

@@ -86,7 +86,7 @@ impl Decimal {
 }
 
 /// The nearest `f32` or `f64`. Returns `None` for numbers that would become infinite or zero.
-pub(crate) fn parse_float<F: FromStr + Into<f64> + Copy>(text: &str) -> Option<F> {
+pub fn parse_float<F: FromStr + Into<f64> + Copy>(text: &str) -> Option<F> {
     let number: F = text.parse().ok()?;
     let wide: f64 = number.into();
     let mantissa = text.split(['e', 'E']).next()?;

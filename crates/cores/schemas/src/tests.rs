@@ -6,8 +6,8 @@ mod round_trip;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::registry::{Definition, Source};
-use super::schema::{Schema, SchemaKind};
+use super::definition::{Definition, SchemaKind, Source};
+use super::schema::Schema;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -34,7 +34,7 @@ fn from_hex(digits: &str) -> Vec<u8> {
 #[test]
 fn messages_of_confluent_serializers_are_decoded_and_encoded() {
     let all: Vec<SerializedMessage> =
-        serde_json::from_str(include_str!("../../tests/data/serialized.json")).unwrap();
+        serde_json::from_str(include_str!("../tests/data/serialized.json")).unwrap();
     assert_eq!(all.len(), 5);
     for one in all {
         let mut sources: Vec<Source> = Vec::new();

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::exact_json::ExactJson;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct EncodeError {
+pub struct EncodeError {
     /// Such as `items[0].price`. Empty for the whole message.
     field: String,
     reason: String,

@@ -1,46 +1,45 @@
 //! A parsed schema that decodes and encodes messages.
 
 use serde_json::Value;
-pub(crate) use strom_http_clients::registry::SchemaKind;
 use thiserror::Error;
 
 use super::avro::AvroSchema;
+use super::definition::{Definition, SchemaKind};
 use super::encode_error::EncodeError;
 use super::json_schema::JsonSchema;
 use super::protobuf::ProtobufSchema;
-use super::registry::{Definition, SchemaError};
 use crate::exact_json::ExactJson;
 
 /// Decoded messages need many times their size in memory.
 const ENCODED_MAX: usize = 1 << 20;
 /// Serializers for schema registries write a zero byte and the schema id before a message.
-pub(crate) const REGISTRY_HEADER_LEN: usize = 5;
+pub const REGISTRY_HEADER_LEN: usize = 5;
 /// Avro's single-object encoding starts with these bytes and a fingerprint of 8 bytes.
 const SINGLE_OBJECT: &[u8] = &[0xc3, 0x01];
 /// Parser errors can contain long quotes from the schema.
 const REASON_CHARS_MAX: usize = 200;
 
 #[derive(Debug)]
-pub(crate) enum Schema {
+pub enum Schema {
     Avro(AvroSchema),
     Protobuf(ProtobufSchema),
     Json(JsonSchema),
 }
 
 #[derive(Debug)]
-pub(crate) struct DecodedMessage {
+pub struct DecodedMessage {
     /// `None` if the message is JSON already.
-    pub(crate) json: Option<Value>,
-    pub(crate) kind: SchemaKind,
+    pub json: Option<Value>,
+    pub kind: SchemaKind,
     /// Name of the message type.
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
 }
 
 #[derive(Debug)]
-pub(crate) struct EncodedMessage {
-    pub(crate) bytes: Vec<u8>,
+pub struct EncodedMessage {
+    pub bytes: Vec<u8>,
     /// Why the message may not be what the user intended.
-    pub(crate) warning: Option<String>,
+    pub warning: Option<String>,
 }
 
 impl From<Vec<u8>> for EncodedMessage {
@@ -50,7 +49,7 @@ impl From<Vec<u8>> for EncodedMessage {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub(crate) enum DecodeError {
+pub enum DecodeError {
     #[error("the message does not match the schema")]
     Mismatch,
     #[error("the message is too large to decode")]
@@ -58,18 +57,19 @@ pub(crate) enum DecodeError {
 }
 
 impl Schema {
-    pub(crate) fn of(definition: &Definition) -> Result<Self, SchemaError> {
+    /// Parses a schema. The error describes what is wrong with it.
+    pub fn of(definition: &Definition) -> Result<Self, String> {
         let sources = &definition.sources;
         match definition.kind {
             SchemaKind::Avro => AvroSchema::parse(sources).map(Schema::Avro),
             SchemaKind::Protobuf => ProtobufSchema::parse(sources).map(Schema::Protobuf),
             SchemaKind::Json => Ok(Schema::Json(JsonSchema::new(sources))),
         }
-        .map_err(|reason| SchemaError::Invalid(reason.chars().take(REASON_CHARS_MAX).collect()))
+        .map_err(|reason| reason.chars().take(REASON_CHARS_MAX).collect())
     }
 
     /// Decodes `payload`. Fields in `masked` keep their name from the schema, so that the mask finds them in the JSON.
-    pub(crate) fn decode(&self, payload: &[u8], masked: &[String]) -> Result<DecodedMessage, DecodeError> {
+    pub fn decode(&self, payload: &[u8], masked: &[String]) -> Result<DecodedMessage, DecodeError> {
         let (kind, json, name) = match self {
             Schema::Json(schema) => (SchemaKind::Json, None, schema.title().map(str::to_owned)),
             _ if payload.len() > ENCODED_MAX => return Err(DecodeError::TooLarge),
@@ -88,11 +88,7 @@ impl Schema {
 
     /// Encodes JSON text as the part of a message after the schema id. `message_type` selects one of the message types in a
     /// Protobuf schema. The default is the first one.
-    pub(crate) fn encode(
-        &self,
-        json: &str,
-        message_type: Option<&str>,
-    ) -> Result<EncodedMessage, EncodeError> {
+    pub fn encode(&self, json: &str, message_type: Option<&str>) -> Result<EncodedMessage, EncodeError> {
         let encoded = self.encode_plain(json, message_type)?;
         match self {
             Schema::Protobuf(schema) => Ok([schema.index_path(message_type)?, encoded.bytes].concat().into()),
@@ -101,7 +97,7 @@ impl Schema {
     }
 
     /// Encodes JSON text for consumers without a registry.
-    pub(crate) fn encode_plain(
+    pub fn encode_plain(
         &self,
         json: &str,
         message_type: Option<&str>,
@@ -120,7 +116,7 @@ impl Schema {
 
     /// Decodes a message that was written without a registry. If it has the header of a registry, its schema id is
     /// ignored.
-    pub(crate) fn decode_plain(
+    pub fn decode_plain(
         &self,
         bytes: &[u8],
         message_type: Option<&str>,
@@ -156,7 +152,7 @@ impl Schema {
     }
 
     /// The message types in a Protobuf schema.
-    pub(crate) fn message_types(&self) -> &[String] {
+    pub fn message_types(&self) -> &[String] {
         match self {
             Schema::Protobuf(schema) => schema.message_types(),
             Schema::Avro(_) | Schema::Json(_) => &[],

@@ -9,10 +9,10 @@ use super::logical::{DecimalType, parse_time};
 use super::parser::{Branch, Node, RecordField};
 use super::union::{TYPE_FIELD, has_fields, is_nullable, named_branch, rounding};
 use crate::decimal::parse_float;
+use crate::encode_error::EncodeError;
 use crate::exact_json::ExactJson;
 use crate::format_bytes::{from_prefixed_hex, from_printable_or_hex};
-use crate::schemas::encode_error::EncodeError;
-use crate::schemas::schema::EncodedMessage;
+use crate::schema::EncodedMessage;
 
 /// Limits the work for unions, whose branches are tried one after the other.
 const STEPS_MAX: usize = 1_000_000;

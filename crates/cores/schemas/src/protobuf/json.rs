@@ -9,7 +9,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage, Value
 use serde_json::{Map, Value};
 
 use super::options::{has_presence, map_fields};
-use crate::schemas::decode_budget::{DecodeBudget, double, single};
+use crate::decode_budget::{DecodeBudget, double, single};
 
 /// The mapping supports times in the years 1 to 9999, and durations of the same length.
 const TIME_SECONDS: RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;

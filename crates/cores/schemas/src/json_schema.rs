@@ -19,15 +19,15 @@ use strom_java_regex::BacktrackLimit;
 
 use self::documents::Documents;
 use self::numbers::Numbers;
+use super::definition::Source;
 use super::encode_error::EncodeError;
-use super::registry::Source;
 use crate::exact_json::ExactJson;
 
 /// The library's errors can quote long parts of the schema.
 const REASON_CHARS_MAX: usize = 300;
 
 #[derive(Debug)]
-pub(crate) struct JsonSchema {
+pub struct JsonSchema {
     title: Option<String>,
     /// The references come first, and the schema itself is last.
     sources: Vec<Source>,

@@ -19,7 +19,7 @@ const DEPTH_MAX: usize = 64;
 /// MessagePack's extension type for points in time.
 const TIMESTAMP: i8 = -1;
 
-pub(crate) fn decode_message_pack(bytes: &[u8]) -> Result<Value, DecodeError> {
+pub fn decode_message_pack(bytes: &[u8]) -> Result<Value, DecodeError> {
     check_size(bytes)?;
     let mut reader = rmp_serde::Deserializer::new(Cursor::new(bytes));
     reader.set_max_depth(DEPTH_MAX);
@@ -28,7 +28,7 @@ pub(crate) fn decode_message_pack(bytes: &[u8]) -> Result<Value, DecodeError> {
     is_complete.then_some(decoded.0).ok_or(DecodeError::Mismatch)
 }
 
-pub(crate) fn decode_cbor(bytes: &[u8]) -> Result<Value, DecodeError> {
+pub fn decode_cbor(bytes: &[u8]) -> Result<Value, DecodeError> {
     check_size(bytes)?;
     let mut rest = bytes;
     let decoded: Result<JsonValue, _> = ciborium::de::from_reader_with_recursion_limit(&mut rest, DEPTH_MAX);

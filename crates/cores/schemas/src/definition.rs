@@ -1,0 +1,27 @@
+//! The text of a schema, and of the schemas that it refers to.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SchemaKind {
+    Avro,
+    Protobuf,
+    /// JSON Schema. It is not needed to decode messages, which are JSON already.
+    Json,
+}
+
+/// A schema with its references.
+#[derive(Clone, Debug)]
+pub struct Definition {
+    pub kind: SchemaKind,
+    /// The references, in the order of their dependencies. The schema itself is last.
+    pub sources: Vec<Source>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// The name in references to this source. Empty for the schema itself.
+    pub name: String,
+    pub text: String,
+}
