@@ -12,6 +12,7 @@ use strom_records::{
     Batch, BatchIter, MAX_DECOMPRESSED_BYTES, ProducePolicy, ReceivedBatch, batch_from_message_set,
     validate_produce,
 };
+use strom_schemas::{AvroSchema, Source};
 use strom_types::{MetadataOffset, WallMs};
 
 const FRAME_BYTES_MAX: usize = 1024 * 1024;
@@ -126,4 +127,19 @@ pub fn snapshot(data: &[u8]) -> bool {
     let again = Image::from_records(MetadataOffset(1), records.clone()).expect("its own records");
     assert_eq!(again.to_records().collect::<Vec<_>>(), records);
     true
+}
+
+/// The text of an Avro schema. A valid one can read its own messages, unless the alias of a field names another field.
+pub fn avro_schema(data: &[u8]) -> bool {
+    let (name, text) = (String::new(), String::from_utf8_lossy(data).into_owned());
+    let Ok(schema) = AvroSchema::parse(&[Source { name, text }]) else {
+        return false;
+    };
+    let reasons = schema.incompatibilities(&schema).unwrap_or_default();
+    let is_valid = schema.violation().is_none();
+    let is_ambiguous = reasons
+        .iter()
+        .any(|reason| reason.rule == "AMBIGUOUS_FIELD_ALIAS");
+    assert!(!is_valid || is_ambiguous || reasons.is_empty(), "{reasons:?}");
+    is_valid
 }

@@ -12,6 +12,10 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_records::{BatchBuilder, Codec, Compression, DownConversion, NewRecord};
 
+const AVRO_SCHEMA: &[u8] = br#"{"type":"record","name":"a.R","aliases":["Q"],"fields":[/* 1 */{"name":"a","type":["null","R"]},
+{"name":"b","type":{"type":"map","values":{"type":"enum","name":"E","symbols":["X","Y"],"default":"X"}},"default":{"k":1e3}},
+{"name":"c","type":{"type":"fixed","name":"F","size":16,"logicalType":"decimal","precision":9,"scale":2}}]}"#;
+
 fn two_requests() -> Vec<u8> {
     let metadata = encode_request_frame(1, 12, Some("client"), &MetadataRequest::default());
     let fetch = FetchRequest {
@@ -84,7 +88,7 @@ fn valid_input_is_accepted() {
     for (magic, codec) in [(0, Codec::Lz4), (1, Codec::None), (1, Codec::Gzip)] {
         assert!(strom_fuzz::message_set(&message_set(magic, codec)), "{codec:?}");
     }
-    assert!(strom_fuzz::snapshot(&metadata()));
+    assert!(strom_fuzz::snapshot(&metadata()) && strom_fuzz::avro_schema(AVRO_SCHEMA));
 }
 
 /// The input with some bytes replaced, and cut at some length.
@@ -106,6 +110,7 @@ proptest! {
         changes in prop::collection::vec(any::<(Index, u8)>(), 0..4),
         cut in any::<Index>(),
     ) {
+        strom_fuzz::avro_schema(&damaged(AVRO_SCHEMA, &changes, cut));
         strom_fuzz::request_frame(&damaged(&two_requests(), &changes, cut));
         strom_fuzz::record_batch(&damaged(&batch(Codec::None), &changes, cut));
         strom_fuzz::record_batch(&damaged(&batch(Codec::Zstd), &changes, cut));

@@ -1,50 +1,85 @@
-//! Converts Avro's binary encoding (specification 1.12) to JSON and back.
+//! Avro schemas and their binary encoding, as in the specification 1.12.
 
 mod comments;
+mod compatibility;
+mod decoder;
 mod encoder;
+mod identity;
 mod logical;
 mod parser;
+mod resolution;
+mod specification;
 #[cfg(test)]
 mod tests;
 mod union;
 
-use serde_json::{Map, Value};
-use strom_records::take_varlong;
+use serde_json::Value;
 
 pub use self::comments::without_comments;
-use self::logical::{DecimalType, time, uuid};
-use self::parser::{Branch, Node, Parser, RecordField};
-use self::union::{TYPE_FIELD, cost, has_fields, named_branch};
-use super::decode_budget::{DecodeBudget, double, single};
+use self::parser::{Declaration, Node, Parser, json_of};
+use self::resolution::Type;
 use super::definition::Source;
 use super::encode_error::EncodeError;
-use super::schema::{DecodeError, EncodedMessage};
+use super::message::{DecodeError, EncodedMessage};
 use crate::exact_json::ExactJson;
-use crate::format_bytes::{hex, printable_or_hex};
-
-/// Limits the work to find out which values of a message are ambiguous. Beyond it, all values name their branch.
-const UNION_COST_MAX: usize = 50_000_000;
+use crate::fingerprint::Fingerprint;
+use crate::incompatibility::{Incompatibility, TooComplex};
 
 #[derive(Debug)]
 pub struct AvroSchema {
     /// Types refer to each other by their index in this list.
     nodes: Vec<Node>,
+    declarations: Vec<Declaration>,
     root: usize,
     name: Option<String>,
+    violation: Option<String>,
+    fingerprint: Fingerprint,
 }
 
 impl AvroSchema {
     /// Each source may refer to types of those before it. The last source is the schema itself.
-    pub(super) fn parse(sources: &[Source]) -> Result<Self, String> {
+    pub fn parse(sources: &[Source]) -> Result<Self, String> {
         let mut parser = Parser::default();
-        let mut root = 0;
+        let (mut root, mut json) = (0, ExactJson::Null);
         for source in sources {
-            root = parser.add(&source.text)?;
+            json = json_of(source.content())?;
+            root = parser.add(&json)?;
         }
         Ok(AvroSchema {
             name: parser.name_of(root),
+            fingerprint: identity::fingerprint(&parser, &json),
             nodes: parser.nodes,
+            declarations: parser.declarations,
+            violation: parser.violation,
             root,
+        })
+    }
+
+    /// The first rule of the specification that the schema breaks. Its messages can be decoded anyway, but other programs
+    /// refuse it.
+    pub fn violation(&self) -> Option<&str> {
+        self.violation.as_deref()
+    }
+
+    /// It covers the names of referenced types, but not their definitions.
+    pub fn fingerprint(&self) -> &Fingerprint {
+        &self.fingerprint
+    }
+
+    /// Why consumers with this schema cannot read all messages of `writer`. Empty if they can.
+    pub fn incompatibilities(&self, writer: &AvroSchema) -> Result<Vec<Incompatibility>, TooComplex> {
+        compatibility::incompatibilities(
+            (self.root, writer.root),
+            |at| self.type_at(at),
+            |at| writer.type_at(at),
+        )
+    }
+
+    fn type_at(&self, index: usize) -> Option<Type<'_>> {
+        Some(Type {
+            index,
+            node: self.nodes.get(index)?,
+            declaration: self.declarations.get(index)?,
         })
     }
 
@@ -53,202 +88,11 @@ impl AvroSchema {
     }
 
     pub(super) fn decode(&self, payload: &[u8]) -> Result<Value, DecodeError> {
-        // If a whole message has the type bytes, Confluent's serializers write it without the length prefix.
-        match self.nodes.get(self.root) {
-            Some(Node::Bytes) => return Ok(raw(payload)),
-            Some(Node::Decimal(kind)) if kind.len.is_none() => return Ok(decimal(payload, *kind).into()),
-            _ => {}
-        }
-        let mut reader = Reader {
-            nodes: &self.nodes,
-            rest: payload,
-            budget: DecodeBudget::new(),
-            union_cost: 0,
-        };
-        let value = reader.value(self.root, 0);
-        let value = value.filter(|_| reader.rest.is_empty());
-        value.ok_or_else(|| reader.budget.reason())
+        decoder::decode(&self.nodes, self.root, payload)
     }
 
     /// Encodes JSON in the form of [`decode`](Self::decode).
     pub(super) fn encode(&self, json: &ExactJson) -> Result<EncodedMessage, EncodeError> {
         encoder::encode(&self.nodes, self.root, json)
     }
-}
-
-struct Reader<'a> {
-    nodes: &'a [Node],
-    rest: &'a [u8],
-    budget: DecodeBudget,
-    union_cost: usize,
-}
-
-impl<'a> Reader<'a> {
-    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.rest.split_at_checked(len)?;
-        self.rest = rest;
-        Some(taken)
-    }
-
-    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
-        self.take(N)?.first_chunk().copied()
-    }
-
-    fn number(&mut self) -> Option<i64> {
-        take_varlong(&mut self.rest).ok()
-    }
-
-    fn index(&mut self) -> Option<usize> {
-        usize::try_from(self.number()?).ok()
-    }
-
-    fn bytes(&mut self) -> Option<&'a [u8]> {
-        let len = self.index()?;
-        self.take(len)
-    }
-
-    fn text(&mut self) -> Option<String> {
-        Some(String::from_utf8_lossy(self.bytes()?).into_owned())
-    }
-
-    fn value(&mut self, node: usize, depth: usize) -> Option<Value> {
-        self.budget.take(0, depth)?;
-        let nodes = self.nodes;
-        Some(match nodes.get(node)? {
-            Node::Null => Value::Null,
-            Node::Boolean => Value::from(*self.take(1)?.first()? != 0),
-            Node::Int | Node::Long => Value::from(self.number()?),
-            Node::Float => single(f32::from_le_bytes(self.array()?)),
-            Node::Double => double(f64::from_le_bytes(self.array()?)),
-            Node::Text => Value::from(self.text()?),
-            Node::Bytes => raw(self.bytes()?),
-            Node::Fixed(len) => raw(self.take(*len)?),
-            Node::Time(kind) => time(*kind, self.number()?),
-            Node::Uuid => uuid(self.array()?),
-            Node::Decimal(kind) => {
-                let bytes = match kind.len {
-                    Some(len) => self.take(len)?,
-                    None => self.bytes()?,
-                };
-                let text = decimal(bytes, *kind);
-                self.budget.take(text.len(), depth)?;
-                Value::from(text)
-            }
-            Node::Enum(symbols) => {
-                let symbol = symbols.get(self.index()?)?;
-                self.budget.take(symbol.len(), depth)?;
-                Value::from(symbol.as_str())
-            }
-            Node::Union(branches) => self.union(branches, depth)?,
-            Node::Record { fields, .. } => {
-                let mut record = Map::new();
-                for RecordField { name, node, .. } in fields {
-                    self.budget.take(name.len(), depth)?;
-                    record.insert(name.clone(), self.value(*node, depth + 1)?);
-                }
-                Value::Object(record)
-            }
-            Node::Array(items) => {
-                let mut array = Vec::new();
-                self.blocks(|reader| {
-                    array.push(reader.value(*items, depth + 1)?);
-                    Some(())
-                })?;
-                Value::Array(array)
-            }
-            Node::Map(values) => {
-                let mut map = Map::new();
-                self.blocks(|reader| {
-                    let key = reader.text()?;
-                    map.insert(key, reader.value(*values, depth + 1)?);
-                    Some(())
-                })?;
-                Value::Object(map)
-            }
-        })
-    }
-
-    fn union(&mut self, branches: &[Branch], depth: usize) -> Option<Value> {
-        let index = self.index()?;
-        let branch = branches.get(index)?;
-        let value = self.value(branch.node, depth + 1)?;
-        if !self.is_ambiguous(branches, index, &value) {
-            return Some(value);
-        }
-        self.budget.take(branch.name.len(), depth)?;
-        let name = branch.name.to_string();
-        Some(Value::Object(match (self.nodes.get(branch.node)?, value) {
-            (Node::Record { .. }, Value::Object(fields)) => {
-                let name = (TYPE_FIELD.to_owned(), Value::from(name));
-                std::iter::once(name).chain(fields).collect()
-            }
-            (_, value) => Map::from_iter([(name, value)]),
-        }))
-    }
-
-    /// Whether the plain value of the branch `index` could be taken for a value of another branch.
-    fn is_ambiguous(&mut self, branches: &[Branch], index: usize, value: &Value) -> bool {
-        let nodes = self.nodes;
-        let is_only_optional = matches!(branches, [a, b] if &*a.name == "null" || &*b.name == "null");
-        if value.is_null() || value.is_array() || (is_only_optional && !value.is_object()) {
-            return false;
-        }
-        if self.union_cost > UNION_COST_MAX {
-            return true;
-        }
-        self.union_cost += branches.iter().map(|branch| cost(nodes, branch)).sum::<usize>();
-        let json = outline(value);
-        let Some(object) = json.as_object() else {
-            return encoder::branch_of(nodes, branches, &json).is_some_and(|found| found != index);
-        };
-        let is_similar = |(other, branch): (usize, &Branch)| match nodes.get(branch.node) {
-            Some(Node::Map(_)) => other < index,
-            _ => other != index && has_fields(nodes, branch, object),
-        };
-        named_branch(branches, &json).is_some() || branches.iter().enumerate().any(is_similar)
-    }
-
-    /// Arrays and maps are encoded as blocks of items. Each block starts with a count, and 0 ends the list. After a
-    /// negative count comes the size of the block in bytes.
-    fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
-        loop {
-            let count = self.number()?;
-            if count == 0 {
-                return Some(());
-            }
-            if count < 0 {
-                self.number()?;
-            }
-            for _ in 0..count.unsigned_abs() {
-                item(self)?;
-            }
-        }
-    }
-}
-
-/// A value without the contents of its fields, except for `@type`. These contents do not select a branch.
-fn outline(value: &Value) -> ExactJson {
-    let field = |(name, value): (&String, &Value)| {
-        let value = if name == TYPE_FIELD {
-            outline(value)
-        } else {
-            ExactJson::Null
-        };
-        (name.clone(), value)
-    };
-    match value {
-        Value::Null | Value::Array(_) => ExactJson::Null,
-        Value::Bool(value) => ExactJson::Boolean(*value),
-        Value::Number(number) => ExactJson::Number(number.to_string()),
-        Value::String(text) => ExactJson::Text(text.clone()),
-        Value::Object(fields) => ExactJson::Object(fields.iter().map(field).collect()),
-    }
-}
-
-fn decimal(bytes: &[u8], kind: DecimalType) -> String {
-    kind.decode(bytes).unwrap_or_else(|| format!("0x{}", hex(bytes)))
-}
-
-fn raw(bytes: &[u8]) -> Value {
-    Value::from(printable_or_hex(bytes))
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Number, Value};
 
-use super::schema::DecodeError;
+use super::message::DecodeError;
 
 /// Memory limit for the decoded values of a message.
 const BYTES_MAX: usize = 16 << 20;

@@ -25,3 +25,10 @@ pub struct Source {
     pub name: String,
     pub text: String,
 }
+
+impl Source {
+    /// The text without the byte order mark that some editors save.
+    pub(crate) fn content(&self) -> &str {
+        self.text.strip_prefix('\u{feff}').unwrap_or(&self.text)
+    }
+}

@@ -35,7 +35,9 @@ pub struct JsonSchema {
 
 impl JsonSchema {
     pub(super) fn new(sources: &[Source]) -> Self {
-        let own = sources.last().and_then(|own| ExactJson::parse(&own.text).ok());
+        let own = sources
+            .last()
+            .and_then(|own| ExactJson::parse(own.content()).ok());
         JsonSchema {
             title: own.and_then(|own| Some(own.get("title")?.as_str()?.to_owned())),
             sources: sources.to_vec(),
@@ -52,7 +54,7 @@ impl JsonSchema {
         let message = numbers.convert(json);
         let mut parsed = Vec::new();
         for source in &self.sources {
-            let document = ExactJson::parse(&source.text);
+            let document = ExactJson::parse(source.content());
             let document =
                 document.map_err(|error| EncodeError::new(format!("the schema cannot be used: {error}")))?;
             parsed.push((source.name.as_str(), numbers.convert(&document)));

@@ -22,7 +22,8 @@ use self::json::Writer;
 use self::options::without_options;
 use super::definition::Source;
 use super::encode_error::EncodeError;
-use super::schema::{DecodeError, REGISTRY_HEADER_LEN};
+use super::message::DecodeError;
+use super::schema_id::REGISTRY_HEADER_LEN;
 use crate::exact_json::ExactJson;
 
 const FILES_MAX: usize = 200;
@@ -167,13 +168,13 @@ fn take_index_path(rest: &mut &[u8]) -> Option<Vec<i64>> {
 /// Parses a schema. Some serializers register compiled schemas in base64 instead of text, and registries return them
 /// unchanged.
 fn file(source: &Source) -> Result<(FileDescriptorProto, bool), String> {
-    let edition = as_proto3_text(&source.text);
-    let error = match protox_parse::parse(&source.name, edition.as_deref().unwrap_or(&source.text)) {
+    let edition = as_proto3_text(source.content());
+    let error = match protox_parse::parse(&source.name, edition.as_deref().unwrap_or(source.content())) {
         Ok(file) if edition.is_some() => return Ok((as_proto2(file), false)),
         Ok(file) => return Ok((file, false)),
         Err(error) => error.to_string(),
     };
-    let compiled = BASE64_STANDARD.decode(&source.text).ok();
+    let compiled = BASE64_STANDARD.decode(source.content()).ok();
     let file = compiled.and_then(|bytes| {
         let file = FileDescriptorProto::decode(bytes.as_slice()).ok()?;
         match file.syntax() {

@@ -1,19 +1,16 @@
 //! A parsed schema that decodes and encodes messages.
 
-use serde_json::Value;
-use thiserror::Error;
-
 use super::avro::AvroSchema;
 use super::definition::{Definition, SchemaKind};
 use super::encode_error::EncodeError;
 use super::json_schema::JsonSchema;
+use super::message::{DecodeError, DecodedMessage, EncodedMessage};
 use super::protobuf::ProtobufSchema;
+use super::schema_id::REGISTRY_HEADER_LEN;
 use crate::exact_json::ExactJson;
 
 /// Decoded messages need many times their size in memory.
 const ENCODED_MAX: usize = 1 << 20;
-/// Serializers for schema registries write a zero byte and the schema id before a message.
-pub const REGISTRY_HEADER_LEN: usize = 5;
 /// Avro's single-object encoding starts with these bytes and a fingerprint of 8 bytes.
 const SINGLE_OBJECT: &[u8] = &[0xc3, 0x01];
 /// Parser errors can contain long quotes from the schema.
@@ -24,36 +21,6 @@ pub enum Schema {
     Avro(AvroSchema),
     Protobuf(ProtobufSchema),
     Json(JsonSchema),
-}
-
-#[derive(Debug)]
-pub struct DecodedMessage {
-    /// `None` if the message is JSON already.
-    pub json: Option<Value>,
-    pub kind: SchemaKind,
-    /// Name of the message type.
-    pub name: Option<String>,
-}
-
-#[derive(Debug)]
-pub struct EncodedMessage {
-    pub bytes: Vec<u8>,
-    /// Why the message may not be what the user intended.
-    pub warning: Option<String>,
-}
-
-impl From<Vec<u8>> for EncodedMessage {
-    fn from(bytes: Vec<u8>) -> Self {
-        EncodedMessage { bytes, warning: None }
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum DecodeError {
-    #[error("the message does not match the schema")]
-    Mismatch,
-    #[error("the message is too large to decode")]
-    TooLarge,
 }
 
 impl Schema {

@@ -4,6 +4,9 @@ use std::fmt;
 
 use uuid::Uuid;
 
+/// Serializers for schema registries write a zero byte and the schema id before a message.
+pub const REGISTRY_HEADER_LEN: usize = 5;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SchemaId {
     Number(u32),

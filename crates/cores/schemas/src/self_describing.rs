@@ -10,7 +10,7 @@ use serde::de::{
 use serde_json::{Map, Value, json};
 
 use super::decode_budget::{double, single};
-use super::schema::DecodeError;
+use super::message::DecodeError;
 use crate::format_bytes::{hex, printable_or_hex};
 
 /// Each byte can become a value of 80 bytes, so this limits the memory to 20 MiB.

@@ -12,7 +12,7 @@ use crate::decimal::parse_float;
 use crate::encode_error::EncodeError;
 use crate::exact_json::ExactJson;
 use crate::format_bytes::{from_prefixed_hex, from_printable_or_hex};
-use crate::schema::EncodedMessage;
+use crate::message::EncodedMessage;
 
 /// Limits the work for unions, whose branches are tried one after the other.
 const STEPS_MAX: usize = 1_000_000;
@@ -250,7 +250,10 @@ impl<'a> Encoder<'a> {
         if let Some(unknown) = object.keys().find(|name| !is_known(name.as_str())) {
             return Err(EncodeError::new("the schema does not have this field").inside(unknown));
         }
-        for RecordField { name, node, default } in fields {
+        for RecordField {
+            name, node, default, ..
+        } in fields
+        {
             let written = match (object.get(name), default) {
                 (Some(value), _) => self.value(*node, value),
                 (None, Some(default)) => self.default(*node, default),

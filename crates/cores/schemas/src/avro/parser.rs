@@ -1,11 +1,15 @@
 //! Parses Avro schemas from JSON.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::comments::without_comments;
 use super::logical::{DecimalType, Time, logical};
+use super::specification;
 use crate::exact_json::ExactJson;
+
+/// Each type repeats its namespace, so long ones would multiply the size of a schema.
+const NAME_BYTES_MAX: usize = 1024;
 
 /// A type. It refers to other types by their index in the list.
 #[derive(Debug)]
@@ -47,24 +51,45 @@ pub(super) struct RecordField {
     pub(super) node: usize,
     /// Written if a new message does not have this field.
     pub(super) default: Option<ExactJson>,
+    pub(super) aliases: Vec<String>,
+}
+
+/// What decides whether a type can read another one, besides its [`Node`].
+#[derive(Debug, Default)]
+pub(super) struct Declaration {
+    /// As in a [`Branch`].
+    pub(super) name: Arc<str>,
+    /// Full names.
+    pub(super) aliases: Vec<String>,
+    /// Whether an enum has a symbol that replaces unknown ones.
+    pub(super) has_default: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Parser {
     pub(super) nodes: Vec<Node>,
-    /// The name of each node as a [`Branch`].
-    names: Vec<Arc<str>>,
+    /// One for each node.
+    pub(super) declarations: Vec<Declaration>,
+    /// The first rule of the specification that a schema breaks, although its messages can be decoded.
+    pub(super) violation: Option<String>,
     /// Named types by their full name.
-    named: HashMap<String, usize>,
+    named: BTreeMap<String, usize>,
+}
+
+/// The JSON of a schema. Older schemas can be the plain name of a type, without quotes.
+pub(super) fn json_of(text: &str) -> Result<ExactJson, String> {
+    let text = without_comments(text);
+    let name = text.trim();
+    ExactJson::parse(&text).or_else(|error| match name.starts_with(['{', '[', '"']) {
+        true => Err(format!("this is not valid JSON: {error}")),
+        false => Ok(ExactJson::Text(name.to_owned())),
+    })
 }
 
 impl Parser {
     /// Adds a schema and returns its index. It can refer to types of the schemas before it.
-    pub(super) fn add(&mut self, text: &str) -> Result<usize, String> {
-        let text = without_comments(text);
-        // Older schemas can be the plain name of a type, without quotes.
-        let json = ExactJson::parse(&text).unwrap_or_else(|_| ExactJson::Text(text.trim().to_owned()));
-        self.node(&json, "")
+    pub(super) fn add(&mut self, json: &ExactJson) -> Result<usize, String> {
+        self.node(json, "")
     }
 
     pub(super) fn name_of(&self, node: usize) -> Option<String> {
@@ -72,10 +97,23 @@ impl Parser {
         named.map(|(name, _)| name.clone())
     }
 
+    /// The named type that `name` means inside `namespace`.
+    pub(super) fn find(&self, name: &str, namespace: &str) -> Option<(&String, &usize)> {
+        let known = self.named.get_key_value(&full_name(name, namespace));
+        known.or_else(|| self.named.get_key_value(name))
+    }
+
     fn push(&mut self, node: Node, name: &str) -> usize {
-        self.names.push(Arc::from(name));
+        self.declarations.push(Declaration {
+            name: Arc::from(name),
+            ..Declaration::default()
+        });
         self.nodes.push(node);
         self.nodes.len() - 1
+    }
+
+    fn note(&mut self, checked: Result<(), String>) {
+        self.violation = self.violation.take().or(checked.err());
     }
 
     fn node(&mut self, json: &ExactJson, namespace: &str) -> Result<usize, String> {
@@ -83,7 +121,10 @@ impl Parser {
             ExactJson::Text(name) => self.by_name(name, namespace),
             ExactJson::Array(branches) => {
                 let branches = branches.iter().map(|branch| self.branch(branch, namespace));
-                let branches = branches.collect::<Result<_, _>>()?;
+                let branches = branches.collect::<Result<Vec<_>, _>>()?;
+                let is_union = |branch: &Branch| matches!(self.nodes.get(branch.node), Some(Node::Union(_)));
+                let names = branches.iter().map(|branch| &*branch.name);
+                self.note(specification::check_union(names, branches.iter().any(is_union)));
                 Ok(self.push(Node::Union(branches), "union"))
             }
             ExactJson::Object(_) => self.complex(json, namespace),
@@ -93,7 +134,11 @@ impl Parser {
 
     fn branch(&mut self, json: &ExactJson, namespace: &str) -> Result<Branch, String> {
         let node = self.node(json, namespace)?;
-        let name = self.names.get(node).cloned().unwrap_or_default();
+        let name = self
+            .declarations
+            .get(node)
+            .map(|known| known.name.clone())
+            .unwrap_or_default();
         Ok(Branch { name, node })
     }
 
@@ -108,18 +153,33 @@ impl Parser {
             "string" => Node::Text,
             "bytes" => Node::Bytes,
             _ => {
-                let known = self.named.get(&full_name(name, namespace));
-                let known = known.or_else(|| self.named.get(name)).copied();
-                return known.ok_or_else(|| format!("unknown type {name}"));
+                return self.reference(name, namespace);
             }
         };
         Ok(self.push(node, name))
+    }
+
+    fn reference(&mut self, name: &str, namespace: &str) -> Result<usize, String> {
+        let (full, &at) = self
+            .find(name, namespace)
+            .ok_or_else(|| format!("unknown type {name}"))?;
+        // Java's parser finds a type without a namespace from inside one, but only after the end of its declaration.
+        if *full != full_name(name, namespace) && matches!(self.nodes.get(at), Some(Node::Null)) {
+            self.note(Err(format!(
+                "{name} has no namespace, so {namespace} cannot refer to it"
+            )));
+        }
+        Ok(at)
     }
 
     fn complex(&mut self, json: &ExactJson, namespace: &str) -> Result<usize, String> {
         let part = |name: &str| json.get(name).ok_or_else(|| format!("a type has no {name}"));
         let kind = part("type")?;
         let Some(kind) = kind.as_str() else {
+            self.note(Err(format!(
+                "the attribute type must be a name, not {}",
+                kind.summary()
+            )));
             return self.node(kind, namespace);
         };
         let node = match kind {
@@ -136,26 +196,30 @@ impl Parser {
 
     /// A named type, which other types can refer to.
     fn named(&mut self, kind: &str, json: &ExactJson, namespace: &str) -> Result<usize, String> {
-        let name = json.get("name").and_then(ExactJson::as_str);
-        let name = name.ok_or_else(|| format!("a {kind} has no name"))?;
-        let namespace = json
-            .get("namespace")
-            .and_then(ExactJson::as_str)
-            .unwrap_or(namespace);
-        let full = full_name(name, namespace);
-        let namespace = full
-            .rsplit_once('.')
-            .map_or("", |(namespace, _)| namespace)
-            .to_owned();
+        let full = declared_name(json, namespace).ok_or_else(|| format!("a {kind} has no name"))?;
+        if full.len() > NAME_BYTES_MAX {
+            return Err(format!(
+                "the name {full:.40}… is longer than {NAME_BYTES_MAX} bytes"
+            ));
+        }
+        let (namespace, _) = split_name(&full);
+        let checked = specification::check_named(kind, &full, json);
+        self.note(checked.map_err(|reason| format!("{full}: {reason}")));
         // Add the name before parsing the fields, because these can refer to the type itself.
         let at = self.push(Node::Null, &full);
-        self.named.insert(full.clone(), at);
+        if self.named.insert(full.clone(), at).is_some() {
+            self.note(Err(format!("{full} is defined twice")));
+        }
+        if let Some(declaration) = self.declarations.last_mut() {
+            declaration.aliases = aliases(json).map(|alias| full_name(alias, namespace)).collect();
+            declaration.has_default = json.get("default").and_then(ExactJson::as_str).is_some();
+        }
         let node = match kind {
             "enum" => json.get("symbols").and_then(symbols),
             "fixed" => json.get("size").and_then(|size| fixed(size, json)),
             _ => Some(Node::Record {
                 name: Arc::from(full.as_str()),
-                fields: self.fields(json, &namespace)?,
+                fields: self.fields(json, namespace)?,
             }),
         };
         let node = node.ok_or_else(|| format!("{full} is incomplete"))?;
@@ -174,17 +238,34 @@ impl Parser {
                 name: name.ok_or("a field has no name")?.to_owned(),
                 node,
                 default: field.get("default").cloned(),
+                aliases: aliases(field).map(str::to_owned).collect(),
             })
         });
         fields.collect()
     }
 }
 
-fn full_name(name: &str, namespace: &str) -> String {
+/// The full name of a type that is declared inside `namespace`.
+pub(super) fn declared_name(json: &ExactJson, namespace: &str) -> Option<String> {
+    let own = json.get("namespace").and_then(ExactJson::as_str);
+    Some(full_name(json.get("name")?.as_str()?, own.unwrap_or(namespace)))
+}
+
+pub(super) fn full_name(name: &str, namespace: &str) -> String {
     match name.contains('.') || namespace.is_empty() {
         true => name.to_owned(),
         false => format!("{namespace}.{name}"),
     }
+}
+
+/// Returns the namespace and the short name.
+pub(super) fn split_name(full: &str) -> (&str, &str) {
+    full.rsplit_once('.').unwrap_or(("", full))
+}
+
+pub(super) fn aliases(json: &ExactJson) -> impl Iterator<Item = &str> {
+    let all = json.get("aliases").and_then(ExactJson::as_array);
+    all.unwrap_or_default().iter().filter_map(ExactJson::as_str)
 }
 
 fn symbols(json: &ExactJson) -> Option<Node> {

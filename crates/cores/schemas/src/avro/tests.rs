@@ -1,5 +1,7 @@
 //! Tests decoding Avro, and its limits.
 
+mod evolution;
+
 use serde_json::json;
 
 use super::*;
@@ -108,7 +110,7 @@ fn invalid_schemas_are_rejected() {
         (r#"{"type": "record", "name": "R"}"#, "no fields"),
         (r#"{"type": "enum", "name": "E"}"#, "E is incomplete"),
         (r#"["null", "Person"]"#, "unknown type Person"),
-        (&deep, "unknown type"),
+        (&deep, "not valid JSON"),
     ] {
         let error = schema(text).unwrap_err();
         assert!(error.contains(reason), "{error:.100}");

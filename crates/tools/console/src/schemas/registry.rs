@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use http::StatusCode;
 use strom_http_clients::RestError;
 use strom_http_clients::registry::{Reference, SCHEMA_BYTES_MAX, SchemaRegistry, SchemaText};
-use strom_schemas::{Definition, SchemaId, SchemaKind, Source};
+use strom_schemas::{Definition, SchemaId, Source};
 use thiserror::Error;
 
 use crate::error::{ApiError, ErrorKind};

@@ -1,0 +1,108 @@
+//! The rules of Avro's specification that decoding does not need. Java's parser refuses schemas that break them.
+//!
+//! Namespaces and most default values of fields are not checked. Registries accept any, so applications depend on that.
+
+use std::collections::BTreeSet;
+
+use crate::exact_json::ExactJson;
+
+const PRIMITIVES: [&str; 8] = [
+    "null", "boolean", "int", "long", "float", "double", "bytes", "string",
+];
+const ORDERS: [&str; 3] = ["ascending", "descending", "ignore"];
+
+pub(super) fn check_union<'a>(names: impl Iterator<Item = &'a str>, has_union: bool) -> Result<(), String> {
+    if has_union {
+        return Err("a union cannot be a branch of a union".to_owned());
+    }
+    repeated(names).map_or(Ok(()), |name| Err(format!("a union has the branch {name} twice")))
+}
+
+/// Checks the declaration of a record, an enum or a fixed type, without the types inside it.
+pub(super) fn check_named(kind: &str, full_name: &str, json: &ExactJson) -> Result<(), String> {
+    check_name(full_name.rsplit('.').next().unwrap_or_default())?;
+    if PRIMITIVES.contains(&full_name) {
+        return Err("this is the name of a primitive type".to_owned());
+    }
+    check_aliases(json)?;
+    let list = |name| json.get(name).and_then(ExactJson::as_array).unwrap_or_default();
+    match kind {
+        "enum" => check_symbols(list("symbols"), json.get("default").and_then(ExactJson::as_str)),
+        "fixed" => match json.get("size").and_then(ExactJson::as_integer::<i32>) {
+            Some(_) => Ok(()),
+            None => Err("the size must be a number below 2 GiB".to_owned()),
+        },
+        _ => check_fields(list("fields")),
+    }
+}
+
+fn check_symbols(symbols: &[ExactJson], default: Option<&str>) -> Result<(), String> {
+    let mut symbols = symbols.iter().filter_map(ExactJson::as_str);
+    symbols.clone().try_for_each(check_name)?;
+    if let Some(symbol) = repeated(symbols.clone()) {
+        return Err(format!("the symbol {symbol} appears twice"));
+    }
+    match default {
+        Some(default) if !symbols.any(|symbol| symbol == default) => {
+            Err(format!("the default {default} is not one of the symbols"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_fields(fields: &[ExactJson]) -> Result<(), String> {
+    let names = fields.iter().filter_map(|field| field.get("name")?.as_str());
+    names.clone().try_for_each(check_name)?;
+    if let Some(name) = repeated(names) {
+        return Err(format!("the field {name} appears twice"));
+    }
+    fields.iter().try_for_each(check_aliases)?;
+    fields.iter().try_for_each(check_float_default)?;
+    let is_order = |order: &str| ORDERS.iter().any(|known| known.eq_ignore_ascii_case(order));
+    let mut orders = fields.iter().filter_map(|field| field.get("order"));
+    match orders.find(|order| !order.as_str().is_some_and(is_order)) {
+        Some(order) => Err(format!(
+            "the order must be ascending, descending or ignore, not {}",
+            order.summary()
+        )),
+        None => Ok(()),
+    }
+}
+
+/// JSON has no numbers such as NaN, so they are texts.
+fn check_float_default(field: &ExactJson) -> Result<(), String> {
+    let kind = field.get("type").map(|kind| kind.get("type").unwrap_or(kind));
+    let is_float = matches!(kind.and_then(ExactJson::as_str), Some("float" | "double"));
+    match field.get("default").and_then(ExactJson::as_str) {
+        Some(text) if is_float && text.trim().parse::<f64>().is_err() => {
+            Err(format!("the default {text:?} is not a number"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_aliases(json: &ExactJson) -> Result<(), String> {
+    let are_names = |all: &[ExactJson]| all.iter().all(|alias| alias.as_str().is_some());
+    match json.get("aliases") {
+        Some(all) if !all.as_array().is_some_and(are_names) => {
+            Err("aliases must be a list of names".to_owned())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Like Java's parser, accepts the letters of all languages.
+fn check_name(name: &str) -> Result<(), String> {
+    let begins_well = name.starts_with(|c: char| c.is_alphabetic() || c == '_');
+    match begins_well && name.chars().all(|c| c.is_alphanumeric() || c == '_') {
+        true => Ok(()),
+        false => Err(format!(
+            "the name {name:?} must consist of letters, digits and _, and not begin with a digit"
+        )),
+    }
+}
+
+fn repeated<'a>(mut names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let mut seen = BTreeSet::new();
+    names.find(|name| !seen.insert(*name))
+}
