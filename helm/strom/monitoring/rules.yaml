@@ -154,14 +154,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.broker }} may have stray logs after a recovery of the controllers, so it gets no replicas."
-          description: "Restart it. When all topics are correct, remove keep.strays from its meta.properties, and restart it again."
+          description: "Follow the section After a recovery in the manual's page on controllers. It ends with the removal of keep.strays."
       - alert: StromNoRoomForReplicas
         expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"disk_full"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "A disk of broker {{ $labels.broker }} is nearly full, and its replicas cannot move."
-          description: "Its volume has not grown, and no other broker has room. The operator's events say why a volume cannot grow."
+          description: "`strom cluster health` says why they cannot move. The operator's events say why the volume cannot grow."
       - alert: StromBrokerUnstable
         expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"unstable_broker"}) > 0
         for: 5m

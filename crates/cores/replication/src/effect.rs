@@ -50,9 +50,10 @@ pub enum Alarm {
         log_end: Offset,
         leader_log_start: Offset,
     },
-    /// The log must be set aside, so that the copy can begin again (rule F6).
-    #[error("this incomplete copy of a compacted log cannot continue with another leader")]
-    CopyOfOtherLeader,
+    #[error(
+        "the copy of this compacted log must begin again, but its files are kept until keep.strays is removed"
+    )]
+    CopyPaused,
     #[error("the log can no longer be written")]
     LogFailed,
 }

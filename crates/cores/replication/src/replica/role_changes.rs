@@ -32,9 +32,19 @@ impl ReplicaCore {
         }
         match self.partition.leader {
             Some(leader) if leader == me => TargetRole::Lead,
+            Some(_) if self.pauses_copy() => TargetRole::Nothing,
             Some(leader) => TargetRole::Follow(leader),
             None => TargetRole::Nothing,
         }
+    }
+
+    /// Rule F6 would restart a log that must be kept. So the replica does not follow, but it can still be elected.
+    fn pauses_copy(&self) -> bool {
+        let other = self
+            .partition
+            .leader
+            .filter(|leader| *leader != self.config.broker);
+        self.partition.may_be_only_copy && other.is_some_and(|leader| mixes_leaders(self, leader))
     }
 
     /// Updates whether the log is an incomplete copy, and of which leader, before the next partition record is applied.
@@ -67,8 +77,14 @@ impl Replica {
         // Rule E1: each record is applied once and in order. A restarted metadata watch repeats records.
         if partition.partition_epoch > old.0 && partition.leader_epoch >= old.1 {
             debug_assert!(invariants::record_is_sound(&partition), "{partition:?}");
+            let was_paused = self.core.pauses_copy();
             self.core.update_copy_state(&partition);
             self.core.partition = partition;
+            if self.core.pauses_copy() && !was_paused {
+                effects.push(Effect::Raise {
+                    alarm: Alarm::CopyPaused,
+                });
+            }
         }
         if matches!(self.role, Role::Stopped(_)) {
             return;
@@ -129,11 +145,6 @@ impl Replica {
             TargetRole::Lead => {
                 let known_followers = std::mem::take(&mut self.kept_progress);
                 Role::Leader(Leader::begin(&mut self.core, cx, known_followers, effects))
-            }
-            TargetRole::Follow(leader)
-                if self.core.partition.may_be_only_copy && mixes_leaders(&self.core, leader) =>
-            {
-                return self.quarantine(Alarm::CopyOfOtherLeader, effects);
             }
             TargetRole::Follow(leader) => {
                 Role::Follower(Follower::begin(&mut self.core, cx, leader, effects))

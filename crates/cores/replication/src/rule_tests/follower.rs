@@ -304,10 +304,20 @@ fn f6_a_log_that_may_be_the_only_copy_neither_restarts_nor_continues() {
     (bench.partition.is_compacted, bench.partition.may_be_only_copy) = (true, true);
     bench.follow(B2, 5);
     bench.append(5, 3);
-    assert!(!quarantined(&bench.follow(B2, 6)), "the same leader");
-    let effects = bench.follow(B3, 7);
     let acts = |effect: &Effect| matches!(effect, Effect::RestartAt { .. } | Effect::SendPosition { .. });
-    assert!(quarantined(&effects) && !effects.iter().any(acts), "{effects:?}");
+    assert!(bench.follow(B2, 6).iter().any(acts), "the same leader");
+    let effects = bench.follow(B3, 7);
+    let alarm = Effect::Raise {
+        alarm: Alarm::CopyPaused,
+    };
+    assert!(
+        effects.contains(&alarm) && !effects.iter().any(acts),
+        "{effects:?}"
+    );
+    assert_eq!(bench.follow(B3, 8), []);
+    assert_eq!(bench.replica.role(), RoleKind::Idle, "it can still be elected");
+    bench.partition.may_be_only_copy = false;
+    assert!(bench.follow(B3, 9).contains(&Effect::RestartAt { start: 0 }));
 }
 
 #[test]

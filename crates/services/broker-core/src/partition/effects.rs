@@ -123,7 +123,7 @@ impl Partition {
             Effect::AdvanceLogStart { to } => self.mutate_log(inner, &Mutation::AdvanceStart(*to)),
             Effect::Quarantine { alarm } => {
                 self.raise(alarm, "a replica is out of service; its files are kept");
-                if self.log.local().quarantined().is_some() || *alarm == Alarm::CopyOfOtherLeader {
+                if self.log.local().quarantined().is_some() {
                     self.context
                         .damaged_logs()
                         .add(self.key, inner.replica.leader().1);

@@ -16,7 +16,7 @@ const ADVICE = {
   disk_full: "Enlarge the volumes, add a broker, or lower the retention.",
   no_report: null,
   wrong_report: "Check the file system of its log directories.",
-  stray_logs: "Restart it. When all topics are correct, remove keep.strays from its meta.properties, and restart it again.",
+  stray_logs: "Follow the section After a recovery in the manual's page on controllers. It ends with the removal of keep.strays.",
   unstable_broker: "Look for the cause in its log.",
   stalled: "Check the brokers that get the replicas, and the throttle.",
 };
