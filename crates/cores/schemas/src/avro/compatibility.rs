@@ -37,7 +37,8 @@ pub(super) fn incompatibilities<'a>(
         {
             let pair = Pair::new(Resolution::of(reader, writer, &readers, &mut budget)?);
             let Resolution { faults, parts, .. } = &pair.resolution;
-            budget.take(ENTRY_UNITS * (1 + faults.len() + parts.len()))?;
+            let details: usize = faults.iter().map(|fault| fault.detail.len()).sum();
+            budget.take(ENTRY_UNITS * (1 + faults.len() + parts.len()) + details)?;
             open.extend(pair.parts());
             pairs.0.insert(key, pair);
         }

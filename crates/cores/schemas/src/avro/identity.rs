@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use super::parser::{Parser, aliases, declared_name, full_name, split_name};
+use super::parser::{Parser, aliases, declared_name, split_name};
+use super::specification::PRIMITIVES;
 use crate::exact_json::ExactJson;
 use crate::fingerprint::{Fingerprint, FingerprintBuilder};
 
@@ -56,7 +57,9 @@ impl Walk<'_> {
                     self.parts.add(("{", kind));
                     self.add_type(part(if kind == "map" { "values" } else { "items" }), namespace);
                 }
-                name => self.add_name(name, namespace),
+                name if PRIMITIVES.contains(&name) => self.add_name(name, namespace),
+                // Attributes belong to the definition of a type, not to a reference.
+                name => return self.add_type(&ExactJson::Text(name.to_owned()), namespace),
             },
             (None, inner) => {
                 self.parts.add("(");
@@ -67,7 +70,10 @@ impl Walk<'_> {
     }
 
     fn add_name(&mut self, name: &str, namespace: &str) {
-        let known = self.parser.find(name, namespace);
+        let known = self
+            .parser
+            .find(name, namespace)
+            .filter(|_| !PRIMITIVES.contains(&name));
         self.parts.add(("\"", known.map_or(name, |(full, _)| full)));
     }
 
@@ -75,7 +81,11 @@ impl Walk<'_> {
         let part = |name| json.get(name).unwrap_or(&ExactJson::Null);
         let full = declared_name(json, namespace).unwrap_or_default();
         let (namespace, _) = split_name(&full);
-        let aliases: BTreeSet<String> = aliases(json).map(|alias| full_name(alias, namespace)).collect();
+        let shortest = |alias| match split_name(alias) {
+            (own, name) if own == namespace => name,
+            _ => alias,
+        };
+        let aliases: BTreeSet<&str> = aliases(json).map(shortest).collect();
         self.parts.add(("{", kind, &full, aliases, part("doc").as_str()));
         match kind {
             "enum" => self.parts.add_json(part("symbols")),

@@ -59,7 +59,7 @@ pub(super) struct RecordField {
 pub(super) struct Declaration {
     /// As in a [`Branch`].
     pub(super) name: Arc<str>,
-    /// Full names.
+    /// As they are written. Those without a dot are in the type's namespace.
     pub(super) aliases: Vec<String>,
     /// Whether an enum has a symbol that replaces unknown ones.
     pub(super) has_default: bool,
@@ -112,7 +112,7 @@ impl Parser {
         self.nodes.len() - 1
     }
 
-    fn note(&mut self, checked: Result<(), String>) {
+    fn record_violation(&mut self, checked: Result<(), String>) {
         self.violation = self.violation.take().or(checked.err());
     }
 
@@ -124,7 +124,7 @@ impl Parser {
                 let branches = branches.collect::<Result<Vec<_>, _>>()?;
                 let is_union = |branch: &Branch| matches!(self.nodes.get(branch.node), Some(Node::Union(_)));
                 let names = branches.iter().map(|branch| &*branch.name);
-                self.note(specification::check_union(names, branches.iter().any(is_union)));
+                self.record_violation(specification::check_union(names, branches.iter().any(is_union)));
                 Ok(self.push(Node::Union(branches), "union"))
             }
             ExactJson::Object(_) => self.complex(json, namespace),
@@ -164,8 +164,9 @@ impl Parser {
             .find(name, namespace)
             .ok_or_else(|| format!("unknown type {name}"))?;
         // Java's parser finds a type without a namespace from inside one, but only after the end of its declaration.
+        // Until then, its node is `Null`.
         if *full != full_name(name, namespace) && matches!(self.nodes.get(at), Some(Node::Null)) {
-            self.note(Err(format!(
+            self.record_violation(Err(format!(
                 "{name} has no namespace, so {namespace} cannot refer to it"
             )));
         }
@@ -176,7 +177,7 @@ impl Parser {
         let part = |name: &str| json.get(name).ok_or_else(|| format!("a type has no {name}"));
         let kind = part("type")?;
         let Some(kind) = kind.as_str() else {
-            self.note(Err(format!(
+            self.record_violation(Err(format!(
                 "the attribute type must be a name, not {}",
                 kind.summary()
             )));
@@ -204,14 +205,12 @@ impl Parser {
         }
         let (namespace, _) = split_name(&full);
         let checked = specification::check_named(kind, &full, json);
-        self.note(checked.map_err(|reason| format!("{full}: {reason}")));
+        self.record_violation(checked.map_err(|reason| format!("{full}: {reason}")));
         // Add the name before parsing the fields, because these can refer to the type itself.
         let at = self.push(Node::Null, &full);
-        if self.named.insert(full.clone(), at).is_some() {
-            self.note(Err(format!("{full} is defined twice")));
-        }
+        let earlier = self.named.insert(full.clone(), at);
         if let Some(declaration) = self.declarations.last_mut() {
-            declaration.aliases = aliases(json).map(|alias| full_name(alias, namespace)).collect();
+            declaration.aliases = aliases(json).map(str::to_owned).collect();
             declaration.has_default = json.get("default").and_then(ExactJson::as_str).is_some();
         }
         let node = match kind {
@@ -223,6 +222,13 @@ impl Parser {
             }),
         };
         let node = node.ok_or_else(|| format!("{full} is incomplete"))?;
+        // Two references can each contain the same small type.
+        match (earlier.and_then(|at| self.nodes.get(at)), &node) {
+            (None, _) => {}
+            (Some(Node::Enum(first)), Node::Enum(second)) if first == second => {}
+            (Some(Node::Fixed(first)), Node::Fixed(second)) if first == second => {}
+            _ => self.record_violation(Err(format!("{full} is defined twice"))),
+        }
         if let Some(place) = self.nodes.get_mut(at) {
             *place = node;
         }
@@ -251,7 +257,7 @@ pub(super) fn declared_name(json: &ExactJson, namespace: &str) -> Option<String>
     Some(full_name(json.get("name")?.as_str()?, own.unwrap_or(namespace)))
 }
 
-pub(super) fn full_name(name: &str, namespace: &str) -> String {
+fn full_name(name: &str, namespace: &str) -> String {
     match name.contains('.') || namespace.is_empty() {
         true => name.to_owned(),
         false => format!("{namespace}.{name}"),

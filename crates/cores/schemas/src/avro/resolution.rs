@@ -70,10 +70,18 @@ impl Type<'_> {
 
     /// Namespaces may differ, except in aliases.
     fn has_name_of(&self, writer: Type<'_>) -> bool {
-        let (own, other) = (self.declaration, &*writer.declaration.name);
+        let (own, other) = (
+            split_name(&self.declaration.name),
+            split_name(&writer.declaration.name),
+        );
+        let is_in_namespace = own.0 == other.0;
+        let is_writer = |alias: &String| match alias.contains('.') {
+            true => *alias == *writer.declaration.name,
+            false => is_in_namespace && alias == other.1,
+        };
         !matches!(self.kind(), "record" | "enum" | "fixed")
-            || split_name(&own.name).1 == split_name(other).1
-            || own.aliases.iter().any(|alias| alias == other)
+            || own.1 == other.1
+            || self.declaration.aliases.iter().any(is_writer)
     }
 
     fn name_units(&self) -> usize {
@@ -128,6 +136,7 @@ impl Resolution {
         self.faults.push(Fault { rule, place, detail });
     }
 
+    /// As in other registries, any branch with the writer's short name counts, although decoders prefer its full name.
     fn choose_branch<'a>(
         &mut self,
         branches: impl Iterator<Item = Type<'a>>,

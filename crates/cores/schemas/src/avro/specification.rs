@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::exact_json::ExactJson;
 
-const PRIMITIVES: [&str; 8] = [
+pub(super) const PRIMITIVES: [&str; 8] = [
     "null", "boolean", "int", "long", "float", "double", "bytes", "string",
 ];
 const ORDERS: [&str; 3] = ["ascending", "descending", "ignore"];
@@ -91,7 +91,7 @@ fn check_aliases(json: &ExactJson) -> Result<(), String> {
     }
 }
 
-/// Like Java's parser, accepts the letters of all languages.
+/// The specification allows only ASCII, but Java's parser accepts the letters of all languages.
 fn check_name(name: &str) -> Result<(), String> {
     let begins_well = name.starts_with(|c: char| c.is_alphabetic() || c == '_');
     match begins_well && name.chars().all(|c| c.is_alphanumeric() || c == '_') {

@@ -216,3 +216,28 @@ fn the_fingerprint_ignores_only_the_spelling() {
         assert_ne!(fingerprint(plain), fingerprint(&plain.replace(from, to)), "{to}");
     }
 }
+
+#[test]
+fn a_type_with_the_short_name_of_a_primitive_has_its_own_fingerprint() {
+    let fixed = json!({"type": "fixed", "name": "int", "size": 4});
+    let using = |name: &str| parse(&record("n.R", [field("a", fixed.clone()), field("b", name)]));
+    assert_ne!(using("int").fingerprint(), using("n.int").fingerprint());
+}
+
+#[test]
+fn aliases_do_not_repeat_their_namespace_in_memory() {
+    let name = format!("{}.R", "n".repeat(1_000));
+    let parsed = parse(&with(record(&name, []), "aliases", vec!["a"; 1_000]));
+    let aliases = parsed.declarations.iter().flat_map(|one| &one.aliases);
+    assert_eq!(aliases.map(String::len).sum::<usize>(), 1_000);
+}
+
+#[test]
+fn an_enum_may_be_defined_again_with_the_same_symbols() {
+    let state = |symbol: &str| json!({"type": "enum", "name": "State", "symbols": [symbol]});
+    let twice = |second| parse(&record("R", [field("a", state("A")), field("b", state(second))]));
+    assert_eq!(
+        (twice("A").violation(), twice("B").violation()),
+        (None, Some("State is defined twice"))
+    );
+}
