@@ -3,7 +3,8 @@
 import copy
 import json
 import random
-from typing import Any, Iterator
+from collections.abc import Iterator
+from typing import Any
 
 PRIMITIVES = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"]
 LOGICAL = [("int", "date"), ("int", "time-millis"), ("long", "timestamp-micros"), ("long", "time-millis"), ("string", "uuid"), ("int", "other")]
