@@ -7,6 +7,8 @@ use thiserror::Error;
 pub struct Incompatibility {
     /// The name that registries use for the rule, such as `TYPE_MISMATCH`.
     pub rule: &'static str,
+    /// A sentence without a period. It contains `{reader}` and then `{writer}`, which become "new" and "old", and `{path}`.
+    pub description: &'static str,
     /// A JSON pointer into the reader's schema. It continues in the definition of a type that is only named there.
     pub path: String,
     /// The types, names or symbols that break the rule.

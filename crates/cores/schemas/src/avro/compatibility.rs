@@ -108,6 +108,7 @@ impl Pairs {
                 let places: Vec<&str> = steps.map(|(_, place)| place).collect();
                 reasons.push(Incompatibility {
                     rule: fault.rule,
+                    description: description(fault.rule),
                     path: places.into_iter().rev().collect(),
                     detail: fault.detail.clone(),
                 });
@@ -122,5 +123,29 @@ impl Pairs {
             }
         }
         reasons
+    }
+}
+
+fn description(rule: &str) -> &'static str {
+    match rule {
+        "NAME_MISMATCH" => {
+            "The {reader} schema (path '{path}') names a type differently than the {writer} schema"
+        }
+        "FIXED_SIZE_MISMATCH" => {
+            "A fixed type has another size in the {reader} schema (path '{path}') than in the {writer} schema"
+        }
+        "MISSING_ENUM_SYMBOLS" => {
+            "An enum in the {reader} schema (path '{path}') lacks symbols of the {writer} schema"
+        }
+        "MISSING_UNION_BRANCH" => {
+            "The {reader} schema (path '{path}') has no branch for a type of the {writer} schema"
+        }
+        "AMBIGUOUS_FIELD_ALIAS" => {
+            "A field of the {reader} schema (path '{path}') matches several fields of the {writer} schema"
+        }
+        "READER_FIELD_MISSING_DEFAULT_VALUE" => {
+            "A field of the {reader} schema (path '{path}') has no default value, and the {writer} schema lacks it"
+        }
+        _ => "A type in the {reader} schema (path '{path}') cannot read the type in the {writer} schema",
     }
 }
