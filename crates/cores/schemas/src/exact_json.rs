@@ -101,6 +101,45 @@ impl ExactJson {
         }
     }
 
+    /// The text without whitespace.
+    pub(crate) fn compact(&self, sort_keys: bool) -> String {
+        let mut text = String::new();
+        self.write(&mut text, sort_keys);
+        text
+    }
+
+    fn write(&self, text: &mut String, sort_keys: bool) {
+        let quoted = |plain: &str| serde_json::Value::from(plain).to_string();
+        match self {
+            Self::Null => text.push_str("null"),
+            Self::Boolean(value) => text.push_str(&value.to_string()),
+            Self::Number(number) => text.push_str(number),
+            Self::Text(plain) => text.push_str(&quoted(plain)),
+            Self::Array(items) => {
+                text.push('[');
+                for (index, item) in items.iter().enumerate() {
+                    text.extend((index > 0).then_some(','));
+                    item.write(text, sort_keys);
+                }
+                text.push(']');
+            }
+            Self::Object(fields) => {
+                let mut fields: Vec<_> = fields.iter().collect();
+                if sort_keys {
+                    fields.sort_by_key(|(name, _)| *name);
+                }
+                text.push('{');
+                for (index, (name, value)) in fields.into_iter().enumerate() {
+                    text.extend((index > 0).then_some(','));
+                    text.push_str(&quoted(name));
+                    text.push(':');
+                    value.write(text, sort_keys);
+                }
+                text.push('}');
+            }
+        }
+    }
+
     /// A short description for error messages.
     pub(crate) fn summary(&self) -> String {
         let text = match self {
@@ -161,6 +200,19 @@ mod tests {
         assert_eq!(numbers, ["19.90", "23958446825181076828", "1e999"]);
         assert!(json.get("b").unwrap().as_object().unwrap().is_empty());
         assert_eq!(json.get("c").unwrap().as_str(), Some("\\ä"));
+    }
+
+    #[test]
+    fn compact_text_keeps_numbers_and_the_order_of_keys() {
+        let json = ExactJson::parse(r#"{ "b": [1.50, null, true], "a": {"z": "\"", "y": {}} }"#).unwrap();
+        assert_eq!(
+            json.compact(false),
+            r#"{"b":[1.50,null,true],"a":{"z":"\"","y":{}}}"#
+        );
+        assert_eq!(
+            json.compact(true),
+            r#"{"a":{"y":{},"z":"\""},"b":[1.50,null,true]}"#
+        );
     }
 
     #[test]
