@@ -6,8 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::parser::{Parser, aliases, declared_name, split_name};
-use super::specification::PRIMITIVES;
+use super::parser::{Parser, aliases, declared_name, primitive, split_name};
 use crate::exact_json::ExactJson;
 use crate::fingerprint::{Fingerprint, FingerprintBuilder};
 
@@ -57,7 +56,7 @@ impl Walk<'_> {
                     self.parts.add(("{", kind));
                     self.add_type(part(if kind == "map" { "values" } else { "items" }), namespace);
                 }
-                name if PRIMITIVES.contains(&name) => self.add_name(name, namespace),
+                name if primitive(name).is_some() => self.add_name(name, namespace),
                 // Attributes belong to the definition of a type, not to a reference.
                 name => return self.add_type(&ExactJson::Text(name.to_owned()), namespace),
             },
@@ -73,7 +72,7 @@ impl Walk<'_> {
         let known = self
             .parser
             .find(name, namespace)
-            .filter(|_| !PRIMITIVES.contains(&name));
+            .filter(|_| primitive(name).is_none());
         self.parts.add(("\"", known.map_or(name, |(full, _)| full)));
     }
 

@@ -143,20 +143,10 @@ impl Parser {
     }
 
     fn by_name(&mut self, name: &str, namespace: &str) -> Result<usize, String> {
-        let node = match name {
-            "null" => Node::Null,
-            "boolean" => Node::Boolean,
-            "int" => Node::Int,
-            "long" => Node::Long,
-            "float" => Node::Float,
-            "double" => Node::Double,
-            "string" => Node::Text,
-            "bytes" => Node::Bytes,
-            _ => {
-                return self.reference(name, namespace);
-            }
-        };
-        Ok(self.push(node, name))
+        match primitive(name) {
+            Some(node) => Ok(self.push(node, name)),
+            None => self.reference(name, namespace),
+        }
     }
 
     fn reference(&mut self, name: &str, namespace: &str) -> Result<usize, String> {
@@ -249,6 +239,20 @@ impl Parser {
         });
         fields.collect()
     }
+}
+
+pub(super) fn primitive(name: &str) -> Option<Node> {
+    Some(match name {
+        "null" => Node::Null,
+        "boolean" => Node::Boolean,
+        "int" => Node::Int,
+        "long" => Node::Long,
+        "float" => Node::Float,
+        "double" => Node::Double,
+        "string" => Node::Text,
+        "bytes" => Node::Bytes,
+        _ => return None,
+    })
 }
 
 /// The full name of a type that is declared inside `namespace`.

@@ -4,11 +4,9 @@
 
 use std::collections::BTreeSet;
 
+use super::parser::{primitive, split_name};
 use crate::exact_json::ExactJson;
 
-pub(super) const PRIMITIVES: [&str; 8] = [
-    "null", "boolean", "int", "long", "float", "double", "bytes", "string",
-];
 const ORDERS: [&str; 3] = ["ascending", "descending", "ignore"];
 
 pub(super) fn check_union<'a>(names: impl Iterator<Item = &'a str>, has_union: bool) -> Result<(), String> {
@@ -20,8 +18,9 @@ pub(super) fn check_union<'a>(names: impl Iterator<Item = &'a str>, has_union: b
 
 /// Checks the declaration of a record, an enum or a fixed type, without the types inside it.
 pub(super) fn check_named(kind: &str, full_name: &str, json: &ExactJson) -> Result<(), String> {
-    check_name(full_name.rsplit('.').next().unwrap_or_default())?;
-    if PRIMITIVES.contains(&full_name) {
+    let (_, short_name) = split_name(full_name);
+    check_name(short_name)?;
+    if primitive(full_name).is_some() {
         return Err("this is the name of a primitive type".to_owned());
     }
     check_aliases(json)?;
