@@ -2,6 +2,7 @@
 
 mod comments;
 mod compatibility;
+mod cursor;
 mod decoder;
 mod encoder;
 mod identity;

@@ -1,8 +1,8 @@
 //! Converts Avro's binary encoding to JSON.
 
 use serde_json::{Map, Value};
-use strom_records::take_varlong;
 
+use super::cursor::Cursor;
 use super::encoder;
 use super::logical::{DecimalType, time, uuid};
 use super::parser::{Branch, Node, RecordField};
@@ -24,48 +24,25 @@ pub(super) fn decode(nodes: &[Node], root: usize, payload: &[u8]) -> Result<Valu
     }
     let mut reader = Reader {
         nodes,
-        rest: payload,
+        cursor: Cursor::new(payload),
         budget: DecodeBudget::new(),
         union_cost: 0,
     };
     let value = reader.value(root, 0);
-    let value = value.filter(|_| reader.rest.is_empty());
+    let value = value.filter(|_| reader.cursor.remaining() == 0);
     value.ok_or_else(|| reader.budget.reason())
 }
 
 struct Reader<'a> {
     nodes: &'a [Node],
-    rest: &'a [u8],
+    cursor: Cursor<'a>,
     budget: DecodeBudget,
     union_cost: usize,
 }
 
-impl<'a> Reader<'a> {
-    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.rest.split_at_checked(len)?;
-        self.rest = rest;
-        Some(taken)
-    }
-
-    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
-        self.take(N)?.first_chunk().copied()
-    }
-
-    fn number(&mut self) -> Option<i64> {
-        take_varlong(&mut self.rest).ok()
-    }
-
-    fn index(&mut self) -> Option<usize> {
-        usize::try_from(self.number()?).ok()
-    }
-
-    fn bytes(&mut self) -> Option<&'a [u8]> {
-        let len = self.index()?;
-        self.take(len)
-    }
-
+impl Reader<'_> {
     fn text(&mut self) -> Option<String> {
-        Some(String::from_utf8_lossy(self.bytes()?).into_owned())
+        Some(String::from_utf8_lossy(self.cursor.bytes().ok()?).into_owned())
     }
 
     fn value(&mut self, node: usize, depth: usize) -> Option<Value> {
@@ -73,26 +50,26 @@ impl<'a> Reader<'a> {
         let nodes = self.nodes;
         Some(match nodes.get(node)? {
             Node::Null => Value::Null,
-            Node::Boolean => Value::from(*self.take(1)?.first()? != 0),
-            Node::Int | Node::Long => Value::from(self.number()?),
-            Node::Float => single(f32::from_le_bytes(self.array()?)),
-            Node::Double => double(f64::from_le_bytes(self.array()?)),
+            Node::Boolean => Value::from(self.cursor.array().ok()? != [0]),
+            Node::Int | Node::Long => Value::from(self.cursor.long().ok()?),
+            Node::Float => single(f32::from_le_bytes(self.cursor.array().ok()?)),
+            Node::Double => double(f64::from_le_bytes(self.cursor.array().ok()?)),
             Node::Text => Value::from(self.text()?),
-            Node::Bytes => raw(self.bytes()?),
-            Node::Fixed(len) => raw(self.take(*len)?),
-            Node::Time(kind) => time(*kind, self.number()?),
-            Node::Uuid => uuid(self.array()?),
+            Node::Bytes => raw(self.cursor.bytes().ok()?),
+            Node::Fixed(len) => raw(self.cursor.take(*len).ok()?),
+            Node::Time(kind) => time(*kind, self.cursor.long().ok()?),
+            Node::Uuid => uuid(self.cursor.array().ok()?),
             Node::Decimal(kind) => {
                 let bytes = match kind.len {
-                    Some(len) => self.take(len)?,
-                    None => self.bytes()?,
+                    Some(len) => self.cursor.take(len).ok()?,
+                    None => self.cursor.bytes().ok()?,
                 };
                 let text = decimal(bytes, *kind);
                 self.budget.take(text.len(), depth)?;
                 Value::from(text)
             }
             Node::Enum(symbols) => {
-                let symbol = symbols.get(self.index()?)?;
+                let symbol = symbols.get(self.cursor.index().ok()?)?;
                 self.budget.take(symbol.len(), depth)?;
                 Value::from(symbol.as_str())
             }
@@ -126,7 +103,7 @@ impl<'a> Reader<'a> {
     }
 
     fn union(&mut self, branches: &[Branch], depth: usize) -> Option<Value> {
-        let index = self.index()?;
+        let index = self.cursor.index().ok()?;
         let branch = branches.get(index)?;
         let value = self.value(branch.node, depth + 1)?;
         if !self.is_ambiguous(branches, index, &value) {
@@ -165,21 +142,12 @@ impl<'a> Reader<'a> {
         named_branch(branches, &json).is_some() || branches.iter().enumerate().any(is_similar)
     }
 
-    /// Arrays and maps are encoded as blocks of items. Each block starts with a count, and 0 ends the list. After a
-    /// negative count comes the size of the block in bytes.
+    /// Calls `item` for each item of an array or a map.
     fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
-        loop {
-            let count = self.number()?;
-            if count == 0 {
-                return Some(());
-            }
-            if count < 0 {
-                self.number()?;
-            }
-            for _ in 0..count.unsigned_abs() {
-                item(self)?;
-            }
+        while let Some(block) = self.cursor.block().ok()? {
+            (0..block.items).try_for_each(|_| item(self))?;
         }
+        Some(())
     }
 }
 
