@@ -11,7 +11,7 @@ LOGICAL = [("int", "date"), ("int", "time-millis"), ("long", "timestamp-micros")
 NAMESPACES = ["", "shop", "shop.eu"]
 SYMBOLS = ["A", "B", "C", "D", "Ä"]
 FIELDS = ["id", "name", "price", "items", "next", "größe"]
-DEFAULTS = [None, 0, 1.5, "", "A", [], {}, {"b": 1, "a": [2]}]
+DEFAULTS = [None, 0, 1.5, 100.0, 1e-4, -2.5e7, 1e20, "", "A", [], {}, {"b": 1, "a": [2]}]
 MISTAKES = [("name", "1st"), ("name", "a-b"), ("name", ""), ("name", "int"), ("name", 5), ("aliases", "Old"), ("aliases", [1]), ("order", "up"),
             ("symbols", ["A", "A"]), ("symbols", ["a b"]), ("symbols", None), ("size", -1), ("size", "4"), ("size", 1.5), ("size", 2**32),
             ("default", "Z"), ("fields", {}), ("type", "Unknown"), ("type", {"type": "int"}), ("type", ["int", "int"]), ("type", [["int"]]),
@@ -104,7 +104,7 @@ class Generator:
 
     def change(self, part: dict) -> None:
         key = next((key for key in ("items", "values") if key in part), "type")
-        changes = [lambda: part.update(doc="changed"), lambda: part.update(owner={"team": 1})]
+        changes = [lambda: part.update(doc="changed"), lambda: part.update(owner={"team": 1, "cost": 1e-5}), lambda: part.update(area="a\n\"ü\"")]
         if "name" in part:
             changes += [lambda: self.rename(part)] * 2
         if "fields" in part:

@@ -12,7 +12,7 @@ use strom_records::{
     Batch, BatchIter, MAX_DECOMPRESSED_BYTES, ProducePolicy, ReceivedBatch, batch_from_message_set,
     validate_produce,
 };
-use strom_schemas::{AvroSchema, Source};
+use strom_schemas::{Source, ValidAvro};
 use strom_types::{MetadataOffset, WallMs};
 
 const FRAME_BYTES_MAX: usize = 1024 * 1024;
@@ -130,16 +130,26 @@ pub fn snapshot(data: &[u8]) -> bool {
 }
 
 /// The text of an Avro schema. A valid one can read its own messages, unless the alias of a field names another field.
+/// Printing it does not change it.
 pub fn avro_schema(data: &[u8]) -> bool {
-    let (name, text) = (String::new(), String::from_utf8_lossy(data).into_owned());
-    let Ok(schema) = AvroSchema::parse(&[Source { name, text }]) else {
+    let parse = |text| {
+        let name = String::new();
+        ValidAvro::parse(&[Source { name, text }])
+    };
+    let Ok(schema) = parse(String::from_utf8_lossy(data).into_owned()) else {
         return false;
     };
     let reasons = schema.incompatibilities(&schema).unwrap_or_default();
-    let is_valid = schema.violation().is_none();
     let is_ambiguous = reasons
         .iter()
         .any(|reason| reason.rule == "AMBIGUOUS_FIELD_ALIAS");
-    assert!(!is_valid || is_ambiguous || reasons.is_empty(), "{reasons:?}");
-    is_valid
+    assert!(is_ambiguous || reasons.is_empty(), "{reasons:?}");
+    for normalize in [false, true] {
+        let again = parse(schema.text(normalize)).expect("its own text");
+        assert_eq!(again.fingerprint(), schema.fingerprint());
+        assert_eq!(again.text(normalize), schema.text(normalize));
+    }
+    // The end of the input serves as an arbitrary message.
+    _ = schema.validate(data.rchunks(16).next().unwrap_or_default());
+    true
 }

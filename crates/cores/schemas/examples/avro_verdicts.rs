@@ -5,12 +5,11 @@
 use std::error::Error;
 
 use serde_json::json;
-use strom_schemas::{AvroSchema, Source};
+use strom_schemas::{Source, ValidAvro};
 
-fn parse(text: String) -> Option<AvroSchema> {
+fn parse(text: String) -> Option<ValidAvro> {
     let name = String::new();
-    let schema = AvroSchema::parse(&[Source { name, text }]).ok();
-    schema.filter(|schema| schema.violation().is_none())
+    ValidAvro::parse(&[Source { name, text }]).ok()
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -24,6 +23,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         let answer = json!({
             "verdict": if reasons.is_empty() { "compatible" } else { "incompatible" },
             "same": reader.fingerprint() == writer.fingerprint(),
+            "reader": reader.text(false),
+            "writer": writer.text(false),
+            "normalized": reader.text(true),
         });
         println!("{answer}");
     }

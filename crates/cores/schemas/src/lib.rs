@@ -18,7 +18,7 @@ mod self_describing;
 #[cfg(test)]
 mod tests;
 
-pub use avro::{AvroSchema, without_comments};
+pub use avro::{ValidAvro, without_comments};
 pub use decimal::parse_float;
 pub use definition::{Definition, SchemaKind, Source};
 pub use encode_error::EncodeError;

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use super::comments::without_comments;
 use super::logical::{DecimalType, Time, logical};
 use super::specification;
+use crate::definition::Source;
 use crate::exact_json::ExactJson;
 
 /// Each type repeats its namespace, so long ones would multiply the size of a schema.
 const NAME_BYTES_MAX: usize = 1024;
+/// Deeper nesting of types is a violation.
+const DEPTH_MAX: usize = 64;
 
 /// A type. It refers to other types by their index in the list.
 #[derive(Debug)]
@@ -72,12 +75,16 @@ pub(super) struct Parser {
     pub(super) declarations: Vec<Declaration>,
     /// The first rule of the specification that a schema breaks, although its messages can be decoded.
     pub(super) violation: Option<String>,
+    /// The named types, in the order in which their declarations end.
+    pub(super) completed: Vec<usize>,
     /// Named types by their full name.
     named: BTreeMap<String, usize>,
+    /// The number of types around the current one.
+    depth: usize,
 }
 
 /// The JSON of a schema. Older schemas can be the plain name of a type, without quotes.
-pub(super) fn json_of(text: &str) -> Result<ExactJson, String> {
+fn json_of(text: &str) -> Result<ExactJson, String> {
     let text = without_comments(text);
     let name = text.trim();
     ExactJson::parse(&text).or_else(|error| match name.starts_with(['{', '[', '"']) {
@@ -87,9 +94,14 @@ pub(super) fn json_of(text: &str) -> Result<ExactJson, String> {
 }
 
 impl Parser {
-    /// Adds a schema and returns its index. It can refer to types of the schemas before it.
-    pub(super) fn add(&mut self, json: &ExactJson) -> Result<usize, String> {
-        self.node(json, "")
+    /// Returns the index and the JSON of the last source. Each source can refer to types of those before it.
+    pub(super) fn add_all(&mut self, sources: &[Source]) -> Result<(usize, ExactJson), String> {
+        let mut last = None;
+        for source in sources {
+            let json = json_of(source.content())?;
+            last = Some((self.node(&json, "")?, json));
+        }
+        last.ok_or_else(|| "the schema is missing".to_owned())
     }
 
     pub(super) fn name_of(&self, node: usize) -> Option<String> {
@@ -98,7 +110,7 @@ impl Parser {
     }
 
     /// The named type that `name` means inside `namespace`.
-    pub(super) fn find(&self, name: &str, namespace: &str) -> Option<(&String, &usize)> {
+    fn find(&self, name: &str, namespace: &str) -> Option<(&String, &usize)> {
         let known = self.named.get_key_value(&full_name(name, namespace));
         known.or_else(|| self.named.get_key_value(name))
     }
@@ -117,6 +129,18 @@ impl Parser {
     }
 
     fn node(&mut self, json: &ExactJson, namespace: &str) -> Result<usize, String> {
+        if self.depth > DEPTH_MAX {
+            self.record_violation(Err(format!(
+                "the schema has more than {DEPTH_MAX} levels of nested types"
+            )));
+        }
+        self.depth += 1;
+        let node = self.any_type(json, namespace);
+        self.depth -= 1;
+        node
+    }
+
+    fn any_type(&mut self, json: &ExactJson, namespace: &str) -> Result<usize, String> {
         match json {
             ExactJson::Text(name) => self.by_name(name, namespace),
             ExactJson::Array(branches) => {
@@ -222,6 +246,7 @@ impl Parser {
         if let Some(place) = self.nodes.get_mut(at) {
             *place = node;
         }
+        self.completed.push(at);
         Ok(at)
     }
 
@@ -258,7 +283,12 @@ pub(super) fn primitive(name: &str) -> Option<Node> {
 /// The full name of a type that is declared inside `namespace`.
 pub(super) fn declared_name(json: &ExactJson, namespace: &str) -> Option<String> {
     let own = json.get("namespace").and_then(ExactJson::as_str);
-    Some(full_name(json.get("name")?.as_str()?, own.unwrap_or(namespace)))
+    let name = json.get("name")?.as_str()?;
+    Some(match name.rsplit_once('.') {
+        // A leading dot stands for the empty namespace.
+        Some(("", short)) => short.to_owned(),
+        _ => full_name(name, own.unwrap_or(namespace)),
+    })
 }
 
 fn full_name(name: &str, namespace: &str) -> String {

@@ -1,6 +1,8 @@
 //! Tests decoding Avro, and its limits.
 
 mod evolution;
+mod text;
+mod validation;
 
 use serde_json::json;
 
@@ -25,6 +27,15 @@ fn schema(text: &str) -> Result<AvroSchema, String> {
         name: String::new(),
         text: text.to_owned(),
     }])
+}
+
+/// The last text is the schema, and the others are its references.
+fn valid(texts: &[&str]) -> Result<ValidAvro, String> {
+    let source = |text: &&str| Source {
+        name: String::new(),
+        text: (*text).to_owned(),
+    };
+    ValidAvro::parse(&Vec::from_iter(texts.iter().map(source)))
 }
 
 fn encode(schema: &AvroSchema, json: &Value) -> Result<Vec<u8>, EncodeError> {

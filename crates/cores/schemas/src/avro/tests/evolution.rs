@@ -2,11 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::schema;
-use crate::{AvroSchema, Source, TooComplex};
+use super::{schema, valid};
+use crate::avro::parser::Parser;
+use crate::{Source, TooComplex, ValidAvro};
 
-fn parse(json: &Value) -> AvroSchema {
-    schema(&json.to_string()).unwrap()
+fn parse(json: &Value) -> ValidAvro {
+    valid(&[&json.to_string()]).unwrap()
+}
+
+fn violation(json: &Value) -> Option<String> {
+    valid(&[&json.to_string()]).err()
 }
 
 fn record(name: &str, fields: impl IntoIterator<Item = Value>) -> Value {
@@ -114,15 +119,8 @@ fn the_reason_inside_a_union_is_named() {
 #[test]
 fn referenced_types_are_compared_by_their_definition() {
     let order = |city: &str| {
-        let texts = [
-            record("Place", [field("city", city)]),
-            record("Order", [field("to", "Place")]),
-        ];
-        AvroSchema::parse(&texts.map(|json| Source {
-            name: String::new(),
-            text: json.to_string(),
-        }))
-        .unwrap()
+        let place = record("Place", [field("city", city)]).to_string();
+        valid(&[&place, &record("Order", [field("to", "Place")]).to_string()]).unwrap()
     };
     let found = order("int").incompatibilities(&order("string")).unwrap();
     assert_eq!(found[0].path, "/fields/0/type/fields/0/type");
@@ -190,14 +188,39 @@ fn violations_of_the_specification_are_named() {
             "State: the default B is not one of the symbols",
         ),
     ] {
-        let violation = parse(&json).violation().map(str::to_owned).unwrap_or_default();
+        assert!(schema(&json.to_string()).is_ok(), "the console accepts {json}");
+        let violation = violation(&json).unwrap();
         assert!(violation.starts_with(expected), "{violation}");
     }
     let tolerated = record(
         "my-server.Größe",
         [with(field("a", "string"), "default", Value::Null)],
     );
-    assert_eq!(parse(&tolerated).violation(), None);
+    assert_eq!(violation(&tolerated), None);
+}
+
+#[test]
+fn types_may_be_nested_64_levels_deep() {
+    let arrays = |levels| (0..levels).fold(json!("int"), |items, _| json!({"type": "array", "items": items}));
+    assert_eq!(parse(&arrays(64)).text(true).matches("array").count(), 64);
+    for levels in [65, 127] {
+        assert_eq!(
+            violation(&arrays(levels)).unwrap(),
+            "the schema has more than 64 levels of nested types"
+        );
+    }
+}
+
+#[test]
+fn only_a_record_has_a_record_name() {
+    let order = with(record("Order", []), "namespace", "shop");
+    assert_eq!(parse(&order).record_name(), Some("shop.Order"));
+    assert_eq!(parse(&record(".Order", [])).record_name(), Some("Order"));
+    assert_eq!(parse(&json!([order])).record_name(), None);
+    assert_eq!(
+        parse(&json!({"type": "fixed", "name": "Id", "size": 1})).record_name(),
+        None
+    );
 }
 
 #[test]
@@ -205,7 +228,7 @@ fn the_fingerprint_ignores_only_the_spelling() {
     let plain = r#"{"type":"record","name":"shop.R","fields":[{"name":"a","type":["double","shop.R"],"default":1.5}]}"#;
     let spelled = "\u{feff}// An order.\r\n{\"namespace\": \"shop\", \"name\": \"R\", \"type\": \"record\", \"fields\": [\r\n\
         {\"default\": 1.50, \"order\": \"ascending\", \"type\": [{\"type\": \"double\"}, \"R\"], \"name\": \"a\"}]}";
-    let fingerprint = |text: &str| schema(text).unwrap().fingerprint().clone();
+    let fingerprint = |text: &str| valid(&[text]).unwrap().fingerprint().clone();
     assert_eq!(fingerprint(plain), fingerprint(spelled));
     for (from, to) in [
         ("1.5", "2"),
@@ -227,17 +250,19 @@ fn a_type_with_the_short_name_of_a_primitive_has_its_own_fingerprint() {
 #[test]
 fn aliases_do_not_repeat_their_namespace_in_memory() {
     let name = format!("{}.R", "n".repeat(1_000));
-    let parsed = parse(&with(record(&name, []), "aliases", vec!["a"; 1_000]));
-    let aliases = parsed.declarations.iter().flat_map(|one| &one.aliases);
+    let text = with(record(&name, []), "aliases", vec!["a"; 1_000]).to_string();
+    let mut parser = Parser::default();
+    parser.add_all(&[Source { name, text }]).unwrap();
+    let aliases = parser.declarations.iter().flat_map(|one| &one.aliases);
     assert_eq!(aliases.map(String::len).sum::<usize>(), 1_000);
 }
 
 #[test]
 fn an_enum_may_be_defined_again_with_the_same_symbols() {
     let state = |symbol: &str| json!({"type": "enum", "name": "State", "symbols": [symbol]});
-    let twice = |second| parse(&record("R", [field("a", state("A")), field("b", state(second))]));
+    let twice = |second| violation(&record("R", [field("a", state("A")), field("b", state(second))]));
     assert_eq!(
-        (twice("A").violation(), twice("B").violation()),
+        (twice("A"), twice("B").as_deref()),
         (None, Some("State is defined twice"))
     );
 }

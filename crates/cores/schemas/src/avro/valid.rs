@@ -1,0 +1,90 @@
+//! An Avro schema that a registry accepts.
+
+use super::canonical::Form;
+use super::compatibility;
+use super::parser::{Node, Parser};
+use super::resolution::Type;
+use super::validator::Layout;
+use crate::definition::Source;
+use crate::encode_error::EncodeError;
+use crate::fingerprint::{Fingerprint, FingerprintBuilder};
+use crate::incompatibility::{Incompatibility, TooComplex};
+
+/// An Avro schema that follows the specification. Namespaces and the defaults of fields are not checked.
+#[derive(Debug)]
+pub struct ValidAvro {
+    layout: Layout,
+    root: usize,
+    plain_text: String,
+    normalized_text: String,
+    fingerprint: Fingerprint,
+}
+
+impl ValidAvro {
+    /// Each source may refer to types of those before it. The last source is the schema itself.
+    ///
+    /// Fails if a source breaks a rule of the specification, or has more than 64 levels of nested types.
+    pub fn parse(sources: &[Source]) -> Result<Self, String> {
+        let mut parser = Parser::default();
+        let (root, json) = parser.add_all(sources)?;
+        if let Some(violation) = parser.violation {
+            return Err(violation);
+        }
+        let normalized = Form::Normalized.rewrite(&json);
+        let mut fingerprint = FingerprintBuilder::new();
+        fingerprint.add_json(&normalized);
+        Ok(ValidAvro {
+            layout: Layout::new(parser),
+            root,
+            plain_text: Form::Plain.rewrite(&json).compact(false),
+            normalized_text: normalized.compact(false),
+            fingerprint: fingerprint.build(),
+        })
+    }
+
+    /// Serializers parse a schema and print it again before they look it up, so the fingerprint ignores what that changes.
+    /// It covers the names of referenced types, but not their definitions.
+    pub fn fingerprint(&self) -> &Fingerprint {
+        &self.fingerprint
+    }
+
+    /// Why consumers with this schema cannot read all messages of `writer`. Empty if they can.
+    pub fn incompatibilities(&self, writer: &Self) -> Result<Vec<Incompatibility>, TooComplex> {
+        compatibility::incompatibilities(
+            (self.root, writer.root),
+            |at| self.type_at(at),
+            |at| writer.type_at(at),
+        )
+    }
+
+    /// The text that a registry stores, as Java's `Schema.toString()` prints it. Referenced types are only named.
+    /// `normalize` also sorts attributes and aliases, and drops the attributes that Avro ignores.
+    pub fn text(&self, normalize: bool) -> String {
+        match normalize {
+            true => self.normalized_text.clone(),
+            false => self.plain_text.clone(),
+        }
+    }
+
+    /// The full name, if the schema is a record. `RecordNameStrategy` refuses all other types.
+    pub fn record_name(&self) -> Option<&str> {
+        match self.layout.nodes.get(self.root)? {
+            Node::Record { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Checks that `payload`, without the registry's header, is exactly one message of this schema. Logical types are
+    /// checked as their underlying types. Only errors allocate memory, and the time is proportional to the payload.
+    pub fn validate(&self, payload: &[u8]) -> Result<(), EncodeError> {
+        self.layout.validate(self.root, payload)
+    }
+
+    fn type_at(&self, index: usize) -> Option<Type<'_>> {
+        Some(Type {
+            index,
+            node: self.layout.nodes.get(index)?,
+            declaration: self.layout.declarations.get(index)?,
+        })
+    }
+}
