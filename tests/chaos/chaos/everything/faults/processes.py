@@ -100,7 +100,7 @@ class RollingRestarts(Fault):
         nodes = self.run.nodes
         self.run.log(f"rolling restart with {change}")
         nodes.settings |= change
-        restarting = [*nodes.controllers, *BROKERS]
+        restarting = [node for node in nodes.all if node[0] != "gateway"]
         for node in self.rng.sample(restarting, len(restarting)):
             nodes.restart(node)
             self.run.wait_in_sync()

@@ -1,5 +1,7 @@
 """The cluster has a fourth broker, and the balancer moves replicas within seconds."""
 
+import re
+
 from chaos.cluster import wait_for
 from chaos.everything.client import BROKER, TOPIC
 from chaos.everything.nodes import DEADLINE_S
@@ -33,7 +35,8 @@ class Balancer(Workload):
     def is_at_rest(self) -> bool:
         pages = "".join(self.run.nodes.get(node, "/metrics") for node in self.run.nodes.controllers)
         is_idle = all(f'strom_balancer_moves{{state="{state}"}} 0' in pages for state in ("running", "waiting"))
-        return is_idle and "strom_balancer_obstacle{" not in pages
+        # A broker that was lost twice is avoided for longer than a run lasts.
+        return is_idle and set(re.findall(r'strom_balancer_obstacle\{reason="(\w+)"', pages)) <= {"unstable_broker"}
 
     def moves(self) -> int:
         nodes = self.run.nodes
