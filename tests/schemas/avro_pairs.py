@@ -104,7 +104,8 @@ class Generator:
 
     def change(self, part: dict) -> None:
         key = next((key for key in ("items", "values") if key in part), "type")
-        changes = [lambda: part.update(doc="changed"), lambda: part.update(owner={"team": 1, "cost": 1e-5}), lambda: part.update(area="a\n\"ü\"")]
+        changes = [lambda: part.update(doc="changed"), lambda: part.update(owner={"team": 1, "cost": 1e-5})]
+        changes += [lambda: part.update(area="a\n\"ü\"")]
         if "name" in part:
             changes += [lambda: self.rename(part)] * 2
         if "fields" in part:
