@@ -82,7 +82,7 @@ def a_topic_has_every_config_with_its_source(target):
     topic = target.topic(config={"retention.ms": "86400000", "cleanup.policy": "compact,delete"})
     found = describe(target, ResourceType.TOPIC, topic)
     # Kafka has the setting of dead-letter topics from version 4.4 on.
-    shown = {key for key in found if not key.startswith(("strom.", "errors.deadletterqueue."))}
+    shown = {key for key in found if not key.startswith(("strom.", "confluent.", "errors.deadletterqueue."))}
     equal(sorted(set(TOPIC_DEFAULTS) ^ shown), [], "unexpected or missing keys")
     for key in ("retention.ms", "cleanup.policy"):
         equal(source(found[key]), ConfigSource.DYNAMIC_TOPIC_CONFIG, f"the source of {key}")

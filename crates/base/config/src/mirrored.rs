@@ -10,7 +10,9 @@ use self::nearest::nearest_value;
 use crate::key::Key;
 use crate::layers::ConfigMap;
 use crate::registry::registry;
+use crate::schemas::SCHEMA_REGISTRY;
 use crate::scope::Scope;
+use crate::value::is_true;
 
 /// Configs of the copy itself: its replicas and how they are stored.
 const LOCAL: &[&str] = &[
@@ -21,8 +23,8 @@ const LOCAL: &[&str] = &[
     "file.delete.delay.ms",
     "preallocate",
 ];
-/// Tiered storage has other settings here.
-const LOCAL_PREFIXES: &[&str] = &["remote.", "local.", "strom."];
+/// Tiered storage has other settings here. Schema validation would reject all records if the schemas are not here, too.
+const LOCAL_PREFIXES: &[&str] = &["confluent.", "remote.", "local.", "strom."];
 /// Configs that change what consumers find in a topic. They are copied even if the source topic has the default of its
 /// cluster.
 const VISIBLE: &[&str] = &[
@@ -114,6 +116,10 @@ pub fn copy_configs(
         default: &default,
     };
     topic.order_compaction_lags();
+    if own.get(SCHEMA_REGISTRY).is_some_and(|own| is_true(own)) {
+        // The topic of the schema registry stays compacted.
+        topic.copies.remove("cleanup.policy");
+    }
     if topic.is_true("remote.storage.enable") {
         topic.fit_tiered_storage();
     }
@@ -134,6 +140,10 @@ fn replacements<'a>(source: &[SourceConfig<'a>]) -> Vec<SourceConfig<'a>> {
 }
 
 fn copy_config(config: SourceConfig<'_>, default: &impl Fn(&'static str) -> Option<String>) -> ConfigCopy {
+    // The registry of a promoted standby must accept writes. Only an operator takes a topic away from the registry.
+    if config.key == SCHEMA_REGISTRY && config.value.is_some_and(is_true) {
+        return ConfigCopy::Same(true.to_string());
+    }
     let key = match copied_key(config.key) {
         Ok(key) => key,
         Err(omission) => return ConfigCopy::Omitted(omission),
@@ -178,8 +188,7 @@ impl CopiedConfigs<'_> {
     }
 
     fn is_true(&self, key: &'static str) -> bool {
-        self.text(key)
-            .is_some_and(|text| text.eq_ignore_ascii_case("true"))
+        self.text(key).is_some_and(|text| is_true(&text))
     }
 
     fn set(&mut self, key: &str, value: String) {

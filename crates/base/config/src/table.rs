@@ -47,6 +47,7 @@ const TABLES: &[Table] = tables! {
     "strom-internal", Broker, "Limits that only tests should change";
     "topic", Topic, "Topics";
     "dead-letter-topic", Topic, "Topic keys for dead letters";
+    "schema-topic", Topic, "Topic keys for schemas";
     "strom-topic", Topic, "Strom's own topic keys";
     "group", Group, "Groups";
     "dead-letter-group", Group, "Group keys for dead letters";

@@ -3,6 +3,7 @@
 use crate::backup::TopicBackup;
 use crate::effective::Effective;
 use crate::layers::{BrokerLayers, ConfigMap};
+use crate::schemas::SCHEMA_REGISTRY;
 use crate::tiered_storage::{RemoteLogMode, applied_overrides};
 
 /// `cleanup.policy`. Both can be set, or neither, which keeps all records.
@@ -101,6 +102,8 @@ pub struct TopicConfig {
     pub durability: Durability,
     /// `errors.deadletterqueue.group.enable`.
     pub accepts_dead_letters: bool,
+    /// `strom.schema.registry`.
+    pub is_schema_registry: bool,
 }
 
 impl TopicConfig {
@@ -143,6 +146,7 @@ impl TopicConfig {
             backup: TopicBackup::resolve(&from, layers),
             durability: durability(&from),
             accepts_dead_letters: from.bool("errors.deadletterqueue.group.enable"),
+            is_schema_registry: from.bool(SCHEMA_REGISTRY),
         }
     }
 

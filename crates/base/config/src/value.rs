@@ -91,6 +91,11 @@ impl fmt::Display for Value {
     }
 }
 
+/// Whether the text of a boolean config means true.
+pub(crate) fn is_true(text: &str) -> bool {
+    text.trim().eq_ignore_ascii_case("true")
+}
+
 fn number<N: std::str::FromStr>(name: &str, kind: Kind, text: &str) -> Result<N, ConfigError> {
     text.parse().map_err(|_| not_a_number(name, kind, text))
 }

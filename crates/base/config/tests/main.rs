@@ -5,5 +5,6 @@ mod describe;
 mod docs;
 mod reads;
 mod registry;
+mod schemas;
 mod tiered_storage;
 mod values;

@@ -16,6 +16,7 @@ fn all_keys_of_kafka_4_3_1_are_in_the_table() {
             .filter(|key| !key.name.starts_with("strom.") && key.area != "Authorization")
             // These are keys of Kafka 4.4.
             .filter(|key| !key.name.starts_with("errors.deadletterqueue."))
+            .filter(|key| !key.name.starts_with("confluent."))
             // A key of KIP-1279.
             .filter(|key| key.name != "mirror.replication.throttled.rate")
             .count()

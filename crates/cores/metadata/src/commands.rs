@@ -23,6 +23,7 @@ mod register_broker;
 mod restore_cluster;
 mod restore_topic;
 mod restored_partitions;
+mod schema_registry;
 mod scram_credentials;
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,11 @@
 //! Topic configs that the controller uses, resolved from the image and the static configuration.
 
-use strom_config::{BrokerLayers, ConfigError, ConfigMap, Effective};
+use strom_config::{
+    BrokerLayers, ConfigError, ConfigMap, Effective, SCHEMA_REGISTRY, SchemaValidation, is_schema_config,
+};
 use strom_types::TopicId;
 
-use crate::features::{BALANCER_LEVEL, OWN_RACK_TOPICS_LEVEL, STROM_VERSION};
+use crate::features::{BALANCER_LEVEL, OWN_RACK_TOPICS_LEVEL, SCHEMA_REGISTRY_LEVEL, STROM_VERSION};
 use crate::image::{ConfigResource, DynamicConfigs, Image, is_true};
 
 /// Topic config that cannot change after the creation of the topic.
@@ -129,8 +131,13 @@ pub(crate) fn is_page_cache(own: Option<&DynamicConfigs>) -> bool {
 
 /// Fails if a topic's own configs need a higher feature level.
 pub(crate) fn check_topic_level(image: &Image, own: &ConfigMap) -> Result<(), ConfigError> {
-    let mut levels = [(FROM_OWN_RACK, OWN_RACK_TOPICS_LEVEL), (PINNED, BALANCER_LEVEL)].into_iter();
-    match levels.find(|(key, level)| own.contains_key(*key) && image.feature_level() < *level) {
+    let level_of = |key: &str| match key {
+        FROM_OWN_RACK => Some(OWN_RACK_TOPICS_LEVEL),
+        PINNED => Some(BALANCER_LEVEL),
+        _ => is_schema_config(key).then_some(SCHEMA_REGISTRY_LEVEL),
+    };
+    let mut levels = own.keys().filter_map(|key| Some((key, level_of(key)?)));
+    match levels.find(|(_, level)| image.feature_level() < *level) {
         Some((key, level)) => Err(ConfigError::Conflict(format!(
             "{key} needs {STROM_VERSION} {level} as a topic config. Raise the level: strom features upgrade"
         ))),
@@ -149,6 +156,18 @@ impl Image {
     pub fn is_read_from_own_rack(&self, id: TopicId) -> Option<bool> {
         let value = self.config(&ConfigResource::Topic(id))?.get(FROM_OWN_RACK)?;
         Some(is_true(Some(value)))
+    }
+
+    /// Whether the topic has [`SCHEMA_REGISTRY`] set.
+    pub fn is_schema_registry(&self, topic: TopicId) -> bool {
+        let own = self.config(&ConfigResource::Topic(topic));
+        is_true(own.and_then(|own| own.get(SCHEMA_REGISTRY)))
+    }
+
+    /// `None` if neither the topic's keys nor its values are validated. Does not allocate.
+    pub fn schema_validation(&self, topic: TopicId) -> Option<SchemaValidation> {
+        let own = self.config(&ConfigResource::Topic(topic))?;
+        SchemaValidation::of(|key| own.get(key))
     }
 
     /// Whether the topic uses the page-cache mode. The mode is written to the topic's own configs at its creation.

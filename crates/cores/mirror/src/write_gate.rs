@@ -184,6 +184,11 @@ impl<W, A: Copy> WriteGate<W, A> {
         led.is_some_and(|led| led.is_held && led.epoch == leader_epoch)
     }
 
+    /// Whether clients' writes go straight into the log. Otherwise they wait or are refused.
+    pub fn appends_writes(&self, leader_epoch: LeaderEpoch) -> bool {
+        !self.role.is_mirroring() && !self.is_held(leader_epoch)
+    }
+
     /// Call this for each batch of a client. `last_batch_of` returns a producer's epoch and last offset in the log.
     pub fn admit(
         &mut self,

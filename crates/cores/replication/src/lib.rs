@@ -1,6 +1,7 @@
 //! The replication state machine of one partition replica: leader epochs, in-sync replicas, high watermark, truncation
 //! and lease. It is pure: it takes events, the time and facts about the log, and returns effects. See `OVERVIEW.md`.
 
+mod conditional_append;
 mod dir_move;
 mod divergence;
 mod effect;
@@ -25,6 +26,7 @@ mod rule_tests;
 #[cfg(test)]
 mod toy_log;
 
+pub use conditional_append::AppendTarget;
 pub use dir_move::{DirMove, MoveState, MovingLog};
 pub use divergence::{PrefixCheck, check_prefix, end_offset_for, truncation_point};
 pub use effect::{Alarm, Effect, FetchAnswer, IsrChange, step_and_carry_out};

@@ -149,3 +149,26 @@ fn conflicts_are_resolved_by_keeping_records_longer() {
     assert_eq!(tiered["cleanup.policy"], Nearest(String::new()));
     assert_eq!(tiered["retention.ms"], Nearest("90".into()));
 }
+
+#[test]
+fn a_copy_is_given_to_the_schema_registry_but_never_taken_from_it() {
+    let owned = [(SCHEMA_REGISTRY, "true"), ("cleanup.policy", "compact")];
+    assert_eq!(copied(&owned, true, &[])[SCHEMA_REGISTRY], Same("true".into()));
+    let source = [(SCHEMA_REGISTRY, "false"), ("cleanup.policy", "delete")];
+    for is_own in [true, false] {
+        let copies = copied(&source, is_own, &owned);
+        assert!(copies.values().all(ConfigCopy::keeps_own), "{copies:?}");
+    }
+}
+
+#[test]
+fn schema_validation_is_not_copied() {
+    let source = [
+        ("confluent.value.schema.validation", "true"),
+        ("confluent.key.subject.name.strategy", "com.example.Strategy"),
+        ("strom.schema.validation.payload", "true"),
+    ];
+    for (key, copy) in copied(&source, true, &[]) {
+        assert_eq!(copy, Omitted(Omission::Local), "{key}");
+    }
+}

@@ -11,7 +11,7 @@ use strom_proto::v1::ConfigResourceType;
 use strom_proto::v1::config_op::Kind;
 use strom_types::{BrokerId, ErrorCode};
 
-use super::{CommandError, Context, Reply, broken, refuse, tiered_storage};
+use super::{CommandError, Context, Reply, broken, refuse, schema_registry, tiered_storage};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
 use crate::features::{JAVA_PATTERNS_LEVEL, LOG_LEVELS_LEVEL, STROM_VERSION};
@@ -68,8 +68,13 @@ pub(super) fn alter_one(
     let configs = context.configs(&builder.image);
     let checked = resource(&builder.image, change).and_then(|resource| {
         let before = builder.image.config_map(&resource);
-        let after = after(&resource, &before, change)?;
+        let mut after = after(&resource, &before, change)?;
         check(&builder.image, &configs, &resource, &before, &after)?;
+        if let ConfigResource::Topic(id) = resource {
+            let partitions = builder.image.topic(id).map_or(0, |topic| topic.partitions.len());
+            schema_registry::secure_configs(&mut after, partitions)
+                .map_err(|error| refused(&resource, &error))?;
+        }
         Ok((resource, before, after))
     });
     let (resource, before, after) = match checked {

@@ -6,7 +6,7 @@ use strom_proto::v1;
 use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 
 use super::assignment::{check_assignments, invalid, new_partition, none_active};
-use super::{CommandError, Context, Reply, broken, mirrors, refuse};
+use super::{CommandError, Context, Reply, broken, mirrors, refuse, schema_registry};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::image::{Image, PartitionState, TopicImage};
 use crate::placement::Placement;
@@ -77,6 +77,7 @@ pub(super) fn plan(
         )
     })?;
     let additional = additional(topic, wanted)?;
+    schema_registry::check_not_owned(image, topic, "get more partitions")?;
     let total = image.partition_count().saturating_add(additional);
     if additional > room || total > context.settings.partitions_max {
         return Err(refuse(

@@ -11,7 +11,7 @@ use strom_types::{
 };
 
 use super::assignment::{check_assignments, invalid, new_partition, none_active};
-use super::{CommandError, Context, Reply, broken, refuse, tiered_storage};
+use super::{CommandError, Context, Reply, broken, refuse, schema_registry, tiered_storage};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::image::{ConfigResource, Image, ImageError, PartitionState, config_record};
 use crate::placement::Placement;
@@ -209,6 +209,8 @@ fn plan(
     } else {
         assigned(image, topic)?
     };
+    schema_registry::secure_configs(&mut own, lists.len())
+        .map_err(|error| refuse(ErrorCode::InvalidConfig, error.to_string()))?;
     if image.partition_count().saturating_add(lists.len()) > context.settings.partitions_max {
         return Err(refuse(
             ErrorCode::PolicyViolation,

@@ -7,7 +7,7 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, TopicId};
 
-use super::{CommandError, Context, Reply, broken, refuse};
+use super::{CommandError, Context, Reply, broken, refuse, schema_registry};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{BACKUP_LEVEL, PENDING_DELETIONS_LEVEL};
 use crate::image::{Image, ImageError, RemovedTopicImage, TopicImage, pending_deletion_record};
@@ -37,7 +37,8 @@ pub(super) fn delete_topics(
             topic_id: named.topic_id.clone(),
             error: None,
         };
-        match find(&base, named) {
+        let deletable = |topic| schema_registry::check_deletion(&base, topic).map(|()| topic);
+        match find(&base, named).and_then(deletable) {
             Ok(topic) if named_times.get(&topic.id) == Some(&1) => {
                 result.name = topic.name.to_string();
                 result.topic_id = topic_id_bytes(topic.id);

@@ -12,7 +12,7 @@ use strom_proto::v1::alter_mirror_request::Action;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, TopicIdPartition};
 
-use super::{CommandError, Context, Reply, broken, refuse};
+use super::{CommandError, Context, Reply, broken, refuse, schema_registry};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{JAVA_PATTERNS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION};
 use crate::image::{Image, MirrorImage, MirrorPartitionState, MirrorTopicImage};
@@ -262,6 +262,9 @@ fn change_topics(
     for (mirrored, topic) in chosen {
         if request.action() == Action::Revert {
             check_is_copied_back(&image, mirrored)?;
+            if mirrored.partition(0).is_promoted() {
+                schema_registry::check_not_owned(&image, topic, "be reverted")?;
+            }
         }
         let mut changed = MirrorTopicImage::clone(mirrored);
         changed.is_failed_over |= request.action() == Action::FailOver;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strom_config::{compacts_by_default, tiered_default_policy};
+use strom_config::{SCHEMA_REGISTRY, compacts_by_default, tiered_default_policy};
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
@@ -104,6 +104,10 @@ fn combined(topic: &v1::NewTopic, source: &v1::BackupTopic) -> Result<v1::NewTop
     configs.extend(keep_all);
     if is_true(configs.get("remote.log.copy.disable")) {
         configs.extend(LOCAL_RETENTION.map(|key| (key.to_owned(), "-2".to_owned())));
+    }
+    if topic.name != source.name {
+        // The registry does not use this copy, so it can be deleted like any other.
+        configs.remove(SCHEMA_REGISTRY);
     }
     configs.extend(topic.configs.clone());
     configs.remove(RESTORE_TOPIC);

@@ -8,7 +8,7 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, NodeId};
 
 use super::mirrors::forget_source_clusters;
-use super::{CommandError, Reply, broken, refuse};
+use super::{CommandError, Reply, broken, refuse, schema_registry};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{
     FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, PENDING_DELETIONS_LEVEL, STANDBY_MIRRORS_LEVEL,
@@ -123,6 +123,7 @@ fn check(
         ));
     }
     check_mirrors(image, level)?;
+    schema_registry::check_downgrade(image, level)?;
     let unfit = without_support(image, controllers, level);
     if level == now || unfit.is_empty() {
         return Ok(());

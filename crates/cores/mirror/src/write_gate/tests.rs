@@ -198,3 +198,21 @@ fn a_refused_batch_is_divided_in_halves() {
     bench.answer(0, Err(ErrorCode::MessageTooLarge));
     assert_eq!(bench.forward(), ["ab"]);
 }
+
+#[test]
+fn writes_go_straight_into_the_log_only_after_the_promotion_and_without_a_hold() {
+    let epoch = LeaderEpoch(1);
+    let mut gate = WriteGate::<u32, ()>::default();
+    gate.open(epoch, MirrorRules::default());
+    for (role, appends) in [
+        (MirrorRole::None, true),
+        (MirrorRole::Copy, false),
+        (MirrorRole::Forwarding, false),
+        (MirrorRole::Promoted(5), true),
+    ] {
+        gate.set_role(role, epoch);
+        assert_eq!(gate.appends_writes(epoch), appends, "{role:?}");
+    }
+    gate.hold(epoch, true);
+    assert!(!gate.appends_writes(epoch));
+}

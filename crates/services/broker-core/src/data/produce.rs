@@ -124,6 +124,7 @@ impl ProduceStream {
                 acks,
                 zstd_allowed: head.zstd_allowed,
                 transaction: transaction.as_ref().map(|transaction| transaction.joins),
+                expected_offset: part.expected_offset,
             });
             let found = self.partition_of(part, &mut payload, options);
             match found {
@@ -291,6 +292,13 @@ fn refusal(partition: &Partition, error: &ProduceError) -> ProducePartitionReply
         }
         ProduceError::Refused(code @ ErrorCode::InvalidProducerIdMapping) if partition.forwards_writes() => {
             let message = "the producer's id is older than the mirror of this topic; restart the producer";
+            refused(*code, message.to_owned(), Vec::new(), None)
+        }
+        ProduceError::Refused(code @ ErrorCode::InvalidTopicException)
+            if partition.config().is_schema_registry =>
+        {
+            let message =
+                "only the schema registry writes to this topic, because it has strom.schema.registry=true";
             refused(*code, message.to_owned(), Vec::new(), None)
         }
         ProduceError::Refused(code) => failed(*code),

@@ -13,6 +13,9 @@ impl Partition {
     /// Moves the log start offset up to `offset` (`-1` = the high watermark). Waits for the disk, without the
     /// partition's lock. The caller waits for the followers and for the object store with the returned [`Deletion`].
     pub fn delete_records(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
+        if self.config().is_schema_registry {
+            return Err(ErrorCode::PolicyViolation);
+        }
         self.inner.lock().mirror.role().check_own()?;
         self.delete_before(offset)
     }

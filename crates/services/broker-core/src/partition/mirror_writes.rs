@@ -8,7 +8,7 @@ use strom_mirror::{
     ForwardId, MirrorRole, MirrorRules, SourceWriteError, TRY_AGAIN, WriteAdmission, WriteGate, WriteHeader,
 };
 use strom_records::{Batch, BatchHeader};
-use strom_replication::{AckWait, Acks};
+use strom_replication::{AckWait, Acks, AppendTarget};
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, WallMs};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -130,6 +130,14 @@ impl Partition {
         batch: &ValidatedBatch,
     ) -> Result<(LeaderEpoch, WriteAdmission), ErrorCode> {
         let leader_epoch = self.admit_append(inner, batch)?;
+        if inner.config.is_schema_registry || batch.expected_offset().is_some() {
+            let target = AppendTarget {
+                is_schema_registry: inner.config.is_schema_registry,
+                is_mirrored: !inner.mirror.gate.appends_writes(leader_epoch),
+                log_end: self.log.local().log_end_offset(),
+            };
+            target.admit(batch.expected_offset())?;
+        }
         let last_batch_of = |id| self.log.local().last_batch_of(id).map_err(|error| error.code());
         let header = write_header(&batch.batch.header);
         Ok((

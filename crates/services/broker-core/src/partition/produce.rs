@@ -14,13 +14,15 @@ use super::validator::BatchValidator;
 use super::verification::VerificationGuard;
 use super::{Ack, Inner, Partition};
 
-/// Options of a produce request that apply to all its partitions.
+/// The options of a produce request for one of its partitions.
 #[derive(Clone, Copy, Debug)]
 pub struct ProduceOptions {
     pub acks: Acks,
     pub zstd_allowed: bool,
     /// `None` = the request has no transactional id.
     pub transaction: Option<PartitionJoin>,
+    /// For the schema registry: the batch is appended only if the log ends here.
+    pub expected_offset: Option<Offset>,
 }
 
 /// A client's batch that has been validated.
@@ -38,12 +40,17 @@ impl ValidatedBatch {
             now,
             log_append_time: config.timestamp_type == TimestampType::LogAppendTime,
             transaction: joins.map(|joins| InTransaction { joins, guard: None }),
+            expected_offset: options.expected_offset,
         };
         ValidatedBatch { batch, options }
     }
 
     pub(super) fn gets_append_time(&self) -> bool {
         self.options.log_append_time
+    }
+
+    pub(super) fn expected_offset(&self) -> Option<Offset> {
+        self.options.expected_offset
     }
 
     /// `None` for a batch that is not part of a transaction.
@@ -245,6 +252,7 @@ pub(super) struct AppendOptions {
     now: WallMs,
     log_append_time: bool,
     transaction: Option<InTransaction>,
+    expected_offset: Option<Offset>,
 }
 
 impl AppendOptions {
@@ -256,6 +264,7 @@ impl AppendOptions {
             now,
             log_append_time: config.timestamp_type == TimestampType::LogAppendTime,
             transaction: None,
+            expected_offset: None,
         }
     }
 }

@@ -60,6 +60,11 @@ impl BatchValidator {
             // Only coordinators write to these topics. They would mistake a client's records for their own.
             return Err(ErrorCode::InvalidTopicException.into());
         }
+        if self.config.is_schema_registry && self.options.expected_offset.is_none() {
+            // The append checks this again. Here it comes before errors about the records, and before a transaction
+            // adds the partition.
+            return Err(ErrorCode::InvalidTopicException.into());
+        }
         let policy = ProducePolicy {
             decompressed_bytes_max,
             ..policy(&self.config, self.options, self.now)

@@ -70,7 +70,7 @@ impl Control {
         deadline: Instant,
     ) -> Result<(Arc<Partition>, Option<Offset>), ErrorCode> {
         let partition = self.partition(want.key.as_ref())?;
-        if !partition.forwards_writes() {
+        if !partition.forwards_writes() || partition.config().is_schema_registry {
             return Ok((partition, None));
         }
         let deleted = timeout_at(deadline, self.mirrors.delete_at_source(&partition, want.offset)).await;

@@ -26,6 +26,7 @@ mod random_faults;
 mod remote_ends;
 mod retention;
 mod rot;
+mod schema_registry;
 mod share_groups;
 mod throttled;
 mod tiered_reads;

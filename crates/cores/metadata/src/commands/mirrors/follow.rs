@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use strom_config::SCHEMA_REGISTRY;
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::config_op::Kind;
@@ -117,7 +118,10 @@ fn follow_one(
         return fail_all(builder, topic, mirrored).map(Ok);
     }
     let grown = grow(builder, context, topic, source)?;
-    Ok(grown.and(change_configs(builder, context, source)?))
+    let changed = change_configs(builder, context, source, |key| key != SCHEMA_REGISTRY)?;
+    Ok(grown
+        .and(changed)
+        .and(give_to_registry(builder, context, source)?))
 }
 
 fn optional_id(source: &v1::SourceTopic) -> Result<Option<TopicId>, CommandError> {
@@ -144,7 +148,10 @@ fn create(
     source: &v1::SourceTopic,
     source_id: Option<TopicId>,
 ) -> Result<Result<(), CommandError>, CommandError> {
-    let configs = source.configs.iter().filter(|(_, value)| !value.is_empty());
+    let configs = source
+        .configs
+        .iter()
+        .filter(|(key, value)| !value.is_empty() && *key != SCHEMA_REGISTRY);
     let topic = v1::NewTopic {
         name: source.name.clone(),
         partitions: source.partitions,
@@ -169,7 +176,16 @@ fn create(
     builder
         .push(Record::MirrorTopic(mirrored.to_record()))
         .map_err(|error| broken(&error))?;
-    Ok(Ok(()))
+    give_to_registry(builder, context, source)
+}
+
+/// This is a separate change, so that the topic is copied even if it cannot belong to the schema registry here.
+fn give_to_registry(
+    builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
+    source: &v1::SourceTopic,
+) -> Result<Result<(), CommandError>, CommandError> {
+    change_configs(builder, context, source, |key| key == SCHEMA_REGISTRY)
 }
 
 /// The new topic in the source cluster has other records at the same offsets.
@@ -231,11 +247,10 @@ fn change_configs(
     builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,
     source: &v1::SourceTopic,
+    is_selected: fn(&str) -> bool,
 ) -> Result<Result<(), CommandError>, CommandError> {
-    if source.configs.is_empty() {
-        return Ok(Ok(()));
-    }
-    let ops = source.configs.iter().map(|(key, value)| v1::ConfigOp {
+    let selected = source.configs.iter().filter(|(key, _)| is_selected(key));
+    let ops = selected.map(|(key, value)| v1::ConfigOp {
         key: key.clone(),
         kind: if value.is_empty() { Kind::Delete } else { Kind::Set }.into(),
         value: (!value.is_empty()).then(|| value.clone()),
@@ -246,5 +261,8 @@ fn change_configs(
         ops: ops.collect(),
         replace_all: false,
     };
-    alter_configs::alter_one(builder, context, &change)
+    match change.ops.is_empty() {
+        true => Ok(Ok(())),
+        false => alter_configs::alter_one(builder, context, &change),
+    }
 }

@@ -12,9 +12,14 @@ use crate::v1::config_op::Kind;
 use std::collections::BTreeSet;
 use strom_types::{BrokerId, ErrorCode};
 
-type Op<'a> = (&'a str, Kind, Option<&'a str>);
+pub(super) type Op<'a> = (&'a str, Kind, Option<&'a str>);
 
-fn resource(kind: Type, name: &str, ops: &[Op<'_>], replace_all: bool) -> v1::AlterConfigsResource {
+pub(super) fn resource(
+    kind: Type,
+    name: &str,
+    ops: &[Op<'_>],
+    replace_all: bool,
+) -> v1::AlterConfigsResource {
     v1::AlterConfigsResource {
         resource_type: kind.into(),
         resource_name: name.into(),
@@ -30,7 +35,11 @@ fn resource(kind: Type, name: &str, ops: &[Op<'_>], replace_all: bool) -> v1::Al
     }
 }
 
-fn run(world: &mut World, resources: Vec<v1::AlterConfigsResource>, validate_only: bool) -> Vec<ErrorCode> {
+pub(super) fn run(
+    world: &mut World,
+    resources: Vec<v1::AlterConfigsResource>,
+    validate_only: bool,
+) -> Vec<ErrorCode> {
     let request = v1::AlterConfigsRequest {
         resources,
         validate_only,
@@ -41,7 +50,7 @@ fn run(world: &mut World, resources: Vec<v1::AlterConfigsResource>, validate_onl
     }
 }
 
-fn alter(world: &mut World, kind: Type, name: &str, ops: &[Op<'_>]) -> ErrorCode {
+pub(super) fn alter(world: &mut World, kind: Type, name: &str, ops: &[Op<'_>]) -> ErrorCode {
     run(world, vec![resource(kind, name, ops, false)], false)[0]
 }
 

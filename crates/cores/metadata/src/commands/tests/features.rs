@@ -21,7 +21,7 @@ fn update(name: &str, level: i32, upgrade_type: UpgradeType) -> v1::FeatureUpdat
 }
 
 /// Returns the error message if the update is rejected.
-fn set(
+pub(super) fn set(
     world: &mut World,
     controllers: &[Option<FeatureRange>],
     level: i32,

@@ -61,7 +61,7 @@ fn create(world: &mut World, mirror: &str, topics: &[&str]) -> ErrorCode {
     })))
 }
 
-fn alter(world: &mut World, action: Action, topics: &[&str]) -> ErrorCode {
+pub(super) fn alter(world: &mut World, action: Action, topics: &[&str]) -> ErrorCode {
     result(world.run(Command::AlterMirror(v1::AlterMirrorRequest {
         mirror: "old".into(),
         action: action.into(),
@@ -71,7 +71,7 @@ fn alter(world: &mut World, action: Action, topics: &[&str]) -> ErrorCode {
 }
 
 /// Reports a topic of the source cluster. `ids` are its ids here and there.
-fn follow(
+pub(super) fn follow(
     world: &mut World,
     name: &str,
     ids: [u128; 2],
@@ -102,7 +102,7 @@ fn follow(
     }
 }
 
-fn report(world: &mut World, topic: u128, partition: i32, state: State) -> ErrorCode {
+pub(super) fn report(world: &mut World, topic: u128, partition: i32, state: State) -> ErrorCode {
     let known = world.image.mirrors().topic(topic_id(topic));
     let topic_epoch = known.map_or(0, |topic| topic.epoch);
     report_in(world, topic_epoch, topic, partition, state)

@@ -128,6 +128,7 @@ impl DeadLetterPartition {
                 topic_id: topic_id_bytes(self.key.topic_id),
                 partition: self.key.partition,
                 length: u32::try_from(batch.len()).unwrap_or(u32::MAX),
+                expected_offset: None,
             }],
             zstd_allowed: true,
             ..Default::default()

@@ -135,6 +135,7 @@ async fn a_log_that_begins_inside_a_batch_can_be_followed() {
             acks: Acks::Leader,
             zstd_allowed: true,
             transaction: None,
+            expected_offset: None,
         };
         let checked =
             leader.validate_produced(&ReceivedBatch::new(batch(&[b"a", b"b", b"c", b"d"])), options);

@@ -16,7 +16,7 @@ use crate::tasks::{Cleaner, compact};
 const DELETED: &[u8] = b"the-deleted-key";
 
 /// `None` = a tombstone.
-fn keyed(key: &[u8], value: Option<&[u8]>) -> Bytes {
+pub(super) fn keyed(key: &[u8], value: Option<&[u8]>) -> Bytes {
     let mut batch = BatchBuilder::new();
     let record = NewRecord {
         timestamp: 1_700_000_000_000,

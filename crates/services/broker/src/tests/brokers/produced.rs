@@ -20,6 +20,7 @@ async fn a_large_batch_is_sent_in_one_piece() {
             topic_id: key(0).topic_id.as_bytes().to_vec().into(),
             partition: 0,
             length: u32::try_from(records.len()).unwrap(),
+            expected_offset: None,
         }],
         ..Default::default()
     };

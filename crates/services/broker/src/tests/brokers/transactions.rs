@@ -96,6 +96,7 @@ impl Producer {
                 topic_id: key(partition).topic_id.as_bytes().to_vec().into(),
                 partition,
                 length: u32::try_from(records.len()).unwrap(),
+                expected_offset: None,
             }],
             ..head
         };
@@ -266,6 +267,7 @@ async fn all_partitions_of_a_request_are_verified_together() {
         topic_id: key(partition).topic_id.as_bytes().to_vec().into(),
         partition,
         length: u32::try_from(records.len()).unwrap(),
+        expected_offset: None,
     });
     let head = ProduceHead {
         acks: -1,

@@ -53,6 +53,7 @@ impl Writer {
             acks,
             zstd_allowed: true,
             transaction: None,
+            expected_offset: None,
         };
         let ack = Ack {
             sink: self.sink.clone(),

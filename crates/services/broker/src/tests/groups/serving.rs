@@ -206,6 +206,7 @@ async fn a_client_cannot_forge_the_coordinators_records() {
         acks: strom_replication::Acks::Leader,
         zstd_allowed: true,
         transaction: None,
+        expected_offset: None,
     };
     for checked in [
         partition.validate_produced(&forged, options),

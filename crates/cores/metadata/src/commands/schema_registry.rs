@@ -1,0 +1,74 @@
+//! Protects the topic of the schema registry from changes that would lose schemas.
+
+use strom_config::{ConfigError, ConfigMap, SCHEMA_REGISTRY, is_schema_config};
+use strom_types::ErrorCode;
+
+use super::{CommandError, refuse};
+use crate::features::SCHEMA_REGISTRY_LEVEL;
+use crate::image::{ConfigResource, Image, TopicImage, is_true};
+use crate::topic_settings::{BACKUP_DISABLE, CLEANUP_POLICY, UNCLEAN_ELECTION};
+
+/// Checks the own configs of a topic that has [`SCHEMA_REGISTRY`], and disables unclean leader election in them. No
+/// default of a broker or of the cluster can then endanger the topic.
+pub(super) fn secure_configs(own: &mut ConfigMap, partitions: usize) -> Result<(), ConfigError> {
+    if !is_true(own.get(SCHEMA_REGISTRY)) {
+        return Ok(());
+    }
+    let requirement = if partitions != 1 {
+        "must have exactly one partition".to_owned()
+    } else if own.get(CLEANUP_POLICY).map(|policy| policy.trim()) != Some("compact") {
+        format!("must have the topic config {CLEANUP_POLICY}=compact")
+    } else if let Some(key) = [UNCLEAN_ELECTION, BACKUP_DISABLE]
+        .into_iter()
+        .find(|key| is_true(own.get(*key)))
+    {
+        format!("cannot have {key}=true")
+    } else {
+        own.insert(UNCLEAN_ELECTION.to_owned(), false.to_string());
+        return Ok(());
+    };
+    Err(ConfigError::Conflict(format!(
+        "A topic with {SCHEMA_REGISTRY}=true {requirement}."
+    )))
+}
+
+/// Fails if the topic belongs to the schema registry. `change` completes "The topic cannot".
+pub(super) fn check_not_owned(image: &Image, topic: &TopicImage, change: &str) -> Result<(), CommandError> {
+    if !image.is_schema_registry(topic.id) {
+        return Ok(());
+    }
+    let name = &topic.name;
+    Err(refuse(
+        ErrorCode::PolicyViolation,
+        format!(
+            "The topic {name} cannot {change}, because it belongs to the schema registry. Remove its config \
+             {SCHEMA_REGISTRY} first: strom topic alter {name} --delete-config {SCHEMA_REGISTRY}"
+        ),
+    ))
+}
+
+/// A mirror's copy may be deleted until it is promoted. That is how a failed copy begins again, and the mirror would
+/// restore a config that an operator has removed.
+pub(super) fn check_deletion(image: &Image, topic: &TopicImage) -> Result<(), CommandError> {
+    match image.mirrors().topic(topic.id) {
+        Some(mirrored) if mirrored.partition(0).promoted_offset().is_none() => Ok(()),
+        _ => check_not_owned(image, topic, "be deleted"),
+    }
+}
+
+/// Refuses a feature level whose processes would ignore a topic's configs for schemas.
+pub(super) fn check_downgrade(image: &Image, level: i32) -> Result<(), String> {
+    if level >= SCHEMA_REGISTRY_LEVEL {
+        return Ok(());
+    }
+    let in_use = image.topics().find_map(|topic| {
+        let own = image.config(&ConfigResource::Topic(topic.id))?;
+        Some((&topic.name, own.keys().find(|key| is_schema_config(key))?))
+    });
+    match in_use {
+        Some((topic, key)) => Err(format!(
+            "the topic {topic} has the config {key}. Remove it first."
+        )),
+        None => Ok(()),
+    }
+}
