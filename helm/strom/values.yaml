@@ -25,6 +25,11 @@ config:
 zones:
   enabled: false
 
+# Serves a schema registry with Confluent's REST API on port 8081 of every gateway (docs/using/schema-registry.md). It has the same
+# certificate, logins and ACLs as port 9092. A change restarts the gateways, and brokers with a gateway.
+schemaRegistry:
+  enabled: false
+
 # Object store for tiered storage (docs/operating/tiered-storage.md) and backups.
 objectStore:
   # s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX
@@ -192,7 +197,7 @@ console:
   hostNames: []
   # JSON fields to mask, as TOPIC:FIELD. * stands for all topics.
   masks: []
-  # Additional client properties, such as schema.registry.url.
+  # Additional client properties, such as schema.registry.url for a registry other than the gateways' own.
   config: {}
   # User in sasl.users with whose login the console records traffic and lag while no user is logged in. With ACLs, the user needs
   # the operation Describe on the cluster, topics and groups.

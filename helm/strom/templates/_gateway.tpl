@@ -5,6 +5,11 @@
 {{- eq (include "strom.protocol" .) "PLAINTEXT" | ternary "PLAINTEXT" "CLIENT" -}}
 {{- end -}}
 
+{{/* "true", or empty. With --reuse-values, values from an older chart may not have the section schemaRegistry. */}}
+{{- define "strom.schema.registry" -}}
+{{- if dig "enabled" false (.Values.schemaRegistry | default dict) }}true{{ end -}}
+{{- end -}}
+
 {{/* Commands that run before a gateway starts. Empty without TLS and SASL. */}}
 {{- define "strom.gateway.script" -}}
 {{- include "strom.login.script" . }}
@@ -62,5 +67,10 @@ is only the listener for clients in the cluster. */}}
 {{- end }}
 - name: STROM_KAFKA_BROKER_PORTS
   value: {{ $base | quote }}
+{{- end }}
+{{- if include "strom.schema.registry" .root }}
+{{- /* With the name of Kafka's listener, the registry shares its certificate and logins. */}}
+- name: STROM_SCHEMA_REGISTRY_LISTENER
+  value: "{{ $listener }}://:8081"
 {{- end }}
 {{- end -}}

@@ -108,6 +108,9 @@ spec:
             - { name: admin, containerPort: 9644 }
             {{- if $hasGateway }}
             - { name: kafka, containerPort: 9092 }
+            {{- if include "strom.schema.registry" .root }}
+            - { name: schema-registry, containerPort: 8081 }
+            {{- end }}
             {{- end }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/strom }

@@ -27,6 +27,9 @@ spec:
     statefulset.kubernetes.io/pod-name: {{ include "strom.fullname" $ }}-broker-{{ $i }}
   ports:
     - { name: kafka, port: 9092, targetPort: kafka }
+    {{- if include "strom.schema.registry" $ }}
+    - { name: schema-registry, port: 8081, targetPort: schema-registry }
+    {{- end }}
 {{- end }}
 {{- end }}
 {{- $isWanted := and $enabled .Values.networkPolicy.enabled }}
@@ -54,6 +57,9 @@ spec:
     {{- include "strom.ingress" . | nindent 4 }}
     - ports:
         - { port: kafka, protocol: TCP }
+        {{- if include "strom.schema.registry" . }}
+        - { port: schema-registry, protocol: TCP }
+        {{- end }}
       {{- with .Values.networkPolicy.clientsFrom }}
       from:
         {{- toYaml . | nindent 8 }}

@@ -64,6 +64,9 @@ spec:
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: admin, containerPort: 9644 }
+            {{- if include "strom.schema.registry" . }}
+            - { name: schema-registry, containerPort: 8081 }
+            {{- end }}
           lifecycle:
             # New connections arrive until all nodes have removed the endpoint.
             preStop: { exec: { command: [sleep, "5"] } }
@@ -113,6 +116,9 @@ spec:
     {{- $selector | nindent 4 }}
   ports:
     - { name: kafka, port: 9092, targetPort: kafka }
+    {{- if include "strom.schema.registry" . }}
+    - { name: schema-registry, port: 8081, targetPort: schema-registry }
+    {{- end }}
     {{- range $i := until $brokers }}
     {{- $id := add (int $.Values.broker.nodeIdBase) $i }}
     - { name: broker-{{ $id }}, port: {{ add $base $id }}, targetPort: {{ add $base $id }} }
@@ -184,5 +190,8 @@ spec:
     {{- $selector | nindent 4 }}
   ports:
     - { name: kafka, port: 9092, targetPort: {{ add $base $id }} }
+    {{- if include "strom.schema.registry" $ }}
+    - { name: schema-registry, port: 8081, targetPort: schema-registry }
+    {{- end }}
 {{- end }}
 {{- end }}

@@ -24,6 +24,17 @@
 {{- if gt (add (int .Values.gateway.brokerPortBase) $first $brokers) 65536 -}}
 {{- fail "gateway.brokerPortBase is too high: brokerPortBase + broker id must be a valid port" -}}
 {{- end -}}
+{{- if include "strom.schema.registry" . -}}
+{{- $lowest := add (int .Values.gateway.brokerPortBase) $first -}}
+{{- if and (le $lowest 8081) (lt 8081 (add $lowest $brokers)) -}}
+{{- fail "schemaRegistry.enabled needs port 8081, which is the port of a broker; change gateway.brokerPortBase" -}}
+{{- end -}}
+{{- with .Values.gateway.external -}}
+{{- if and .type (le (int .port) 8081) (le 8081 (add (int .port) $first $brokers)) -}}
+{{- fail "schemaRegistry.enabled needs port 8081, which is a port for clients outside the cluster; change gateway.external.port" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- with .Values.broker.persistence -}}
 {{- if and .maxSize (lt (include "strom.bytes" (.maxSize | default "0") | float64) (include "strom.bytes" .size | float64)) -}}
 {{- fail (printf "broker.persistence.maxSize is %s, less than broker.persistence.size (%s). Raise it, or set it to \"\"" .maxSize .size) -}}

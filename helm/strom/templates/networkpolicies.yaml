@@ -22,6 +22,9 @@ spec:
     {{- $first := add (int $.Values.gateway.brokerPortBase) (int $.Values.broker.nodeIdBase) }}
     - ports:
         - { port: kafka, protocol: TCP }
+        {{- if include "strom.schema.registry" $ }}
+        - { port: schema-registry, protocol: TCP }
+        {{- end }}
         - { port: {{ $first }}, endPort: {{ sub (add $first $brokers) 1 }}, protocol: TCP }
         {{- with $.Values.gateway.external }}
         {{- if .type }}
