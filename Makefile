@@ -11,14 +11,15 @@ help: ## List the targets
 setup: ## Install the build dependencies and compile RocksDB
 	@scripts/setup
 
-run: setup ## Build and start a standalone node on 127.0.0.1:9092
+run: setup ## Build and start a standalone node on 127.0.0.1:9092, with a schema registry on port 8081
 	@echo "Building strom. The first build takes several minutes."
 	@cargo build --profile quick --locked --bin strom
 	@target/quick/strom standalone --data-dir data/standalone
 
+SCHEMA_REGISTRY_PORT ?= 8081
 cluster: setup ## Build and start controllers, brokers and gateways as separate processes
 	@cargo build --profile quick --locked --bin strom
-	@STROM_BIN=target/quick/strom scripts/cluster up --dir data/cluster
+	@STROM_BIN=target/quick/strom scripts/cluster up --dir data/cluster --schema-registry $(SCHEMA_REGISTRY_PORT)
 
 image: setup ## Build the container image strom:latest (BASE_IMAGE=… sets the base)
 	@cargo build --release --locked --bin strom

@@ -28,12 +28,13 @@ RUN volumes="/var/lib/strom /bitnami/kafka/data /var/lib/kafka/data /tmp/kraft-c
     && ln -s /usr/bin /opt/kafka/bin && ln -s /usr/bin /opt/bitnami/kafka/bin \
     && { command -v nc || ln -sf /usr/local/bin/strom /usr/bin/nc; }
 VOLUME /var/lib/strom
-# Ports: Kafka clients, internal gRPC, admin server.
-EXPOSE 9092 9190 9644
+# Ports: Kafka clients, schema registry, internal gRPC, admin server.
+EXPOSE 9092 8081 9190 9644
 # All other variables for log.dirs take precedence over KAFKA_LOG_DIRS.
 ENV KAFKA_LOG_DIRS=/var/lib/strom STROM_ADMIN_LISTENER=[::]:9644
 HEALTHCHECK --interval=5s --timeout=3s --retries=10 CMD ["strom", "healthcheck"]
 # By default, the container runs a single node with all roles. Configure it with STROM_…, KAFKA_CFG_… or KAFKA_… variables. The
 # entrypoint starts as root and runs the node as the owner of the volume. --user and runAsUser also work.
+# Without any configuration, the node also serves a schema registry. Otherwise, set STROM_SCHEMA_REGISTRY_LISTENER=NAME://:8081.
 ENTRYPOINT ["entrypoint"]
 CMD ["server"]

@@ -1,5 +1,6 @@
 # A cluster of three controllers, three brokers and two gateways. Build the image first: make image
 # Clients on this machine use localhost:9092,localhost:9192. Containers in this network use gateway-0:29092,gateway-1:29092.
+# The schema registry is at port 8081 of gateway-0 and port 8181 of gateway-1, and at the same ports of localhost.
 # Broker N is at the gateway's port + 1 + N. Works with docker-compose 1.29 and `docker compose`.
 x-node: &node
   image: ${STROM_IMAGE:-strom:latest}
@@ -66,7 +67,8 @@ services:
       STROM_ADVERTISED_LISTENERS: INTERNAL://gateway-0:29092,EXTERNAL://localhost:9092
       STROM_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT
       STROM_KAFKA_BROKER_PORTS: INTERNAL:29093,EXTERNAL:9093
-    ports: ["9092-9098:9092-9098"]
+      STROM_SCHEMA_REGISTRY_LISTENER: EXTERNAL://:8081
+    ports: ["9092-9098:9092-9098", "8081:8081"]
   gateway-1:
     <<: *node
     command: ["gateway"]
@@ -76,7 +78,9 @@ services:
       STROM_ADVERTISED_LISTENERS: INTERNAL://gateway-1:29092,EXTERNAL://localhost:9192
       STROM_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT
       STROM_KAFKA_BROKER_PORTS: INTERNAL:29093,EXTERNAL:9193
-    ports: ["9192-9198:9192-9198"]
+      # Tools use the port that the gateway reports, so it must be the same inside and outside of the container.
+      STROM_SCHEMA_REGISTRY_LISTENER: EXTERNAL://:8181
+    ports: ["9192-9198:9192-9198", "8181:8181"]
 
 volumes:
   controller-0:

@@ -1,10 +1,12 @@
 # A single node. Containers in this network use kafka:29092, and clients on this machine use localhost:9092.
+# The schema registry is at http://kafka:8081 and http://localhost:8081.
 # Build the image first: make image. Works with docker-compose 1.29 and `docker compose`.
 services:
   kafka:
     image: ${STROM_IMAGE:-strom:latest}
     ports:
       - "9092:9092"
+      - "8081:8081"
     environment:
       KAFKA_CFG_NODE_ID: "0"
       KAFKA_CFG_PROCESS_ROLES: controller,broker
@@ -15,6 +17,8 @@ services:
       KAFKA_CFG_CONTROLLER_LISTENER_NAMES: CONTROLLER
       KAFKA_CFG_INTER_BROKER_LISTENER_NAME: INTERNAL
       KAFKA_CFG_AUTO_CREATE_TOPICS_ENABLE: "true"
+      # The registry has the same TLS and logins as the Kafka listener with this name.
+      STROM_SCHEMA_REGISTRY_LISTENER: EXTERNAL://:8081
     volumes:
       - kafka-data:/var/lib/strom
     healthcheck:
@@ -36,6 +40,7 @@ services:
     environment:
       KAFKA_CLUSTERS_0_NAME: strom
       KAFKA_CLUSTERS_0_BOOTSTRAPSERVERS: kafka:29092
+      KAFKA_CLUSTERS_0_SCHEMAREGISTRY: http://kafka:8081
 
 volumes:
   kafka-data:
