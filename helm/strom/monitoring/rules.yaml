@@ -215,6 +215,30 @@ groups:
           summary: "Requests of {{ $labels.instance }} to the object store keep failing ({{ $labels.error }})."
           description: "Uploads are repeated, and local records stay on the disks until then. The broker's log has the reason."
 
+      # Schema registry
+      - alert: StromSchemaRegistryUnavailable
+        # The range is shorter than `for`, so that a single leader election does not fire the alert.
+        expr: sum by (instance) (rate(strom_schema_registry_responses_total{job="strom",status="503"}[3m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The schema registry of {{ $labels.instance }} keeps answering with status 503."
+          description: "It cannot read or write its topic, so clients cannot register schemas. Run `strom topic describe _schemas`."
+      - alert: StromSchemaRegistryNearlyFull
+        expr: max(strom_schema_registry_bytes{job="strom"}) / (128 * 1024 * 1024) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The schemas use {{ $value | humanizePercentage }} of the schema registry's limit."
+          description: "New schemas are refused at 128 MiB. Look for clients that keep registering versions, and delete unused ones permanently."
+      - alert: StromSchemaRecordsUnreadable
+        expr: max(strom_schema_registry_unreadable_records{job="strom"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The schema registry has skipped {{ $value }} records of its topic."
+          description: "Schemas or their configs may be missing. The gateways' logs have the offsets and the reasons."
+
       # Clients
       - alert: StromGatewayErrors
         expr: >-
