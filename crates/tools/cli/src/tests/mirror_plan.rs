@@ -170,3 +170,17 @@ async fn lower_limits_for_groups_are_named() {
     let task = "raise offset.metadata.max.bytes from 4096 to the source's 65536";
     assert_eq!(plan["tasks"], serde_json::json!([task]));
 }
+
+#[tokio::test]
+async fn the_steps_to_move_a_schema_registry_are_named() {
+    let source = MirrorCluster {
+        topics: vec![("_schemas", 1), ("orders", 1)],
+        ..MirrorCluster::new("old")
+    };
+    assert_named(
+        source,
+        empty(),
+        &["1. mirror _schemas", "strom.schema.registry=true"],
+    )
+    .await;
+}

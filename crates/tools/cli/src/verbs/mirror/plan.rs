@@ -5,6 +5,7 @@ mod advice;
 mod groups;
 mod limits;
 mod protocol;
+mod schemas;
 mod storage;
 mod topics;
 
@@ -95,6 +96,7 @@ pub(super) async fn run(args: &PlanArgs, connect: &ConnectionArgs, output: &mut 
     let mut views = source.client.all_topics().await?;
     let unmatched = topic_filter.unmatched(views.iter().map(|topic| topic.name.as_str()));
     advice.task("these patterns match no topic of the source", &unmatched);
+    schemas::advise(&views, &mut advice);
     views.retain(|topic| topic_filter.selects(&topic.name));
     advice.note("internal topics are not copied", &foreign_internal_topics(&views));
     views.retain(|topic| !is_internal(topic));
