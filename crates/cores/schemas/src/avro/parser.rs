@@ -84,7 +84,7 @@ pub(super) struct Parser {
 }
 
 /// The JSON of a schema. Older schemas can be the plain name of a type, without quotes.
-fn json_of(text: &str) -> Result<ExactJson, String> {
+pub(super) fn json_of(text: &str) -> Result<ExactJson, String> {
     let text = without_comments(text);
     let name = text.trim();
     ExactJson::parse(&text).or_else(|error| match name.starts_with(['{', '[', '"']) {
@@ -236,11 +236,13 @@ impl Parser {
             }),
         };
         let node = node.ok_or_else(|| format!("{full} is incomplete"))?;
-        // Two references can each contain the same small type.
+        // Two references can each contain the same type, and Java prints a type again if a reference only contains it.
         match (earlier.and_then(|at| self.nodes.get(at)), &node) {
             (None, _) => {}
             (Some(Node::Enum(first)), Node::Enum(second)) if first == second => {}
             (Some(Node::Fixed(first)), Node::Fixed(second)) if first == second => {}
+            (Some(Node::Record { fields: first, .. }), Node::Record { fields: second, .. })
+                if first.len() == second.len() && first.iter().zip(second).all(|(one, other)| self.is_same_field(one, other)) => {}
             _ => self.record_violation(Err(format!("{full} is defined twice"))),
         }
         if let Some(place) = self.nodes.get_mut(at) {
@@ -248,6 +250,25 @@ impl Parser {
         }
         self.completed.push(at);
         Ok(at)
+    }
+
+    fn is_same_field(&self, one: &RecordField, other: &RecordField) -> bool {
+        let default = |field: &RecordField| field.default.as_ref().map(|json| json.compact(true));
+        one.name == other.name && default(one) == default(other) && self.is_same_type(one.node, other.node)
+    }
+
+    /// Named types have been compared where they are defined.
+    fn is_same_type(&self, one: usize, other: usize) -> bool {
+        let name = |at: usize| self.declarations.get(at).map(|declaration| &declaration.name);
+        match (self.nodes.get(one), self.nodes.get(other)) {
+            (Some(Node::Array(one)), Some(Node::Array(other))) | (Some(Node::Map(one)), Some(Node::Map(other))) => {
+                self.is_same_type(*one, *other)
+            }
+            (Some(Node::Union(one)), Some(Node::Union(other))) => {
+                one.len() == other.len() && one.iter().zip(other).all(|(one, other)| self.is_same_type(one.node, other.node))
+            }
+            _ => name(one) == name(other),
+        }
     }
 
     fn fields(&mut self, json: &ExactJson, namespace: &str) -> Result<Vec<RecordField>, String> {

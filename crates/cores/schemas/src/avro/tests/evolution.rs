@@ -258,6 +258,13 @@ fn aliases_do_not_repeat_their_namespace_in_memory() {
 }
 
 #[test]
+fn a_record_may_be_defined_again_with_the_same_fields() {
+    let inner = |kind: &str| record("Inner", [field("x", json!(["null", { "type": "array", "items": kind }]))]);
+    let twice = |kind| violation(&record("R", [field("a", inner("int")), field("b", inner(kind))]));
+    assert_eq!((twice("int"), twice("long").as_deref()), (None, Some("Inner is defined twice")));
+}
+
+#[test]
 fn an_enum_may_be_defined_again_with_the_same_symbols() {
     let state = |symbol: &str| json!({"type": "enum", "name": "State", "symbols": [symbol]});
     let twice = |second| violation(&record("R", [field("a", state("A")), field("b", state(second))]));
