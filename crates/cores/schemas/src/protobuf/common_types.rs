@@ -3,7 +3,18 @@
 use prost_reflect::prost_types::FileDescriptorProto;
 
 /// The path of a file, and its definitions.
-const FILES: [(&str, &str); 20] = [
+const FILES: [(&str, &str); 21] = [
+    (
+        "confluent/meta.proto",
+        r#"import "google/protobuf/descriptor.proto";
+        message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; repeated Rule rules = 4; }
+        message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }
+        extend google.protobuf.FileOptions { Meta file_meta = 1088; }
+        extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
+        extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
+        extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
+        extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }"#,
+    ),
     (
         "confluent/type/decimal.proto",
         "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
@@ -99,13 +110,14 @@ const FILES: [(&str, &str); 20] = [
 
 /// The built-in file at `path`.
 pub(super) fn file(path: &str) -> Option<FileDescriptorProto> {
+    protox_parse::parse(path, &text(path)?).ok()
+}
+
+/// The text of the built-in file at `path`.
+pub(super) fn text(path: &str) -> Option<String> {
     let (_, definitions) = FILES.iter().find(|(known, _)| *known == path)?;
-    let package = match path.split('/').next()? {
-        "google" => "google.type",
-        _ => "confluent.type",
-    };
-    let text = format!("syntax = \"proto3\"; package {package}; {definitions}");
-    protox_parse::parse(path, &text).ok()
+    let package = path.rsplit_once('/')?.0.replace('/', ".");
+    Some(format!("syntax = \"proto3\"; package {package}; {definitions}"))
 }
 
 #[cfg(test)]
