@@ -7,6 +7,7 @@ mod json;
 mod options;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,8 +28,8 @@ use super::schema_id::REGISTRY_HEADER_LEN;
 use crate::exact_json::ExactJson;
 
 const FILES_MAX: usize = 200;
-/// Maximum nesting of message types.
-const NESTING_MAX: i64 = 32;
+/// Maximum nesting of message types, and of the values of options.
+const NESTING_MAX: usize = 64;
 
 #[derive(Debug)]
 pub struct ProtobufSchema {
@@ -77,7 +78,8 @@ impl ProtobufSchema {
     /// Returns the name of the message type and the decoded message.
     pub(super) fn decode(&self, payload: &[u8], masked: &[String]) -> Result<(String, Value), DecodeError> {
         let mut rest = payload;
-        let descriptor = take_index_path(&mut rest).and_then(|places| self.descriptor(&places));
+        let descriptor =
+            take_index_path(&mut rest).and_then(|places| self.descriptor(&places.collect::<Vec<_>>()));
         decode(descriptor.ok_or(DecodeError::Mismatch)?, rest, masked)
     }
 
@@ -92,7 +94,7 @@ impl ProtobufSchema {
         // No message starts with a zero byte, because that would be the field number 0.
         if payload.first() == Some(&0) {
             rest = payload.get(REGISTRY_HEADER_LEN..).unwrap_or_default();
-            take_index_path(&mut rest).ok_or(DecodeError::Mismatch)?;
+            let _ = take_index_path(&mut rest).ok_or(DecodeError::Mismatch)?;
         }
         decode(descriptor, rest, &[])
     }
@@ -155,14 +157,12 @@ fn decode(
 
 /// A message starts with the index path of its type: the length of the path, then the indexes. An empty path means the
 /// first message of the schema.
-fn take_index_path(rest: &mut &[u8]) -> Option<Vec<i64>> {
-    let depth = take_varlong(rest)
-        .ok()
-        .filter(|depth| (0..=NESTING_MAX).contains(depth))?;
-    let places: Vec<i64> = (0..depth)
-        .map(|_| take_varlong(rest).ok())
-        .collect::<Option<_>>()?;
-    Some(if places.is_empty() { vec![0] } else { places })
+fn take_index_path<'a>(rest: &mut &'a [u8]) -> Option<impl Iterator<Item = i64> + use<'a>> {
+    let depth = usize::try_from(take_varlong(rest).ok()?).ok();
+    let depth = depth.filter(|depth| *depth <= NESTING_MAX)?;
+    let mut places = if depth == 0 { &[0] } else { *rest };
+    (0..depth).try_for_each(|_| take_varlong(rest).ok().map(drop))?;
+    Some((0..depth.max(1)).map_while(move |_| take_varlong(&mut places).ok()))
 }
 
 /// Parses a schema. Some serializers register compiled schemas in base64 instead of text, and registries return them

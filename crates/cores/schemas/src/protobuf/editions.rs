@@ -1,6 +1,6 @@
 //! Converts schemas with Protobuf Editions to proto2, because the libraries for parsing and decoding do not know them.
 //!
-//! Three features affect the encoding (<https://protobuf.dev/editions/features/>). They have the same defaults in all
+//! A few features affect the encoding (<https://protobuf.dev/editions/features/>). They have the same defaults in all
 //! editions.
 
 use prost_reflect::prost::Message;
@@ -10,40 +10,51 @@ use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto, FileOptio
 use prost_reflect::{DescriptorPool, DynamicMessage, Value};
 
 use super::options::{is_map_entry, remove_presence};
-use crate::exact_json::quoted_len;
+use super::tokens::{is_identifier, is_word_char, take_token};
 
-#[derive(Clone, Copy)]
-struct Features {
-    has_presence: bool,
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Features {
+    pub(super) has_presence: bool,
+    pub(super) is_required: bool,
+    pub(super) is_delimited: bool,
+    pub(super) checks_utf8: bool,
     is_packed: bool,
-    is_delimited: bool,
 }
 
 impl Features {
-    const DEFAULT: Self = Features {
+    pub(super) const DEFAULT: Self = Features {
         has_presence: true,
-        is_packed: true,
+        is_required: false,
         is_delimited: false,
+        checks_utf8: true,
+        is_packed: true,
     };
 
+    /// Sets the feature that has this value. No two features have a value with the same name.
+    pub(super) fn with_value(mut self, value: &str) -> Self {
+        match value {
+            "EXPLICIT" | "LEGACY_REQUIRED" | "IMPLICIT" => {
+                self.has_presence = value != "IMPLICIT";
+                self.is_required = value == "LEGACY_REQUIRED";
+            }
+            "PACKED" | "EXPANDED" => self.is_packed = value == "PACKED",
+            "DELIMITED" | "LENGTH_PREFIXED" => self.is_delimited = value == "DELIMITED",
+            "VERIFY" | "NONE" => self.checks_utf8 = value == "VERIFY",
+            _ => {}
+        }
+        self
+    }
+
     /// Applies options such as `features.field_presence = IMPLICIT` and `features = { field_presence: IMPLICIT }`.
-    fn with(mut self, options: Option<&Vec<UninterpretedOption>>) -> Self {
+    fn with(self, options: Option<&Vec<UninterpretedOption>>) -> Self {
         let is_feature = |option: &&UninterpretedOption| {
             let first = option.name.first();
             first.is_some_and(|part| !part.is_extension && part.name_part == "features")
         };
         let features = options.into_iter().flatten().filter(is_feature);
         let values = features.flat_map(|option| [option.identifier_value(), option.aggregate_value()]);
-        // No two features have a value with the same name.
-        for word in values.flat_map(|value| value.split(|c: char| !is_word_char(c))) {
-            match word {
-                "EXPLICIT" | "LEGACY_REQUIRED" | "IMPLICIT" => self.has_presence = word != "IMPLICIT",
-                "PACKED" | "EXPANDED" => self.is_packed = word == "PACKED",
-                "DELIMITED" | "LENGTH_PREFIXED" => self.is_delimited = word == "DELIMITED",
-                _ => {}
-            }
-        }
-        self
+        let words = values.flat_map(|value| value.split(|c: char| !is_word_char(c)));
+        words.fold(self, Self::with_value)
     }
 }
 
@@ -131,19 +142,18 @@ fn features_to_options(message: &mut DynamicMessage) -> Option<()> {
 }
 
 /// Rewrites the text so that a parser for proto3 accepts it. Returns `None` if it does not declare an edition.
-pub(super) fn as_proto3_text(text: &str) -> Option<String> {
-    let tokens = tokens(text);
+pub(super) fn as_proto3_text(mut text: &str) -> Option<String> {
+    let tokens: Vec<_> = std::iter::from_fn(|| take_token(&mut text)).collect();
     let word = |at: usize| tokens.get(at).map_or("", |(_, token)| *token);
     if word(0) != "edition" {
         return None;
     }
-    let is_name = |token: &str| token.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
     let (mut rewritten, mut is_reserving) = (String::new(), false);
     for (at, &(space, token)) in tokens.iter().enumerate() {
         let (previous, next) = (at.checked_sub(1).map_or(";", word), word(at + 1));
         let starts_statement = matches!(previous, ";" | "{" | "}");
         rewritten.push_str(space);
-        if is_reserving && is_name(token) {
+        if is_reserving && is_identifier(token) {
             rewritten.extend(["\"", token, "\""]);
             continue;
         }
@@ -158,41 +168,9 @@ pub(super) fn as_proto3_text(text: &str) -> Option<String> {
             _ => token,
         });
         is_reserving = match token {
-            "reserved" => starts_statement && is_name(next),
+            "reserved" => starts_statement && is_identifier(next),
             _ => is_reserving && token == ",",
         };
     }
     Some(rewritten)
-}
-
-/// Splits a text into words, texts in quotes and single characters, each with the spaces and comments before it.
-fn tokens(mut text: &str) -> Vec<(&str, &str)> {
-    let next = || {
-        let (space, rest) = text.split_at_checked(text.len() - skip_comments(text).len())?;
-        let len = match rest.chars().next()? {
-            '"' | '\'' => quoted_len(rest).unwrap_or(rest.len()),
-            first if is_word_char(first) => rest.find(|c: char| !is_word_char(c)).unwrap_or(rest.len()),
-            first => first.len_utf8(),
-        };
-        let (token, rest) = rest.split_at_checked(len)?;
-        text = rest;
-        Some((space, token))
-    };
-    std::iter::from_fn(next).collect()
-}
-
-fn skip_comments(mut text: &str) -> &str {
-    loop {
-        text = text.trim_start();
-        let (comment, end) = match text.split_at_checked(2) {
-            Some(("//", comment)) => (comment, "\n"),
-            Some(("/*", comment)) => (comment, "*/"),
-            _ => return text,
-        };
-        text = comment.split_once(end).map_or("", |(_, rest)| rest);
-    }
-}
-
-fn is_word_char(c: char) -> bool {
-    c.is_ascii_alphanumeric() || c == '_'
 }
