@@ -27,6 +27,7 @@ pub use fingerprint::Fingerprint;
 pub use format_bytes::{from_printable_or_hex, hex, printable};
 pub use incompatibility::{Incompatibility, TooComplex};
 pub use message::{DecodeError, DecodedMessage, EncodedMessage};
+pub use protobuf::ValidProtobuf;
 pub use schema::Schema;
 pub use schema_id::{REGISTRY_HEADER_LEN, SchemaId};
 pub use self_describing::{decode_cbor, decode_message_pack};

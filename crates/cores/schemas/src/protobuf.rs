@@ -8,6 +8,7 @@ mod options;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod valid;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +22,7 @@ use strom_records::{put_varlong, take_varlong};
 use self::editions::{as_proto2, as_proto3_text, decode_with_features};
 use self::json::Writer;
 use self::options::without_options;
+pub use self::valid::ValidProtobuf;
 use super::definition::Source;
 use super::encode_error::EncodeError;
 use super::message::DecodeError;

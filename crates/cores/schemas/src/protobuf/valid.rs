@@ -1,0 +1,192 @@
+//! A Protobuf schema as a registry needs it: checked strictly, and with all its options.
+//!
+//! This has its own parser and linker. `protox-parse` knows no editions and does not keep a text as it is written, and
+//! `prost-reflect` refuses options without a definition.
+
+mod canonical;
+mod compatibility;
+mod constants;
+mod cursor;
+mod descriptor_reader;
+mod descriptor_writer;
+mod imports;
+mod linker;
+mod literals;
+mod normalize;
+mod parser;
+mod payload;
+mod printer;
+mod syntax;
+#[cfg(test)]
+mod tests;
+mod types;
+mod wire;
+
+use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD, Engine};
+
+use self::compatibility::ComparedSchema;
+use self::imports::STANDARD_OPTIONS;
+use self::printer::print;
+use self::syntax::{ImportKind, ProtoFile};
+use self::types::{MessageType, NameBudget, TypeTable};
+use super::take_index_path;
+use crate::definition::Source;
+use crate::encode_error::EncodeError;
+use crate::fingerprint::{Fingerprint, FingerprintBuilder};
+use crate::incompatibility::{Incompatibility, TooComplex};
+
+#[derive(Debug)]
+pub struct ValidProtobuf {
+    /// With the names and the order of the source.
+    text: String,
+    canonical: ProtoFile,
+    types: TypeTable,
+    /// The full names of the outer messages.
+    messages: Vec<String>,
+    /// The outer messages of another file, if the schema consists of one `import public`. Message indexes then select these.
+    reexported: Option<Vec<String>>,
+    fingerprint: Fingerprint,
+}
+
+impl ValidProtobuf {
+    /// The last source is the schema. The others are its references, named by their import paths. Each one is `.proto`
+    /// text or a `FileDescriptorProto` in base64.
+    pub fn parse(sources: &[Source]) -> Result<Self, String> {
+        let (root, references) = sources.split_last().ok_or("the schema is missing")?;
+        let budget = &mut NameBudget::new();
+        let mut files = Vec::new();
+        for source in references {
+            let file = read(source, budget).map_err(|error| format!("{}: {error}", source.name))?;
+            files.push((source.name.clone(), file));
+        }
+        let mut file = read(root, budget)?;
+        let mut imports = imports::with_built_in(files, &file)?;
+        if let Some(descriptor) = descriptor(root) {
+            // Custom options can only be read once their definitions are linked. Continuing with the text ensures that
+            // the stored schema is the one that was checked.
+            let types = link(&mut imports, &mut file, budget)?;
+            file = parser::parse(&print(&descriptor_reader::read(&descriptor, &types, budget)?)?)?;
+        }
+        let text = print(&file)?;
+        let types = link(&mut imports, &mut file, budget)?;
+        canonical::canonicalize(&mut file, &types, budget)?;
+        let mut fingerprint = FingerprintBuilder::new();
+        fingerprint.add(print(&normalize::with_same_indexes(file.clone()))?);
+        Ok(ValidProtobuf {
+            text,
+            types,
+            messages: outer_messages(&file),
+            reexported: reexported(&file, &imports).map(outer_messages),
+            canonical: file,
+            fingerprint: fingerprint.build(),
+        })
+    }
+
+    /// Ignores the form of the source, comments, the spelling of names and values, and the order of options. It does not
+    /// cover the content of references.
+    ///
+    /// Schemas with the same fingerprint have the same message indexes. So a text differs from its descriptor if a map
+    /// comes before a nested message, because only the descriptor counts the map's entry type.
+    pub fn fingerprint(&self) -> &Fingerprint {
+        &self.fingerprint
+    }
+
+    /// The `.proto` text without comments. `normalize` sorts imports, options, fields and enum values, and uses full
+    /// names. It also removes the entry types of maps, which lowers the indexes of the messages after them.
+    pub fn text(&self, normalize: bool) -> String {
+        match normalize {
+            // This is never longer than the text for the fingerprint, so it is within the limit.
+            true => print(&normalize::normalized(self.canonical.clone())).unwrap_or_default(),
+            false => self.text.clone(),
+        }
+    }
+
+    /// The `FileDescriptorProto` in base64. It lacks the options that have no definition or do not match it.
+    pub fn serialized(&self) -> String {
+        BASE64_STANDARD.encode(descriptor_writer::write(&self.canonical, &self.types))
+    }
+
+    /// Why consumers with this schema cannot read the messages of `writer`. Paths have the form `#/Order/Item/2`, with
+    /// the number of a field.
+    pub fn incompatibilities(&self, writer: &Self) -> Result<Vec<Incompatibility>, TooComplex> {
+        compatibility::incompatibilities(self.compared(), writer.compared())
+    }
+
+    /// The full name of the message type that the index path at the start of `payload` selects.
+    pub fn record_name(&self, mut payload: &[u8]) -> Option<&str> {
+        self.take_message_type(&mut payload)?.0.strip_prefix('.')
+    }
+
+    /// Checks the bytes after the schema id. They start with the index path, unless a record header has it in `indexes`.
+    pub fn validate(&self, indexes: Option<&[u8]>, mut payload: &[u8]) -> Result<(), EncodeError> {
+        let selected = match indexes {
+            Some(mut indexes) => self.take_message_type(&mut indexes),
+            None => self.take_message_type(&mut payload),
+        };
+        let (_, message) = selected
+            .ok_or_else(|| EncodeError::new("the message indexes select no message type of the schema"))?;
+        payload::validate(&self.types, message, payload)
+    }
+
+    fn take_message_type(&self, rest: &mut &[u8]) -> Option<(&String, &MessageType)> {
+        let (mut names, mut selected) = (self.reexported.as_ref().unwrap_or(&self.messages), None);
+        for index in take_index_path(rest)? {
+            selected = self
+                .types
+                .messages
+                .get_key_value(names.get(usize::try_from(index).ok()?)?);
+            names = &selected?.1.nested;
+        }
+        selected
+    }
+
+    fn compared(&self) -> ComparedSchema<'_> {
+        ComparedSchema {
+            package: &self.canonical.package,
+            messages: &self.messages,
+            types: &self.types,
+        }
+    }
+}
+
+/// No text with a statement is valid base64, because a statement contains `;` or `{`.
+fn descriptor(source: &Source) -> Option<Vec<u8>> {
+    BASE64_STANDARD_NO_PAD
+        .decode(source.content().trim().trim_end_matches('='))
+        .ok()
+}
+
+fn read(source: &Source, budget: &mut NameBudget) -> Result<ProtoFile, String> {
+    match descriptor(source) {
+        Some(bytes) => descriptor_reader::read(&bytes, &STANDARD_OPTIONS, budget).map_err(|error| {
+            format!("the schema is neither .proto text nor a valid descriptor in base64: {error}")
+        }),
+        None => parser::parse(source.content()),
+    }
+}
+
+fn link(
+    imports: &mut [(String, ProtoFile)],
+    root: &mut ProtoFile,
+    budget: &mut NameBudget,
+) -> Result<TypeTable, String> {
+    Ok(TypeTable {
+        fallback: Some(&STANDARD_OPTIONS),
+        ..linker::link(imports, root, budget)?
+    })
+}
+
+fn outer_messages(file: &ProtoFile) -> Vec<String> {
+    let (scope, messages) = (file.scope(), file.definitions.messages.iter());
+    messages
+        .map(|message| format!("{scope}.{}", message.name))
+        .collect()
+}
+
+fn reexported<'a>(file: &ProtoFile, imports: &'a [(String, ProtoFile)]) -> Option<&'a ProtoFile> {
+    let [import] = file.imports.as_slice() else {
+        return None;
+    };
+    let (_, imported) = imports.iter().rfind(|(path, _)| *path == import.path)?;
+    (import.kind == ImportKind::Public && file.definitions.messages.is_empty()).then_some(imported)
+}
