@@ -2,12 +2,18 @@
 //!
 //! The check must not be stricter than the serializers of applications. So numbers are compared as decimals, `format`
 //! is only an annotation, and a rule that cannot be checked is skipped with a warning.
+//!
+//! [`JsonSchema`] is for the console, and takes any text. [`ValidJsonSchema`] is for the registry.
 
+mod compatibility;
 mod documents;
+mod graph;
 mod numbers;
 mod pattern;
 #[cfg(test)]
 mod tests;
+mod valid;
+mod validation;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -19,6 +25,7 @@ use strom_java_regex::BacktrackLimit;
 
 use self::documents::Documents;
 use self::numbers::Numbers;
+pub use self::valid::ValidJsonSchema;
 use super::definition::Source;
 use super::encode_error::EncodeError;
 use crate::exact_json::ExactJson;

@@ -26,6 +26,7 @@ pub use exact_json::json_tokens;
 pub use fingerprint::Fingerprint;
 pub use format_bytes::{from_printable_or_hex, hex, printable};
 pub use incompatibility::{Incompatibility, TooComplex};
+pub use json_schema::ValidJsonSchema;
 pub use message::{DecodeError, DecodedMessage, EncodedMessage};
 pub use protobuf::ValidProtobuf;
 pub use schema::Schema;

@@ -1,0 +1,366 @@
+//! Builds the graph of a schema. Like Confluent's registry, it only reads the definitions that are used.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::hash::Hasher;
+use std::{ptr, slice};
+
+use super::keywords::{Keywords, ParseResult, boolean, integer, list, names, number, require, text};
+use super::references::{Identity, References, draft_at};
+use super::{
+    ArrayRules, Combination, Content, Criterion, Graph, Kind, Limit, Node, NodeId, Number, ObjectRules,
+    RestRules, TypeRules, Values, fingerprint, limits,
+};
+use crate::exact_json::ExactJson;
+use crate::fingerprint::FingerprintBuilder;
+
+const TYPES: [&str; 7] = [
+    "null", "boolean", "integer", "number", "string", "array", "object",
+];
+/// The keywords that have rules for a type, even if `type` does not name it.
+#[rustfmt::skip]
+const TYPE_KEYWORDS: [(&str, &[&str]); 4] = [
+    ("number", &["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"]),
+    ("string", &["minLength", "maxLength", "pattern"]),
+    ("array", &["items", "prefixItems", "additionalItems", "unevaluatedItems", "minItems", "maxItems", "uniqueItems", "contains"]),
+    ("object", &[
+        "properties", "patternProperties", "additionalProperties", "unevaluatedProperties", "required", "minProperties",
+        "maxProperties", "propertyNames", "dependencies", "dependentRequired", "dependentSchemas",
+    ]),
+];
+
+/// It works through a queue, because a chain of `$ref` can be too long for the stack.
+struct Parser<'a> {
+    references: References<'a>,
+    graph: Graph,
+    ids: BTreeMap<Identity, NodeId>,
+    digests: BTreeMap<Identity, u64>,
+    unread: VecDeque<(NodeId, &'a ExactJson)>,
+}
+
+impl Graph {
+    /// Takes the documents with their names. The last one is the schema itself.
+    pub(crate) fn parse(documents: &[(&str, ExactJson)]) -> Result<Self, String> {
+        let mut parser = Parser {
+            references: References::new(documents),
+            graph: Graph::default(),
+            ids: BTreeMap::new(),
+            digests: BTreeMap::new(),
+            unread: VecDeque::new(),
+        };
+        if let Some((_, own)) = documents.last() {
+            parser.enqueue(own);
+        }
+        while let Some((id, schema)) = parser.unread.pop_front() {
+            let node = parser.node(schema).map_err(|invalid| {
+                let (place, found) = (parser.references.locate(invalid.value), invalid.value.summary());
+                format!("expected {} at {place}, not {found}", invalid.expected)
+            })?;
+            if let Some(reserved) = parser.graph.nodes.get_mut(id) {
+                *reserved = node;
+            }
+        }
+        Ok(parser.graph)
+    }
+}
+
+impl<'a> Parser<'a> {
+    fn add(&mut self, kind: Kind) -> NodeId {
+        self.graph.nodes.push(Node::new(kind));
+        self.graph.nodes.len() - 1
+    }
+
+    /// Reserves the node for a schema, which is read later.
+    fn enqueue(&mut self, schema: &'a ExactJson) -> NodeId {
+        if let Some(id) = self.ids.get(&ptr::from_ref(schema)) {
+            return *id;
+        }
+        let id = self.add(Kind::Empty);
+        self.ids.insert(ptr::from_ref(schema), id);
+        self.unread.push_back((id, schema));
+        id
+    }
+
+    fn subschema(&mut self, keywords: Keywords<'a>, keyword: &str) -> Option<NodeId> {
+        keywords.get(keyword).map(|schema| self.enqueue(schema))
+    }
+
+    fn node(&mut self, schema: &'a ExactJson) -> ParseResult<'a, Node> {
+        if let Some(literal) = schema.as_bool() {
+            return Ok(Node::new(Kind::Literal(literal)));
+        }
+        require(schema, "a schema (an object, true or false)", schema.as_object())?;
+        let draft = self.references.draft_of(schema);
+        let keywords = Keywords { schema, draft };
+        let mut kinds = Vec::from_iter(keywords.read("$ref", |reference| self.reference(schema, reference))?);
+        if let Some(reference) = keywords.get("$dynamicRef").or(keywords.get("$recursiveRef")) {
+            let kind = self.reference(schema, reference)?;
+            kinds.push(if self.references.dynamic_anchors > 1 {
+                Kind::Unknown
+            } else {
+                kind
+            });
+        }
+        if kinds.is_empty() || keywords.is_modern() {
+            for annotation in ["title", "description", "format"] {
+                keywords.read(annotation, text)?;
+            }
+            kinds.extend(self.general_rules(keywords)?);
+            // They come last, because `unevaluatedProperties` depends on all other rules.
+            kinds.extend(self.types(keywords)?);
+        }
+        Ok(Node {
+            kind: match kinds.len() {
+                0 | 1 => kinds.pop().unwrap_or(Kind::Empty),
+                _ => self.implicit(Criterion::All, kinds),
+            },
+            has_default: keywords.get("default").is_some(),
+            has_disputed_keyword: keywords.has_disputed_keyword(),
+            is_connect_bytes: keywords.get("connect.type").and_then(ExactJson::as_str) == Some("bytes"),
+        })
+    }
+
+    fn reference(&mut self, from: &'a ExactJson, value: &'a ExactJson) -> ParseResult<'a, Kind> {
+        let reference = text(value)?;
+        let kind = match self.references.resolve(from, reference) {
+            Some(target) => Some(Kind::Reference(self.enqueue(target))),
+            None => draft_at(reference).map(|_| Kind::Unknown),
+        };
+        require(
+            value,
+            "the address of a part of this schema or of its references",
+            kind,
+        )
+    }
+
+    /// The rules that apply to values of every type.
+    fn general_rules(&mut self, keywords: Keywords<'a>) -> ParseResult<'a, Vec<Kind>> {
+        let mut kinds = Vec::new();
+        kinds.extend(keywords.read("enum", list)?.map(values).map(Kind::Enum));
+        kinds.extend(
+            keywords
+                .get("const")
+                .map(slice::from_ref)
+                .map(values)
+                .map(Kind::Const),
+        );
+        for criterion in [Criterion::All, Criterion::Any, Criterion::One] {
+            if let Some(branches) = keywords.read(criterion.keyword(), list)? {
+                let branches = branches
+                    .iter()
+                    .map(|branch| (self.digest(branch), self.enqueue(branch)));
+                kinds.push(combination(criterion, false, branches.collect()));
+            }
+        }
+        kinds.extend(self.subschema(keywords, "not").map(Kind::Not));
+        if keywords.has_any(&["if", "then", "else"]) {
+            kinds.push(Kind::Conditional {
+                condition: self.subschema(keywords, "if"),
+                then: self.subschema(keywords, "then"),
+                otherwise: self.subschema(keywords, "else"),
+            });
+        }
+        Ok(kinds)
+    }
+
+    /// Equal for equal values. Those of inner values are kept, or nested branches would be hashed once for each level.
+    fn digest(&mut self, json: &ExactJson) -> u64 {
+        if let Some(digest) = self.digests.get(&ptr::from_ref(json)) {
+            return *digest;
+        }
+        let mut builder = FingerprintBuilder::new();
+        builder.add(std::mem::discriminant(json));
+        match json {
+            ExactJson::Array(items) => items.iter().for_each(|item| builder.add(self.digest(item))),
+            ExactJson::Object(fields) => {
+                let digests = fields.iter().map(|(name, field)| (name, self.digest(field)));
+                builder.add(digests.collect::<BTreeMap<_, _>>());
+            }
+            _ => builder.add_json(json),
+        }
+        *self
+            .digests
+            .entry(ptr::from_ref(json))
+            .or_insert(builder.finish())
+    }
+
+    fn implicit(&mut self, criterion: Criterion, kinds: Vec<Kind>) -> Kind {
+        let branches = (0..)
+            .zip(kinds)
+            .map(|(position, kind)| (position, self.add(kind)));
+        combination(criterion, true, branches.collect())
+    }
+
+    /// The rules for the declared types, and then for other types that have keywords.
+    fn types(&mut self, keywords: Keywords<'a>) -> ParseResult<'a, Vec<Kind>> {
+        let declared = keywords.read("type", type_names)?.unwrap_or_default();
+        let mut kinds = Vec::new();
+        for name in &declared {
+            kinds.push(self.type_rules(keywords, name, Some(name))?);
+        }
+        if keywords.get("type").and_then(ExactJson::as_array).is_some() {
+            kinds = vec![self.implicit(Criterion::Any, kinds)];
+        }
+        for (name, own_keywords) in TYPE_KEYWORDS {
+            let is_declared = declared.contains(&name) || name == "number" && declared.contains(&"integer");
+            let has_format = name == "string"
+                && declared.is_empty()
+                && !keywords.is_modern()
+                && keywords.has_any(&["format"]);
+            if !is_declared && (has_format || keywords.has_any(own_keywords)) {
+                kinds.push(self.type_rules(keywords, name, None)?);
+            }
+        }
+        Ok(kinds)
+    }
+
+    fn type_rules(
+        &mut self,
+        keywords: Keywords<'a>,
+        name: &str,
+        declared: Option<&'static str>,
+    ) -> ParseResult<'a, Kind> {
+        let (limits, content) = match name {
+            "null" => (Vec::new(), Content::Null),
+            "boolean" => (Vec::new(), Content::Boolean),
+            "string" => {
+                let pattern = keywords.read("pattern", text)?;
+                let pattern = pattern.map(|pattern| self.graph.patterns.add(pattern));
+                (
+                    keywords.limits(&limits::LENGTH, integer)?,
+                    Content::Text { pattern },
+                )
+            }
+            "array" => {
+                let rules = Box::new(self.array(keywords)?);
+                (keywords.limits(&limits::ITEMS, integer)?, Content::Array(rules))
+            }
+            "object" => {
+                let rules = Box::new(self.object(keywords)?);
+                (
+                    keywords.limits(&limits::PROPERTIES, integer)?,
+                    Content::Object(rules),
+                )
+            }
+            _ => {
+                let multiple_of = keywords.read("multipleOf", number)?.map(Box::new);
+                (
+                    keywords.limits(&limits::NUMBER, number)?,
+                    Content::Number { multiple_of },
+                )
+            }
+        };
+        Ok(Kind::Type(TypeRules {
+            declared,
+            limits,
+            content,
+        }))
+    }
+
+    fn array(&mut self, keywords: Keywords<'a>) -> ParseResult<'a, ArrayRules> {
+        let prefix = keywords.read("prefixItems", list)?;
+        let (items, tuple, additional) = match (keywords.get("items"), prefix) {
+            (Some(ExactJson::Array(tuple)), _) => (None, Some(tuple.as_slice()), "additionalItems"),
+            (_, Some(tuple)) => (None, Some(tuple), "items"),
+            (Some(ExactJson::Boolean(_)), None) if keywords.is_modern() => {
+                (None, Some([].as_slice()), "items")
+            }
+            (items, None) => (items, None, "additionalItems"),
+        };
+        let contains = self.subschema(keywords, "contains");
+        Ok(ArrayRules {
+            items: items.map(|items| self.enqueue(items)),
+            tuple: tuple.map(|tuple| tuple.iter().map(|item| self.enqueue(item)).collect()),
+            rest: self.rest(keywords, additional, "unevaluatedItems"),
+            is_unique: keywords.read("uniqueItems", boolean)?.unwrap_or(false),
+            contains,
+            contains_limits: contains.map_or(Ok(Vec::new()), |_| contains_limits(keywords))?,
+        })
+    }
+
+    fn object(&mut self, keywords: Keywords<'a>) -> ParseResult<'a, ObjectRules> {
+        let mut rules = ObjectRules {
+            rest: self.rest(keywords, "additionalProperties", "unevaluatedProperties"),
+            required: keywords.read("required", names)?.unwrap_or_default(),
+            property_names: self.subschema(keywords, "propertyNames"),
+            ..ObjectRules::default()
+        };
+        for (name, schema) in keywords.entries("properties")? {
+            rules.properties.insert(name.clone(), self.enqueue(schema));
+        }
+        for (pattern, schema) in keywords.entries("patternProperties")? {
+            let pattern = self.graph.patterns.add(pattern);
+            rules.pattern_properties.push((pattern, self.enqueue(schema)));
+        }
+        for keyword in ["dependencies", "dependentRequired", "dependentSchemas"] {
+            for (name, dependency) in keywords.entries(keyword)? {
+                let is_list = keyword == "dependencies" && dependency.as_array().is_some();
+                if is_list || keyword == "dependentRequired" {
+                    rules.dependent_required.insert(name.clone(), names(dependency)?);
+                } else {
+                    rules
+                        .dependent_schemas
+                        .insert(name.clone(), self.enqueue(dependency));
+                }
+            }
+        }
+        rules.dependent_required.retain(|_, names| !names.is_empty());
+        Ok(rules)
+    }
+
+    fn rest(&mut self, keywords: Keywords<'a>, additional: &str, unevaluated: &str) -> RestRules {
+        self.graph.has_unevaluated |= keywords.has_any(&[unevaluated]);
+        RestRules {
+            additional: self.subschema(keywords, additional),
+            unevaluated: self.subschema(keywords, unevaluated),
+        }
+    }
+}
+
+fn combination(criterion: Criterion, is_implicit: bool, mut distinct: Vec<(u64, NodeId)>) -> Kind {
+    let branches = distinct.iter().map(|(_, branch)| *branch).collect();
+    let mut seen = BTreeSet::new();
+    distinct.retain(|(digest, _)| seen.insert(*digest));
+    Kind::Combination(Combination {
+        criterion,
+        is_implicit,
+        branches,
+        distinct,
+    })
+}
+
+fn values(values: &[ExactJson]) -> Values {
+    values
+        .iter()
+        .map(|value| (fingerprint(value), value.summary()))
+        .collect()
+}
+
+fn type_names(value: &ExactJson) -> ParseResult<'_, Vec<&'static str>> {
+    let mut names = Vec::new();
+    for name in value.as_array().unwrap_or(slice::from_ref(value)) {
+        let known = TYPES.into_iter().find(|known| name.as_str() == Some(known));
+        let known = require(
+            name,
+            "null, boolean, integer, number, string, array or object as a string",
+            known,
+        )?;
+        if !names.contains(&known) {
+            names.push(known);
+        }
+    }
+    Ok(names)
+}
+
+/// Since draft 2019-09, the limit that `contains` implies counts in comparisons.
+fn contains_limits(keywords: Keywords<'_>) -> ParseResult<'_, Vec<Limit>> {
+    let mut limits = keywords.limits(&limits::CONTAINS, integer)?;
+    if keywords.is_modern() && !keywords.has_any(&["minContains"]) {
+        let [_, keyword] = &limits::CONTAINS;
+        limits.extend(Number::parse("1").map(|number| Limit {
+            keyword,
+            number,
+            is_exclusive: false,
+        }));
+    }
+    Ok(limits)
+}

@@ -1,0 +1,92 @@
+//! The regular expressions of a schema, which are compiled at their first use and within a limit of memory.
+
+use std::sync::OnceLock;
+
+use indexmap::IndexSet;
+use strom_java_regex::{BacktrackLimit, JavaRegex};
+
+/// Limits the sum of the sizes that are tried for the patterns of one schema.
+const COMPILED_BYTES_MAX: usize = 64 << 20;
+/// The library does not report the size of an expression, so these limits are tried in turn.
+const SIZES: [usize; 3] = [32 << 10, 256 << 10, 2 << 20];
+/// The memory for each byte of a pattern, without counted repetitions.
+const BYTES_PER_LETTER: usize = 256;
+/// Look-around, atomic groups, possessive quantifiers, word boundaries and backreferences.
+const BACKTRACKING_SYNTAX: [&str; 24] = [
+    "(?=", "(?!", "(?<=", "(?<!", "(?>", "*+", "++", "?+", "}+", r"\b", r"\B", r"\G", r"\R", r"\Z", r"\k",
+    r"\1", r"\2", r"\3", r"\4", r"\5", r"\6", r"\7", r"\8", r"\9",
+];
+
+/// An index into the patterns of a graph.
+pub(crate) type PatternId = usize;
+
+#[derive(Debug, Default)]
+pub(crate) struct Patterns {
+    texts: IndexSet<String>,
+    compiled: OnceLock<Vec<Option<CompiledPattern>>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct CompiledPattern {
+    regex: JavaRegex,
+    bytes_max: usize,
+    backtracks: bool,
+}
+
+impl Patterns {
+    pub(super) fn add(&mut self, text: &str) -> PatternId {
+        self.texts.insert_full(text.to_owned()).0
+    }
+
+    pub(crate) fn text(&self, id: PatternId) -> &str {
+        self.texts.get_index(id).map_or("", String::as_str)
+    }
+
+    /// Has `None` for a pattern that is too large, or whose syntax is unknown. Serializers know several dialects.
+    pub(crate) fn compiled(&self) -> &[Option<CompiledPattern>] {
+        self.compiled.get_or_init(|| {
+            let mut bytes_left = COMPILED_BYTES_MAX;
+            let compile = |text: &String| CompiledPattern::new(text, &mut bytes_left);
+            self.texts.iter().map(compile).collect()
+        })
+    }
+
+    pub(crate) fn get(&self, id: PatternId) -> Option<&CompiledPattern> {
+        self.compiled().get(id)?.as_ref()
+    }
+}
+
+impl CompiledPattern {
+    fn new(text: &str, bytes_left: &mut usize) -> Option<Self> {
+        let backtracks = BACKTRACKING_SYNTAX.iter().any(|syntax| text.contains(syntax));
+        // With backtracking, the limit applies to each piece. Only a piece with braces can be much larger than its text.
+        let pieces = if backtracks {
+            text.matches('{').count().max(1)
+        } else {
+            1
+        };
+        SIZES.into_iter().find_map(|bytes_max| {
+            *bytes_left = bytes_left.checked_sub(bytes_max * pieces + BYTES_PER_LETTER * text.len())?;
+            Some(CompiledPattern {
+                regex: JavaRegex::with_size_limit(text, bytes_max).ok()?,
+                bytes_max,
+                backtracks,
+            })
+        })
+    }
+
+    /// An estimate of the work for one search, in the units of a budget.
+    pub(crate) fn search_units(&self, text: &str) -> usize {
+        let len = text.len() + 8;
+        let backtracking = if self.backtracks {
+            1024 + len * len / 256
+        } else {
+            0
+        };
+        len * (self.bytes_max >> 12) + backtracking
+    }
+
+    pub(crate) fn is_found_in(&self, text: &str) -> Result<bool, BacktrackLimit> {
+        self.regex.is_found_in(text)
+    }
+}

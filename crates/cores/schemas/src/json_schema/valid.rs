@@ -1,0 +1,76 @@
+//! A JSON Schema that the registry accepts.
+
+#[cfg(test)]
+pub(super) mod tests;
+
+use super::graph::{Graph, fingerprint};
+use super::{compatibility, validation};
+use crate::avro::without_comments;
+use crate::definition::Source;
+use crate::encode_error::EncodeError;
+use crate::exact_json::ExactJson;
+use crate::fingerprint::Fingerprint;
+use crate::incompatibility::{Incompatibility, TooComplex};
+
+/// A schema of the drafts 4 to 2020-12, whose keywords have the right types and whose `$ref`s all have a target.
+#[derive(Debug)]
+pub struct ValidJsonSchema {
+    json: ExactJson,
+    fingerprint: Fingerprint,
+    graph: Graph,
+}
+
+impl ValidJsonSchema {
+    /// The last source is the schema itself. Without `$schema`, its draft is 7. A `$ref` never loads a file or a URL.
+    pub fn parse(sources: &[Source]) -> Result<Self, String> {
+        let mut documents = Vec::new();
+        for (index, source) in sources.iter().enumerate() {
+            let name = if index + 1 == sources.len() {
+                ""
+            } else {
+                source.name.as_str()
+            };
+            let json = ExactJson::parse(&without_comments(source.content())).map_err(|error| match name {
+                "" => format!("the schema is not valid JSON: {error}"),
+                _ => format!("the reference {name} is not valid JSON: {error}"),
+            })?;
+            documents.push((name, json));
+        }
+        let graph = Graph::parse(&documents)?;
+        let (_, json) = documents.pop().ok_or("the schema is missing")?;
+        Ok(ValidJsonSchema {
+            fingerprint: fingerprint(&json),
+            json,
+            graph,
+        })
+    }
+
+    /// It ignores whitespace, comments, the order of keys and the spelling of numbers. It does not cover references.
+    pub fn fingerprint(&self) -> &Fingerprint {
+        &self.fingerprint
+    }
+
+    /// The schema without whitespace and comments. `normalize` sorts the keys.
+    pub fn text(&self, normalize: bool) -> String {
+        self.json.compact(normalize)
+    }
+
+    /// The `title`, which subject name strategies use.
+    pub fn record_name(&self) -> Option<&str> {
+        self.json.get("title")?.as_str()
+    }
+
+    /// Why consumers with this schema cannot read all messages of `writer`, by the rules of Confluent's registry. Empty if
+    /// they can. Paths begin with `#/`.
+    pub fn incompatibilities(&self, writer: &Self) -> Result<Vec<Incompatibility>, TooComplex> {
+        compatibility::incompatibilities(&self.graph, &writer.graph)
+    }
+
+    /// Checks the part of a record after the schema id. It also fails if the check takes too much work.
+    pub fn validate(&self, payload: &[u8]) -> Result<(), EncodeError> {
+        let text = str::from_utf8(payload).map_err(|error| error.to_string());
+        let json = text.and_then(|text| ExactJson::parse(text).map_err(|error| error.to_string()));
+        let json = json.map_err(|error| EncodeError::new(format!("this is not valid JSON: {error}")))?;
+        validation::validate(&self.graph, &json, payload.len())
+    }
+}
