@@ -3,6 +3,7 @@
 // `compat login LOGIN-AS-JSON TOPIC GROUP` authenticates with franz-go, and writes and reads records.
 // `compat old …` writes or reads with an old version of the protocol.
 // `compat load …` writes at a steady rate, and prints what is acknowledged.
+// `compat schemas write|read JOB-AS-JSON` writes or reads records with schemas from the registry.
 package main
 
 import (
@@ -40,7 +41,7 @@ var checks = []check{
 	{"sarama_offsets_in_a_transaction", saramaOffsets},
 }
 
-var commands = map[string]func(arguments []string) error{"login": logIn, "old": oldClient, "load": load}
+var commands = map[string]func(arguments []string) error{"login": logIn, "old": oldClient, "load": load, "schemas": schemas}
 
 func main() {
 	if command, found := commands[os.Args[1]]; found {
