@@ -31,10 +31,12 @@ class Record:
     sent_at: float = dataclasses.field(default_factory=time.time)
     acked_at: float = NEVER
     offset: int | None = None
+    # The bytes of the value before its text, such as a schema id.
+    prefix: bytes = b""
 
     @property
     def value(self) -> bytes | None:
-        return None if self.size is None else str(self.id).encode().ljust(self.size, b".")
+        return None if self.size is None else self.prefix + str(self.id).encode().ljust(self.size, b".")
 
     def acknowledge(self, offset: int | None) -> None:
         """A retry of a record that was already written may be acknowledged without an offset."""
@@ -91,10 +93,14 @@ class Topic:
 class Ledger:
     def __init__(self) -> None:
         self.topics: list[Topic] = []
+        # Topics that the cluster itself writes, so the ledger does not have their records.
+        self.internal_topics: list[Topic] = []
         self.records: dict[int, Record] = {}
         # By group, topic and partition.
         self.commits: defaultdict[tuple[str, str, int], list[Change]] = defaultdict(list)
         self.transactional_ids: list[str] = []
+        # When requests to change the schema registry were sent.
+        self.schema_changes: list[float] = []
         # The size of the records that consumers have received.
         self.delivered_bytes = 0
         # All offsets in seconds that the clocks of nodes have had. They are hours apart.

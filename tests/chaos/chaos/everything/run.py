@@ -6,13 +6,14 @@ import threading
 import time
 import traceback
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from chaos.cluster import ScenarioFailed, client_logger, wait_for
 from chaos.everything.client import FAILURES, TOPIC_ALREADY_EXISTS, Client, Log, Refused
 from chaos.everything.ledger import Ledger, Period, Topic
+from chaos.everything.log_checker import Anomaly
 from chaos.everything.nodes import DEADLINE_S, Nodes
 from chaos.s3_server import S3Server
 
@@ -148,7 +149,7 @@ class Run:
         """Waits until all replicas of the ledger's topics and of the internal topics are in sync."""
 
         def is_in_sync() -> bool:
-            names = {topic.name for topic in self.ledger.topics if time.time() in topic.exists}
+            names = {topic.name for topic in self.ledger.topics + self.ledger.internal_topics if time.time() in topic.exists}
             behind = {
                 key: placement for key, placement in self.client.placements().items()
                 if (key[0] in names or key[0].startswith("__"))
@@ -197,6 +198,13 @@ class Workload(Plugin):
 
     def check(self) -> None:
         """Checks what only this workload knows. The clients that end with `run.stopping` have ended."""
+
+    def configure_restored(self, nodes: Nodes) -> None:
+        """Changes a restored cluster before its processes start."""
+
+    def check_restored(self, nodes: Nodes, moment: float, leaderless: set[tuple[str, int]]) -> Iterable[Anomaly]:
+        """Checks a cluster that was restored to this moment, at which these partitions had no leader."""
+        return []
 
 
 class Fault(Plugin):

@@ -7,12 +7,13 @@ from typing import Any
 
 import wire
 
-from chaos.everything import campaign
+from chaos.everything import campaign, schema_checker
 from chaos.everything.checks.cost import Usage, Work, check_usage
 from chaos.everything.client import Entry, Log
 from chaos.everything.ledger import NEVER, Change, Ledger, Period, Record, Topic, Transaction
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_crcs, check_logs, check_offset
 from chaos.everything.mirror_checker import SOURCE, TARGET, Relation, Stay, Write, check_copy, check_stays
+from chaos.everything.schema_checker import Deletion, Read, Registration, SchemaHistory, Version
 from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
 
 BEFORE, MOMENT, AFTER = 10.0, 20.0, 30.0
@@ -71,6 +72,46 @@ def moved(offset: int, at: float, may_repeat: bool = False) -> Iterable[Anomaly]
     return check_stays([before, Stay(TARGET, may_repeat, received={("t", 0, offset, 0): at})])
 
 
+def registry(*later: Registration | Deletion | Read) -> SchemaHistory:
+    """Schema 0 got the id 1 in the subject `s` before these requests."""
+    events = [Registration("s", 0, 1, sent_at=1, acked_at=2), *later]
+    return SchemaHistory(*([event for event in events if isinstance(event, kind)] for kind in (Registration, Deletion, Read)))
+
+
+def ids(*later: Registration | Read, restored: tuple[Version, ...] = ()) -> Iterable[Anomaly]:
+    return schema_checker.check_ids(registry(*later), restored)
+
+
+def answers(*later: Registration | Deletion | Read) -> Iterable[Anomaly]:
+    return schema_checker.check_answers(registry(*later))
+
+
+def versions(listed: list[Version], *later: Registration | Deletion, is_outdated: bool = False) -> Iterable[Anomaly]:
+    return schema_checker.check_versions(registry(*later), listed, MOMENT, is_outdated)
+
+
+def deletion(sent_at: float = 3, acked_at: float = 4, is_permanent: bool = True, is_refused: bool = False) -> Deletion:
+    return Deletion("s", is_permanent, sent_at=sent_at, acked_at=acked_at, is_refused=is_refused)
+
+
+def log_of(keys: Iterable[int], size: int = 1) -> Log:
+    """Each record has its key as its id."""
+    entries = [Entry(at, key, b"%d" % key, bytes(size)) for at, key in enumerate(keys)]
+    return Log(0, len(entries), entries)
+
+
+def validated(record: int, listed: list[Version] | None) -> Iterable[Anomaly]:
+    """Only record 0 is valid."""
+    return schema_checker.check_records(log_of([record]), {0: FIRST}, listed)
+
+
+def growth(log: Log, *later: Registration) -> Iterable[Anomaly]:
+    return schema_checker.check_growth(registry(*later), log)
+
+
+FIRST, SECOND, SOFT_DELETED = Version("s", 0, 1), Version("t", 1, 2), Version("s", 0, 1, True)
+NOT_FOUND = Read(FIRST, None, "a read", MOMENT)
+ACKED = {"sent_at": BEFORE, "acked_at": BEFORE}
 GAP = -1
 UNKNOWN = {"acked_at": NEVER, "offset": None}
 COMPACTED = {"may_be_compacted": True}
@@ -119,6 +160,30 @@ CASES = [
     ("both-sides", moved(4, AFTER), moved(5, AFTER)),
     ("both-sides", moved(4, BEFORE, may_repeat=True), moved(4, AFTER, may_repeat=True)),
     ("starved", check_fairness(polls(*range(99)) + polls(0, partition=1)), check_fairness(polls(0, partition=1) + polls(*range(99)))),
+    ("id-reused", ids(Registration("t", 1, 1, **ACKED)), ids(Registration(":.x:t", 1, 1, **ACKED), Registration("t", 0, 1, **ACKED))),
+    ("id-reused", ids(Read(FIRST, Version("s", 1, 1), "a read")), ids(Read(FIRST, FIRST, "a read"))),
+    ("id-reused", ids(restored=(Version("t", 1, 1),)), ids(restored=(FIRST, SECOND))),
+    ("id-changed", answers(Registration("s", 0, 2, **ACKED)), answers(deletion(), Registration("s", 0, 2, **ACKED))),
+    ("schema-lost", answers(NOT_FOUND, deletion(is_permanent=False)), answers(NOT_FOUND, deletion(acked_at=NEVER))),
+    ("schema-lost", answers(NOT_FOUND, deletion(AFTER, AFTER)), answers(NOT_FOUND, deletion(BEFORE, AFTER))),
+    ("schema-lost", versions([], deletion(acked_at=NEVER, is_refused=True)), versions([], is_outdated=True)),
+    ("schema-lost", versions([], deletion(0, 0.5)), versions([], deletion(0, 1.5))),
+    ("schema-lost", versions([FIRST], Registration("t", 1, 2, **ACKED)),
+     versions([FIRST], Registration("t", 1, 2, sent_at=BEFORE, acked_at=AFTER))),
+    ("schema-lost", versions([SOFT_DELETED]), versions([SOFT_DELETED], deletion(is_permanent=False))),
+    ("schema-invented", versions([FIRST, SECOND], Registration("t", 1, sent_at=BEFORE, is_refused=True)),
+     versions([FIRST, SECOND], Registration("t", 1, sent_at=BEFORE))),
+    ("schema-invented", versions([FIRST, SECOND], Registration("t", 1, sent_at=AFTER)), versions([FIRST])),
+    ("deleted-schema-returned", versions([SOFT_DELETED], deletion()), versions([FIRST], deletion(acked_at=AFTER))),
+    ("deleted-schema-returned", versions([FIRST], deletion(is_permanent=False)),
+     versions([FIRST], deletion(), Registration("s", 0, sent_at=2.5))),
+    ("reference-lost", versions([Version("s", 0, 1, reference="t")]),
+     versions([Version("s", 0, 1, reference="t"), SECOND], Registration("t", 1, 2, **ACKED))),
+    ("invalid-record", validated(1, [FIRST]), validated(0, [FIRST])),
+    ("record-without-schema", validated(0, [SECOND]), validated(0, None)),
+    ("schema-topic", growth(log_of(range(7)), Registration("s", 0)), growth(log_of(range(7)), Registration("s", 1))),
+    ("schema-topic", growth(log_of([0], 5000)), growth(log_of([0], 500))),
+    ("schema-topic", schema_checker.check_compaction(log_of([0] * 99)), schema_checker.check_compaction(log_of(range(99)))),
 ]
 
 

@@ -17,6 +17,8 @@ KIB, MIB = 1 << 10, 1 << 20
 RECORD_OVERHEAD = 100
 # The markers of a transaction and its records in the internal topics, and the record of a committed offset.
 TRANSACTION_BYTES, COMMIT_BYTES = 1500, 150
+# The records of a change in the schema registry.
+SCHEMA_CHANGE_BYTES = 700
 
 
 @dataclasses.dataclass
@@ -105,7 +107,8 @@ class Cost(Check):
         transactions = len({record.transaction for record in records})
         produced = sum((record.size or 0) + RECORD_OVERHEAD for record in records)
         produced += transactions * TRANSACTION_BYTES + commits * COMMIT_BYTES
-        topics = [topic for topic in run.ledger.topics if time.time() in topic.exists]
+        produced += sum(sent_at > since - 3 for sent_at in list(run.ledger.schema_changes)) * SCHEMA_CHANGE_BYTES
+        topics = [topic for topic in run.ledger.topics + run.ledger.internal_topics if time.time() in topic.exists]
         segments = sum(topic.partitions * (2 + seconds * 1000 / int(topic.config["segment.ms"])) for topic in topics)
         compacted = [topic for topic in topics if topic.may_be_compacted]
         size = self.compacted_bytes({topic.name for topic in compacted})
@@ -127,6 +130,7 @@ class Cost(Check):
         records = list(ledger.records.values())
         size = sum((record.size or 0) + RECORD_OVERHEAD for record in records if record.topic.name in names)
         size += len({record.transaction for record in records}) * TRANSACTION_BYTES
+        size += len(ledger.schema_changes) * SCHEMA_CHANGE_BYTES
         return size + sum(map(len, list(ledger.commits.values()))) * COMMIT_BYTES
 
     def check_processes(self) -> None:

@@ -89,11 +89,16 @@ class Restores(Check):
             "strom.restore.from": point.backup.address, "strom.restore.time": point.time,
             "strom.restore.allow.missing": str(bool(point.leaderless)).lower(),
         }
+        for workload in run.workloads:
+            workload.configure_restored(nodes)
         violations = sum(map(len, run.violations.values()))
         try:
             with run.reporting("restore.stuck"):
                 nodes.start(*nodes.all)
                 self.compare(nodes, point)
+                for workload in run.workloads:
+                    for kind, text in workload.check_restored(nodes, point.moment, point.leaderless):
+                        run.violation(f"restore.{kind}", f"cluster from {point}: {text}")
         finally:
             nodes.destroy()
         for line in nodes.panics():

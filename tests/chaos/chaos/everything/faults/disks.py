@@ -26,6 +26,7 @@ class Reassignments(Fault):
 
     def inject(self) -> None:
         topics = [topic for topic in self.run.ledger.topics if topic.is_shared or topic.is_mirrored]
+        topics += self.run.ledger.internal_topics
         for topic in self.rng.sample(topics, min(len(topics), 2)):
             count = 1 if topic.replicas == 1 else self.rng.choice([2, 3])
             move(self.run, (topic.name, self.rng.randrange(topic.partitions)), self.rng.sample(BROKER_IDS, count))
