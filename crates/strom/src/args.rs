@@ -202,7 +202,7 @@ pub(crate) struct ConsoleArgs {
     #[arg(long, value_name = "FILE", value_parser = Properties::read)]
     pub oidc_config: Option<Properties>,
     /// URL of the schema registry, to manage schemas and to show Avro and Protobuf messages as JSON
-    /// [schema.registry.url]
+    /// [default: schema.registry.url, or the cluster's built-in registry]
     #[arg(long, value_name = "URL")]
     pub schema_registry: Option<String>,
     /// Name of a Kafka Connect cluster and URLs of its workers, comma-separated; may be repeated [connect.NAME.url]

@@ -116,6 +116,10 @@ impl Client {
         }
     }
 
+    pub fn security(&self) -> &ClientSecurity {
+        &self.options.security
+    }
+
     /// The deadline of an operation that starts now.
     pub fn deadline(&self) -> Deadline {
         Deadline::after(self.options.timeout)
@@ -301,14 +305,8 @@ impl Client {
         topics: Option<&[String]>,
         deadline: Deadline,
     ) -> Result<MetadataResponse, KafkaError> {
-        let connection = self.any(deadline).await?;
         let request = |version| -> MetadataRequest { metadata_request(topics, version) };
-        let response = match connection.call(deadline, request).await {
-            Err(KafkaError::Lost { .. }) if self.requires_login(&connection, deadline).await => {
-                return Err(KafkaError::LoginRequired(connection.address().to_string()));
-            }
-            other => other?,
-        };
+        let (_, response) = self.call_any(deadline, request).await?;
         KafkaError::check("metadata", response.error_code, None)?;
         let mut cache = self.cache();
         for broker in &response.brokers {
@@ -319,6 +317,21 @@ impl Client {
         }
         drop(cache);
         Ok(response)
+    }
+
+    /// Sends a request once. Also returns the connection on which it was answered.
+    pub(super) async fn call_any<R: Request>(
+        &self,
+        deadline: Deadline,
+        build: impl FnOnce(i16) -> R,
+    ) -> Result<(Arc<Connection>, R::Response), KafkaError> {
+        let connection = self.any(deadline).await?;
+        match connection.call(deadline, build).await {
+            Err(KafkaError::Lost { .. }) if self.requires_login(&connection, deadline).await => {
+                Err(KafkaError::LoginRequired(connection.address().to_string()))
+            }
+            response => Ok((connection, response?)),
+        }
     }
 
     /// Whether the server closed this connection because the client did not log in. A server that stops does the same

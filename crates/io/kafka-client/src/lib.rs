@@ -40,6 +40,7 @@ pub mod redrive;
 mod repeatable;
 mod replies;
 mod sasl_credentials;
+pub mod schema_registry;
 mod security;
 mod sender;
 pub mod share_groups;

@@ -20,6 +20,7 @@ pub(super) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::DescribeBalancer
             | ApiKey::DescribeCluster
             | ApiKey::DescribeQuorum
+            | ApiKey::DescribeSchemaRegistry
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeTopicPartitions
             | ApiKey::ListPartitionReassignments

@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::io;
+use std::sync::Arc;
 
-use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{CertificateError, ClientConfig};
 use strom_certificates::Refusal;
 use strom_security::jaas::{self, LoginModule};
 use strom_security::scram::ScramMechanism;
@@ -44,12 +45,25 @@ impl ClientSecurity {
         Self::of(&Properties::read(path)?)
     }
 
-    /// The name and password, so that callers can remove them from output.
+    /// The name and password.
     pub fn credentials(&self) -> Option<(&str, &str)> {
         match self.credentials.as_ref()? {
             SaslCredentials::Password(login) => Some((&login.username, &login.password)),
             SaslCredentials::Token(_) => None,
         }
+    }
+
+    /// The current token, if the client logs in with one.
+    pub fn token(&self) -> Option<Arc<str>> {
+        match self.credentials.as_ref()? {
+            SaslCredentials::Password(_) => None,
+            SaslCredentials::Token(token) => Some(token.current()),
+        }
+    }
+
+    /// The truststore and the client certificate. `None` if connections are in plain text.
+    pub fn tls_config(&self) -> Option<&ClientConfig> {
+        self.tls.as_ref().map(|tls| tls.config().as_ref())
     }
 
     /// Ignores properties that are not about security.

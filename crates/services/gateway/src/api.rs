@@ -37,6 +37,7 @@ mod describe_log_dirs;
 mod describe_mirrors;
 mod describe_producers;
 mod describe_quorum;
+mod describe_schema_registry;
 mod describe_share_group_offsets;
 mod describe_topic_partitions;
 mod describe_transactions;

@@ -4,6 +4,7 @@ mod command_line_options;
 mod connection;
 pub(crate) mod node_ids;
 pub(crate) mod partition_selection;
+mod registry;
 mod service;
 
 use std::fmt;
@@ -14,7 +15,10 @@ use clap::Args;
 use strom_java_regex::NameFilter;
 
 pub(crate) use self::command_line_options::CommandLineOptions;
-pub(crate) use self::connection::{CLIENT_ID, ChosenProfile, ConnectionArgs, ProfileArgs};
+pub(crate) use self::connection::{
+    CLIENT_ID, ChosenProfile, ConnectionArgs, LazyConnectionArgs, ProfileArgs,
+};
+pub(crate) use self::registry::RegistryArgs;
 pub(crate) use self::service::ServiceArgs;
 use crate::exit::Error;
 use crate::kafka::address::AddressError;

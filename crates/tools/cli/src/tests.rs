@@ -3,6 +3,7 @@
 mod apply;
 mod backup;
 mod brokers;
+mod built_in_registry;
 mod client;
 mod cluster;
 mod completion;

@@ -33,6 +33,8 @@ const REQUESTS_MAX: usize = 64;
 const READERS_MAX: usize = 4;
 /// How long a request waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the first page waits to learn whether the cluster has a schema registry.
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct App {
     pub(crate) config: Config,
@@ -41,6 +43,7 @@ pub(crate) struct App {
     pub(crate) clock: Clock,
     pub(crate) host_names: Vec<String>,
     pub(crate) masks: Masks,
+    /// Those of the configured registry, which all users share.
     schemas: Option<Arc<Schemas>>,
     pub(crate) uploaded_schemas: UploadedSchemas,
     pub(crate) connect: Vec<Arc<ConnectService>>,
@@ -191,25 +194,31 @@ impl App {
     }
 
     /// The services besides the cluster that this console knows.
-    pub(crate) fn services(&self) -> Vec<&'static str> {
-        let known = [
-            ("schemas", self.schemas.is_some()),
-            ("connect", !self.connect.is_empty()),
-        ];
+    pub(crate) async fn services(&self, session: Option<&Session>) -> Vec<&'static str> {
+        let has_schemas = match session {
+            Some(session) => matches!(
+                timeout(DISCOVERY_TIMEOUT, self.schemas(session)).await,
+                Ok(Ok(Some(_)))
+            ),
+            None => self.schemas.is_some(),
+        };
+        let known = [("schemas", has_schemas), ("connect", !self.connect.is_empty())];
         let known = known.into_iter().filter(|(_, is_known)| *is_known);
         known.map(|(service, _)| service).collect()
     }
 
-    pub(crate) fn schemas(&self) -> Result<&Arc<Schemas>, ApiError> {
-        self.schemas.as_ref().ok_or_else(|| {
-            let message = "this console does not know a schema registry: start it with --schema-registry URL";
-            ApiError::new(ErrorKind::Unsupported, message)
-        })
+    /// The schemas of the configured registry, or else those of the cluster's built-in registry.
+    pub(crate) async fn schemas(&self, session: &Session) -> Result<Option<Arc<Schemas>>, ApiError> {
+        match &self.schemas {
+            Some(configured) => Ok(Some(Arc::clone(configured))),
+            None => session.built_in_registry.schemas(&session.client).await,
+        }
     }
 
-    /// Decodes the keys and values of a topic for one page.
-    pub(crate) fn deserializer(&self, topic: &str) -> Deserializer {
-        Deserializer::new(self.masks.of_topic(topic), self.schemas.clone())
+    /// Decodes the keys and values of a topic for one page. Messages stay readable as bytes if the registry is not found.
+    pub(crate) async fn deserializer(&self, session: &Session, topic: &str) -> Deserializer {
+        let schemas = self.schemas(session).await.unwrap_or_default();
+        Deserializer::new(self.masks.of_topic(topic), schemas)
     }
 
     /// Every API request holds one of these permits while it runs.

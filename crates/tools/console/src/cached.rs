@@ -81,6 +81,11 @@ impl<T> Cached<T> {
         result
     }
 
+    /// The last result, however old it is. Does not wait for a fetch.
+    pub(crate) fn last(&self) -> Option<Arc<T>> {
+        self.last.lock().as_ref()?.result.clone().ok()
+    }
+
     /// The last result, if fetching it took at least this long. Does not wait for a fetch.
     pub(crate) fn last_if_slow(&self, cost_min: Duration) -> Option<Arc<T>> {
         let last = self.last.lock();

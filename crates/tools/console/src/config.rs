@@ -29,7 +29,7 @@ pub struct Config {
     /// Whether users may change things, within their rights. `None` allows it if users have to log in.
     pub allow_changes: Option<bool>,
     pub masks: Vec<Mask>,
-    /// Without a registry, Avro and Protobuf messages are shown as bytes.
+    /// Without one, the console uses the cluster's built-in registry if there is one.
     pub schema_registry: Option<SchemaRegistry>,
     /// Kafka Connect clusters, whose connectors the console shows.
     pub connect: Vec<ConnectCluster>,

@@ -15,6 +15,7 @@ pub(crate) fn service_error(service: &str, error: &RestError) -> ApiError {
             let message = format!("{service} {error}: check the credentials in the console's configuration");
             return ApiError::new(ErrorKind::ServiceUnavailable, message);
         }
+        None if matches!(error, RestError::AclMissing(_)) => ErrorKind::Forbidden,
         _ => ErrorKind::ServiceUnavailable,
     };
     let message = match error.message() {

@@ -17,6 +17,7 @@ use crate::groups::Groups;
 use crate::mirrors::Mirrors;
 use crate::oidc::Account;
 use crate::overview::Overview;
+use crate::schemas::BuiltInRegistry;
 
 /// Users wait for the page, so a cluster that does not respond in this time is reported as unreachable.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,6 +58,7 @@ pub(crate) struct Session {
     overview: Cached<Overview>,
     groups: Cached<Groups>,
     mirrors: Cached<Mirrors>,
+    pub(crate) built_in_registry: BuiltInRegistry,
     pub(crate) tails: Arc<Semaphore>,
     /// Stops tasks that outlive their request, when the session ends.
     pub(crate) end: Shutdown,
@@ -100,6 +102,7 @@ impl Session {
             overview: Cached::new(clock.clone()),
             groups: Cached::new(clock.clone()),
             mirrors: Cached::new(clock.clone()),
+            built_in_registry: BuiltInRegistry::new(clock),
             tails: Arc::new(Semaphore::new(TAILS_MAX)),
             end,
         }
@@ -158,5 +161,6 @@ impl Session {
         self.overview.drop_older_than(CACHE_AGE_MAX);
         self.groups.drop_older_than(CACHE_AGE_MAX);
         self.mirrors.drop_older_than(CACHE_AGE_MAX);
+        self.built_in_registry.drop_older_than(CACHE_AGE_MAX);
     }
 }

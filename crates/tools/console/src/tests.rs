@@ -1,6 +1,7 @@
 //! Tests the API with a fake broker in the same process.
 
 mod backup;
+mod built_in_registry;
 mod changes;
 mod clients;
 mod clusters;

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use http::Method;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderValue, Method};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Response};
@@ -18,6 +18,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::error::{ErrorBody, RestError};
+use crate::login::Login;
 
 /// Number of requests to a service at the same time.
 const REQUESTS_MAX: usize = 16;
@@ -44,7 +45,7 @@ pub struct RestClient {
     http: Client,
     /// URLs of the servers, without a trailing slash.
     servers: Vec<String>,
-    authorization: Option<HeaderValue>,
+    pub(crate) login: Login,
     /// Index of the server that responded last. It is tried first.
     preferred: Arc<AtomicUsize>,
     requests: Arc<Semaphore>,
@@ -58,11 +59,11 @@ impl std::fmt::Debug for RestClient {
 }
 
 impl RestClient {
-    pub(crate) fn new(http: Client, servers: Vec<String>, authorization: Option<HeaderValue>) -> Self {
+    pub(crate) fn new(http: Client, servers: Vec<String>, login: Login) -> Self {
         RestClient {
             http,
             servers,
-            authorization,
+            login,
             preferred: Arc::default(),
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
         }
@@ -120,7 +121,7 @@ impl RestClient {
             .http
             .request(method, format!("{server}{path}"))
             .header(ACCEPT, "application/json");
-        if let Some(authorization) = &self.authorization {
+        if let Some(authorization) = self.login.header()? {
             request = request.header(AUTHORIZATION, authorization);
         }
         if let Some(body) = body {
@@ -128,13 +129,17 @@ impl RestClient {
                 .header(CONTENT_TYPE, "application/json")
                 .body(body.to_string());
         }
-        let response = request.send().await.map_err(|error| failure(server, &error))?;
+        let response = request.send().await.map_err(|error| {
+            self.login
+                .tls_refusal(&error)
+                .unwrap_or_else(|| failure(server, &error))
+        })?;
         let status = response.status();
         if status.is_success() {
             return read(response, limits.bytes).await;
         }
         let body = read(response, ERROR_BYTES_MAX).await.unwrap_or_default();
-        Err(RestError::Refused(status, ErrorBody::parse(&body)))
+        Err(self.login.refusal(status, ErrorBody::parse(&body)))
     }
 }
 

@@ -16,6 +16,12 @@ pub enum RestError {
     Unreachable(String),
     #[error("returned {0}")]
     Refused(StatusCode, ErrorBody),
+    /// Only from the built-in registry.
+    #[error("cannot be used with the login for Kafka: {0}")]
+    KafkaLoginFailed(String),
+    /// Only from the built-in registry.
+    #[error("refused the request. {0}")]
+    AclMissing(String),
     #[error("returned an invalid response")]
     Malformed,
     #[error("returned more than {} MiB", mebibytes(.0))]
@@ -66,7 +72,10 @@ impl RestError {
         match self {
             RestError::NoResponse | RestError::Unreachable(_) => true,
             RestError::Refused(status, _) => status.is_server_error(),
-            RestError::Malformed | RestError::TooLarge(_) => false,
+            RestError::KafkaLoginFailed(_)
+            | RestError::AclMissing(_)
+            | RestError::Malformed
+            | RestError::TooLarge(_) => false,
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Addresses and credentials of a service, in the properties that Confluent's clients use.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use http::{HeaderValue, Uri};
+use http::Uri;
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use strom_certificates::without_authorities;
 use strom_kafka_client::Properties;
 
 use crate::client::{RestClient, direct};
+use crate::login::{Login, basic, bearer};
 
 const TOKEN: &str = "bearer.auth.token";
 
@@ -38,17 +38,13 @@ impl RestClient {
             false => without_authorities()?,
         };
         let http = direct(config).build().map_err(|error| error.to_string())?;
-        let authorization = match (user, properties.get(TOKEN)) {
-            (Some(user), _) => Some(format!("Basic {}", BASE64_STANDARD.encode(user))),
-            (None, token) => token.map(|token| format!("Bearer {token}")),
+        let invalid = || format!("{TOKEN}: the token contains invalid characters");
+        let header = match (user, properties.get(TOKEN)) {
+            (Some(user), _) => basic(&user),
+            (None, Some(token)) => Some(bearer(token).ok_or_else(invalid)?),
+            (None, None) => None,
         };
-        let authorization = authorization.map(HeaderValue::try_from).transpose();
-        let mut authorization =
-            authorization.map_err(|_| format!("{TOKEN}: the token contains invalid characters"))?;
-        if let Some(value) = &mut authorization {
-            value.set_sensitive(true);
-        }
-        Ok(Some(RestClient::new(http, servers, authorization)))
+        Ok(Some(RestClient::new(http, servers, Login::Configured(header))))
     }
 }
 

@@ -73,6 +73,7 @@ rows! { SERIAL:
     DescribeMirrors => describe_mirrors::start, (cluster Describe);
     DescribeProducers => describe_producers::start, [Read Topic];
     DescribeQuorum => describe_quorum::start, (cluster Describe);
+    DescribeSchemaRegistry => describe_schema_registry::start, [Describe Cluster];
     DescribeShareGroupOffsets => describe_share_group_offsets::start, [Describe Group, Describe Topic];
     DescribeTopicPartitions => describe_topic_partitions::start, [Describe Topic];
     DescribeTransactions => describe_transactions::start, [Describe TransactionalId, Describe Topic];

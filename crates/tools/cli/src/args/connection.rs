@@ -6,8 +6,9 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Id};
 
 use super::{Addresses, CommandLineOptions, TimeSpan};
+use crate::exit::Error;
 use crate::kafka::profiles::{Profile, ProfileError, Profiles};
-use crate::kafka::{Address, Bootstrap, Client, ClientSecurity, Options};
+use crate::kafka::{Address, Bootstrap, Client, ClientSecurity, Options, Properties};
 use crate::output::{Format, Output};
 
 /// The `client.id` of the CLI.
@@ -16,7 +17,7 @@ const DEFAULT_SERVER: (&str, u16) = ("127.0.0.1", 9092);
 
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Connection and output")]
-struct ConnectionFlags {
+pub(crate) struct ConnectionFlags {
     /// Kafka servers to connect to first, comma-separated [default: the profile, or 127.0.0.1:9092]
     #[arg(
         long,
@@ -78,6 +79,30 @@ impl ProfileArgs {
         self.choose(Profiles::of_user().as_ref())
     }
 
+    /// The properties for a schema registry or Kafka Connect. `file` is that of `--command-config`. An option wins over
+    /// `--profile`, which wins over environment variables. The selected profile comes last.
+    pub(super) fn service_properties(
+        &self,
+        file: Option<&String>,
+        output: &mut Output,
+    ) -> Result<Properties, Error> {
+        let file = file.filter(|path| !path.is_empty());
+        let read = |path: &String| Properties::read(path).map_err(Error::Usage);
+        if let Some(path) = file.filter(|_| self.has("command_config")) {
+            return read(path);
+        }
+        let names_cluster = file.is_some() || self.has("bootstrap_server");
+        let chosen = self.of_user()?.filter(|chosen| chosen.is_typed || !names_cluster);
+        match (chosen, file) {
+            (Some(chosen), _) => {
+                output.profile = Some(chosen.profile.name.clone());
+                Ok(chosen.profile.properties().clone())
+            }
+            (None, Some(path)) => read(path),
+            (None, None) => Ok(Properties::default()),
+        }
+    }
+
     fn choose(&self, profiles: Option<&Profiles>) -> Result<Option<ChosenProfile>, ProfileError> {
         let is_typed = self.has("profile");
         let name = self.options.profile.as_deref();
@@ -96,11 +121,34 @@ impl ProfileArgs {
     }
 }
 
+/// For a command that may not need the cluster. It then also works with a login for Kafka that Strom does not support.
+pub(crate) type LazyConnectionArgs = CommandLineOptions<ConnectionFlags>;
+
+impl LazyConnectionArgs {
+    /// The properties of the file or the profile.
+    pub(crate) fn properties(&self, output: &mut Output) -> Result<Properties, Error> {
+        let flags = &self.options;
+        output.format = flags.output;
+        output.quiet = flags.quiet;
+        flags
+            .profile
+            .service_properties(flags.command_config.as_ref(), output)
+    }
+
+    pub(crate) fn client(self, output: &mut Output) -> Result<Client, Error> {
+        let connect = ConnectionArgs::resolve(self, Profiles::of_user().as_ref()).map_err(Error::Usage)?;
+        connect.apply(output);
+        Ok(connect.client())
+    }
+}
+
 /// How to connect to the cluster, and how to show the results.
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionArgs {
     servers: Bootstrap,
     security: ClientSecurity,
+    /// Those of the file or the profile that `security` comes from.
+    properties: Properties,
     profile: Option<Box<ChosenProfile>>,
     output: Format,
     timeout: TimeSpan,
@@ -136,14 +184,21 @@ impl ConnectionArgs {
             }]),
             _ => Bootstrap(servers),
         };
-        let security = match (of_profile, flags.command_config) {
-            (Some(profile), _) if !has_config => profile.security().map_err(|error| error.to_string())?,
-            (_, Some(path)) if has_config || !path.is_empty() => ClientSecurity::read(&path)?,
-            _ => ClientSecurity::default(),
+        let (security, properties) = match (of_profile, flags.command_config) {
+            (Some(profile), _) if !has_config => {
+                let security = profile.security().map_err(|error| error.to_string())?;
+                (security, profile.properties().clone())
+            }
+            (_, Some(path)) if has_config || !path.is_empty() => {
+                let properties = Properties::read(&path)?;
+                (ClientSecurity::of(&properties)?, properties)
+            }
+            _ => Default::default(),
         };
         Ok(Self {
             servers,
             security,
+            properties,
             profile: profile.map(Box::new),
             output: flags.output,
             timeout: flags.timeout,
@@ -175,6 +230,10 @@ impl ConnectionArgs {
 
     pub(crate) fn security(&self) -> ClientSecurity {
         self.security.clone()
+    }
+
+    pub(crate) fn properties(&self) -> &Properties {
+        &self.properties
     }
 
     pub(crate) fn bootstrap(&self) -> &Bootstrap {

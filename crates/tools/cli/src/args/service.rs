@@ -32,26 +32,13 @@ pub(crate) struct ServiceFlags {
 pub(crate) type ServiceArgs = CommandLineOptions<ServiceFlags>;
 
 impl ServiceArgs {
-    /// The properties of the file or the profile. An option wins over `--profile`, which wins over environment
-    /// variables. The selected profile comes last.
+    /// The properties of the file or the profile.
     pub(crate) fn properties(&self, output: &mut Output) -> Result<Properties, Error> {
         let flags = &self.options;
         output.format = flags.output;
         output.quiet = flags.quiet;
-        let file = flags.command_config.as_ref().filter(|path| !path.is_empty());
-        let read = |path: &String| Properties::read(path).map_err(Error::Usage);
-        if let Some(path) = file.filter(|_| self.has("command_config")) {
-            return read(path);
-        }
-        let chosen = flags.profile.of_user()?;
-        let chosen = chosen.filter(|chosen| chosen.is_typed || file.is_none());
-        match (chosen, file) {
-            (Some(chosen), _) => {
-                output.profile = Some(chosen.profile.name.clone());
-                Ok(chosen.profile.properties().clone())
-            }
-            (None, Some(path)) => read(path),
-            (None, None) => Ok(Properties::default()),
-        }
+        flags
+            .profile
+            .service_properties(flags.command_config.as_ref(), output)
     }
 }

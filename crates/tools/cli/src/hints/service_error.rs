@@ -17,6 +17,16 @@ pub(crate) fn service_error(service: &str, error: RestError) -> Error {
             let hint = needs_login.then_some("set its login in the file of --command-config");
             (message, hint)
         }
+        RestError::KafkaLoginFailed(_) => (
+            format!("{service} {error}"),
+            Some(
+                "check the registry's listener, or set schema.registry.url and its login in the file of --command-config",
+            ),
+        ),
+        RestError::AclMissing(_) => (
+            format!("{service} {error}"),
+            Some("an administrator can grant this with `strom acl add`"),
+        ),
         error => (
             format!("{service} {error}"),
             Some("check that it is running, and that its address is right"),
@@ -26,6 +36,10 @@ pub(crate) fn service_error(service: &str, error: RestError) -> Error {
         message,
         hint: hint.map(str::to_owned),
     }
+}
+
+pub(crate) fn registry_error(error: RestError) -> Error {
+    service_error("the schema registry", error)
 }
 
 /// Suggests the most similar name if the service has refused a request about `name`, and does not have this name.

@@ -10,7 +10,8 @@ use strom_kafka_codec::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use strom_kafka_codec::messages::{
-    ApiVersionsResponse, FindCoordinatorResponse, MetadataRequest, MetadataResponse,
+    ApiVersionsResponse, DescribeBalancerResponse, DescribeSchemaRegistryResponse, FindCoordinatorResponse,
+    MetadataRequest, MetadataResponse,
 };
 use strom_kafka_codec::{
     ApiKey, Decoder, FrameReader, Request, RequestFrame, Response, encode_response_frame,
@@ -66,6 +67,24 @@ impl Call {
                 ..Default::default()
             }),
             other => panic!("no answer in the script for {other}"),
+        }
+    }
+
+    /// The replies with which a gateway announces its schema registry, whose URL has the gateway's host.
+    pub(super) fn announce_registry(&self, url: &str, protocol: &'static str) -> Option<Answer> {
+        match self.key {
+            ApiKey::ApiVersions => {
+                let mut versions = api_versions();
+                versions.supported_features[0].max_version = 9;
+                Some(self.reply(&versions))
+            }
+            ApiKey::DescribeSchemaRegistry => Some(self.reply(&DescribeSchemaRegistryResponse {
+                port: url.rsplit(':').next().unwrap().parse().unwrap(),
+                security_protocol: Some(protocol.into()),
+                ..Default::default()
+            })),
+            ApiKey::DescribeBalancer => Some(self.reply(&DescribeBalancerResponse::default())),
+            _ => None,
         }
     }
 

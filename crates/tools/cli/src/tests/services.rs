@@ -3,7 +3,7 @@
 #[path = "../../../console/src/tests/fake_connect.rs"]
 mod fake_connect;
 #[path = "../../../console/src/tests/fake_registry.rs"]
-mod fake_registry;
+pub(super) mod fake_registry;
 
 use std::fs;
 

@@ -1,5 +1,6 @@
 //! `strom consume`: prints records, with or without a consumer group.
 
+mod decoder;
 mod format;
 mod group;
 mod start;
@@ -8,15 +9,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use strom_records::MAX_DECOMPRESSED_BYTES;
+use strom_records::{MAX_DECOMPRESSED_BYTES, Record};
 use strom_types::{ErrorCode, Offset};
 use tokio::time::Instant;
 
+use self::decoder::{DecodedRecord, Decoder, has_schema_id};
 pub(crate) use self::format::text_of;
 use self::format::{Template, write_item, write_line};
 use self::start::Start;
 use crate::args::partition_selection::no_partition;
-use crate::args::{ConnectionArgs, TimeSpan, TopicNames};
+use crate::args::{ConnectionArgs, RegistryArgs, TimeSpan, TopicNames};
 use crate::exit::Error;
 use crate::hints::similar_name::with_similar_name;
 use crate::interrupt::Interrupts;
@@ -93,6 +95,11 @@ pub struct ConsumeArgs {
     /// Print each record as a line of JSON, like -o json
     #[arg(long, short = 'J')]
     json: bool,
+    /// Print keys and values that have a schema id as JSON, with their schema from the registry
+    #[arg(long, short)]
+    decode: bool,
+    #[command(flatten)]
+    registry: RegistryArgs,
     #[command(flatten)]
     connect: ConnectionArgs,
 }
@@ -128,16 +135,25 @@ pub(crate) async fn run(mut args: ConsumeArgs, output: &mut Output) -> Result<()
     if args.regex {
         args.topics.expand(&client, false).await?;
     }
-    let result = match &args.group {
-        Some(group) => group::run(&args, group, &client, output).await,
-        None => without_group(&args, &client, output).await,
+    let mut decoder = match args.decode {
+        true => Some(Decoder::new(args.registry.open(&args.connect, &client).await?)),
+        false => None,
     };
-    with_similar_name(&client, result).await
+    let printer = Printer::new(&args, decoder.as_mut());
+    let result = match &args.group {
+        Some(group) => group::run(printer, group, &client, output).await,
+        None => without_group(printer, &client, output).await,
+    };
+    with_similar_name(&client, result).await?;
+    decoder.as_ref().map_or(Ok(()), Decoder::finish)
 }
 
 /// Prints fetched records, and tracks the offsets of printed ones.
 struct Printer<'a> {
     args: &'a ConsumeArgs,
+    /// Only with `--decode`.
+    decoder: Option<&'a mut Decoder>,
+    has_suggested_decode: bool,
     /// The offset after the last printed record, or the position at which the partition was started.
     printed: Offsets,
     printed_at: Instant,
@@ -147,9 +163,11 @@ struct Printer<'a> {
 }
 
 impl<'a> Printer<'a> {
-    fn new(args: &'a ConsumeArgs) -> Self {
+    fn new(args: &'a ConsumeArgs, decoder: Option<&'a mut Decoder>) -> Self {
         Self {
             args,
+            decoder,
+            has_suggested_decode: false,
             printed: Offsets::new(),
             printed_at: Instant::now(),
             ends: None,
@@ -170,7 +188,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn print(&mut self, fetched: &FetchedPartition, output: &mut Output) -> Result<(), Error> {
+    async fn print(&mut self, fetched: &FetchedPartition, output: &mut Output) -> Result<(), Error> {
         for batch in &fetched.batches {
             let unreadable = |error: strom_records::RecordError| {
                 KafkaError::Records(
@@ -186,20 +204,44 @@ impl<'a> Printer<'a> {
                 if self.is_done() {
                     return Ok(());
                 }
-                if output.format.is_data() {
-                    write_item(output, &fetched.key, &record)?;
-                } else if let Some(format) = &self.args.format {
-                    format.write(output, &fetched.key, &record)?;
-                } else {
-                    write_line(output, &record)?;
-                }
+                let next = record.offset.saturating_add(1);
+                self.print_record(&fetched.key, record, output).await?;
                 self.count += 1;
                 self.printed_at = Instant::now();
-                self.printed
-                    .insert(fetched.key.clone(), record.offset.saturating_add(1));
+                self.printed.insert(fetched.key.clone(), next);
             }
         }
         Ok(())
+    }
+
+    async fn print_record(
+        &mut self,
+        at: &TopicPartition,
+        record: Record,
+        output: &mut Output,
+    ) -> Result<(), Error> {
+        let decoded = match &mut self.decoder {
+            Some(decoder) => decoder.decode(at, &record, output).await?,
+            None => {
+                self.suggest_decode(&record, output);
+                DecodedRecord::default()
+            }
+        };
+        if output.format.is_data() {
+            return write_item(output, at, &record, &decoded);
+        }
+        let record = decoded.replace_in(record);
+        match &self.args.format {
+            Some(format) => format.write(output, at, &record),
+            None => write_line(output, &record),
+        }
+    }
+
+    fn suggest_decode(&mut self, record: &Record, output: &mut Output) {
+        if !self.has_suggested_decode && output.terminal().is_some() && has_schema_id(record) {
+            self.has_suggested_decode = true;
+            output.note("these records have a schema id; add --decode to print them as JSON");
+        }
     }
 
     fn is_past_end(&self, key: &TopicPartition, offset: Offset) -> bool {
@@ -254,10 +296,11 @@ async fn ends_of(
         .map(Some)
 }
 
-async fn without_group(args: &ConsumeArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
+async fn without_group(mut printer: Printer<'_>, client: &Client, output: &mut Output) -> Result<(), Error> {
+    let args = printer.args;
     let keys = chosen(args, client).await?;
     let positions = args.begin().resolve(&keys, args.read_committed(), client).await?;
-    let mut printer = Printer::new(args);
+    printer.printed_at = Instant::now();
     printer.ends = ends_of(args, &keys, client).await?;
     let mut fetcher = fetcher(args, client);
     fetcher.assign(positions);
@@ -272,7 +315,7 @@ async fn without_group(args: &ConsumeArgs, client: &Client, output: &mut Output)
         match fetched {
             Ok(parts) => {
                 for part in &parts {
-                    printer.print(part, output)?;
+                    printer.print(part, output).await?;
                 }
                 output.flush()?;
                 printer.drop_finished(&mut fetcher);

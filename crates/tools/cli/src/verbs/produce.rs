@@ -1,5 +1,6 @@
 //! `strom produce`: writes lines of standard input as records.
 
+mod encoder;
 mod json;
 mod line;
 mod summary;
@@ -12,6 +13,7 @@ use strom_records::{Codec, Compression, NewRecord};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use self::encoder::{EncodeArgs, Encoders};
 use self::line::{is_skipped, parse, read_lines};
 use self::summary::{Summary, Tally};
 use crate::args::partition_selection::no_partition;
@@ -51,6 +53,8 @@ pub struct ProduceArgs {
     /// Write an empty value as a tombstone (null)
     #[arg(long, short = 'Z')]
     null_if_empty: bool,
+    #[command(flatten)]
+    encoding: EncodeArgs,
     /// Replicas that must have a record before it is acknowledged
     #[arg(long, short, value_enum, default_value = "all")]
     acks: Acks,
@@ -118,8 +122,10 @@ async fn produce(
 ) -> Result<(), Error> {
     args.connect.apply(output);
     let client = args.connect.client();
+    let topic = args.topic.get();
+    let mut encoders = args.encoding.encoders(topic, &args.connect, &client).await?;
     let begun = Instant::now();
-    let mut producer = match Producer::start(&client, args.topic.get(), settings(&args)).await {
+    let mut producer = match Producer::start(&client, topic, settings(&args)).await {
         Ok(producer) => producer,
         Err(error) => return with_similar_name(&client, Err(error.into())).await,
     };
@@ -127,27 +133,34 @@ async fn produce(
         .partition
         .filter(|&partition| !producer.has_partition(partition))
     {
-        return Err(no_partition(
-            args.topic.get(),
-            lacking,
-            producer.partition_count(),
-        ));
+        return Err(no_partition(topic, lacking, producer.partition_count()));
     }
     // Progress would appear between the lines that a person types.
     let is_typed = output.is_attended();
     if is_typed {
-        output.note(&format!("each line goes to {}; Ctrl-D ends", args.topic.get()));
+        output.note(&format!("each line goes to {topic}; Ctrl-D ends"));
     }
     let (mut tally, mut progress) = (Tally::default(), Progress::new("produced", None, output));
     let mut number = 0_u64;
-    let pumped = pump(&args, &mut lines, &mut producer, &mut number, &mut |batch| {
+    let mut count = |batch: DeliveredBatch| {
         let (records, bytes) = tally.add(&batch);
         if !is_typed {
             progress.add(records, bytes, output);
         }
-    })
+    };
+    let pumped = pump(
+        &args,
+        &mut encoders,
+        &mut lines,
+        &mut producer,
+        &mut number,
+        &mut count,
+    )
     .await;
     progress.finish();
+    for warning in encoders.warnings() {
+        output.note(&format!("warning: {warning}"));
+    }
     if let Err(error) = pumped {
         output.note(&format!(
             "{} of {number} records were written before this error:",
@@ -160,7 +173,7 @@ async fn produce(
         });
     }
     let summary = Summary {
-        topic: args.topic.get().to_owned(),
+        topic: topic.to_owned(),
         records: tally.records,
         bytes: tally.bytes,
         elapsed_ms: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
@@ -185,6 +198,7 @@ fn settings(args: &ProduceArgs) -> ProducerSettings {
 /// are still delivered.
 async fn pump(
     args: &ProduceArgs,
+    encoders: &mut Encoders,
     lines: &mut mpsc::Receiver<io::Result<Vec<u8>>>,
     producer: &mut Producer<'_>,
     number: &mut u64,
@@ -207,7 +221,7 @@ async fn pump(
                 if is_skipped(&line, args) {
                     continue;
                 }
-                if let Err(error) = push(args, line, producer, line_number) {
+                if let Err(error) = push(args, encoders, line, producer, line_number) {
                     failure = Some(error);
                     break;
                 }
@@ -227,8 +241,15 @@ async fn pump(
     failure.map_or(Ok(()), Err)
 }
 
-fn push(args: &ProduceArgs, line: Vec<u8>, producer: &mut Producer<'_>, number: u64) -> Result<(), Error> {
-    let record = parse(line, args).map_err(|error| Error::Usage(format!("line {number}: {error}")))?;
+fn push(
+    args: &ProduceArgs,
+    encoders: &mut Encoders,
+    line: Vec<u8>,
+    producer: &mut Producer<'_>,
+    number: u64,
+) -> Result<(), Error> {
+    let record =
+        parse(line, args, encoders).map_err(|error| Error::Usage(format!("line {number}: {error}")))?;
     let partition = record
         .partition
         .unwrap_or_else(|| producer.choose(record.key.as_deref()));

@@ -6,23 +6,22 @@ mod list;
 mod register;
 
 use clap::{Args, Subcommand};
-use strom_http_clients::RestError;
-use strom_http_clients::registry::SchemaRegistry;
 
-use crate::args::ServiceArgs;
+use crate::args::{LazyConnectionArgs, RegistryArgs};
 use crate::exit::Error;
-use crate::hints::service_error::{service_error, with_similar_name};
+use crate::hints::service_error::{registry_error, with_similar_name};
 use crate::output::Output;
 
 const EXAMPLES: &str = "\
 Examples:
-  strom schema list --schema-registry http://127.0.0.1:8081
+  strom schema list
   strom schema describe orders-value > order.avsc
   strom schema check orders-value order.avsc            exits with 1 if the schema is not compatible
   strom schema register orders-value order.avsc
   strom schema alter orders-value --compatibility FULL
 
-To leave out --schema-registry, add schema.registry.url to the file of --command-config or to a profile.";
+The cluster's built-in registry needs no configuration. For another registry, use --schema-registry, or add \
+schema.registry.url to the file of --command-config or to a profile.";
 
 /// Manage the schemas in a schema registry
 #[derive(Args, Clone, Debug)]
@@ -30,17 +29,10 @@ To leave out --schema-registry, add schema.registry.url to the file of --command
 pub struct SchemaArgs {
     #[command(subcommand)]
     verb: SchemaVerb,
-    /// URL of the schema registry [schema.registry.url]
-    #[arg(
-        long,
-        value_name = "URL",
-        env = "STROM_SCHEMA_REGISTRY",
-        hide_env_values = true,
-        global = true
-    )]
-    schema_registry: Option<String>,
     #[command(flatten)]
-    service: ServiceArgs,
+    registry: RegistryArgs,
+    #[command(flatten)]
+    connect: LazyConnectionArgs,
 }
 
 #[derive(Subcommand, Clone, Debug)]
@@ -58,13 +50,13 @@ enum SchemaVerb {
 }
 
 pub(crate) async fn run(args: SchemaArgs, output: &mut Output) -> Result<(), Error> {
-    let properties = args.service.properties(output)?;
-    let url = args.schema_registry.as_deref().filter(|url| !url.is_empty());
-    let registry = SchemaRegistry::of(url, &properties).map_err(Error::Usage)?;
-    let registry = registry.ok_or_else(|| {
-        let message = "no schema registry is set; use --schema-registry URL, or schema.registry.url in the file of --command-config";
-        Error::Usage(message.to_owned())
-    })?;
+    let registry = match args.registry.configured(&args.connect.properties(output)?)? {
+        Some(registry) => registry,
+        None => {
+            let client = args.connect.client(output)?;
+            RegistryArgs::built_in(&client).await?
+        }
+    };
     let named = match &args.verb {
         SchemaVerb::Describe(args) => Some(args.subject.clone()),
         SchemaVerb::Delete(args) => Some(args.subject.clone()),
@@ -79,8 +71,4 @@ pub(crate) async fn run(args: SchemaArgs, output: &mut Output) -> Result<(), Err
         SchemaVerb::Delete(args) => delete::run(&args, &registry, output).await,
     };
     with_similar_name(result, named.as_deref(), registry.subjects(true)).await
-}
-
-fn failure(error: RestError) -> Error {
-    service_error("the schema registry", error)
 }

@@ -1,4 +1,4 @@
-//! Rights to use the schema registry and Kafka Connect. The console calls them with its own credentials, so the rights
+//! Rights to use a configured schema registry and Kafka Connect. The console calls them with its own credentials, so the rights
 //! that a user has in the Kafka cluster decide what the user sees and changes.
 
 use crate::app::App;

@@ -38,24 +38,25 @@ pub(super) enum LoginInput {
     SingleSignOn(AuthorizationResponse),
 }
 
-fn session_info(app: &App, user: Option<String>) -> Json<SessionInfo> {
+async fn session_info(app: &App, session: Option<&Session>) -> Json<SessionInfo> {
+    let services = app.services(session).await;
     let provider = app.identity_provider();
     Json(SessionInfo {
         login: if app.needs_login() { "required" } else { "none" },
         single_sign_on: provider.map(|provider| provider.provider_name()),
-        user,
+        user: session.and_then(|session| session.user.clone()),
         may_change: app.config.may_change(),
         bootstrap: app.config.bootstrap.to_string(),
         cluster: app.config.name.clone(),
         clusters: app.cluster_names.to_vec(),
         version: env!("CARGO_PKG_VERSION"),
-        services: app.services(),
+        services,
     })
 }
 
 pub(super) async fn session(State(app): State<Arc<App>>, headers: HeaderMap) -> Json<SessionInfo> {
     let session = app.session(&headers);
-    session_info(&app, session.and_then(|session| session.user.clone()))
+    session_info(&app, session.as_deref()).await
 }
 
 #[derive(Serialize)]
@@ -122,10 +123,11 @@ async fn log_in_with_password(
             _ => error.into(),
         });
     }
+    let info = session_info(app, Some(&session)).await;
     app.sessions.close(headers);
     let secret = app.sessions.open(&user, session, end, app.clock.mono());
     let cookie = [(header::SET_COOKIE, session_cookie(&secret, headers))];
-    Ok((cookie, session_info(app, Some(user))).into_response())
+    Ok((cookie, info).into_response())
 }
 
 /// The cookie has no path, so browsers send it to `api/`, also if a proxy adds a prefix to the path.

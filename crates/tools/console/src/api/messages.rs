@@ -49,12 +49,13 @@ fn search(query: &Query) -> Result<Search, ApiError> {
 }
 
 /// Decodes keys and values in the formats that the user has selected.
-fn deserializer(app: &App, topic: &str, query: &Query) -> Result<Deserializer, ApiError> {
+async fn deserializer(app: &App, user: &User, topic: &str, query: &Query) -> Result<Deserializer, ApiError> {
     let selected = |name| selected_format(app, query.get(name).unwrap_or_default());
-    Ok(app.deserializer(topic).with_formats(SelectedFormats {
+    let formats = SelectedFormats {
         key: selected("key_format").map_err(|error| error.in_field("key_format"))?,
         value: selected("value_format").map_err(|error| error.in_field("value_format"))?,
-    }))
+    };
+    Ok(app.deserializer(&user.session, topic).await.with_formats(formats))
 }
 
 fn times(query: &Query) -> Result<TimeRange, ApiError> {
@@ -103,7 +104,7 @@ pub(super) async fn list(
         times: times(&query)?,
         limit: query.number("limit")?.unwrap_or(LIMIT).clamp(1, LIMIT_MAX),
         search: search(&query)?,
-        deserializer: deserializer(&app, &topic, &query)?,
+        deserializer: deserializer(&app, &user, &topic, &query).await?,
     };
     let _permit = app.reader_permit().await?;
     browse(&request).await.map(Json)
@@ -115,7 +116,7 @@ pub(super) async fn one(
     Path((topic, partition, offset)): Path<(String, i32, Offset)>,
     query: Query,
 ) -> Result<Json<Message>, ApiError> {
-    let deserializer = deserializer(&app, &topic, &query)?;
+    let deserializer = deserializer(&app, &user, &topic, &query).await?;
     let _permit = app.reader_permit().await?;
     let key = TopicPartition::new(&topic, partition);
     let (record, time_of) = read_one(&user.session.client, key, offset).await?;
@@ -168,7 +169,7 @@ pub(super) async fn follow(
         client: session.client.with_own_connections(TAIL_TIMEOUT),
         keys: keys.collect(),
         search: search(&query)?,
-        deserializer: deserializer(&app, &topic, &query)?,
+        deserializer: deserializer(&app, &user, &topic, &query).await?,
     };
     if request.keys.is_empty() {
         return Err(ApiError::new(

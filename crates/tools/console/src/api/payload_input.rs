@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use strom_kafka_client::TopicPartition;
 use strom_records::{Record, RecordHeader};
-use strom_schemas::{EncodeError, EncodedMessage, Schema, from_printable_or_hex};
+use strom_schemas::{EncodeError, EncodedMessage, from_printable_or_hex};
 use strom_types::Offset;
 use tokio::task::spawn_blocking;
 
@@ -15,7 +15,6 @@ use super::subjects::SubjectAccess;
 use crate::app::App;
 use crate::error::{ApiError, ErrorKind};
 use crate::messages::{Format, SelectedFormat, encode_fixed_size, read_one};
-use crate::schemas::SchemaError;
 use crate::user::User;
 
 /// A message that is sent again.
@@ -98,11 +97,10 @@ impl PayloadInput {
                 message_type,
             } => {
                 // Mistakes reveal the names of fields.
-                SubjectAccess::of(app, user).await?.check(&subject)?;
-                let registered = app.schemas()?.registered(&subject, version).await?;
-                let schema = Schema::of(&registered.definition).map_err(SchemaError::Invalid)?;
-                let encoded = encode(move || schema.encode(&json, message_type.as_deref()), warnings).await?;
-                [&[0][..], &registered.id.to_be_bytes(), &encoded].concat()
+                let access = SubjectAccess::of(app, user).await?;
+                access.check(&subject)?;
+                let schema = access.schemas.registered(&subject, version).await?;
+                encode(move || schema.encode(&json, message_type.as_deref()), warnings).await?
             }
             PayloadInput::Original => {
                 let original = original.ok_or_else(|| ApiError::bad_request("there is no source"))?;

@@ -30,7 +30,7 @@ async fn check_change<'a>(
     user.check_change(execute)?;
     let access = SubjectAccess::of(app, user).await?;
     access.check(subject)?;
-    if execute && !access.may_alter(user, subject).await? {
+    if execute && !access.is_checked_by_registry() && !access.may_alter(user, subject).await? {
         return Err(ApiError::new(
             ErrorKind::Forbidden,
             "this needs the operation alter on the topic of this subject, or on the cluster",
@@ -73,8 +73,7 @@ pub(super) async fn register(
     if subject.trim().is_empty() {
         return Err(ApiError::bad_request("subject: a name is required"));
     }
-    check_change(&app, &user, &subject, execute).await?;
-    let schemas = app.schemas()?;
+    let schemas = check_change(&app, &user, &subject, execute).await?.schemas;
     let registry = schemas.registry();
     let level = registry
         .compatibility(&subject)
@@ -134,17 +133,18 @@ pub(super) async fn set_compatibility(
     Input(change): Input<LevelChange>,
 ) -> Result<Json<ChangeResult>, ApiError> {
     let subject = change.subject.as_deref();
-    match subject {
-        Some(subject) => drop(check_change(&app, &user, subject, change.execute).await?),
+    let access = match subject {
+        Some(subject) => check_change(&app, &user, subject, change.execute).await?,
         None => {
             user.check_change(change.execute)?;
             require(&app, &user, "alter").await?;
+            SubjectAccess::of(&app, &user).await?
         }
-    }
+    };
     if subject.is_none() && change.level.is_none() {
         return Err(ApiError::bad_request("level: a compatibility level is required"));
     }
-    let registry = app.schemas()?.registry();
+    let registry = access.schemas.registry();
     if change.execute {
         let changed = registry.set_compatibility(subject, change.level.as_deref());
         changed.await.map_err(|error| registry_error(&error))?;
@@ -190,7 +190,7 @@ pub(super) async fn delete(
         execute,
     } = deletion;
     let access = check_change(&app, &user, &subject, execute).await?;
-    let schemas = app.schemas()?;
+    let schemas = &access.schemas;
     let registry = schemas.registry();
     let versions = deletable(registry, &subject, version, permanent).await?;
     let mut referenced_by = Vec::new();

@@ -24,7 +24,7 @@ use crate::error::{ApiError, ErrorKind, Json};
 use crate::listing::{Listing, Page};
 use crate::overview::Overview;
 use crate::query::Query;
-use crate::schemas::registry_error;
+use crate::schemas::{Schemas, registry_error};
 use crate::user::User;
 
 /// Number of subjects of a page that are fetched at the same time.
@@ -46,17 +46,32 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route("/api/topics/{topic}/subjects", get(of_topic))
 }
 
-/// The subjects that a user may see: those of the topics that the user may describe, or all subjects if the user may
-/// describe the cluster.
+/// The registry, and the subjects that a user may see in it: those of the topics that the user may describe, or all
+/// subjects if the user may describe the cluster. A registry that gets the user's login decides this itself.
 pub(super) struct SubjectAccess<'a> {
     app: &'a App,
     overview: Arc<Overview>,
+    pub(super) schemas: Arc<Schemas>,
 }
 
 impl<'a> SubjectAccess<'a> {
     pub(super) async fn of(app: &'a App, user: &User) -> Result<Self, ApiError> {
+        let schemas = app.schemas(&user.session).await?.ok_or_else(|| {
+            let message = "this console does not know a schema registry: start it with --schema-registry URL";
+            ApiError::new(ErrorKind::Unsupported, message)
+        })?;
         let overview = user.session.overview(app.clock.wall().0, false).await?;
-        Ok(SubjectAccess { app, overview })
+        Ok(SubjectAccess {
+            app,
+            overview,
+            schemas,
+        })
+    }
+
+    /// Whether the registry knows the user, and checks the user's ACLs.
+    pub(super) fn is_checked_by_registry(&self) -> bool {
+        let listener = self.schemas.registry().built_in_listener();
+        listener.is_some_and(|listener| listener.has_sasl)
     }
 
     pub(super) fn topic_of(&self, subject: &str) -> Option<SubjectTopic> {
@@ -69,7 +84,9 @@ impl<'a> SubjectAccess<'a> {
     }
 
     pub(super) fn may_see(&self, subject: &str) -> bool {
-        may(self.app, &self.overview, "describe") || self.topic_of(subject).is_some()
+        self.is_checked_by_registry()
+            || may(self.app, &self.overview, "describe")
+            || self.topic_of(subject).is_some()
     }
 
     pub(super) fn check(&self, subject: &str) -> Result<(), ApiError> {
@@ -82,16 +99,22 @@ impl<'a> SubjectAccess<'a> {
         }
     }
 
-    /// Whether the user may change a subject: with the operation alter on its topic or on the cluster.
+    /// Whether the user may change a subject: with the operation alter on its topic or on the cluster. If the registry
+    /// checks the ACLs, this only returns whether some change may be allowed.
     pub(super) async fn may_alter(&self, user: &User, subject: &str) -> Result<bool, ApiError> {
         if may(self.app, &self.overview, "alter") {
             return Ok(true);
         }
         let Some(of) = self.topic_of(subject) else {
-            return Ok(false);
+            return Ok(self.is_checked_by_registry());
+        };
+        let operations: &[&str] = match self.is_checked_by_registry() {
+            true => &["write", "alter_configs", "delete"],
+            false => &["alter"],
         };
         let rights = rights_of(&user.session.client, &of.topic).await?;
-        Ok(grants(rights.as_ref(), "alter", self.app.needs_login()))
+        let is_granted = |operation: &&str| grants(rights.as_ref(), operation, self.app.needs_login());
+        Ok(operations.iter().any(is_granted))
     }
 }
 
@@ -129,10 +152,9 @@ struct SubjectSummary {
 async fn list(State(app): State<Arc<App>>, user: User, query: Query) -> Result<Json<SubjectList>, ApiError> {
     let listing = Listing::of(&query)?;
     let order = listing.order::<String>(&[("subject", |a, b| a.cmp(b))])?;
-    let schemas = app.schemas()?;
-    let registry = schemas.registry();
     let access = SubjectAccess::of(&app, &user).await?;
-    let active = schemas.subjects(query.is_true("fresh")).await?;
+    let registry = access.schemas.registry();
+    let active = access.schemas.subjects(query.is_true("fresh")).await?;
     let is_deleted = |subject: &String| active.binary_search(subject).is_err();
     let mut names = match (query.number("id")?, query.is_true("deleted")) {
         (Some(id), _) => subjects_with_id(registry, id).await?,
@@ -226,8 +248,8 @@ async fn describe(
     query: Query,
 ) -> Result<Json<SubjectDetails>, ApiError> {
     let subject = name_of(&query)?;
-    let registry = app.schemas()?.registry();
     let access = SubjectAccess::of(&app, &user).await?;
+    let registry = access.schemas.registry();
     access.check(subject)?;
     let (all, active, compatibility) = tokio::join!(
         registry.all_versions(subject),
@@ -267,8 +289,8 @@ async fn version(
     query: Query,
 ) -> Result<Json<VersionDetails>, ApiError> {
     let subject = name_of(&query)?;
-    let registry = app.schemas()?.registry();
     let access = SubjectAccess::of(&app, &user).await?;
+    let registry = access.schemas.registry();
     access.check(subject)?;
     let found = registry.any_version(subject, query.number("version")?).await;
     let found = found.map_err(|error| registry_error(&error))?;
@@ -306,9 +328,8 @@ async fn of_topic(
     Path(topic): Path<String>,
     query: Query,
 ) -> Result<Json<TopicSubjects>, ApiError> {
-    let schemas = app.schemas()?;
     let access = SubjectAccess::of(&app, &user).await?;
-    let subjects = schemas.subjects(query.is_true("fresh")).await?;
+    let subjects = access.schemas.subjects(query.is_true("fresh")).await?;
     let begin = subjects.partition_point(|subject| subject.as_str() < topic.as_str());
     let candidates = subjects.iter().skip(begin);
     let candidates = candidates.take_while(|subject| subject.starts_with(topic.as_str()));

@@ -4,34 +4,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::Serialize;
+use strom_http_clients::registry::{MessagePart, SchemaMessage};
 use strom_records::Headers;
 use strom_schemas::{
-    DecodeError, DecodedMessage, REGISTRY_HEADER_LEN, SchemaId, SchemaKind, decode_cbor, decode_message_pack,
-    printable,
+    DecodeError, DecodedMessage, SchemaId, SchemaKind, decode_cbor, decode_message_pack, printable,
 };
 
 use super::fixed_size;
 use super::format::{Format, SelectedFormat, SelectedFormats};
 use super::masks::MaskedFields;
 use crate::schemas::{Schemas, WaitBudget};
-
-/// A part of a record that has a format of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RecordPart {
-    Key,
-    Value,
-}
-
-impl RecordPart {
-    /// The value of the record's header with the schema id of this part.
-    fn schema_header(self, headers: &Headers) -> Option<Bytes> {
-        let name = match self {
-            RecordPart::Key => "__key_schema_id",
-            RecordPart::Value => "__value_schema_id",
-        };
-        headers.iter().filter(|header| header.key == name).last()?.value
-    }
-}
 
 pub(crate) struct Deserializer {
     masks: MaskedFields,
@@ -93,10 +75,10 @@ impl Deserializer {
     }
 
     /// Whether the decoded text may differ from the bytes, so that a search has to decode them.
-    pub(crate) fn may_decode(&self, part: RecordPart, bytes: &Bytes, headers: &Headers) -> bool {
+    pub(crate) fn may_decode(&self, part: MessagePart, bytes: &Bytes, headers: &Headers) -> bool {
         match self.selected(part) {
             SelectedFormat::Automatic => {
-                let has_schema = || schema_id(bytes).is_some() || part.schema_header(headers).is_some();
+                let has_schema = || SchemaMessage::of(part, bytes, headers).is_some();
                 self.schemas.is_some() && has_schema() || may_be_binary(bytes)
             }
             SelectedFormat::Fixed(Format::Json | Format::Text | Format::Hex) => false,
@@ -104,16 +86,16 @@ impl Deserializer {
         }
     }
 
-    fn selected(&self, part: RecordPart) -> &SelectedFormat {
+    fn selected(&self, part: MessagePart) -> &SelectedFormat {
         match part {
-            RecordPart::Key => &self.formats.key,
-            RecordPart::Value => &self.formats.value,
+            MessagePart::Key => &self.formats.key,
+            MessagePart::Value => &self.formats.value,
         }
     }
 
-    pub(crate) async fn read(&self, part: RecordPart, bytes: &Bytes, headers: &Headers) -> Payload {
+    pub(crate) async fn read(&self, part: MessagePart, bytes: &Bytes, headers: &Headers) -> Payload {
         match self.selected(part) {
-            SelectedFormat::Automatic => self.recognize(bytes, part.schema_header(headers)).await,
+            SelectedFormat::Automatic => self.recognize(part, bytes, headers).await,
             SelectedFormat::Fixed(format) => decode_as(*format, bytes),
             SelectedFormat::Schema(schema, message_type) => {
                 decoded(bytes, schema.decode_plain(bytes, message_type.as_deref()))
@@ -121,29 +103,22 @@ impl Deserializer {
         }
     }
 
-    /// Like Confluent's deserializers, prefers the schema id in a header to that in the data.
-    async fn recognize(&self, bytes: &Bytes, schema_header: Option<Bytes>) -> Payload {
-        if let Some((id, message_type)) = schema_header.as_deref().and_then(SchemaId::of_header) {
-            let payload = Bytes::from([message_type, &bytes[..]].concat());
-            return self.decode(id, &payload).await.unwrap_or_else(|problem| Payload {
-                problem: Some(problem),
-                ..self.mask(bytes)
-            });
-        }
-        let Some((id, payload)) = schema_id(bytes) else {
+    async fn recognize(&self, part: MessagePart, bytes: &Bytes, headers: &Headers) -> Payload {
+        let Some(message) = SchemaMessage::of(part, bytes, headers) else {
             return self.plain(bytes);
         };
-        let read = match self.decode(SchemaId::Number(id), &payload).await {
+        let has_prefix = message.prefix_id.is_some();
+        let read = match self.decode(message.id, &message.payload).await {
             Ok(decoded) => decoded,
             // Data with this size is usually a number or UUID, not an encoded message.
-            Err(_) if fixed_size::detect(bytes).is_some() => return self.plain(bytes),
+            Err(_) if has_prefix && fixed_size::detect(bytes).is_some() => return self.plain(bytes),
             Err(problem) => Payload {
                 problem: Some(problem),
-                ..self.mask(&payload)
+                ..self.mask(if has_prefix { &message.payload } else { bytes })
             },
         };
         Payload {
-            schema_id: Some(id),
+            schema_id: message.prefix_id,
             ..read
         }
     }
@@ -192,14 +167,6 @@ impl Deserializer {
             shown,
             ..Payload::default()
         }
-    }
-}
-
-/// Serializers for schema registries add a zero byte and the schema id, in four bytes, before the message.
-fn schema_id(bytes: &Bytes) -> Option<(u32, Bytes)> {
-    match bytes.first_chunk::<REGISTRY_HEADER_LEN>()? {
-        [0, id @ ..] if *id != [0; 4] => Some((u32::from_be_bytes(*id), bytes.slice(REGISTRY_HEADER_LEN..))),
-        _ => None,
     }
 }
 
@@ -297,7 +264,11 @@ mod tests {
     async fn read(bytes: &'static [u8]) -> Payload {
         let deserializer = Deserializer::new(MaskedFields::default(), None);
         deserializer
-            .read(RecordPart::Value, &Bytes::from_static(bytes), &Headers::default())
+            .read(
+                MessagePart::Value,
+                &Bytes::from_static(bytes),
+                &Headers::default(),
+            )
             .await
     }
 
@@ -345,7 +316,7 @@ mod tests {
             };
             let deserializer = Deserializer::new(MaskedFields::default(), None).with_formats(formats);
             deserializer
-                .read(RecordPart::Key, &Bytes::from_static(bytes), &Headers::default())
+                .read(MessagePart::Key, &Bytes::from_static(bytes), &Headers::default())
                 .await
         };
         assert_eq!(read(Format::Integer, b"text").await.shown.unwrap(), "1952807028");

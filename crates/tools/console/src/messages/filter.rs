@@ -7,11 +7,12 @@ mod parser;
 mod tests;
 
 use serde::de::DeserializeSeed;
+use strom_http_clients::registry::MessagePart;
 use strom_records::Record;
 
 use self::comparison::{Comparison, FieldSource, FieldValue};
 use self::fields::{ComparisonSet, FieldReader};
-use super::deserializer::{Deserializer, RecordPart};
+use super::deserializer::Deserializer;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Filter {
@@ -59,8 +60,8 @@ impl Filter {
     pub(crate) async fn matches(&self, record: &Record, deserializer: &Deserializer) -> bool {
         let mut holding = ComparisonSet::default();
         for (source, part, bytes) in [
-            (FieldSource::Key, RecordPart::Key, &record.key),
-            (FieldSource::Value, RecordPart::Value, &record.value),
+            (FieldSource::Key, MessagePart::Key, &record.key),
+            (FieldSource::Value, MessagePart::Value, &record.value),
         ] {
             let open = self.comparisons_of(source);
             if let Some(bytes) = bytes.as_ref().filter(|_| !open.is_empty()) {

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use serde::Serialize;
+use strom_http_clients::registry::MessagePart;
 use strom_records::{Record, TimestampType};
 use strom_types::Offset;
 
 use super::content::Content;
-use super::deserializer::{Deserializer, RecordPart};
+use super::deserializer::Deserializer;
 
 /// Maximum number of headers to show. Producers may send thousands.
 const HEADERS_MAX: usize = 100;
@@ -75,8 +76,8 @@ impl Message {
                 TimestampType::CreateTime => "create",
                 TimestampType::LogAppendTime => "append",
             },
-            key: content(RecordPart::Key, record, deserializer, limits).await,
-            value: content(RecordPart::Value, record, deserializer, limits).await,
+            key: content(MessagePart::Key, record, deserializer, limits).await,
+            value: content(MessagePart::Value, record, deserializer, limits).await,
             headers,
             headers_total: record.headers.len(),
             size: len(&record.key)
@@ -87,14 +88,14 @@ impl Message {
 }
 
 async fn content(
-    part: RecordPart,
+    part: MessagePart,
     record: &Record,
     deserializer: &Deserializer,
     limits: TextLimits,
 ) -> Option<Content> {
     let bytes = match part {
-        RecordPart::Key => record.key.as_ref()?,
-        RecordPart::Value => record.value.as_ref()?,
+        MessagePart::Key => record.key.as_ref()?,
+        MessagePart::Value => record.value.as_ref()?,
     };
     let payload = deserializer.read(part, bytes, &record.headers).await;
     Some(Content::of(payload, bytes.len(), limits.content))

@@ -1,9 +1,10 @@
 //! Finds messages by their text and fields.
 
 use bytes::Bytes;
+use strom_http_clients::registry::MessagePart;
 use strom_records::{Headers, Record};
 
-use super::deserializer::{Deserializer, RecordPart};
+use super::deserializer::Deserializer;
 use super::filter::Filter;
 use super::text_pattern::TextPattern;
 
@@ -59,8 +60,8 @@ impl Search {
         let includes = |scope| self.scope == SearchScope::Any || self.scope == scope;
         let is_in = |part, bytes| self.is_in_content(part, bytes, &record.headers, deserializer);
         self.text.is_empty()
-            || includes(SearchScope::Key) && is_in(RecordPart::Key, record.key.as_ref()).await
-            || includes(SearchScope::Value) && is_in(RecordPart::Value, record.value.as_ref()).await
+            || includes(SearchScope::Key) && is_in(MessagePart::Key, record.key.as_ref()).await
+            || includes(SearchScope::Value) && is_in(MessagePart::Value, record.value.as_ref()).await
             || includes(SearchScope::Header)
                 && record.headers.iter().any(|header| {
                     self.text.is_in(&header.key) || header.value.is_some_and(|value| self.text.is_in(&value))
@@ -70,7 +71,7 @@ impl Search {
     /// Masked fields are not searched. Otherwise, users could guess their values with searches.
     async fn is_in_content(
         &self,
-        part: RecordPart,
+        part: MessagePart,
         bytes: Option<&Bytes>,
         headers: &Headers,
         deserializer: &Deserializer,

@@ -7,15 +7,14 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use strom_http_clients::RestError;
-use strom_http_clients::registry::SchemaRegistry;
+use strom_http_clients::registry::{RegisteredSchema, SchemaError, SchemaRegistry};
 use strom_locks::Mutex;
 use strom_runtime::Clock;
 use strom_schemas::{Schema, SchemaId};
 use strom_types::Mono;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::registry::{self, RegisteredSchema, SchemaError, registry_error};
+use super::errors::registry_error;
 use crate::cached::Cached;
 use crate::error::ApiError;
 
@@ -90,11 +89,7 @@ impl Schemas {
         subject: &str,
         version: Option<u32>,
     ) -> Result<RegisteredSchema, SchemaError> {
-        let found = timeout(
-            LOAD_TIMEOUT,
-            registry::registered(&self.registry, subject, version),
-        )
-        .await;
+        let found = timeout(LOAD_TIMEOUT, self.registry.registered_schema(subject, version)).await;
         found.unwrap_or(Err(NO_RESPONSE))
     }
 
@@ -142,7 +137,7 @@ impl Schemas {
     fn load(&self, id: SchemaId) -> Loading {
         let (registry, clock) = (Arc::clone(&self.registry), self.clock.clone());
         let task = tokio::spawn(async move {
-            let loaded = timeout(LOAD_TIMEOUT, load(&registry, id)).await;
+            let loaded = timeout(LOAD_TIMEOUT, registry.parsed_schema(id)).await;
             let (schema, text_bytes) = match loaded.unwrap_or(Err(NO_RESPONSE)) {
                 Ok((schema, text_bytes)) => (Ok(Arc::new(schema)), text_bytes),
                 Err(error) => (Err(error), 0),
@@ -164,16 +159,6 @@ impl Schemas {
 
 fn outcome(loading: &Loading) -> Option<LoadedSchema> {
     loading.clone().now_or_never()
-}
-
-/// Returns the schema and the size of its text.
-async fn load(registry: &SchemaRegistry, id: SchemaId) -> Result<(Schema, usize), SchemaError> {
-    let definition = registry::definition(registry, id).await?;
-    let text_bytes = definition.sources.iter().map(|source| source.text.len()).sum();
-    // Parsing a large schema takes long, so it must not block the runtime.
-    let schema = spawn_blocking(move || Schema::of(&definition)).await;
-    let schema = schema.unwrap_or_else(|_| Err("the parser failed".to_owned()));
-    Ok((schema.map_err(SchemaError::Invalid)?, text_bytes))
 }
 
 /// Removes the least recently used schemas.

@@ -5,11 +5,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use serde::Deserialize;
+use strom_http_clients::registry::{SchemaError, parse_schema};
 use strom_locks::Mutex;
 use strom_schemas::{Definition, Schema, SchemaKind, Source};
-use tokio::task::spawn_blocking;
-
-use super::registry::SchemaError;
 
 const SCHEMAS_MAX: usize = 100;
 /// Maximum size of the text of all schemas. Parsed schemas need about ten times as much memory.
@@ -57,10 +55,7 @@ impl UploadedSchemas {
             kind,
             sources: sources.collect(),
         };
-        // Parsing a large schema takes long, so it must not block the runtime.
-        let schema = spawn_blocking(move || Schema::of(&definition)).await;
-        let schema = schema.unwrap_or_else(|_| Err("the parser failed".to_owned()));
-        let schema = Arc::new(schema.map_err(SchemaError::Invalid)?);
+        let schema = Arc::new(parse_schema(definition).await?);
         let mut schemas = self.0.lock();
         schemas.retain(|known| known.id != id);
         schemas.push_front(UploadedSchema {

@@ -11,29 +11,29 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-pub(super) const ORDER: &str =
+pub(crate) const ORDER: &str =
     r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}"#;
 
 #[derive(Clone, Default)]
-pub(super) struct FakeRegistry {
+pub(crate) struct FakeRegistry {
     /// The schemas of each subject. Their ids are 100 and above.
-    pub(super) subjects: Arc<Mutex<BTreeMap<String, Vec<String>>>>,
-    pub(super) changes: Arc<Mutex<Vec<String>>>,
+    pub(crate) subjects: Arc<Mutex<BTreeMap<String, Vec<String>>>>,
+    pub(crate) changes: Arc<Mutex<Vec<String>>>,
     /// Subjects whose versions are deleted, but not permanently.
-    pub(super) deleted: Arc<Mutex<Vec<String>>>,
+    pub(crate) deleted: Arc<Mutex<Vec<String>>>,
     /// Whether a schema can only be compared with a single version, as in Karapace.
-    pub(super) compares_one: bool,
+    pub(crate) compares_one: bool,
     /// The default compatibility level. `None` is `BACKWARD`.
-    pub(super) level: Option<&'static str>,
+    pub(crate) level: Option<&'static str>,
     /// The level that is returned for each subject.
-    pub(super) own_level: Option<&'static str>,
+    pub(crate) own_level: Option<&'static str>,
     /// The `ruleSet` of each schema, and the `overrideRuleSet` of each subject with its own level.
-    pub(super) rule_set: Value,
+    pub(crate) rule_set: Value,
 }
 
 impl FakeRegistry {
     /// Starts the registry and returns its URL.
-    pub(super) async fn start(&self) -> String {
+    pub(crate) async fn start(&self) -> String {
         let subjects = ["orders-value", "shop.Order"];
         let subjects = subjects.map(|subject| (subject.to_owned(), vec![ORDER.to_owned()]));
         self.subjects.lock().unwrap().extend(subjects);
@@ -108,6 +108,10 @@ async fn answer(State(registry): State<FakeRegistry>, request: Request) -> Respo
         }
         ("GET", ["subjects", subject, "versions", version]) => found(registry.version(subject, version)),
         ("GET", ["subjects", _, "versions", _, "referencedby"]) => found(Some(json!([]))),
+        ("GET", ["schemas", "ids", id]) => {
+            let version = id.parse::<usize>().unwrap().saturating_sub(99);
+            found(registry.version("orders-value", &version.to_string()))
+        }
         ("GET", ["config"]) => found(Some(
             json!({"compatibilityLevel": registry.level.unwrap_or("BACKWARD")}),
         )),

@@ -1,11 +1,15 @@
 //! Explains why a registry considers a schema incompatible.
 //!
-//! Confluent's registry and Redpanda return texts such as `{errorType:'TYPE_MISMATCH', description:'The type (path
+//! Strom, Confluent and Redpanda return texts such as `{errorType:'TYPE_MISMATCH', description:'The type (path
 //! '/fields/1/type') of a field in the new schema does not match with the old schema', additionalInfo:'reader type: INT
 //! not compatible with writer type: STRING'}`. The path belongs to the schema that is named first. It is the reader.
 
+mod field_names;
+
 use serde::Serialize;
 use serde_json::Value;
+
+use self::field_names::ComparedSchema;
 
 const REASONS_MAX: usize = 50;
 /// The texts can contain whole schemas.
@@ -16,6 +20,8 @@ const REASON_CHARS_MAX: usize = 500;
 pub struct Incompatibility {
     pub reason: String,
     pub advice: Option<&'static str>,
+    /// The registry's name for the rule, such as `TYPE_MISMATCH`.
+    pub rule: Option<String>,
 }
 
 /// The parts of a registry's text.
@@ -27,23 +33,29 @@ struct Difference<'a> {
 
 /// Explains the `messages` of a registry about the schema with the text `new`.
 pub(super) fn explain(messages: &[String], new: &str) -> Vec<Incompatibility> {
-    let new = serde_json::from_str(new).unwrap_or(Value::Null);
-    let old = messages.iter().find_map(|message| {
-        let text = message.strip_prefix("{oldSchema: '")?.strip_suffix("'}")?;
-        serde_json::from_str(text).ok()
-    });
-    let old = old.unwrap_or(Value::Null);
+    let old = messages
+        .iter()
+        .find_map(|message| message.strip_prefix("{oldSchema: '")?.strip_suffix("'}"));
+    let (old, new) = (
+        ComparedSchema::of(old.unwrap_or_default()),
+        ComparedSchema::of(new),
+    );
     let reasons = messages.iter().filter(|message| !is_context(message));
-    let reasons = reasons.map(|message| match Difference::parse(message) {
-        Some(difference) => difference.explain(&old, &new),
-        // For a field without a default value, Karapace only returns its name.
-        None if is_field_name(message) && new.is_object() => {
-            without_default(message, has_field(&new, message))
+    let reasons = reasons.map(|message| {
+        let difference = Difference::parse(message);
+        let (reason, advice) = match &difference {
+            Some(difference) => difference.explain(&old, &new),
+            // For a field without a default value, Karapace only returns its name.
+            None if is_field_name(message) && new.json.is_object() => {
+                without_default(message, has_field(&new.json, message))
+            }
+            None => (message.clone(), None),
+        };
+        Incompatibility {
+            reason: shortened(&reason),
+            advice,
+            rule: difference.map(|difference| shortened(difference.kind)),
         }
-        None => Incompatibility {
-            reason: shortened(message),
-            advice: None,
-        },
     });
     reasons.take(REASONS_MAX).collect()
 }
@@ -81,7 +93,7 @@ fn has_field(schema: &Value, name: &str) -> bool {
 }
 
 /// A field without a default value that only the new or only the old schema has.
-fn without_default(field: &str, is_new: bool) -> Incompatibility {
+fn without_default(field: &str, is_new: bool) -> (String, Option<&'static str>) {
     let (reason, advice) = match is_new {
         true => (
             format!("The new field {field} has no default value."),
@@ -92,10 +104,7 @@ fn without_default(field: &str, is_new: bool) -> Incompatibility {
             "Consumers with the old schema cannot read new messages. Keep the field.",
         ),
     };
-    Incompatibility {
-        reason: shortened(&reason),
-        advice: Some(advice),
-    }
+    (reason, Some(advice))
 }
 
 fn shortened(text: &str) -> String {
@@ -108,7 +117,13 @@ impl<'a> Difference<'a> {
         let (kind, rest) = message.strip_prefix("{errorType:")?.split_once(',')?;
         let (_, rest) = rest.split_once("description:")?;
         let (description, info) = rest.split_once(", additionalInfo:").unwrap_or((rest, ""));
-        let unquoted = |text: &'a str| text.trim_end_matches('}').trim_matches(QUOTES);
+        let unquoted = |text: &'a str| {
+            let text = text.strip_suffix('}').unwrap_or(text);
+            let inner = text
+                .strip_prefix(QUOTES)
+                .and_then(|text| text.strip_suffix(QUOTES));
+            inner.unwrap_or(text)
+        };
         Some(Difference {
             kind: kind.trim_matches(QUOTES),
             description: unquoted(description),
@@ -123,47 +138,65 @@ impl<'a> Difference<'a> {
         new.is_some_and(|new| old.is_none_or(|old| new < old))
     }
 
-    fn explain(&self, old: &Value, new: &Value) -> Incompatibility {
+    /// The reason, and the advice.
+    fn explain(&self, old: &ComparedSchema<'_>, new: &ComparedSchema<'_>) -> (String, Option<&'static str>) {
         let is_new = self.reads_old_messages();
-        let field = || {
-            let reader = if is_new { new } else { old };
-            let name = path_in(self.description).and_then(|path| field_at(reader, path));
-            name.map_or_else(|| "a field".to_owned(), |name| format!("the field {name}"))
+        let path = path_in(self.description).unwrap_or_default();
+        let (reader, writer) = if is_new { (new, old) } else { (old, new) };
+        let name = reader.field_at(path).or_else(|| writer.protobuf_field(path));
+        let field = match &name {
+            Some(name) => format!("the field {name}"),
+            None if path.contains("/fields/") => format!("the field at {path}"),
+            None => "the schema".to_owned(),
         };
         let (reason, advice) = match (self.kind, is_new) {
-            ("READER_FIELD_MISSING_DEFAULT_VALUE", _) => return without_default(self.info, is_new),
+            ("READER_FIELD_MISSING_DEFAULT_VALUE", _) => {
+                let full_name = name.filter(|name| name.rsplit('.').next() == Some(self.info));
+                return without_default(full_name.as_deref().unwrap_or(self.info), is_new);
+            }
             ("TYPE_MISMATCH", _) => {
                 let change = match types(self.info, is_new) {
                     Some((before, after)) => {
-                        format!("The type of {} has changed from {before} to {after}.", field())
+                        format!("The type of {field} has changed from {before} to {after}.")
                     }
-                    None => format!("The type of {} has changed.", field()),
+                    None => format!("The type of {field} has changed."),
                 };
                 (change, "Keep the field as it is, and add a new field instead.")
             }
             ("NAME_MISMATCH", _) => (
-                "The name of a record, enum or fixed type has changed.".to_owned(),
+                format!("The name of the record, enum or fixed type of {field} has changed."),
                 "Keep the name, or add the old name to the aliases of the type.",
             ),
             ("MISSING_ENUM_SYMBOLS", true) => (
-                format!("The enum no longer has the symbols {}.", self.info),
+                format!("The enum of {field} no longer has the symbols {}.", self.info),
                 "Older messages may contain them. Keep the symbols, or give the enum a default.",
             ),
             ("MISSING_ENUM_SYMBOLS", false) => (
-                format!("The enum has new symbols: {}.", self.info),
+                format!("The enum of {field} has new symbols: {}.", self.info),
                 "Consumers with the old schema do not know them, unless the enum has a default there.",
             ),
-            _ => {
-                return Incompatibility {
-                    reason: format!("{}.", shortened(self.description.trim_end_matches('.'))),
-                    advice: None,
-                };
-            }
+            _ => return (self.sentence(name.as_deref()), None),
         };
-        Incompatibility {
-            reason: shortened(&reason),
-            advice: Some(advice),
-        }
+        (reason, Some(advice))
+    }
+
+    /// The registry's own description, with the name of the field and with the details.
+    fn sentence(&self, field: Option<&str>) -> String {
+        let subject = field.map_or_else(String::new, |name| format!("Field {name}: "));
+        let (reader, writer) = match self.reads_old_messages() {
+            true => ("new", "old"),
+            false => ("old", "new"),
+        };
+        let compared = self
+            .info
+            .strip_prefix("reader: ")
+            .and_then(|rest| rest.split_once(", writer: "));
+        let details = match compared {
+            Some((read, written)) => format!(" ({reader}: {read}, {writer}: {written})"),
+            None if self.info.is_empty() => String::new(),
+            None => format!(" ({})", self.info),
+        };
+        format!("{subject}{}{details}.", self.description.trim_end_matches('.'))
     }
 }
 
@@ -180,110 +213,11 @@ fn types(info: &str, reader_is_new: bool) -> Option<(String, String)> {
     Some((before.to_lowercase(), after.to_lowercase()))
 }
 
-/// The JSON pointer in a description: `path '/fields/1/type'`.
+/// The quoted path in a description: `'/fields/1/type'` or `'#/Order/2'`.
 fn path_in(description: &str) -> Option<&str> {
-    let (_, rest) = description.split_once("path '")?;
-    rest.split_once('\'').map(|(path, _)| path)
-}
-
-/// The names of the fields that a JSON pointer leads through, such as `customer.address`.
-fn field_at(schema: &Value, path: &str) -> Option<String> {
-    let ends = path
-        .match_indices('/')
-        .map(|(at, _)| at)
-        .skip(1)
-        .chain([path.len()]);
-    let mut names = Vec::new();
-    for part in ends.filter_map(|end| path.get(..end)) {
-        let mut segments = part.rsplit('/');
-        segments.next();
-        if segments.next() == Some("fields") {
-            names.push(schema.pointer(part)?.get("name")?.as_str()?);
-        }
-    }
-    (!names.is_empty()).then(|| names.join("."))
+    let mut pieces = description.split('\'');
+    pieces.find(|piece| piece.starts_with('/') || piece.starts_with("#/"))
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NEW: &str = r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "string"},
-        {"name": "customer", "type": {"type": "record", "name": "Customer", "fields": [{"name": "age", "type": "int"}]}}]}"#;
-
-    fn explained(messages: &[&str]) -> Vec<(String, bool)> {
-        let messages: Vec<String> = messages.iter().map(|&message| message.to_owned()).collect();
-        let reasons = explain(&messages, NEW).into_iter();
-        reasons.map(|one| (one.reason, one.advice.is_some())).collect()
-    }
-
-    #[test]
-    fn reasons_of_confluents_registry_are_explained() {
-        let found = explained(&[
-            "{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'The field 'vat' at path '/fields/2' in the new schema has no default value and is missing in the old schema', additionalInfo:'vat'}",
-            "{errorType:'TYPE_MISMATCH', description:'The type (path '/fields/1/type/fields/0/type') of a field in the new schema does not match with the old schema', additionalInfo:'reader type: INT not compatible with writer type: STRING'}",
-            "{oldSchemaVersion: 3}",
-            "{oldSchema: '{\"type\":\"string\"}'}",
-            "{validateFields: 'false', compatibility: 'BACKWARD'}",
-        ]);
-        assert_eq!(
-            found,
-            [
-                ("The new field vat has no default value.".to_owned(), true),
-                (
-                    "The type of the field customer.age has changed from string to int.".to_owned(),
-                    true
-                ),
-            ]
-        );
-    }
-
-    #[test]
-    fn the_direction_of_a_difference_is_recognized() {
-        let found = explained(&[
-            "{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'The field 'vat' at path '/fields/2' in the old schema has no default value and is missing in the new schema', additionalInfo:'vat'}",
-            "{errorType:'TYPE_MISMATCH', description:'The type (path '/fields/0/type') of a field in the old schema does not match with the new schema', additionalInfo:'reader type: LONG not compatible with writer type: STRING'}",
-            "{oldSchema: '{\"fields\": [{\"name\": \"total\"}]}'}",
-        ]);
-        assert_eq!(
-            found,
-            [
-                (
-                    "The field vat is missing, and has no default value in the old schema.".to_owned(),
-                    true
-                ),
-                (
-                    "The type of the field total has changed from long to string.".to_owned(),
-                    true
-                ),
-            ]
-        );
-    }
-
-    #[test]
-    fn names_of_fields_from_karapace_are_explained() {
-        let texts = [
-            "The new field age has no default value.",
-            "The field vat is missing, and has no default value in the old schema.",
-        ];
-        assert_eq!(
-            explained(&["age", "vat"]),
-            texts.map(|text| (text.to_owned(), true))
-        );
-    }
-
-    #[test]
-    fn other_reasons_stay_as_they_are() {
-        let found = explained(&[
-            "{errorType:\"FIELD_SCALAR_KIND_CHANGED\", description:\"The kind of a SCALAR field at path '#/Order/2' in the new schema does not match its kind in the old schema\"}",
-            "type string is not compatible with type int",
-            "{errorType:",
-        ]);
-        let texts = [
-            "The kind of a SCALAR field at path '#/Order/2' in the new schema does not match its kind in the old schema.",
-            "type string is not compatible with type int",
-            "{errorType:",
-        ];
-        assert_eq!(found, texts.map(|text| (text.to_owned(), false)));
-    }
-}
+mod tests;

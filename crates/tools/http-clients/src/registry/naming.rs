@@ -10,6 +10,28 @@ pub enum MessagePart {
     Value,
 }
 
+impl MessagePart {
+    pub fn name(self) -> &'static str {
+        match self {
+            MessagePart::Key => "key",
+            MessagePart::Value => "value",
+        }
+    }
+
+    /// The subject that serializers use by default, such as `orders-value`.
+    pub fn subject(self, topic: &str) -> String {
+        format!("{topic}-{}", self.name())
+    }
+
+    /// The header of a record that can contain the schema id of this part.
+    pub fn schema_header(self) -> &'static str {
+        match self {
+            MessagePart::Key => "__key_schema_id",
+            MessagePart::Value => "__value_schema_id",
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SubjectTopic {
     pub topic: String,

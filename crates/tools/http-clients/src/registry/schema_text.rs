@@ -52,7 +52,7 @@ pub struct Reference {
 
 impl SchemaText {
     /// The names of the rules that a producer must run, such as the encryption of a field.
-    pub fn write_rules(&self) -> Vec<&str> {
+    pub(super) fn write_rules(&self) -> Vec<&str> {
         let lists = self
             .rule_set
             .iter()

@@ -51,14 +51,14 @@ struct LevelResponse {
 
 impl SchemaRegistry {
     /// The schema with this id.
-    pub async fn schema(&self, id: u32) -> Result<SchemaText, RestError> {
+    pub(super) async fn schema(&self, id: u32) -> Result<SchemaText, RestError> {
         self.client
             .get(&format!("/schemas/ids/{id}"), SCHEMA_LIMITS)
             .await
     }
 
     /// The schema with this GUID, which is the same in all registries.
-    pub async fn schema_with_guid(&self, guid: &str) -> Result<SchemaText, RestError> {
+    pub(super) async fn schema_with_guid(&self, guid: &str) -> Result<SchemaText, RestError> {
         let path = format!("/schemas/guids/{}", segment(guid));
         self.client.get(&path, SCHEMA_LIMITS).await
     }

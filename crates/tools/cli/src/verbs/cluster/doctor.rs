@@ -14,6 +14,7 @@ mod quorum;
 mod racks;
 mod readers;
 mod replication;
+mod schemas;
 mod settings;
 mod versions;
 
@@ -61,6 +62,8 @@ pub(crate) struct DoctorArgs {
 #[serde(rename_all = "lowercase")]
 enum Verdict {
     Ok,
+    /// Worth knowing, but it may be intended.
+    Info,
     Warning,
     Failed,
     /// The check was not possible.
@@ -91,6 +94,7 @@ impl Verdict {
     fn label(self) -> &'static str {
         match self {
             Verdict::Ok => "ok",
+            Verdict::Info => "info",
             Verdict::Warning => "WARNING",
             Verdict::Failed => "FAILED",
             Verdict::Skipped => "skipped",
@@ -119,7 +123,7 @@ impl View for Findings {
     /// The problems, the worst first and each with its advice.
     fn terminal_blocks(&self) -> Vec<Block> {
         let mut rows = Vec::new();
-        for verdict in [Verdict::Failed, Verdict::Warning, Verdict::Skipped] {
+        for verdict in [Verdict::Failed, Verdict::Warning, Verdict::Info, Verdict::Skipped] {
             let mut findings = self.of(verdict).peekable();
             while let Some(finding) = findings.next() {
                 rows.push((
@@ -254,8 +258,8 @@ pub(crate) async fn examine(
 }
 
 impl Findings {
-    /// Checks topics, disks, groups and transactions. It leaves out brokers that were not `reached`, since they are
-    /// findings already and would time out again. Returns the interval of the backup.
+    /// Checks topics, disks, groups, transactions and schemas. It leaves out brokers that were not `reached`, since they
+    /// are findings already and would time out again. Returns the interval of the backup.
     async fn contents(
         &mut self,
         advertised: &AdvertisedCluster,
@@ -287,6 +291,7 @@ impl Findings {
         let topics = replication::led_by(topics, reached);
         self.groups(&client, &topics, reached).await;
         self.transactions(&client, &topics).await;
+        self.schema_registry(&client).await;
         backups::interval(&brokers)
     }
 }

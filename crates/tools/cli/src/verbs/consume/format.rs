@@ -5,8 +5,10 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
+use serde_json::value::RawValue;
 use strom_records::Record;
 
+use super::decoder::DecodedRecord;
 use crate::datetime::rfc3339;
 use crate::exit::Error;
 use crate::kafka::TopicPartition;
@@ -183,13 +185,31 @@ struct JsonRecord<'a> {
     partition: i32,
     offset: i64,
     timestamp: i64,
-    key: Option<&'a str>,
+    key: Option<JsonPart<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_base64: Option<String>,
-    value: Option<&'a str>,
+    value: Option<JsonPart<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
     headers: Vec<JsonHeader>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum JsonPart<'a> {
+    Text(&'a str),
+    Decoded(&'a RawValue),
+}
+
+impl<'a> JsonPart<'a> {
+    /// The key or value, or else its base64.
+    fn of(bytes: Option<&'a bytes::Bytes>, decoded: Option<&'a RawValue>) -> (Option<Self>, Option<String>) {
+        if let Some(json) = decoded {
+            return (Some(JsonPart::Decoded(json)), None);
+        }
+        let (text, base64) = text_of(bytes);
+        (text.map(JsonPart::Text), base64)
+    }
 }
 
 #[derive(Serialize)]
@@ -211,9 +231,14 @@ pub(crate) fn text_of(bytes: Option<&bytes::Bytes>) -> (Option<&str>, Option<Str
     }
 }
 
-pub(super) fn write_item(output: &mut Output, at: &TopicPartition, record: &Record) -> Result<(), Error> {
-    let (key, key_base64) = text_of(record.key.as_ref());
-    let (value, value_base64) = text_of(record.value.as_ref());
+pub(super) fn write_item(
+    output: &mut Output,
+    at: &TopicPartition,
+    record: &Record,
+    decoded: &DecodedRecord,
+) -> Result<(), Error> {
+    let (key, key_base64) = JsonPart::of(record.key.as_ref(), decoded.key.as_deref());
+    let (value, value_base64) = JsonPart::of(record.value.as_ref(), decoded.value.as_deref());
     let headers = record.headers.iter().map(|header| {
         let (value, value_base64) = text_of(header.value.as_ref());
         JsonHeader {

@@ -28,11 +28,12 @@ struct Session<'a> {
 }
 
 pub(super) async fn run(
-    args: &ConsumeArgs,
+    printer: Printer<'_>,
     group: &str,
     client: &Client,
     output: &mut Output,
 ) -> Result<(), Error> {
+    let args = printer.args;
     let topics = args.topics.list();
     client.topics(&topics).await?;
     let mut session = Session {
@@ -40,7 +41,7 @@ pub(super) async fn run(
         client,
         member: Member::new(client, group, &topics),
         fetcher: fetcher(args, client),
-        printer: Printer::new(args),
+        printer,
         committed: Offsets::new(),
     };
     session.join(output).await?;
@@ -107,7 +108,7 @@ impl Session<'_> {
                     match fetched {
                         Ok(parts) => {
                             for part in &parts {
-                                self.printer.print(part, output)?;
+                                self.printer.print(part, output).await?;
                             }
                             output.flush()?;
                             self.printer.drop_finished(&mut self.fetcher);

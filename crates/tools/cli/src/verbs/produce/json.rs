@@ -10,6 +10,7 @@ use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use super::encoder::Encoders;
 use super::line::{Header, Line};
 use crate::text_file::json_error;
 
@@ -76,7 +77,7 @@ impl<'de> Visitor<'de> for JsonHeaders {
     }
 }
 
-pub(super) fn parse_json(line: &[u8]) -> Result<Line, String> {
+pub(super) fn parse_json(line: &[u8], encoders: &Encoders) -> Result<Line, String> {
     let text = str::from_utf8(line).map_err(|_| {
         "the text is not UTF-8; convert the file, for example with `iconv -f WINDOWS-1252 -t UTF-8`"
             .to_owned()
@@ -91,9 +92,22 @@ pub(super) fn parse_json(line: &[u8]) -> Result<Line, String> {
         false => json_error(text, &error).replace(" at line 1 column ", " at column "),
     })?;
     let headers = read.headers.into_iter().flat_map(|headers| headers.0);
+    // An encoder needs JSON, so strings keep their quotes.
+    let part = |json: Option<&RawValue>, base64: Option<&str>, has_encoder: bool| match json {
+        Some(json) if has_encoder => Ok(Some(compact(json.get()))),
+        _ => field(json, base64),
+    };
     Ok(Line {
-        key: field(read.key.as_deref(), read.key_base64.as_deref())?,
-        value: field(read.value.as_deref(), read.value_base64.as_deref())?,
+        key: part(
+            read.key.as_deref(),
+            read.key_base64.as_deref(),
+            encoders.key.is_some(),
+        )?,
+        value: part(
+            read.value.as_deref(),
+            read.value_base64.as_deref(),
+            encoders.value.is_some(),
+        )?,
         headers: headers.map(header).collect::<Result<_, String>>()?,
         partition: read.partition,
         timestamp: read.timestamp,

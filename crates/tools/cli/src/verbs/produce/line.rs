@@ -5,6 +5,7 @@ use std::io::{self, BufRead};
 use tokio::sync::mpsc;
 
 use super::ProduceArgs;
+use super::encoder::Encoders;
 use super::json::parse_json;
 use crate::text_file::{Content, Lines};
 
@@ -16,7 +17,7 @@ pub(super) fn read_lines(
     input: impl BufRead + Send + 'static,
     args: &ProduceArgs,
 ) -> mpsc::Receiver<io::Result<Vec<u8>>> {
-    let content = match args.json || args.key_separator.is_some() {
+    let content = match args.json || args.key_separator.is_some() || args.encoding.encodes_values() {
         true => Content::Text,
         false => Content::Bytes,
     };
@@ -56,15 +57,18 @@ pub(super) struct Line {
     pub(super) timestamp: Option<i64>,
 }
 
-/// Whether the line has no record. Without `--json` and `--key-separator`, a blank line is a value like any other.
+/// Whether the line has no record. If lines are plain values, a blank line is a value like any other.
 pub(super) fn is_skipped(line: &[u8], args: &ProduceArgs) -> bool {
-    let lacks = |separator: &String| find(line, separator.as_bytes()).is_none();
-    line.trim_ascii().is_empty() && (args.json || args.key_separator.as_ref().is_some_and(lacks))
+    line.trim_ascii().is_empty()
+        && match &args.key_separator {
+            Some(separator) => find(line, separator.as_bytes()).is_none(),
+            None => args.json || args.encoding.encodes_values() && !args.null_if_empty,
+        }
 }
 
-pub(super) fn parse(line: Vec<u8>, args: &ProduceArgs) -> Result<Line, String> {
+pub(super) fn parse(line: Vec<u8>, args: &ProduceArgs, encoders: &mut Encoders) -> Result<Line, String> {
     let mut record = if args.json {
-        parse_json(&line)?
+        parse_json(&line, encoders)?
     } else if let Some(separator) = &args.key_separator {
         let at = find(&line, separator.as_bytes())
             .ok_or_else(|| format!("no key separator {separator:?} on the line"))?;
@@ -96,7 +100,23 @@ pub(super) fn parse(line: Vec<u8>, args: &ProduceArgs) -> Result<Line, String> {
         ));
     }
     record.partition = record.partition.or(args.partition);
+    encode(&mut record, encoders)?;
     Ok(record)
+}
+
+fn encode(record: &mut Line, encoders: &mut Encoders) -> Result<(), String> {
+    for (encoder, bytes) in [
+        (&mut encoders.key, &mut record.key),
+        (&mut encoders.value, &mut record.value),
+    ] {
+        if let (Some(encoder), Some(bytes)) = (encoder, bytes) {
+            *bytes = encoder.encode(bytes)?;
+            // Consumers would prefer the id in a copied header to the new one.
+            let copied = encoder.part.schema_header().as_bytes();
+            record.headers.retain(|(name, _)| name != copied);
+        }
+    }
+    Ok(())
 }
 
 fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {

@@ -3,7 +3,7 @@
 use clap::Args;
 use strom_http_clients::registry::SchemaRegistry;
 
-use super::failure;
+use super::registry_error;
 use crate::exit::Error;
 use crate::output::{Output, joined};
 
@@ -34,8 +34,8 @@ pub(super) async fn run(
     output: &mut Output,
 ) -> Result<(), Error> {
     let subject = &args.subject;
-    let mut versions = registry.all_versions(subject).await.map_err(failure)?;
-    let active = registry.active_versions(subject).await.map_err(failure)?;
+    let mut versions = registry.all_versions(subject).await.map_err(registry_error)?;
+    let active = registry.active_versions(subject).await.map_err(registry_error)?;
     versions.retain(|known| {
         let is_chosen = args.version.is_none_or(|version| version == *known);
         is_chosen && active.contains(known) != args.permanent
@@ -60,7 +60,7 @@ pub(super) async fn run(
     registry
         .delete(subject, args.version, args.permanent)
         .await
-        .map_err(failure)?;
+        .map_err(registry_error)?;
     output.note(&format!("deleted {subject} version {}", joined(&versions)));
     Ok(())
 }

@@ -4,8 +4,8 @@ use clap::Args;
 use serde::Serialize;
 use strom_http_clients::registry::{CompatibilityLevel, Reference, SchemaKind, SchemaRegistry};
 
-use super::failure;
 use super::list::kind_name;
+use super::registry_error;
 use crate::exit::Error;
 use crate::output::{Block, Output, View, joined, lines};
 
@@ -64,14 +64,14 @@ pub(super) async fn run(
 ) -> Result<(), Error> {
     let subject = &args.subject;
     let found = registry.any_version(subject, args.version).await;
-    let found = found.map_err(failure)?;
+    let found = found.map_err(registry_error)?;
     let kind = found
         .text
         .kind()
         .map_err(|reason| Error::failed(reason, "update strom"))?;
     let description = Description {
-        versions: registry.active_versions(subject).await.map_err(failure)?,
-        compatibility: registry.compatibility(subject).await.map_err(failure)?,
+        versions: registry.active_versions(subject).await.map_err(registry_error)?,
+        compatibility: registry.compatibility(subject).await.map_err(registry_error)?,
         subject: subject.clone(),
         version: found.version,
         id: found.id,

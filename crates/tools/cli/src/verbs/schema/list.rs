@@ -7,7 +7,7 @@ use serde::Serialize;
 use strom_http_clients::RestError;
 use strom_http_clients::registry::{SchemaKind, SchemaRegistry};
 
-use super::failure;
+use super::registry_error;
 use crate::exit::Error;
 use crate::output::{Block, Output, View, or_dash};
 
@@ -66,7 +66,7 @@ pub(super) async fn run(
     registry: &SchemaRegistry,
     output: &mut Output,
 ) -> Result<(), Error> {
-    let mut names = registry.subjects(false).await.map_err(failure)?;
+    let mut names = registry.subjects(false).await.map_err(registry_error)?;
     if let Some(text) = &args.text {
         names.retain(|name| name.to_lowercase().contains(&text.to_lowercase()));
     }
@@ -74,7 +74,7 @@ pub(super) async fn run(
     let mut fetches = iter(fetches).buffered(FETCHES_MAX);
     let mut subjects = Vec::new();
     while let Some(subject) = fetches.next().await {
-        subjects.push(subject.map_err(failure)?);
+        subjects.push(subject.map_err(registry_error)?);
     }
     output.show(&Subjects(subjects))
 }

@@ -12,7 +12,7 @@ use strom_http_clients::registry::{
 use strom_schemas::without_comments;
 use strom_text_file::read_text;
 
-use super::failure;
+use super::registry_error;
 use crate::args::Confirmation;
 use crate::exit::Error;
 use crate::output::{Block, Output, View};
@@ -160,16 +160,28 @@ impl View for CheckedSchema {
 
 /// Fails with the reasons if the schema is not compatible.
 async fn checked(subject: &str, new: &NewSchema, registry: &SchemaRegistry) -> Result<CheckedSchema, Error> {
-    let level = registry.compatibility(subject).await.map_err(failure)?.level;
-    let existing = registry.find(subject, new).await.map_err(failure)?;
+    let level = registry
+        .compatibility(subject)
+        .await
+        .map_err(registry_error)?
+        .level;
+    let existing = registry.find(subject, new).await.map_err(registry_error)?;
     let verdict = match existing {
         Some(_) => Verdict::Compatible,
-        None => registry.check(subject, new, &level).await.map_err(failure)?,
+        None => registry
+            .check(subject, new, &level)
+            .await
+            .map_err(registry_error)?,
     };
     if let Verdict::Incompatible(reasons) = &verdict {
-        let reasons = reasons
-            .iter()
-            .map(|one| format!("\n- {} {}", one.reason, one.advice.unwrap_or_default()));
+        let reasons = reasons.iter().map(|one| {
+            let advice = one.advice.map_or_else(String::new, |advice| format!(" {advice}"));
+            let rule = one
+                .rule
+                .as_ref()
+                .map_or_else(String::new, |rule| format!(" [{rule}]"));
+            format!("\n- {}{advice}{rule}", one.reason)
+        });
         let mut reasons: String = reasons.collect();
         if reasons.is_empty() {
             reasons.push_str("; the registry gives no reason");
@@ -231,7 +243,7 @@ pub(super) async fn register(
         args.schema.file.display()
     );
     output.confirm_at_terminal(&question, args.confirmation.yes)?;
-    let id = registry.register(subject, &new).await.map_err(failure)?;
+    let id = registry.register(subject, &new).await.map_err(registry_error)?;
     // The schema is registered, even if its version stays unknown.
     let found = registry.find(subject, &new).await.ok().flatten();
     output.show(&RegisteredVersion {
@@ -269,7 +281,7 @@ pub(super) async fn alter(
     registry
         .set_compatibility(subject, level.as_deref())
         .await
-        .map_err(failure)?;
+        .map_err(registry_error)?;
     output.note(&format!("set the compatibility of {change}"));
     Ok(())
 }

@@ -42,7 +42,7 @@ export const schemasPage = {
 const withoutRegistry = () =>
   empty(
     "This console has no schema registry",
-    "To add one, start it with ",
+    "The cluster does not serve one. To use another registry, start the console with ",
     h("code", {}, "--schema-registry URL"),
     ".",
   );

@@ -76,6 +76,9 @@ pub(super) async fn cluster_wide(round: &mut Round) {
     round.api(|_| DescribeBackupRequest::default()).await;
     round.api(|_| DescribeBalancerRequest::default()).await;
     round.api(|_| DescribeMirrorsRequest::default()).await;
+    round
+        .api(|_| DescribeSchemaRegistryRequest { include_health: true })
+        .await;
     round.api(|_| GetTelemetrySubscriptionsRequest::default()).await;
     round.api(|_| PushTelemetryRequest::default()).await;
 }

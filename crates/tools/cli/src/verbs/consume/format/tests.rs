@@ -68,7 +68,7 @@ fn a_terminal_shows_the_key_and_no_control_characters() {
 fn json_has_invalid_utf_8_in_base64() {
     let json = |record: &Record| {
         shown(record, |output, key, record| {
-            write_item(output, key, record).unwrap();
+            write_item(output, key, record, &DecodedRecord::default()).unwrap();
         })
     };
     assert_eq!(

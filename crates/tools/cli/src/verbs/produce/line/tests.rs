@@ -20,7 +20,7 @@ fn args(flags: &[&str]) -> ProduceArgs {
 }
 
 fn read(flags: &[&str], line: &str) -> Result<Line, String> {
-    parse(line.as_bytes().to_vec(), &args(flags))
+    parse(line.as_bytes().to_vec(), &args(flags), &mut Encoders::default())
 }
 
 fn bytes(text: &str) -> Option<Vec<u8>> {
@@ -83,7 +83,7 @@ fn errors_in_json_lines_name_the_cause() {
         (b"{", "does not end on this line"),
         (b"{\"value\":NaN}", "at column 10: JSON has no NaN"),
     ] {
-        let message = parse(line.to_vec(), &args(&["--json"])).unwrap_err();
+        let message = parse(line.to_vec(), &args(&["--json"]), &mut Encoders::default()).unwrap_err();
         assert!(message.contains(cause), "{message}");
     }
 }

@@ -1,0 +1,58 @@
+//! DescribeSchemaRegistry (key 20004, only in Strom): where this gateway serves the schema registry, and its health.
+
+use strom_kafka_codec::messages::{DescribeSchemaRegistryRequest, DescribeSchemaRegistryResponse};
+use strom_kafka_codec::{ByteStr, Decoder};
+use strom_security::acl::Operation;
+
+use super::call::unary;
+use super::{Call, Start};
+use crate::error_codes::kafka;
+use crate::gateway_state::GatewayState;
+
+pub(super) fn start(call: Call, body: Decoder) -> Start {
+    unary(call, body, handle)
+}
+
+async fn handle(call: Call, request: DescribeSchemaRegistryRequest) -> DescribeSchemaRegistryResponse {
+    if request.include_health
+        && let Err(refusal) = call.check_cluster(Operation::Describe)
+    {
+        return DescribeSchemaRegistryResponse {
+            error_code: kafka(refusal),
+            ..Default::default()
+        };
+    }
+    let Some((port, protocol)) = call.gateway.schema_registry() else {
+        return DescribeSchemaRegistryResponse::default();
+    };
+    let health = match request.include_health {
+        true => health(&call.gateway).await,
+        false => DescribeSchemaRegistryResponse::default(),
+    };
+    DescribeSchemaRegistryResponse {
+        port,
+        security_protocol: Some(ByteStr::from_static(protocol.name())),
+        ..health
+    }
+}
+
+async fn health(gateway: &GatewayState) -> DescribeSchemaRegistryResponse {
+    let snapshot = gateway.schema_topic().catch_up().await;
+    let (versions, unreadable_records) = snapshot.as_ref().map_or((0, 0), |snapshot| {
+        let registry = &snapshot.registry;
+        (registry.version_count(), registry.unreadable_records())
+    });
+    let name = gateway.config().settings.text("strom.schema.registry.topic");
+    let (name, image) = (name.unwrap_or_default(), gateway.metadata().image());
+    let topic = image.topic_by_name(&name);
+    let mirrored = topic.and_then(|topic| image.mirrors().topic(topic.id));
+    DescribeSchemaRegistryResponse {
+        read_error: snapshot.err().map(ByteStr::from),
+        read_only_reason: gateway.schema_topic().check_writable().err().map(ByteStr::from),
+        is_mirror: mirrored.is_some_and(|mirrored| !mirrored.is_promoted(1)),
+        versions: i64::try_from(versions).unwrap_or(i64::MAX),
+        unreadable_records: i64::try_from(unreadable_records).unwrap_or(i64::MAX),
+        topic: ByteStr::from(name),
+        ..Default::default()
+    }
+}
