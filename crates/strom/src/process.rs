@@ -59,6 +59,7 @@ async fn serve(
     let console = console::listen_in_node(console, &config.settings).await?;
     let node = Node::bind(config, environment.clone()).await?;
     let (kafka, admin) = (node.kafka_addresses(), node.admin_address()?);
+    let schema_registry = node.schema_registry_url();
     let running = Box::pin(node.run());
     if !prints_startup_message {
         return Ok(running.await?);
@@ -70,6 +71,7 @@ async fn serve(
         let address = console.as_ref().and_then(|listener| listener.local_addr().ok());
         let welcome = StartupMessage {
             kafka: &kafka,
+            schema_registry: schema_registry.as_deref(),
             admin,
             console: address,
             is_console_wanted,

@@ -32,6 +32,8 @@ const ALONE_PRESETS: &[(&str, &str)] = &[
     ("transaction.state.log.min.isr", "1"),
 ];
 const STANDALONE_LISTENERS: (&str, &str) = ("listeners", "PLAINTEXT://127.0.0.1:9092");
+const STANDALONE_SCHEMA_REGISTRY: (&str, &str) =
+    ("strom.schema.registry.listener", "PLAINTEXT://127.0.0.1:8081");
 
 /// The configuration of the node that runs this service.
 pub(crate) fn node_config(role: Role) -> Result<NodeConfig, ProcessError> {
@@ -66,7 +68,7 @@ fn standalone(args: StandaloneArgs) -> Sources {
     let mut flags = Flags::default();
     flags.put("log.dirs", args.data_dir.map(|dir| dir.display().to_string()));
     flags.put("listeners", args.kafka.as_deref().map(plaintext));
-    let presets = [ALONE_PRESETS, &[STANDALONE_LISTENERS]].concat();
+    let presets = [ALONE_PRESETS, &[STANDALONE_LISTENERS, STANDALONE_SCHEMA_REGISTRY]].concat();
     sources(&presets, flags, args.common)
 }
 

@@ -10,6 +10,7 @@ pub(crate) type Address = (SocketAddr, Option<String>);
 /// The addresses of the node, its data directory, and commands to try.
 pub(crate) struct StartupMessage<'a> {
     pub(crate) kafka: &'a [Address],
+    pub(crate) schema_registry: Option<&'a str>,
     pub(crate) admin: SocketAddr,
     pub(crate) console: Option<SocketAddr>,
     /// If the console was requested but does not run, the message gives the reason.
@@ -33,6 +34,9 @@ impl StartupMessage<'_> {
             .map_or_else(String::new, |address| format!(" --bootstrap-server {address}"));
         writeln!(out, "strom is ready")?;
         writeln!(out, "  kafka   {}", listed.join(", "))?;
+        if let Some(url) = self.schema_registry {
+            writeln!(out, "  schemas {url}")?;
+        }
         writeln!(
             out,
             "  admin   http://{}/metrics  (also /readyz, /status)",

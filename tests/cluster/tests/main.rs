@@ -9,5 +9,6 @@ mod command_line;
 mod mirrors;
 mod mtls;
 mod restore_points;
+mod schema_registry;
 mod share_groups;
 mod tiered_storage;

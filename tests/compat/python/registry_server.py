@@ -1,8 +1,5 @@
 """Starts a secured server with a schema registry, and creates the registry's clients and validated topics."""
 
-import contextlib
-
-from checks import Skip
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from secured import SecuredServer
 
@@ -53,15 +50,3 @@ class RegistryServer(SecuredServer):
 def validated_topic(target, suffix="", config=()):
     """Creates a topic that only accepts values that match a schema of its subject."""
     return target.topic(suffix, config=VALIDATED | dict(config))
-
-
-@contextlib.contextmanager
-def known_gap():
-    """Skips the check if validation rejects its records. Validation only accepts the message index that a nested Protobuf
-    message has in the stored text, but clients disagree on whether the entries of maps count."""
-    try:
-        yield
-    except AssertionError as error:
-        if "INVALID_RECORD" in str(error) or "failed the validation" in str(error):
-            raise Skip("validation rejects this client's message index") from error
-        raise

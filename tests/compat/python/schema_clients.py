@@ -10,7 +10,7 @@ import java
 from checks import check, equal, expect
 from client_programs import COMPAT
 from confluent_kafka.schema_registry import header_schema_id_serializer
-from registry_server import RegistryServer, known_gap, validated_topic
+from registry_server import RegistryServer, validated_topic
 from secured import main
 from serializers import AVRO, CART_LINE, JSON_SCHEMA, ORDERS, PROTOBUF, Protobuf
 
@@ -96,13 +96,11 @@ def guids_in_headers(target):
 
 
 @check(seconds=180)
-@known_gap()
 def a_map_before_a_nested_message_counts_for_go(target):
     all_write_and_read(Exchange(target, CART_LINE), ["go"])
 
 
 @check(seconds=180)
-@known_gap()
 def a_map_before_a_nested_message_does_not_count_for_javascript(target):
     all_write_and_read(Exchange(target, CART_LINE), ["javascript"])
 

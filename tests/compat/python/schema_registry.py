@@ -13,7 +13,7 @@ from confluent_kafka.schema_registry import (
     header_schema_id_serializer,
     topic_record_subject_name_strategy,
 )
-from registry_server import RegistryServer, known_gap, validated_topic
+from registry_server import RegistryServer, validated_topic
 from secured import ALICE, main
 from serializers import AVRO, CART_LINE, FORMATS, JSON_SCHEMA, ORDERS, Avro, Protobuf
 
@@ -125,7 +125,6 @@ def protobuf_with_a_map_that_was_registered_as_text(target):
 
 
 @check()
-@known_gap()
 def protobuf_counts_a_map_entry_that_the_registered_text_lacks(target):
     topic = validated_topic(target)
     target.secured.registry().register_schema(f"{topic}-value", Schema(CART_LINE.text, "PROTOBUF"), normalize_schemas=True)

@@ -12,7 +12,8 @@ use strom_records::{
     Batch, BatchIter, MAX_DECOMPRESSED_BYTES, ProducePolicy, ReceivedBatch, batch_from_message_set,
     validate_produce,
 };
-use strom_schemas::{Source, ValidAvro};
+use strom_schema_registry::{Caller, Origin, Registry, decide};
+use strom_schemas::{Definition, SchemaKind, Source, ValidSchema};
 use strom_types::{MetadataOffset, WallMs};
 
 const FRAME_BYTES_MAX: usize = 1024 * 1024;
@@ -129,27 +130,84 @@ pub fn snapshot(data: &[u8]) -> bool {
     true
 }
 
-/// The text of an Avro schema. A valid one can read its own messages, unless the alias of a field names another field.
-/// Printing it does not change it.
-pub fn avro_schema(data: &[u8]) -> bool {
-    let parse = |text| {
-        let name = String::new();
-        ValidAvro::parse(&[Source { name, text }])
+/// The text of a schema. Returns the kinds as which it is valid. A valid one can read its own messages, unless the alias
+/// of an Avro field names another field. Printing it does not change it.
+pub fn schema_text(data: &[u8]) -> Vec<SchemaKind> {
+    let is_valid = |kind: &SchemaKind| {
+        let parse = |text| {
+            let sources = vec![Source {
+                name: String::new(),
+                text,
+            }];
+            ValidSchema::parse(&Definition { kind: *kind, sources })
+        };
+        let Ok(schema) = parse(String::from_utf8_lossy(data).into_owned()) else {
+            return false;
+        };
+        let reasons = schema.incompatibilities(&schema).unwrap_or_default();
+        let is_ambiguous = reasons
+            .iter()
+            .any(|reason| reason.rule == "AMBIGUOUS_FIELD_ALIAS");
+        assert!(is_ambiguous || reasons.is_empty(), "{reasons:?}");
+        let [plain, normalized] =
+            [false, true].map(|normalize| parse(schema.text(normalize)).expect("its own text"));
+        assert_eq!(plain.fingerprint(), schema.fingerprint());
+        assert_eq!(normalized.text(true), schema.text(true));
+        if let Some(descriptor) = schema.serialized() {
+            _ = parse(descriptor);
+        }
+        // The end of the input serves as an arbitrary message.
+        _ = schema.validate(Some(&[0]), data.rchunks(16).next().unwrap_or_default());
+        true
     };
-    let Ok(schema) = parse(String::from_utf8_lossy(data).into_owned()) else {
-        return false;
-    };
-    let reasons = schema.incompatibilities(&schema).unwrap_or_default();
-    let is_ambiguous = reasons
-        .iter()
-        .any(|reason| reason.rule == "AMBIGUOUS_FIELD_ALIAS");
-    assert!(is_ambiguous || reasons.is_empty(), "{reasons:?}");
-    for normalize in [false, true] {
-        let again = parse(schema.text(normalize)).expect("its own text");
-        assert_eq!(again.fingerprint(), schema.fingerprint());
-        assert_eq!(again.text(normalize), schema.text(normalize));
+    [SchemaKind::Avro, SchemaKind::Protobuf, SchemaKind::Json]
+        .into_iter()
+        .filter(is_valid)
+        .collect()
+}
+
+/// Lines with the keys and values of the registry's topic in turn. Returns the number of versions. Whatever the registry
+/// has read, it answers requests, and can read what it writes.
+pub fn registry_records(data: &[u8]) -> usize {
+    let (mut registry, mut lines) = (Registry::default(), data.split(|byte| *byte == b'\n'));
+    while let Some(key) = lines.next() {
+        _ = registry.replay(Some(key), lines.next().filter(|value| !value.is_empty()));
     }
-    // The end of the input serves as an arbitrary message.
-    _ = schema.validate(data.rchunks(16).next().unwrap_or_default());
-    true
+    let versions = registry.version_count();
+    let origin = Origin {
+        id: String::new(),
+        is_restored: false,
+    };
+    let caller = Caller {
+        may: &|_, _, _| true,
+        cluster_id: "",
+        origin: &origin,
+        is_late: &|| false,
+    };
+    for (method, target) in [
+        ("GET", "/schemas?deleted=true&aliases=true&format=resolved"),
+        ("GET", "/subjects/s/versions?deletedAsNegative=true"),
+        ("POST", "/subjects/s/versions"),
+        ("PUT", "/config/s"),
+        ("DELETE", "/subjects/s"),
+        ("DELETE", "/subjects/s?permanent=true"),
+    ] {
+        let request = strom_schema_registry::Request::parse(
+            method,
+            target,
+            br#"{"schema":"[\"int\",\"null\"]"}"#.into(),
+        );
+        let decision = decide(&registry, &request.expect("a route"), &caller);
+        for record in decision
+            .ok()
+            .and_then(|decision| decision.change)
+            .into_iter()
+            .flat_map(|change| change.records)
+        {
+            registry
+                .replay(Some(&record.key), record.value.as_deref())
+                .expect("its own record");
+        }
+    }
+    versions
 }

@@ -11,10 +11,25 @@ use strom_kafka_codec::messages::{FetchRequest, MetadataRequest};
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_records::{BatchBuilder, Codec, Compression, DownConversion, NewRecord};
+use strom_schemas::SchemaKind;
 
 const AVRO_SCHEMA: &[u8] = br#"{"type":"record","name":"a.R","aliases":["Q"],"fields":[/* 1 */{"name":"a","type":["null","R"]},
 {"name":"b","type":{"type":"map","values":{"type":"enum","name":"E","symbols":["X","Y"],"default":"X"}},"default":{"k":1e3}},
 {"name":"c","type":{"type":"fixed","name":"F","size":16,"logicalType":"decimal","precision":9,"scale":2}}]}"#;
+const PROTOBUF_SCHEMA: &[u8] = br#"syntax = "proto3"; package a; import "google/protobuf/any.proto"; option java_package = "b";
+message R { map<string, R> m = 1; message I { optional sint64 x = 1 [deprecated = true]; } reserved 7 to 9, 11;
+oneof o { I i = 2; E e = 3; } enum E { X = 0; Y = -1; } repeated google.protobuf.Any any = 4; } // End"#;
+const JSON_SCHEMA: &[u8] = br##"{"type":"object","properties":{"a":{"oneOf":[{"type":"null"},{"$ref":"#"}]},
+"b":{"items":[{"enum":[1,"x"]}],"maxItems":30},"c":{"type":["string","number"],"pattern":"^(?=a)b+","multipleOf":0.5}},
+"required":["a"],"additionalProperties":false}"##;
+const REGISTRY_RECORDS: &[u8] = br#"{"keytype":"SCHEMA","subject":"r","version":1,"magic":1}
+{"subject":"r","version":1,"id":1,"schema":"{\"type\":\"fixed\",\"name\":\"F\",\"size\":1}"}
+{"keytype":"SCHEMA","subject":"s","version":2147483647,"magic":1}
+{"subject":"s","version":1,"id":2147473647,"schema":"[\"F\"]","references":[{"name":"F","subject":"r","version":1}]}
+{"keytype":"CONFIG","subject":"s","magic":0}
+{"compatibilityLevel":"FULL","defaultMetadata":{"properties":{"a":"b"}}}
+{"keytype":"NOOP","magic":0}
+{"origin":"x","highestIds":{".":2},"floor":-10}"#;
 
 fn two_requests() -> Vec<u8> {
     let metadata = encode_request_frame(1, 12, Some("client"), &MetadataRequest::default());
@@ -88,7 +103,11 @@ fn valid_input_is_accepted() {
     for (magic, codec) in [(0, Codec::Lz4), (1, Codec::None), (1, Codec::Gzip)] {
         assert!(strom_fuzz::message_set(&message_set(magic, codec)), "{codec:?}");
     }
-    assert!(strom_fuzz::snapshot(&metadata()) && strom_fuzz::avro_schema(AVRO_SCHEMA));
+    assert!(strom_fuzz::snapshot(&metadata()));
+    assert_eq!(strom_fuzz::schema_text(AVRO_SCHEMA), [SchemaKind::Avro]);
+    assert_eq!(strom_fuzz::schema_text(PROTOBUF_SCHEMA), [SchemaKind::Protobuf]);
+    assert_eq!(strom_fuzz::schema_text(JSON_SCHEMA), [SchemaKind::Json]);
+    assert_eq!(strom_fuzz::registry_records(REGISTRY_RECORDS), 2);
 }
 
 /// The input with some bytes replaced, and cut at some length.
@@ -110,12 +129,26 @@ proptest! {
         changes in prop::collection::vec(any::<(Index, u8)>(), 0..4),
         cut in any::<Index>(),
     ) {
-        strom_fuzz::avro_schema(&damaged(AVRO_SCHEMA, &changes, cut));
         strom_fuzz::request_frame(&damaged(&two_requests(), &changes, cut));
         strom_fuzz::record_batch(&damaged(&batch(Codec::None), &changes, cut));
         strom_fuzz::record_batch(&damaged(&batch(Codec::Zstd), &changes, cut));
         strom_fuzz::message_set(&damaged(&message_set(1, Codec::None), &changes, cut));
         strom_fuzz::message_set(&damaged(&message_set(0, Codec::Gzip), &changes, cut));
         strom_fuzz::snapshot(&damaged(&metadata(), &changes, cut));
+    }
+}
+
+proptest! {
+    #![proptest_config(Config { failure_persistence: None, ..Config::with_cases(1_000) })]
+
+    #[test]
+    fn damaged_schemas_are_refused_or_read(
+        changes in prop::collection::vec(any::<(Index, u8)>(), 1..4),
+        cut in any::<Index>(),
+    ) {
+        for schema in [AVRO_SCHEMA, PROTOBUF_SCHEMA, JSON_SCHEMA] {
+            strom_fuzz::schema_text(&damaged(schema, &changes, cut));
+        }
+        strom_fuzz::registry_records(&damaged(REGISTRY_RECORDS, &changes, cut));
     }
 }

@@ -47,10 +47,15 @@ impl JavaRegex {
 
     /// `bytes_max` limits the memory of each piece of the expression that needs no backtracking.
     pub fn with_size_limit(pattern: &str, bytes_max: usize) -> Result<Self, InvalidRegex> {
+        Self::with_limits(pattern, bytes_max, BACKTRACKS_MAX)
+    }
+
+    /// For expressions that run for each record, and so may backtrack less in each search.
+    pub fn with_limits(pattern: &str, bytes_max: usize, backtracks_max: usize) -> Result<Self, InvalidRegex> {
         let compile = |text: &str| {
             let mut builder = RegexBuilder::new(text);
             builder
-                .backtrack_limit(BACKTRACKS_MAX)
+                .backtrack_limit(backtracks_max)
                 .delegate_size_limit(bytes_max);
             builder.build().map(Arc::new).map_err(|error| InvalidRegex {
                 pattern: pattern.to_owned(),

@@ -110,7 +110,7 @@ pub fn examine(sources: &Sources) -> Result<Vec<Assignment>, LoadError> {
     set.extend(given(&sources.flags, "the command line"));
     providers::fill_in(&mut set, &sources.env);
     listener_parts::join(&mut set, preset);
-    let mut all = given(&sources.presets, "the role");
+    let mut all = given(&sources.presets, settings::PRESET);
     all.extend(without_effect);
     all.extend(set);
     Ok(all)

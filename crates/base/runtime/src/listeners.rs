@@ -6,6 +6,7 @@ use crate::config::Settings;
 use crate::host_port::{HostPort, is_wildcard, parse_host_port};
 
 pub const DIRECT_LISTENERS: &str = "strom.kafka.direct.listeners";
+pub const SCHEMA_REGISTRY_LISTENER: &str = "strom.schema.registry.listener";
 
 /// The security protocol of a listener.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -125,6 +126,27 @@ impl Listeners {
             of_its_kind.push(listener);
         }
         Ok(all)
+    }
+}
+
+impl Listener {
+    /// Reads [`SCHEMA_REGISTRY_LISTENER`]. Its name may also be that of a Kafka listener.
+    pub fn of_schema_registry(settings: &Settings) -> Result<Option<Self>, ListenerError> {
+        let entry = settings.text(SCHEMA_REGISTRY_LISTENER).unwrap_or_default();
+        let Some((name, mut bind)) = parse_all(SCHEMA_REGISTRY_LISTENER, &[entry.trim().to_owned()])?.pop()
+        else {
+            return Ok(None);
+        };
+        if is_wildcard(&bind.host) {
+            bind.host.clear();
+        }
+        Ok(Some(Listener {
+            protocol: protocol_of(&name, &parse_map(settings)?)?,
+            name,
+            bind,
+            advertised: None,
+            direct: None,
+        }))
     }
 }
 

@@ -257,6 +257,15 @@ fn malformed_tokens_are_refused() {
     }
 }
 
+/// Fails if any crate switches on the feature `raw_value` of `serde_json`.
+#[test]
+fn json_in_a_string_is_not_parsed() {
+    let issuer = Issuer::new(&ECDSA_P256_SHA256_FIXED_SIGNING);
+    let nested = json!({ "$serde_json::private::RawValue": "[" });
+    let token = issuer.sign(&with(header(), "x", nested), &claims());
+    verifier().verify(&token, &issuer.keys(), NOW_MS).unwrap();
+}
+
 #[test]
 fn key_sets_need_a_usable_key() {
     let key = Issuer::new(&ECDSA_P256_SHA256_FIXED_SIGNING).key("P-256");

@@ -9,7 +9,8 @@ use strom_schemas::{Source, ValidAvro};
 
 fn parse(text: String) -> Option<ValidAvro> {
     let name = String::new();
-    ValidAvro::parse(&[Source { name, text }]).ok()
+    let schema = ValidAvro::parse(&[Source { name, text }]).ok();
+    schema.filter(|schema| schema.invalid_name().is_none())
 }
 
 fn main() -> Result<(), Box<dyn Error>> {

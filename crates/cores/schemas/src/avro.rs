@@ -6,6 +6,7 @@ mod compatibility;
 mod cursor;
 mod decoder;
 mod encoder;
+mod inlining;
 mod logical;
 mod parser;
 mod resolution;
@@ -19,6 +20,7 @@ mod validator;
 use serde_json::Value;
 
 pub use self::comments::without_comments;
+pub use self::inlining::resolve_avro;
 use self::parser::{Node, Parser};
 pub use self::valid::ValidAvro;
 use super::definition::Source;

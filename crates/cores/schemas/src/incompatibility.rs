@@ -2,6 +2,11 @@
 
 use thiserror::Error;
 
+/// The number of rules that one comparison reports.
+pub(crate) const REASONS_MAX: usize = 50;
+/// The time and memory for a pair of types or for a finding, in the units of a [`ComparisonBudget`].
+pub(crate) const ENTRY_UNITS: usize = 200;
+
 /// A rule that a pair of schemas breaks. The reader is the schema of consumers, and the writer that of producers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Incompatibility {

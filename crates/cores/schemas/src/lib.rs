@@ -17,8 +17,9 @@ mod schema_id;
 mod self_describing;
 #[cfg(test)]
 mod tests;
+mod valid_schema;
 
-pub use avro::{ValidAvro, without_comments};
+pub use avro::{ValidAvro, resolve_avro, without_comments};
 pub use decimal::parse_float;
 pub use definition::{Definition, SchemaKind, Source};
 pub use encode_error::EncodeError;
@@ -32,3 +33,4 @@ pub use protobuf::ValidProtobuf;
 pub use schema::Schema;
 pub use schema_id::{REGISTRY_HEADER_LEN, SchemaId};
 pub use self_describing::{decode_cbor, decode_message_pack};
+pub use valid_schema::ValidSchema;

@@ -7,7 +7,7 @@ use uuid::Uuid;
 /// Serializers for schema registries write a zero byte and the schema id before a message.
 pub const REGISTRY_HEADER_LEN: usize = 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SchemaId {
     Number(u32),
     Guid(Uuid),

@@ -18,7 +18,7 @@ use crate::client_telemetry::ClientTelemetry;
 use crate::config::GatewayConfig;
 use crate::error::{BuildError, RunError};
 use crate::gateway_state::{GatewayParts, GatewayState};
-use crate::kafka_listener::KafkaListener;
+use crate::kafka_listener::{KafkaListener, SchemaRegistryListener};
 use crate::listener_settings::keys_of_unknown_listeners;
 use crate::metrics::Metrics;
 use crate::quota_reports;
@@ -57,6 +57,7 @@ impl App {
     pub fn build(
         config: GatewayConfig,
         listeners: Vec<KafkaListener>,
+        schema_registry: Option<SchemaRegistryListener>,
         environment: Environment,
     ) -> Result<Self, BuildError> {
         if listeners.is_empty() {
@@ -74,14 +75,11 @@ impl App {
         } = environment;
         health.set_not_ready(COMPONENT, "waiting for the metadata");
         let (watcher, metadata) = MetadataWatcher::new(controller.clone(), COMPONENT.into());
+        let listeners = bind_security(&config, listeners, schema_registry)?;
         warn_of_ineffective_keys(&config, &listeners);
-        let listeners: Vec<BoundListener> = listeners
-            .into_iter()
-            .map(|listener| listener.into_bound(&config.settings))
-            .collect::<Result<_, _>>()?;
-        let tls: Vec<_> = listeners
-            .iter()
-            .filter_map(|listener| listener.security.tls().cloned())
+        let securities = BoundListener::securities(&listeners).into_iter();
+        let tls: Vec<_> = securities
+            .filter_map(|security| security.tls().cloned())
             .collect();
         for tls in &tls {
             let shown = tls.clone();
@@ -95,6 +93,7 @@ impl App {
             has_audit: authorizer.is_some() || !listeners.iter().all(is_open),
             metrics: Metrics::new(&metrics, clock.clone()),
             authorizer,
+            schema_registry: listeners.iter().find_map(BoundListener::schema_registry),
             tls,
             client_telemetry: ClientTelemetry::new(
                 clock.clone(),
@@ -110,7 +109,7 @@ impl App {
             clock,
         }));
         register_reports(&reports, &gateway);
-        register_rack_coverage(&metrics, &gateway);
+        register_metrics(&metrics, &gateway);
         Ok(App {
             gateway,
             watcher,
@@ -166,8 +165,11 @@ impl App {
             }
             check_cluster(gateway.config(), metadata.peek().cluster_id())?;
             warn_of_missing_acls(&gateway);
-            for listener in &listeners {
-                listener.security.prepare().await?;
+            for security in BoundListener::securities(&listeners) {
+                security.prepare().await?;
+            }
+            if gateway.schema_registry().is_some() {
+                gateway.schema_topic().start_following();
             }
             prepared.notify_one();
             let mut served = pin!(Listeners::new(gateway.clone(), shutdown.clone()).run(listeners));
@@ -185,9 +187,26 @@ impl App {
             watched = watch => watched.map_err(RunError::Metadata),
             never = registered => match never {},
             never = reports => match never {},
+            never = gateway.schema_topic().follow() => match never {},
             never = gateway.client_telemetry().run() => match never {},
         }
     }
+}
+
+/// Reads the security settings of each listener.
+fn bind_security(
+    config: &GatewayConfig,
+    kafka: Vec<KafkaListener>,
+    schema_registry: Option<SchemaRegistryListener>,
+) -> Result<Vec<BoundListener>, BuildError> {
+    let bound = kafka
+        .into_iter()
+        .map(|listener| listener.into_bound(&config.settings));
+    let mut bound: Vec<BoundListener> = bound.collect::<Result<_, _>>()?;
+    if let Some(listener) = schema_registry {
+        bound.push(listener.into_bound(&config.settings, &bound)?);
+    }
+    Ok(bound)
 }
 
 /// Adds the gateway's reports to the admin server.
@@ -209,7 +228,12 @@ fn register_reports(reports: &GatewayReports, gateway: &Arc<GatewayState>) {
     reports.backup.answer_later(move || backup_report(reader.clone()));
 }
 
-fn register_rack_coverage(metrics: &strom_runtime::Metrics, gateway: &GatewayState) {
+fn register_metrics(metrics: &strom_runtime::Metrics, gateway: &GatewayState) {
+    metrics.register(|registry| {
+        gateway
+            .schema_metrics()
+            .register(registry, gateway.schema_topic().clone());
+    });
     if gateway.config().reads_from_own_rack {
         let coverage = RackCoverage {
             metadata: gateway.metadata().clone(),
@@ -219,8 +243,11 @@ fn register_rack_coverage(metrics: &strom_runtime::Metrics, gateway: &GatewaySta
     }
 }
 
-fn warn_of_ineffective_keys(config: &GatewayConfig, listeners: &[KafkaListener]) {
-    let names: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
+fn warn_of_ineffective_keys(config: &GatewayConfig, listeners: &[BoundListener]) {
+    let names: Vec<&str> = listeners
+        .iter()
+        .map(|listener| listener.address.name.as_str())
+        .collect();
     for key in keys_of_unknown_listeners(&config.settings, &names) {
         warn!(key, "this configuration key names an unknown listener");
     }

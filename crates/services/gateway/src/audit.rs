@@ -1,17 +1,17 @@
-//! The audit log: refused requests, failed logins, and changes of users, ACLs, quotas and configurations. Each event is
-//! one line of JSON (`strom_runtime::telemetry`) without secrets.
+//! The audit log: refused requests, failed logins, and changes of users, ACLs, quotas, configurations and schemas. Each
+//! event is one line of JSON (`strom_runtime::telemetry`) without secrets.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use strom_kafka_codec::ApiKey;
 use strom_locks::Mutex;
 use strom_proto::v1;
 use strom_runtime::Clock;
 use strom_runtime::telemetry::AUDIT;
 use strom_security::acl::{Operation, ResourceType};
+use strom_security::authorizer::Client;
 use strom_types::Mono;
 use tracing::info;
 
@@ -31,9 +31,9 @@ const TEXT_CHARS_MAX: usize = 256;
 /// The request that an audit event describes.
 #[derive(Clone, Copy)]
 pub(crate) struct AuditedRequest<'a> {
-    pub connection: &'a ConnectionInfo,
+    pub client: &'a Client,
     pub client_id: &'a str,
-    pub api: ApiKey,
+    pub api: &'static str,
 }
 
 pub(crate) struct Audit {
@@ -77,7 +77,7 @@ impl Audit {
         resource_type: ResourceType,
         name: &str,
     ) {
-        let client = request.connection.login.client();
+        let client = request.client;
         if let Some(left_out) = self.admit(&self.refused, (client, operation, resource_type, name)) {
             info!(
                 target: AUDIT,
@@ -85,7 +85,7 @@ impl Audit {
                 principal = %client.principal,
                 host = %client.host,
                 client_id = short(request.client_id),
-                api = request.api.name(),
+                api = request.api,
                 operation = operation.name(),
                 resource_type = resource_type.name(),
                 resource = short(name),
@@ -118,18 +118,18 @@ impl Audit {
         }
     }
 
-    /// `what` is the type of the change: `acl`, `user`, `quota`, `token` or `config`.
+    /// `what` is the type of the change: `acl`, `user`, `quota`, `token`, `config` or `schema`.
     pub(crate) fn changed(&self, request: AuditedRequest<'_>, what: &str, change: &str) {
         if !self.is_on {
             return;
         }
-        let client = request.connection.login.client();
+        let client = request.client;
         info!(
             target: AUDIT,
             event = "changed",
             principal = %client.principal,
             host = %client.host,
-            api = request.api.name(),
+            api = request.api,
             what,
             change,
         );

@@ -10,6 +10,7 @@ use std::time::Duration;
 use strom_grpc_client::{ControllerClient, MetadataCache};
 #[cfg(test)]
 use strom_locks::Mutex;
+use strom_runtime::SecurityProtocol;
 use strom_runtime::clock::Clock;
 use strom_runtime::telemetry::PastTraces;
 #[cfg(test)]
@@ -30,9 +31,12 @@ use crate::ignored_configs::IgnoredConfigs;
 use crate::message_conversion::MessageConversion;
 use crate::metrics::{BadInputLog, Direction, Metrics};
 use crate::net::{ConnectionInfo, MemoryBudget};
+use crate::parsed_schemas::ParsedSchemas;
 use crate::produce_order::ProduceOrder;
 use crate::quotas::Quotas;
 use crate::record_traffic::RecordTraffic;
+use crate::schema_metrics::SchemaMetrics;
+use crate::schema_topic::SchemaTopic;
 use crate::slow_requests::SlowRequests;
 use crate::tls::ListenerTls;
 
@@ -44,7 +48,11 @@ pub(crate) struct GatewayState {
     clock: Clock,
     metadata: MetadataCache,
     controller: ControllerClient,
-    brokers: Brokers,
+    brokers: Arc<Brokers>,
+    schema_registry: Option<(u16, SecurityProtocol)>,
+    schema_topic: Arc<SchemaTopic>,
+    parsed_schemas: ParsedSchemas,
+    schema_metrics: SchemaMetrics,
     sessions: Arc<FetchSessions>,
     auto_topic_creation: AutoTopicCreation,
     produce_order: Arc<ProduceOrder>,
@@ -80,6 +88,8 @@ pub(crate) struct GatewayParts {
     pub metrics: Metrics,
     pub past_traces: PastTraces,
     pub client_telemetry: ClientTelemetry,
+    /// The port and the protocol of the schema registry's listener.
+    pub schema_registry: Option<(u16, SecurityProtocol)>,
     /// One for each listener with TLS.
     pub tls: Vec<Arc<ListenerTls>>,
     /// `None` = every client may do everything.
@@ -98,8 +108,21 @@ impl GatewayState {
             parts.past_traces,
             traced_after.unwrap_or(Duration::MAX),
         );
+        let brokers = Arc::new(parts.brokers);
+        let schema_topic = SchemaTopic::new(
+            &parts.config,
+            parts.metadata.clone(),
+            parts.controller.clone(),
+            brokers.clone(),
+            parts.clock.clone(),
+        );
         GatewayState {
             sessions,
+            brokers,
+            schema_registry: parts.schema_registry,
+            schema_topic: Arc::new(schema_topic),
+            parsed_schemas: ParsedSchemas::default(),
+            schema_metrics: SchemaMetrics::default(),
             limits: parts.config.connection_limits(),
             memory: MemoryBudget::new(parts.config.memory_bytes),
             quotas: Quotas::from_settings(&parts.config.settings),
@@ -111,7 +134,6 @@ impl GatewayState {
             clock: parts.clock,
             metadata: parts.metadata,
             controller: parts.controller,
-            brokers: parts.brokers,
             metrics: parts.metrics,
             auto_topic_creation: AutoTopicCreation::default(),
             produce_order: Arc::default(),
@@ -154,6 +176,23 @@ impl GatewayState {
 
     pub(crate) fn brokers(&self) -> &Brokers {
         &self.brokers
+    }
+
+    /// The port and the protocol of the schema registry, if this gateway serves it.
+    pub(crate) fn schema_registry(&self) -> Option<(u16, SecurityProtocol)> {
+        self.schema_registry
+    }
+
+    pub(crate) fn schema_topic(&self) -> &Arc<SchemaTopic> {
+        &self.schema_topic
+    }
+
+    pub(crate) fn parsed_schemas(&self) -> &ParsedSchemas {
+        &self.parsed_schemas
+    }
+
+    pub(crate) fn schema_metrics(&self) -> &SchemaMetrics {
+        &self.schema_metrics
     }
 
     pub(crate) fn sessions(&self) -> &FetchSessions {

@@ -4,28 +4,29 @@
 use std::future::{Future, poll_fn};
 use std::num::NonZero;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::Poll;
 use std::thread::available_parallelism;
 
 use futures::poll;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 
 /// A handshake or login takes some milliseconds of CPU time. Half of the CPUs stay free for other work.
-pub(crate) struct HandshakePermits(Semaphore);
+pub(crate) struct HandshakePermits(Arc<Semaphore>);
 
 impl Default for HandshakePermits {
     fn default() -> Self {
         let processors = available_parallelism().map_or(1, NonZero::get);
-        HandshakePermits(Semaphore::new(processors.div_ceil(2)))
+        HandshakePermits(Arc::new(Semaphore::new(processors.div_ceil(2))))
     }
 }
 
 impl HandshakePermits {
     /// Acquires a permit for computing without waits. It is released when it is dropped.
-    pub(crate) async fn acquire(&self) -> Option<SemaphorePermit<'_>> {
+    pub(crate) async fn acquire(&self) -> Option<OwnedSemaphorePermit> {
         // The semaphore is never closed.
-        self.0.acquire().await.ok()
+        self.0.clone().acquire_owned().await.ok()
     }
 
     /// Runs a handshake. It holds a permit while it computes, but not while it waits for the client.

@@ -1,4 +1,4 @@
-//! A listener for Kafka clients, as the process passes it to the gateway.
+//! The listeners for Kafka clients and their serializers, as the process passes them to the gateway.
 
 use std::sync::Arc;
 
@@ -60,6 +60,7 @@ impl KafkaListener {
         });
         Ok(BoundListener {
             socket,
+            serves_schemas: false,
             security: Arc::new(security),
             address: Arc::new(Address {
                 is_shared: settings.list("strom.kafka.shared.listeners").contains(&name),
@@ -69,6 +70,42 @@ impl KafkaListener {
                 direct,
                 broker_ports,
                 broker_hosts: broker_hosts.transpose()?,
+            }),
+        })
+    }
+}
+
+/// The bound listener of the schema registry.
+#[derive(Debug)]
+pub struct SchemaRegistryListener {
+    /// Selects the security settings, like the name of a Kafka listener.
+    pub name: String,
+    pub socket: TcpListener,
+    pub protocol: SecurityProtocol,
+}
+
+impl SchemaRegistryListener {
+    /// Shares certificates and keys with the Kafka listener of the same name.
+    pub(crate) fn into_bound(
+        self,
+        settings: &Settings,
+        kafka: &[BoundListener],
+    ) -> Result<BoundListener, BuildError> {
+        let security = match kafka.iter().find(|listener| listener.address.name == self.name) {
+            Some(namesake) => namesake.security.clone(),
+            None => Arc::new(ListenerSecurity::from_settings(
+                settings,
+                &self.name,
+                self.protocol,
+            )?),
+        };
+        Ok(BoundListener {
+            socket: self.socket,
+            serves_schemas: true,
+            security,
+            address: Arc::new(Address {
+                name: self.name,
+                ..Address::default()
             }),
         })
     }

@@ -1,5 +1,6 @@
 //! The identity of a connection's client: known from the start, or authenticated by SASL for a limited time.
 
+mod authorization_header;
 mod bearer;
 mod exchange;
 mod http;

@@ -24,12 +24,13 @@ const REGISTRATION_ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// Describes this gateway, with a new id.
 pub(crate) fn request(config: &GatewayConfig, listeners: &[BoundListener]) -> v1::RegisterGatewayRequest {
+    let listeners = listeners.iter().filter(|listener| !listener.serves_schemas);
     let direct = listeners
-        .iter()
+        .clone()
         .filter_map(|listener| listener.address.direct.as_ref());
     v1::RegisterGatewayRequest {
         gateway_id: Bytes::copy_from_slice(Uuid::new_v4().as_bytes()),
-        listeners: listeners.iter().map(advertised_listener).collect(),
+        listeners: listeners.map(advertised_listener).collect(),
         rack: config.rack.clone().unwrap_or_default(),
         features: Some(SUPPORTED_FEATURES.to_proto()),
         direct_addresses: direct.map(DirectAddress::to_proto).collect(),

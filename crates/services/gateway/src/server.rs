@@ -1,4 +1,4 @@
-//! The Kafka listeners: accept connections, authenticate clients, and pass requests to `api`.
+//! The listeners: accept connections, authenticate clients, and pass requests to `api` or the schema registry.
 
 mod connection;
 mod file_sender;

@@ -11,9 +11,9 @@ use strom_controller::ControllerConfig;
 use strom_gateway::{GatewayConfig, ListenerSecurityError, check_listener};
 use strom_runtime::endpoint::EndpointError;
 use strom_runtime::host_port::{AddressError, HostPort};
-use strom_runtime::listeners::{DIRECT_LISTENERS, ListenerError};
+use strom_runtime::listeners::{DIRECT_LISTENERS, ListenerError, SCHEMA_REGISTRY_LISTENER};
 use strom_runtime::tls::TlsError;
-use strom_runtime::{Endpoint, InternalTls, Listener, Listeners, Settings};
+use strom_runtime::{Endpoint, InternalTls, Listener, Listeners, SecurityProtocol, Settings};
 use strom_types::{BrokerId, NodeId};
 use thiserror::Error;
 
@@ -72,6 +72,7 @@ pub struct NodeConfig {
     pub gateway: Option<GatewayConfig>,
     /// The gateway's listeners for Kafka clients.
     pub listeners: Vec<Listener>,
+    pub schema_registry: Option<Listener>,
     /// The port for broker id 0. The port for broker id N is higher by N.
     pub broker_ports: PerListener<u16>,
     /// The hosts of the brokers. `{id}` stands for the broker id.
@@ -89,7 +90,7 @@ pub struct NodeConfig {
 impl NodeConfig {
     /// Checks the listeners' security configuration as at the start: keystores, users, principal mapping rules.
     pub fn check_listeners(&self) -> Result<(), ListenerSecurityError> {
-        let mut listeners = self.listeners.iter();
+        let mut listeners = self.listeners.iter().chain(&self.schema_registry);
         listeners.try_for_each(|listener| check_listener(&self.settings, &listener.name, listener.protocol))
     }
 
@@ -113,6 +114,7 @@ impl NodeConfig {
             broker: None,
             gateway: None,
             listeners: Vec::new(),
+            schema_registry: None,
             broker_ports: PerListener::from_settings(&settings, "strom.kafka.broker.ports")
                 .map_err(ConfigError::BrokerPorts)?,
             broker_hosts: PerListener::from_settings(&settings, "strom.kafka.broker.hosts")
@@ -144,6 +146,7 @@ impl NodeConfig {
         }
         if roles.gateway {
             config.listeners = Listeners::from_settings(&config.settings)?.clients;
+            config.schema_registry = schema_registry(&config.settings, &config.listeners)?;
             config.gateway = Some(GatewayConfig::from_settings(&config.settings));
             if config.has_direct_address() && !roles.broker {
                 return Err(ConfigError::DirectWithoutBroker);
@@ -231,6 +234,18 @@ fn check_object_store(settings: &Settings) -> Result<(), ConfigError> {
     match users.into_iter().find(|key| settings.bool(key)) {
         Some(key) if url.is_none() => Err(ConfigError::ObjectStore(key)),
         _ => Ok(()),
+    }
+}
+
+/// A role's preset has no login, so it only applies to a node that is open anyway.
+fn schema_registry(settings: &Settings, kafka: &[Listener]) -> Result<Option<Listener>, ListenerError> {
+    let listener = Listener::of_schema_registry(settings);
+    let is_open = kafka
+        .iter()
+        .all(|listener| listener.protocol == SecurityProtocol::Plaintext);
+    match settings.is_preset(SCHEMA_REGISTRY_LISTENER) {
+        true => Ok(listener.ok().flatten().filter(|_| is_open)),
+        false => listener,
     }
 }
 

@@ -1,12 +1,13 @@
 //! Runs a node: binds its sockets, starts the roles, and stops them in order.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use strom_gateway::KafkaListener;
+use strom_gateway::{KafkaListener, SchemaRegistryListener};
 use strom_runtime::admin::Admin;
 use strom_runtime::host_port::HostPort;
+use strom_runtime::listeners::SCHEMA_REGISTRY_LISTENER;
 use strom_runtime::{GrpcListener, OnFailure, Supervisor, TaskGroup};
 use tokio::net::TcpListener;
 use tracing::{info, warn};
@@ -16,6 +17,7 @@ use crate::environment::Environment;
 use crate::error::NodeError;
 use crate::roles::{RoleStarter, Stages};
 
+const ADMIN_LISTENER: &str = "strom.admin.listener";
 /// Time limit for stopping the broker. Topics in page-cache mode may have gigabytes to flush.
 const FLUSH_MAX: Duration = Duration::from_secs(120);
 
@@ -24,6 +26,7 @@ pub struct Node {
     config: NodeConfig,
     environment: Environment,
     kafka: Vec<KafkaListener>,
+    schema_registry: Option<SchemaRegistryListener>,
     grpc: Option<GrpcListener>,
     admin: TcpListener,
 }
@@ -44,7 +47,9 @@ impl Node {
                 broker_hosts: config.broker_hosts.of(&listener.name).cloned(),
             });
         }
-        let admin = bind_admin(&config).await?;
+        let is_default = config.settings.setting(ADMIN_LISTENER).is_none();
+        let admin = bind_or_move(&config.admin, is_default, "probes and metrics", ADMIN_LISTENER).await?;
+        let schema_registry = bind_schema_registry(&config).await?;
         let grpc = match &config.grpc {
             Some(endpoint) => {
                 let bound = GrpcListener::bind(endpoint).await;
@@ -59,6 +64,7 @@ impl Node {
             config,
             environment,
             kafka,
+            schema_registry,
             grpc,
             admin,
         })
@@ -77,12 +83,28 @@ impl Node {
         self.admin.local_addr()
     }
 
+    /// The base URL of the schema registry, for clients on this machine.
+    pub fn schema_registry_url(&self) -> Option<String> {
+        let listener = self.schema_registry.as_ref()?;
+        let mut address = listener.socket.local_addr().ok()?;
+        if address.ip().is_unspecified() {
+            address.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        let scheme = if listener.protocol.has_tls() {
+            "https"
+        } else {
+            "http"
+        };
+        Some(format!("{scheme}://{address}"))
+    }
+
     /// Starts the roles and serves until the shutdown.
     pub async fn run(self) -> Result<(), NodeError> {
         let Node {
             config,
             environment,
             kafka,
+            schema_registry,
             grpc,
             admin,
         } = self;
@@ -99,7 +121,7 @@ impl Node {
         let _local_services = start.local_services();
         let started = tokio::select! {
             // After this only the running roles hold references, so that a stopped role releases everything.
-            started = start.run(&stages, kafka, grpc) => started,
+            started = start.run(&stages, kafka, schema_registry, grpc) => started,
             () = shutdown.cancelled() => Ok(()),
         };
         if let Err(error) = started {
@@ -147,18 +169,38 @@ fn serve_admin(stage: &TaskGroup, listener: TcpListener, environment: &Environme
     });
 }
 
-/// Binds the admin port. If the default port is taken, it uses a free one: Kafka has no such port, so configurations
-/// for several nodes on one machine do not set it.
-async fn bind_admin(config: &NodeConfig) -> Result<TcpListener, NodeError> {
-    let is_default = config.settings.setting("strom.admin.listener").is_none();
-    match bind(&config.admin).await {
-        Err(NodeError::Bind { address, source })
-            if is_default && source.kind() == io::ErrorKind::AddrInUse =>
-        {
-            let host = config.admin.host.clone();
+async fn bind_schema_registry(config: &NodeConfig) -> Result<Option<SchemaRegistryListener>, NodeError> {
+    let Some(listener) = &config.schema_registry else {
+        return Ok(None);
+    };
+    let is_default = config.settings.is_preset(SCHEMA_REGISTRY_LISTENER);
+    Ok(Some(SchemaRegistryListener {
+        name: listener.name.clone(),
+        socket: bind_or_move(
+            &listener.bind,
+            is_default,
+            "the schema registry",
+            SCHEMA_REGISTRY_LISTENER,
+        )
+        .await?,
+        protocol: listener.protocol,
+    }))
+}
+
+/// Uses a free port if a default one is taken. Kafka has no such ports, so configurations for several nodes on one
+/// machine do not set them.
+async fn bind_or_move(
+    address: &HostPort,
+    is_default: bool,
+    purpose: &str,
+    key: &str,
+) -> Result<TcpListener, NodeError> {
+    match bind(address).await {
+        Err(NodeError::Bind { source, .. }) if is_default && source.kind() == io::ErrorKind::AddrInUse => {
+            let host = address.host.clone();
             let listener = bind(&HostPort { host, port: 0 }).await?;
             let free = listener.local_addr()?;
-            warn!(taken = %address, %free, "the default port for probes and metrics is taken, using a free one; strom.admin.listener sets the port");
+            warn!(taken = %address, %free, "the default port for {purpose} is taken, using a free one; {key} sets the port");
             Ok(listener)
         }
         bound => bound,

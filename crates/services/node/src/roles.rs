@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use strom_broker::BrokerConfig;
 use strom_controller::ControllerConfig;
-use strom_gateway::{GatewayConfig, KafkaListener};
+use strom_gateway::{GatewayConfig, KafkaListener, SchemaRegistryListener};
 use strom_grpc_client::{ControllerClient, Peers};
 use strom_metadata::{Image, log_directives_of};
 use strom_proto::access;
@@ -71,6 +71,7 @@ impl RoleStarter {
         mut self,
         stages: &Stages,
         kafka: Vec<KafkaListener>,
+        schema_registry: Option<SchemaRegistryListener>,
         grpc: Option<GrpcListener>,
     ) -> Result<(), NodeError> {
         if let Some(listener) = grpc {
@@ -89,7 +90,7 @@ impl RoleStarter {
             self.broker(config, &stages.broker).await?;
         }
         if let Some(config) = self.config.gateway.take() {
-            self.gateway(config, kafka, &stages.gateway)?;
+            self.gateway(config, kafka, schema_registry, &stages.gateway)?;
         }
         Ok(())
     }
@@ -192,6 +193,7 @@ impl RoleStarter {
         &self,
         config: GatewayConfig,
         listeners: Vec<KafkaListener>,
+        schema_registry: Option<SchemaRegistryListener>,
         stage: &TaskGroup,
     ) -> Result<(), NodeError> {
         let environment = strom_gateway::Environment {
@@ -204,7 +206,7 @@ impl RoleStarter {
             peers: self.peers.clone(),
             controller: self.controllers(self.config.controllers.clone()),
         };
-        let app = strom_gateway::App::build(config, listeners, environment)?;
+        let app = strom_gateway::App::build(config, listeners, schema_registry, environment)?;
         if self.broker_id.is_none() {
             let metadata = app.metadata();
             self.follow_log_levels(stage, metadata.changes(), move || metadata.image());

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use strom_gateway::GatewayConfig;
 use strom_runtime::Endpoint;
-use strom_runtime::listeners::DIRECT_LISTENERS;
+use strom_runtime::listeners::{DIRECT_LISTENERS, SCHEMA_REGISTRY_LISTENER};
 use strom_types::{BrokerId, NodeId};
 use tempfile::TempDir;
 
@@ -44,6 +44,8 @@ pub struct ClusterBuilder {
     log_dirs: u16,
     has_racks: bool,
     has_direct_addresses: bool,
+    /// The name of its listener.
+    schema_registry: Option<&'static str>,
     tune_gateway: Option<fn(&mut GatewayConfig)>,
 }
 
@@ -68,6 +70,7 @@ impl ClusterBuilder {
             log_dirs: 1,
             has_racks: false,
             has_direct_addresses: false,
+            schema_registry: None,
             tune_gateway: None,
         }
     }
@@ -145,6 +148,13 @@ impl ClusterBuilder {
         self
     }
 
+    /// Serves the schema registry on each gateway, with a listener of this name.
+    #[must_use]
+    pub fn schema_registry(mut self, listener: &'static str) -> Self {
+        self.schema_registry = Some(listener);
+        self
+    }
+
     /// Changes gateway settings that have no configuration key, such as connection timeouts.
     #[must_use]
     pub fn tune_gateway(mut self, tune: fn(&mut GatewayConfig)) -> Self {
@@ -181,9 +191,17 @@ impl ClusterBuilder {
                 Endpoint::tcp(address.ip().to_string(), address.port())
             }),
         };
+        let mut registry_ports = Vec::new();
         for spec in &mut specs {
             let routing = self.routing_settings(spec);
             spec.settings.extend(routing);
+            if let Some((name, _)) = self.schema_registry.zip(spec.gateway) {
+                let port = Port::reserve().expect("a port");
+                let listener = format!("{name}://{}", port.address());
+                spec.settings
+                    .push((SCHEMA_REGISTRY_LISTENER.to_owned(), listener));
+                registry_ports.push(port);
+            }
         }
         let authority = Authority::new(dir.path(), "authority");
         if self.wiring == Wiring::Mtls {
@@ -195,6 +213,7 @@ impl ClusterBuilder {
         Cluster::new(ClusterLayout {
             dir,
             ports,
+            registry_ports,
             reserved,
             processes: specs.into_iter().map(Process::new).collect(),
             authority,

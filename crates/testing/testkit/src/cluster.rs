@@ -43,6 +43,8 @@ pub(crate) struct ClusterLayout {
     pub dir: TempDir,
     /// The ports of the gateways.
     pub ports: Vec<Port>,
+    /// The ports of their schema registries.
+    pub registry_ports: Vec<Port>,
     /// The ports of internal listeners.
     pub reserved: Vec<Port>,
     pub processes: Vec<Process>,
@@ -55,6 +57,7 @@ pub(crate) struct ClusterLayout {
 pub struct Cluster {
     processes: Vec<Process>,
     ports: Vec<Port>,
+    registry_ports: Vec<Port>,
     /// The ports of internal listeners.
     _reserved: Vec<Port>,
     authority: Authority,
@@ -75,6 +78,7 @@ impl Cluster {
         Cluster {
             processes: layout.processes,
             ports: layout.ports,
+            registry_ports: layout.registry_ports,
             _reserved: layout.reserved,
             authority: layout.authority,
             watch: LogWatch::start(dirs),
@@ -103,6 +107,14 @@ impl Cluster {
     pub fn gateway(&self, n: u16) -> String {
         let port = self.ports.get(usize::from(n));
         port.expect("a gateway of that number").address().to_string()
+    }
+
+    /// The address of one gateway's schema registry.
+    pub fn schema_registry(&self, n: u16) -> String {
+        let port = self.registry_ports.get(usize::from(n));
+        port.expect("a gateway with a schema registry")
+            .address()
+            .to_string()
     }
 
     /// The address at which other processes reach a member's process.

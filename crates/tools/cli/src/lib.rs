@@ -25,6 +25,7 @@ mod datetime;
 mod exit;
 mod hints;
 mod interrupt;
+mod json_text;
 mod kafka_tools;
 mod local_node;
 mod output;

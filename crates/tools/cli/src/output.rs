@@ -210,12 +210,19 @@ impl Output {
 
     /// Prints one value of a stream for programs: a line of JSON, or a YAML document.
     pub(crate) fn item(&mut self, value: &impl Serialize) -> Result<(), Error> {
-        if self.format == Format::Yaml {
-            self.out.write_all(b"---\n").map_err(Error::Output)?;
-            return self.yaml(value);
+        self.json_item(&serde_json::to_string(value).map_err(|error| Error::Output(error.into()))?)
+    }
+
+    /// Like [`Self::item`], for a line of JSON.
+    pub(crate) fn json_item(&mut self, json: &str) -> Result<(), Error> {
+        if self.format != Format::Yaml {
+            return writeln!(self.out, "{}", escape::json(json)).map_err(Error::Output);
         }
-        let json = serde_json::to_string(value).map_err(|error| Error::Output(error.into()))?;
-        writeln!(self.out, "{}", escape::json(&json)).map_err(Error::Output)
+        let value = json
+            .parse::<serde_json::Value>()
+            .map_err(|error| Error::Output(error.into()))?;
+        self.out.write_all(b"---\n").map_err(Error::Output)?;
+        self.yaml(&value)
     }
 
     fn yaml(&mut self, value: &impl Serialize) -> Result<(), Error> {

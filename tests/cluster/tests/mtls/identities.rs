@@ -143,6 +143,7 @@ async fn a_broker_may_produce_only_to_dead_letter_topics() {
             acks: -1,
             timeout_ms: 30_000,
             partitions: vec![ProducePartition {
+                expected_offset: None,
                 topic_id: topic.as_bytes().to_vec().into(),
                 partition: 0,
                 length: u32::try_from(records.len()).unwrap(),

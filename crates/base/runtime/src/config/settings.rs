@@ -16,6 +16,9 @@ pub struct Setting {
     pub place: String,
 }
 
+/// The place of the values that a role sets itself.
+pub(super) const PRESET: &str = "the role";
+
 /// The static configuration of a process. The typed methods return the default of the registry if a key is not set.
 /// They panic if the key is not in the registry or has another type, which is a bug in the caller.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -48,6 +51,11 @@ impl Settings {
     /// The configured values without defaults. The dynamic configuration of the cluster overrides them.
     pub fn static_layer(&self) -> &ConfigMap {
         &self.values
+    }
+
+    /// Whether the value comes from the role, and not from the user.
+    pub fn is_preset(&self, name: &str) -> bool {
+        self.places.get(name).is_some_and(|place| place == PRESET)
     }
 
     /// The configured value with its source. `None` if the default applies.

@@ -6,11 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::resolution::{Resolution, Type};
-use crate::incompatibility::{ComparisonBudget, Incompatibility, TooComplex};
-
-const REASONS_MAX: usize = 50;
-/// The memory for a pair, or for one of its parts or faults.
-const ENTRY_UNITS: usize = 200;
+use crate::incompatibility::{ComparisonBudget, ENTRY_UNITS, Incompatibility, REASONS_MAX, TooComplex};
 
 /// A type of the reader and one of the writer, by their indexes.
 type Key = (usize, usize);

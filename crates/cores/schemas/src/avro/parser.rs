@@ -75,6 +75,8 @@ pub(super) struct Parser {
     pub(super) declarations: Vec<Declaration>,
     /// The first rule of the specification that a schema breaks, although its messages can be decoded.
     pub(super) violation: Option<String>,
+    /// The first name with characters that the specification forbids. Some libraries and registries accept such names.
+    pub(super) invalid_name: Option<String>,
     /// The named types, in the order in which their declarations end.
     pub(super) completed: Vec<usize>,
     /// Named types by their full name.
@@ -220,6 +222,11 @@ impl Parser {
         let (namespace, _) = split_name(&full);
         let checked = specification::check_named(kind, &full, json);
         self.record_violation(checked.map_err(|reason| format!("{full}: {reason}")));
+        let invalid_name = specification::check_names(&full, json).err();
+        self.invalid_name = self
+            .invalid_name
+            .take()
+            .or(invalid_name.map(|reason| format!("{full}: {reason}")));
         // Add the name before parsing the fields, because these can refer to the type itself.
         let at = self.push(Node::Null, &full);
         let earlier = self.named.insert(full.clone(), at);
@@ -235,14 +242,19 @@ impl Parser {
                 fields: self.fields(json, namespace)?,
             }),
         };
-        let node = node.ok_or_else(|| format!("{full} is incomplete"))?;
+        let attribute = if kind == "enum" { "list of symbols" } else { "size" };
+        let node = node.ok_or_else(|| format!("{full} has no valid {attribute}"))?;
         // Two references can each contain the same type, and Java prints a type again if a reference only contains it.
         match (earlier.and_then(|at| self.nodes.get(at)), &node) {
             (None, _) => {}
             (Some(Node::Enum(first)), Node::Enum(second)) if first == second => {}
             (Some(Node::Fixed(first)), Node::Fixed(second)) if first == second => {}
             (Some(Node::Record { fields: first, .. }), Node::Record { fields: second, .. })
-                if first.len() == second.len() && first.iter().zip(second).all(|(one, other)| self.is_same_field(one, other)) => {}
+                if first.len() == second.len()
+                    && first
+                        .iter()
+                        .zip(second)
+                        .all(|(one, other)| self.is_same_field(one, other)) => {}
             _ => self.record_violation(Err(format!("{full} is defined twice"))),
         }
         if let Some(place) = self.nodes.get_mut(at) {
@@ -261,11 +273,14 @@ impl Parser {
     fn is_same_type(&self, one: usize, other: usize) -> bool {
         let name = |at: usize| self.declarations.get(at).map(|declaration| &declaration.name);
         match (self.nodes.get(one), self.nodes.get(other)) {
-            (Some(Node::Array(one)), Some(Node::Array(other))) | (Some(Node::Map(one)), Some(Node::Map(other))) => {
-                self.is_same_type(*one, *other)
-            }
+            (Some(Node::Array(one)), Some(Node::Array(other)))
+            | (Some(Node::Map(one)), Some(Node::Map(other))) => self.is_same_type(*one, *other),
             (Some(Node::Union(one)), Some(Node::Union(other))) => {
-                one.len() == other.len() && one.iter().zip(other).all(|(one, other)| self.is_same_type(one.node, other.node))
+                one.len() == other.len()
+                    && one
+                        .iter()
+                        .zip(other)
+                        .all(|(one, other)| self.is_same_type(one.node, other.node))
             }
             _ => name(one) == name(other),
         }

@@ -18,8 +18,9 @@ pub(super) fn check_union<'a>(names: impl Iterator<Item = &'a str>, has_union: b
 
 /// Checks the declaration of a record, an enum or a fixed type, without the types inside it.
 pub(super) fn check_named(kind: &str, full_name: &str, json: &ExactJson) -> Result<(), String> {
-    let (_, short_name) = split_name(full_name);
-    check_name(short_name)?;
+    if split_name(full_name).1.is_empty() {
+        return Err("the name is empty".to_owned());
+    }
     if primitive(full_name).is_some() {
         return Err("this is the name of a primitive type".to_owned());
     }
@@ -37,7 +38,6 @@ pub(super) fn check_named(kind: &str, full_name: &str, json: &ExactJson) -> Resu
 
 fn check_symbols(symbols: &[ExactJson], default: Option<&str>) -> Result<(), String> {
     let mut symbols = symbols.iter().filter_map(ExactJson::as_str);
-    symbols.clone().try_for_each(check_name)?;
     if let Some(symbol) = repeated(symbols.clone()) {
         return Err(format!("the symbol {symbol} appears twice"));
     }
@@ -51,7 +51,6 @@ fn check_symbols(symbols: &[ExactJson], default: Option<&str>) -> Result<(), Str
 
 fn check_fields(fields: &[ExactJson]) -> Result<(), String> {
     let names = fields.iter().filter_map(|field| field.get("name")?.as_str());
-    names.clone().try_for_each(check_name)?;
     if let Some(name) = repeated(names) {
         return Err(format!("the field {name} appears twice"));
     }
@@ -88,6 +87,21 @@ fn check_aliases(json: &ExactJson) -> Result<(), String> {
         }
         _ => Ok(()),
     }
+}
+
+/// Checks the characters in the name of a type, and in those of its fields or symbols.
+pub(super) fn check_names(full_name: &str, json: &ExactJson) -> Result<(), String> {
+    let members = match json.get("type").and_then(ExactJson::as_str) {
+        Some("enum") => json.get("symbols"),
+        Some("fixed") => None,
+        _ => json.get("fields"),
+    };
+    let members = members.and_then(ExactJson::as_array).unwrap_or_default().iter();
+    let names = members.filter_map(|member| member.get("name").unwrap_or(member).as_str());
+    [split_name(full_name).1]
+        .into_iter()
+        .chain(names)
+        .try_for_each(check_name)
 }
 
 /// The specification allows only ASCII, but Java's parser accepts the letters of all languages.

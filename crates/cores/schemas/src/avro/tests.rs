@@ -119,7 +119,10 @@ fn invalid_schemas_are_rejected() {
         ("<html>", "unknown type <html>"),
         ("{}", "a type has no type"),
         (r#"{"type": "record", "name": "R"}"#, "no fields"),
-        (r#"{"type": "enum", "name": "E"}"#, "E is incomplete"),
+        (
+            r#"{"type": "enum", "name": "E"}"#,
+            "E has no valid list of symbols",
+        ),
         (r#"["null", "Person"]"#, "unknown type Person"),
         (&deep, "not valid JSON"),
     ] {

@@ -18,6 +18,7 @@ pub struct ValidAvro {
     plain_text: String,
     normalized_text: String,
     fingerprint: Fingerprint,
+    invalid_name: Option<String>,
 }
 
 impl ValidAvro {
@@ -34,12 +35,18 @@ impl ValidAvro {
         let mut fingerprint = FingerprintBuilder::new();
         fingerprint.add_json(&normalized);
         Ok(ValidAvro {
+            invalid_name: parser.invalid_name.take(),
             layout: Layout::new(parser),
             root,
             plain_text: Form::Plain.rewrite(&json).compact(false),
             normalized_text: normalized.compact(false),
             fingerprint: fingerprint.build(),
         })
+    }
+
+    /// Why a name breaks the specification. Schemas from other registries can have such names, so they are parsed anyway.
+    pub fn invalid_name(&self) -> Option<&str> {
+        self.invalid_name.as_deref()
     }
 
     /// Serializers parse a schema and print it again before they look it up, so the fingerprint ignores what that changes.

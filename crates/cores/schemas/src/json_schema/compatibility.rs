@@ -14,11 +14,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use self::comparison::{Comparison, Finding};
 use super::graph::{Graph, NodeId, ROOT};
-use crate::incompatibility::{ComparisonBudget, Incompatibility, TooComplex};
+use crate::incompatibility::{ComparisonBudget, ENTRY_UNITS, Incompatibility, REASONS_MAX, TooComplex};
 
-const REASONS_MAX: usize = 50;
-/// The memory for a pair or a finding.
-const ENTRY_UNITS: usize = 200;
 /// The time for looking up a pair, a name or a value.
 const LOOKUP_UNITS: usize = 32;
 

@@ -35,6 +35,9 @@ use crate::encode_error::EncodeError;
 use crate::fingerprint::{Fingerprint, FingerprintBuilder};
 use crate::incompatibility::{Incompatibility, TooComplex};
 
+/// Limits the types with which one record is checked.
+const POSSIBLE_TYPES_MAX: usize = 16;
+
 #[derive(Debug)]
 pub struct ValidProtobuf {
     /// With the names and the order of the source.
@@ -117,15 +120,63 @@ impl ValidProtobuf {
         self.take_message_type(&mut payload)?.0.strip_prefix('.')
     }
 
+    /// Like comparing [`Self::record_name`], but also accepts the indexes of serializers that count in another way.
+    pub fn has_record_name(&self, indexes: &[u8], name: &str) -> bool {
+        let is_named = |(full_name, _): &(&String, _)| full_name.strip_prefix('.') == Some(name);
+        self.record_name(indexes) == Some(name) || self.possible_types(indexes).iter().any(is_named)
+    }
+
     /// Checks the bytes after the schema id. They start with the index path, unless a record header has it in `indexes`.
     pub fn validate(&self, indexes: Option<&[u8]>, mut payload: &[u8]) -> Result<(), EncodeError> {
-        let selected = match indexes {
-            Some(mut indexes) => self.take_message_type(&mut indexes),
-            None => self.take_message_type(&mut payload),
-        };
-        let (_, message) = selected
-            .ok_or_else(|| EncodeError::new("the message indexes select no message type of the schema"))?;
-        payload::validate(&self.types, message, payload)
+        let path = indexes.unwrap_or(payload);
+        let unknown = || EncodeError::new("the message indexes select no message type of the schema");
+        if indexes.is_none() {
+            take_index_path(&mut payload).map(drop).ok_or_else(unknown)?;
+        }
+        let check = |(_, message): (&String, &MessageType)| payload::validate(&self.types, message, payload);
+        let checked = self
+            .take_message_type(&mut { path })
+            .map_or_else(|| Err(unknown()), check);
+        checked.or_else(|error| {
+            self.possible_types(path)
+                .into_iter()
+                .find_map(|other| check(other).ok())
+                .ok_or(error)
+        })
+    }
+
+    /// The types that an index path can select. Some serializers count the entry types of the maps before a nested
+    /// message and some do not, whatever the stored text has.
+    fn possible_types(&self, mut indexes: &[u8]) -> Vec<(&String, &MessageType)> {
+        let mut scopes = vec![(self.reexported.as_ref().unwrap_or(&self.messages), 0)];
+        let mut selected = Vec::new();
+        for index in take_index_path(&mut indexes).into_iter().flatten() {
+            let Ok(index) = usize::try_from(index) else {
+                return Vec::new();
+            };
+            let candidates = scopes.iter().flat_map(|&(names, maps)| {
+                let types = names
+                    .iter()
+                    .filter_map(|name| self.types.messages.get_key_value(name));
+                let declared = types.filter(|(_, message)| !message.is_map_entry);
+                declared
+                    .take(index.saturating_add(1))
+                    .skip(index.saturating_sub(maps))
+            });
+            selected = candidates.take(POSSIBLE_TYPES_MAX).collect();
+            let maps = |message: &MessageType| {
+                message
+                    .fields
+                    .values()
+                    .filter(|field| self.types.map_fields(field).is_some())
+                    .count()
+            };
+            scopes = selected
+                .iter()
+                .map(|&(_, message)| (&message.nested, maps(message)))
+                .collect();
+        }
+        selected
     }
 
     fn take_message_type(&self, rest: &mut &[u8]) -> Option<(&String, &MessageType)> {

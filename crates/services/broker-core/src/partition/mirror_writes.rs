@@ -104,6 +104,26 @@ impl MirrorWrites {
     }
 }
 
+impl Inner {
+    /// Decides about conditional appends, and about other batches for the topic of the schema registry.
+    fn check_condition(
+        &self,
+        batch: &ValidatedBatch,
+        leader_epoch: LeaderEpoch,
+        log_end: impl FnOnce() -> Offset,
+    ) -> Result<(), ErrorCode> {
+        if !self.config.is_schema_registry && batch.expected_offset().is_none() {
+            return Ok(());
+        }
+        let target = AppendTarget {
+            is_schema_registry: self.config.is_schema_registry,
+            is_mirrored: !self.mirror.gate.appends_writes(leader_epoch),
+            log_end: log_end(),
+        };
+        target.admit(batch.expected_offset())
+    }
+}
+
 impl Partition {
     /// Call this before the partition can lead, and when the metadata changes.
     pub(crate) fn set_mirror_role(&self, role: MirrorRole) {
@@ -130,14 +150,7 @@ impl Partition {
         batch: &ValidatedBatch,
     ) -> Result<(LeaderEpoch, WriteAdmission), ErrorCode> {
         let leader_epoch = self.admit_append(inner, batch)?;
-        if inner.config.is_schema_registry || batch.expected_offset().is_some() {
-            let target = AppendTarget {
-                is_schema_registry: inner.config.is_schema_registry,
-                is_mirrored: !inner.mirror.gate.appends_writes(leader_epoch),
-                log_end: self.log.local().log_end_offset(),
-            };
-            target.admit(batch.expected_offset())?;
-        }
+        inner.check_condition(batch, leader_epoch, || self.log.local().log_end_offset())?;
         let last_batch_of = |id| self.log.local().last_batch_of(id).map_err(|error| error.code());
         let header = write_header(&batch.batch.header);
         Ok((

@@ -59,9 +59,9 @@ impl Call {
 
     pub(crate) fn audited(&self) -> AuditedRequest<'_> {
         AuditedRequest {
-            connection: &self.connection,
+            client: self.connection.login.client(),
             client_id: self.client_id(),
-            api: self.api,
+            api: self.api.name(),
         }
     }
 

@@ -4,6 +4,7 @@ mod leader_hints;
 mod message_sets;
 mod partition_reply;
 mod request_rules;
+mod schema_validation;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use bytes::Bytes;
 use leader_hints::{add_leader_hints, drop_leader_hints};
 use message_sets::ConvertedSets;
 use partition_reply::{Slot, failed, partition_name, partition_reply, set_error, slot_mut};
+use schema_validation::{Refusal, RefusedBatches};
 use strom_grpc_client::ProduceCall;
 use strom_kafka_codec::Decoder;
 use strom_kafka_codec::messages::produce_request::PartitionProduceData;
@@ -103,6 +105,10 @@ async fn submit(call: &Call, request: ProduceRequest, converted: &ConvertedSets)
     let bytes = partitions.flat_map(|data| &data.records).map(Bytes::len).sum();
     let image = call.gateway.metadata().image();
     let allowed = request_rules::check(call, &image, &request);
+    let mut refused = match allowed.is_ok() && schema_validation::is_needed(call, &image, &request) {
+        true => Box::pin(schema_validation::validate(call, &image, &request)).await,
+        false => RefusedBatches::default(),
+    };
     let head = ProduceHead {
         acks: i32::from(request.acks),
         timeout_ms: u32::try_from(request.timeout_ms).unwrap_or(0),
@@ -127,7 +133,15 @@ async fn submit(call: &Call, request: ProduceRequest, converted: &ConvertedSets)
                 partition: partition_index,
             };
             let index = data.index;
-            let found = found.and_then(|topic| converted.check(slot).map(|()| topic));
+            let found = match refused.take(slot) {
+                // Like a leader's refusal, this is final, so the producer's later batches do not wait for a retry.
+                Some(Refusal::Invalid(reply)) => {
+                    replies.push(partition_reply(index, reply));
+                    continue;
+                }
+                Some(Refusal::Unchecked(code)) => Err(code),
+                None => found.and_then(|topic| converted.check(slot).map(|()| topic)),
+            };
             let part = allowed.and_then(|()| partition_batch(call, request.acks, named, found, slot, data));
             replies.push(match part {
                 Ok(part) => route_to_leader(call, &image, part, &mut batches_by_broker),
@@ -250,6 +264,7 @@ async fn send(
                 topic_id: topic_id_bytes(part.key.topic_id),
                 partition: part.key.partition,
                 length: u32::try_from(part.records.len()).unwrap_or(u32::MAX),
+                expected_offset: None,
             });
             payload.push(part.records);
             let slot = part.slot;

@@ -11,7 +11,7 @@ use strom_types::BrokerId;
 use super::broker_hosts::BrokerHosts;
 
 /// Clients get the addresses of the listener that they are connected to.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Address {
     pub name: String,
     /// Empty if it is not configured. Clients then get the address that they connected to.

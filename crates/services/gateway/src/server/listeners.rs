@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::OptionFuture;
+use itertools::Itertools;
 use strom_runtime::SecurityProtocol;
 use strom_runtime::host_port::HostPort;
 use strom_runtime::shutdown::Shutdown;
@@ -21,13 +22,15 @@ use tracing::{debug, info, warn};
 use super::connection::Connection;
 use super::listener_security::{AdmittedClient, ListenerSecurity};
 use super::rack_outages::close_connections_after_outages;
-use super::unauthenticated::{UnauthenticatedConnection, UnauthenticatedConnections};
+use super::unauthenticated::UnauthenticatedConnections;
 use crate::gateway_state::GatewayState;
 use crate::nearest_replica::{FollowerReads, Redirects};
 use crate::net::{
-    AcceptRate, Address, Admission, CloseReason, ConnectionCounts, ConnectionInfo, ReplyLimit, Throttle,
+    AcceptRate, Address, Admission, ClientStream, CloseReason, ConnectionCounts, ConnectionInfo, ReplyLimit,
+    Throttle,
 };
 use crate::read_position::ReadPosition;
+use crate::schema_registry::SchemaRegistry;
 use crate::share_sessions::ShareSessions;
 
 /// Pause before the gateway tries again to open a broker's port.
@@ -38,8 +41,24 @@ const NEW_CONNECTION_WAIT_MAX: Duration = Duration::from_secs(10);
 /// A listener with its open bootstrap socket.
 pub(crate) struct BoundListener {
     pub socket: TcpListener,
+    /// Clients speak HTTP to the schema registry, instead of Kafka's protocol.
+    pub serves_schemas: bool,
     pub address: Arc<Address>,
     pub security: Arc<ListenerSecurity>,
+}
+
+impl BoundListener {
+    /// The port and the protocol, if this is the listener of the schema registry.
+    pub(crate) fn schema_registry(&self) -> Option<(u16, SecurityProtocol)> {
+        let port = self.socket.local_addr().ok()?.port();
+        self.serves_schemas.then(|| (port, self.security.protocol()))
+    }
+
+    /// Each one once, although listeners can share it.
+    pub(crate) fn securities(listeners: &[BoundListener]) -> Vec<&ListenerSecurity> {
+        let distinct = listeners.iter().unique_by(|listener| &listener.address.name);
+        distinct.map(|listener| &*listener.security).collect()
+    }
 }
 
 /// Shared by the connections of one port.
@@ -47,6 +66,7 @@ pub(crate) struct BoundListener {
 struct Port {
     /// The listener's name.
     name: Arc<str>,
+    serves_schemas: bool,
     address: Arc<Address>,
     security: Arc<ListenerSecurity>,
     /// Shared by all ports of the listener.
@@ -60,6 +80,7 @@ struct Port {
 /// Accepts connections until shutdown, and then answers the requests in flight.
 pub(crate) struct Listeners {
     gateway: Arc<GatewayState>,
+    schema_registry: SchemaRegistry,
     counts: ConnectionCounts,
     unauthenticated: UnauthenticatedConnections,
     shutdown: Shutdown,
@@ -75,6 +96,7 @@ impl Listeners {
         let stop_max = gateway.config().settings.millis("strom.shutdown.timeout.ms");
         Listeners {
             drain_max: stop_max.unwrap_or_default() / 2,
+            schema_registry: SchemaRegistry::new(gateway.clone()),
             gateway,
             counts,
             unauthenticated: UnauthenticatedConnections::default(),
@@ -89,14 +111,18 @@ impl Listeners {
             this.gateway.clone(),
             this.shutdown.clone(),
         ));
+        for security in BoundListener::securities(&listeners) {
+            tasks.spawn(security.watch(&this.shutdown));
+        }
         for listener in listeners {
             let BoundListener {
                 socket,
+                serves_schemas,
                 address,
                 security,
             } = listener;
-            tasks.spawn(security.watch(&this.shutdown));
             let port = Port {
+                serves_schemas,
                 name: address.name.as_str().into(),
                 address,
                 security,
@@ -228,10 +254,19 @@ impl Listeners {
         let served = async {
             let admitted = tokio::select! {
                 () = stop.cancelled() => return CloseReason::Stopped,
-                admitted = Box::pin(self.accept_client(stream, peer, &port, &stop, unauthenticated)) => admitted,
+                admitted = Box::pin(self.accept_client(stream, peer, &port, &stop)) => admitted,
             };
             match admitted {
-                Ok(mut connection) => {
+                Ok(client) if port.serves_schemas => {
+                    Box::pin(self.schema_registry.serve(client.1, client.0, unauthenticated)).await
+                }
+                Ok(client) => {
+                    let mut connection = Box::new(Connection::new(
+                        self.gateway.clone(),
+                        client.0,
+                        client.1,
+                        unauthenticated,
+                    ));
                     info = Some(connection.info());
                     connection.serve(&stop).await
                 }
@@ -276,8 +311,7 @@ impl Listeners {
         peer: SocketAddr,
         port: &Port,
         stop: &Shutdown,
-        unauthenticated: Option<UnauthenticatedConnection>,
-    ) -> Result<Box<Connection>, CloseReason> {
+    ) -> Result<Box<(ConnectionInfo, ClientStream)>, CloseReason> {
         let wait = self.gateway.connection_delay(peer.ip());
         if wait > NEW_CONNECTION_WAIT_MAX {
             return Err(CloseReason::TooManyNew);
@@ -313,12 +347,7 @@ impl Listeners {
             throttle: Throttle::default(),
             share_sessions: ShareSessions::default(),
         };
-        Ok(Box::new(Connection::new(
-            self.gateway.clone(),
-            info,
-            stream,
-            unauthenticated,
-        )))
+        Ok(Box::new((info, stream)))
     }
 }
 

@@ -11,7 +11,7 @@ use super::schema_text::{Reference, SCHEMA_BYTES_MAX, SchemaText};
 use super::settings::SchemaRegistry;
 use crate::RestError;
 
-const REFERENCES_MAX: usize = 100;
+const REFERENCES_MAX: usize = 200;
 
 #[derive(Clone, Debug, Error)]
 pub enum SchemaError {

@@ -11,7 +11,7 @@ fn parse(json: &Value) -> ValidAvro {
 }
 
 fn violation(json: &Value) -> Option<String> {
-    valid(&[&json.to_string()]).err()
+    valid(&[&json.to_string()]).map_or_else(Some, |schema| schema.invalid_name().map(str::to_owned))
 }
 
 fn record(name: &str, fields: impl IntoIterator<Item = Value>) -> Value {
@@ -259,9 +259,17 @@ fn aliases_do_not_repeat_their_namespace_in_memory() {
 
 #[test]
 fn a_record_may_be_defined_again_with_the_same_fields() {
-    let inner = |kind: &str| record("Inner", [field("x", json!(["null", { "type": "array", "items": kind }]))]);
+    let inner = |kind: &str| {
+        record(
+            "Inner",
+            [field("x", json!(["null", { "type": "array", "items": kind }]))],
+        )
+    };
     let twice = |kind| violation(&record("R", [field("a", inner("int")), field("b", inner(kind))]));
-    assert_eq!((twice("int"), twice("long").as_deref()), (None, Some("Inner is defined twice")));
+    assert_eq!(
+        (twice("int"), twice("long").as_deref()),
+        (None, Some("Inner is defined twice"))
+    );
 }
 
 #[test]

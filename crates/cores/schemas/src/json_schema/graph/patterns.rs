@@ -11,6 +11,8 @@ const COMPILED_BYTES_MAX: usize = 64 << 20;
 const SIZES: [usize; 3] = [32 << 10, 256 << 10, 2 << 20];
 /// The memory for each byte of a pattern, without counted repetitions.
 const BYTES_PER_LETTER: usize = 256;
+/// For each search. The library does not report how many it has used, so each search is charged for a share of them.
+const BACKTRACKS_MAX: usize = 20_000;
 /// Look-around, atomic groups, possessive quantifiers, word boundaries and backreferences.
 const BACKTRACKING_SYNTAX: [&str; 24] = [
     "(?=", "(?!", "(?<=", "(?<!", "(?>", "*+", "++", "?+", "}+", r"\b", r"\B", r"\G", r"\R", r"\Z", r"\k",
@@ -68,7 +70,7 @@ impl CompiledPattern {
         SIZES.into_iter().find_map(|bytes_max| {
             *bytes_left = bytes_left.checked_sub(bytes_max * pieces + BYTES_PER_LETTER * text.len())?;
             Some(CompiledPattern {
-                regex: JavaRegex::with_size_limit(text, bytes_max).ok()?,
+                regex: JavaRegex::with_limits(text, bytes_max, BACKTRACKS_MAX).ok()?,
                 bytes_max,
                 backtracks,
             })
@@ -79,7 +81,7 @@ impl CompiledPattern {
     pub(crate) fn search_units(&self, text: &str) -> usize {
         let len = text.len() + 8;
         let backtracking = if self.backtracks {
-            1024 + len * len / 256
+            BACKTRACKS_MAX / 4 + len * len / 256
         } else {
             0
         };

@@ -6,7 +6,7 @@ use prost_reflect::prost_types::field_descriptor_proto::Label;
 
 use super::constants::{ConstantDecoder, decode_scalar, encode_scalar, options_type};
 use super::syntax::{
-    Constant, Definitions, ExtensionRanges, Field, Message, ProtoFile, ProtoOption, Reserved, SCALARS,
+    Constant, Definitions, ExtensionRanges, Field, Message, ProtoFile, ProtoOption, Reservation, SCALARS,
     Syntax, extension_name, meaning,
 };
 use super::types::{FieldType, NameBudget, TypeTable};
@@ -259,7 +259,7 @@ fn sort_key(option: &ProtoOption) -> (&str, &str, &[String]) {
     )
 }
 
-fn sort_reserved(statements: &mut Vec<Vec<Reserved>>) {
+fn sort_reserved(statements: &mut Vec<Vec<Reservation>>) {
     *statements = statements.drain(..).flatten().map(|item| vec![item]).collect();
     statements.sort();
 }

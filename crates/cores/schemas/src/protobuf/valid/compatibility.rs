@@ -9,11 +9,7 @@ use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
 use super::syntax::{LABELS, keyword};
 use super::types::{FieldType, MessageType, TypeTable};
-use crate::incompatibility::{ComparisonBudget, Incompatibility, TooComplex};
-
-const REASONS_MAX: usize = 50;
-/// The time and memory for a pair of messages or fields.
-const ENTRY_UNITS: usize = 200;
+use crate::incompatibility::{ComparisonBudget, ENTRY_UNITS, Incompatibility, REASONS_MAX, TooComplex};
 
 /// The name of a rule, and its description.
 type Rule = (&'static str, &'static str);

@@ -11,7 +11,7 @@ use super::constants::{ConstantDecoder, MALFORMED, options_type};
 use super::literals::{parse_real, unescape};
 use super::syntax::{
     Constant, Definitions, EDITIONS, ENUM_NUMBERS, Enum, EnumValue, ExtensionRanges, FIELD_NUMBERS, Field,
-    Import, ImportKind, Line, Message, Method, MethodMessage, Oneof, ProtoFile, ProtoOption, Reserved,
+    Import, ImportKind, Line, Message, Method, MethodMessage, Oneof, ProtoFile, ProtoOption, Reservation,
     SCALARS, Service, Syntax, keyword,
 };
 use super::types::{NameBudget, TypeTable};
@@ -224,12 +224,12 @@ fn reserved(
     of: &DescriptorFields<'_>,
     [ranges, names]: [i64; 2],
     range: impl Fn(&DescriptorFields<'_>) -> Result<(i64, i64), String>,
-) -> Result<Vec<Vec<Reserved>>, String> {
+) -> Result<Vec<Vec<Reservation>>, String> {
     let mut reserved = of.each(ranges, |of| {
-        range(of).map(|(first, last)| vec![Reserved::Range(first, last)])
+        range(of).map(|(first, last)| vec![Reservation::Range(first, last)])
     })?;
     for name in of.bytes(names) {
-        reserved.push(vec![Reserved::Name(utf8(name)?.to_owned())]);
+        reserved.push(vec![Reservation::Name(utf8(name)?.to_owned())]);
     }
     Ok(reserved)
 }

@@ -7,8 +7,8 @@ use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use super::constants::{encode, encode_scalar, options_type};
 use super::literals::escape;
 use super::syntax::{
-    Constant, Enum, Field, ImportKind, Message, ProtoFile, ProtoOption, Reserved, SCALARS, Service, Syntax,
-    meaning, option_value,
+    Constant, Enum, Field, ImportKind, Message, ProtoFile, ProtoOption, Reservation, SCALARS, Service,
+    Syntax, meaning, option_value,
 };
 use super::types::TypeTable;
 use super::wire::WireMessage;
@@ -133,8 +133,8 @@ impl DescriptorWriter<'_> {
         encoded.bytes(8, oneofs);
         for reserved in message.reserved.iter().flatten() {
             match reserved {
-                Reserved::Range(first, last) => encoded.bytes(9, [range(*first, last + 1)]),
-                Reserved::Name(name) => encoded.bytes(10, [name]),
+                Reservation::Range(first, last) => encoded.bytes(9, [range(*first, last + 1)]),
+                Reservation::Name(name) => encoded.bytes(10, [name]),
             }
         }
         encoded.integers(11, message.visibility);
@@ -189,8 +189,8 @@ impl DescriptorWriter<'_> {
         encoded.bytes(3, self.options("Enum", &of.options));
         for reserved in of.reserved.iter().flatten() {
             match reserved {
-                Reserved::Range(first, last) => encoded.bytes(4, [range(*first, *last)]),
-                Reserved::Name(name) => encoded.bytes(5, [name]),
+                Reservation::Range(first, last) => encoded.bytes(4, [range(*first, *last)]),
+                Reservation::Name(name) => encoded.bytes(5, [name]),
             }
         }
         encoded.integers(6, of.visibility);

@@ -7,7 +7,7 @@ use prost_reflect::prost_types::field_descriptor_proto::Label;
 use super::cursor::TokenCursor;
 use super::syntax::{
     Definitions, EDITIONS, ENUM_NUMBERS, Enum, EnumValue, ExtensionRanges, FIELD_NUMBERS, Field,
-    IMPORT_KINDS, Import, ImportKind, LABELS, Message, Method, MethodMessage, Oneof, ProtoFile, Reserved,
+    IMPORT_KINDS, Import, ImportKind, LABELS, Message, Method, MethodMessage, Oneof, ProtoFile, Reservation,
     Service, Syntax, VISIBILITIES, is_map_key, meaning,
 };
 use crate::protobuf::tokens::is_identifier;
@@ -225,18 +225,18 @@ impl ProtoParser<'_> {
         Ok(oneof)
     }
 
-    fn reserved(&mut self, allowed: &RangeInclusive<i64>) -> Result<Vec<Reserved>, String> {
+    fn reserved(&mut self, allowed: &RangeInclusive<i64>) -> Result<Vec<Reservation>, String> {
         self.cursor.advance();
         let is_edition = matches!(self.syntax, Syntax::Edition(_));
         let reserved = self.cursor.separated(",", |cursor| {
             if cursor.is_at_string() {
-                cursor.string().map(Reserved::Name)
+                cursor.string().map(Reservation::Name)
             } else if is_edition && is_identifier(cursor.token) {
-                cursor.identifier().map(Reserved::Name)
+                cursor.identifier().map(Reservation::Name)
             } else {
                 cursor
                     .range(allowed)
-                    .map(|(first, last)| Reserved::Range(first, last))
+                    .map(|(first, last)| Reservation::Range(first, last))
             }
         })?;
         self.cursor.require(";").map(|()| reserved)

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use super::literals::escape;
 use super::syntax::{
     Constant, Definitions, EDITIONS, ENUM_NUMBERS, Enum, FIELD_NUMBERS, Field, IMPORT_KINDS, LABELS, Message,
-    MethodMessage, Oneof, ProtoFile, ProtoOption, Reserved, Service, Syntax, VISIBILITIES, extension_name,
+    MethodMessage, Oneof, ProtoFile, ProtoOption, Reservation, Service, Syntax, VISIBILITIES, extension_name,
     keyword,
 };
 use crate::protobuf::tokens::is_identifier;
@@ -228,13 +228,13 @@ impl Printer {
         self.write("}\n");
     }
 
-    fn reserved(&mut self, items: &[Reserved], allowed: &RangeInclusive<i64>) {
+    fn reserved(&mut self, items: &[Reservation], allowed: &RangeInclusive<i64>) {
         let items = items.iter().map(|item| match item {
-            Reserved::Range(first, last) => range(*first, *last, allowed),
-            Reserved::Name(name) if matches!(self.syntax, Syntax::Edition(_)) && is_identifier(name) => {
+            Reservation::Range(first, last) => range(*first, *last, allowed),
+            Reservation::Name(name) if matches!(self.syntax, Syntax::Edition(_)) && is_identifier(name) => {
                 name.clone()
             }
-            Reserved::Name(name) => format!("\"{}\"", escape(name.as_bytes())),
+            Reservation::Name(name) => format!("\"{}\"", escape(name.as_bytes())),
         });
         self.write(&format!("reserved {};\n", items.collect::<Vec<_>>().join(", ")));
     }

@@ -149,7 +149,7 @@ pub(super) struct Message {
     pub(super) visibility: Option<i64>,
     pub(super) options: Vec<ProtoOption>,
     /// One list for each statement.
-    pub(super) reserved: Vec<Vec<Reserved>>,
+    pub(super) reserved: Vec<Vec<Reservation>>,
     /// The fields outside of oneofs.
     pub(super) fields: Vec<Field>,
     pub(super) oneofs: Vec<Oneof>,
@@ -252,7 +252,7 @@ pub(super) struct Oneof {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reserved {
+pub(super) enum Reservation {
     /// The first and the last number.
     Range(i64, i64),
     Name(String),
@@ -271,7 +271,7 @@ pub(super) struct Enum {
     pub(super) line: Line,
     pub(super) visibility: Option<i64>,
     pub(super) options: Vec<ProtoOption>,
-    pub(super) reserved: Vec<Vec<Reserved>>,
+    pub(super) reserved: Vec<Vec<Reservation>>,
     pub(super) values: Vec<EnumValue>,
 }
 

@@ -86,7 +86,7 @@ fn check_target(call: &Call, image: &Image, topic: &str, partition: i32) -> Resu
 }
 
 /// 0 for an unknown topic.
-fn max_message_bytes(image: &Image, layers: &Layers, topic: &str) -> i64 {
+pub(super) fn max_message_bytes(image: &Image, layers: &Layers, topic: &str) -> i64 {
     let Some(topic) = image.topic_by_name(topic) else {
         return 0;
     };

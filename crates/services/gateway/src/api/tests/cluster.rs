@@ -277,6 +277,7 @@ impl Cluster {
             strom_runtime::SecurityProtocol::Ssl,
         ));
         let gateway = Arc::new(GatewayState::new(GatewayParts {
+            schema_registry: None,
             tls: tls.into_iter().map(Arc::new).collect(),
             has_audit: authorizer.is_some(),
             authorizer,

@@ -82,6 +82,7 @@ fn serve(cluster: &Cluster, listeners: Vec<(TcpListener, ListenerSecurity)>) -> 
         ports.push(port);
         served.push(BoundListener {
             socket,
+            serves_schemas: false,
             address: Arc::new(address),
             security: Arc::new(security),
         });

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use strom_config::parse_properties;
 use strom_http_clients::RestError;
 use strom_http_clients::connect::{ConnectCluster, HIDDEN, Setting};
@@ -13,6 +13,7 @@ use strom_http_clients::connect::{ConnectCluster, HIDDEN, Setting};
 use super::failure;
 use crate::args::Confirmation;
 use crate::exit::Error;
+use crate::json_text::JsonFields;
 use crate::output::{Block, Output, View};
 use crate::text_file;
 
@@ -105,20 +106,21 @@ fn parse(text: &str) -> Result<(String, Settings), String> {
 #[derive(Deserialize)]
 struct ConnectorFile {
     name: String,
-    config: BTreeMap<String, Box<RawValue>>,
+    #[serde(rename = "config")]
+    _config: BTreeMap<String, IgnoredAny>,
 }
 
 /// Like Kafka Connect, it accepts numbers and booleans. They stay as they are written.
 fn parse_json(text: &str) -> Result<(String, Settings), String> {
-    let ConnectorFile { name, config } = serde_json::from_str(text).map_err(|error| {
+    let ConnectorFile { name, .. } = serde_json::from_str(text).map_err(|error| {
         text_file::json_error(text, &error) + r#"; expected {"name": "…", "config": {…}}"#
     })?;
     let mut settings = Settings::new();
-    for (key, value) in config {
-        let json = value.get();
+    let JsonFields(config) = JsonFields::of(JsonFields::of(text)?.get("config").unwrap_or_default())?;
+    for (key, json) in config {
         let value = match json.starts_with(['"', '{', '[']) || json == "null" {
-            true => serde_json::from_str(json).map_err(|_| format!("{key}: expected a string"))?,
-            false => json.to_owned(),
+            true => serde_json::from_str(&json).map_err(|_| format!("{key}: expected a string"))?,
+            false => json,
         };
         settings.insert(key, value);
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
-use serde_json::value::{RawValue, to_raw_value};
 use strom_http_clients::registry::{MessagePart, SchemaError, SchemaMessage, SchemaRegistry};
 use strom_records::Record;
 use strom_schemas::{DecodeError, Schema, SchemaId, json_tokens};
@@ -28,17 +27,16 @@ pub(super) struct Decoder {
 /// The JSON of the parts that were decoded.
 #[derive(Default)]
 pub(super) struct DecodedRecord {
-    pub(super) key: Option<Box<RawValue>>,
-    pub(super) value: Option<Box<RawValue>>,
+    pub(super) key: Option<String>,
+    pub(super) value: Option<String>,
 }
 
 impl DecodedRecord {
     /// The record with JSON text in place of its decoded parts.
     pub(super) fn replace_in(self, record: Record) -> Record {
-        let text = |json: Box<RawValue>| Bytes::copy_from_slice(json.get().as_bytes());
         Record {
-            key: self.key.map(text).or(record.key),
-            value: self.value.map(text).or(record.value),
+            key: self.key.map(Bytes::from).or(record.key),
+            value: self.value.map(Bytes::from).or(record.value),
             ..record
         }
     }
@@ -136,14 +134,10 @@ fn may_be_number(message: &SchemaMessage) -> bool {
 }
 
 /// The message as JSON on one line.
-fn to_json(schema: &Schema, payload: &[u8]) -> Result<Box<RawValue>, DecodeError> {
-    let json = match schema.decode(payload, &[])?.json {
-        Some(json) => to_raw_value(&json),
-        None => {
-            let text = str::from_utf8(payload).map_err(|_| DecodeError::Mismatch)?;
-            let tokens = json_tokens(text).map_err(|_| DecodeError::Mismatch)?;
-            RawValue::from_string(tokens.collect())
-        }
-    };
-    json.map_err(|_| DecodeError::Mismatch)
+fn to_json(schema: &Schema, payload: &[u8]) -> Result<String, DecodeError> {
+    if let Some(json) = schema.decode(payload, &[])?.json {
+        return serde_json::to_string(&json).map_err(|_| DecodeError::Mismatch);
+    }
+    let text = str::from_utf8(payload).map_err(|_| DecodeError::Mismatch)?;
+    Ok(json_tokens(text).map_err(|_| DecodeError::Mismatch)?.collect())
 }

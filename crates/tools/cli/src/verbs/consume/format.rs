@@ -5,12 +5,12 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
-use serde_json::value::RawValue;
 use strom_records::Record;
 
 use super::decoder::DecodedRecord;
 use crate::datetime::rfc3339;
 use crate::exit::Error;
+use crate::json_text;
 use crate::kafka::TopicPartition;
 use crate::output::{Output, Tone, lines};
 
@@ -185,31 +185,13 @@ struct JsonRecord<'a> {
     partition: i32,
     offset: i64,
     timestamp: i64,
-    key: Option<JsonPart<'a>>,
+    key: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_base64: Option<String>,
-    value: Option<JsonPart<'a>>,
+    value: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
     headers: Vec<JsonHeader>,
-}
-
-#[derive(Serialize)]
-#[serde(untagged)]
-enum JsonPart<'a> {
-    Text(&'a str),
-    Decoded(&'a RawValue),
-}
-
-impl<'a> JsonPart<'a> {
-    /// The key or value, or else its base64.
-    fn of(bytes: Option<&'a bytes::Bytes>, decoded: Option<&'a RawValue>) -> (Option<Self>, Option<String>) {
-        if let Some(json) = decoded {
-            return (Some(JsonPart::Decoded(json)), None);
-        }
-        let (text, base64) = text_of(bytes);
-        (text.map(JsonPart::Text), base64)
-    }
 }
 
 #[derive(Serialize)]
@@ -237,8 +219,8 @@ pub(super) fn write_item(
     record: &Record,
     decoded: &DecodedRecord,
 ) -> Result<(), Error> {
-    let (key, key_base64) = JsonPart::of(record.key.as_ref(), decoded.key.as_deref());
-    let (value, value_base64) = JsonPart::of(record.value.as_ref(), decoded.value.as_deref());
+    let (key, key_base64) = text_of(record.key.as_ref().filter(|_| decoded.key.is_none()));
+    let (value, value_base64) = text_of(record.value.as_ref().filter(|_| decoded.value.is_none()));
     let headers = record.headers.iter().map(|header| {
         let (value, value_base64) = text_of(header.value.as_ref());
         JsonHeader {
@@ -248,7 +230,7 @@ pub(super) fn write_item(
             value_base64,
         }
     });
-    output.item(&JsonRecord {
+    let item = JsonRecord {
         topic: &at.topic,
         partition: at.partition,
         offset: record.offset,
@@ -258,7 +240,21 @@ pub(super) fn write_item(
         value,
         value_base64,
         headers: headers.collect(),
-    })
+    };
+    if decoded.key.is_none() && decoded.value.is_none() {
+        return output.item(&item);
+    }
+    let json = serde_json::to_string(&item).map_err(|error| Error::Output(error.into()))?;
+    let items = json_text::items(&json);
+    let fields = items.as_chunks().0.iter().map(|[name, value]| {
+        let replacement = match name.trim_matches('"') {
+            "key" => decoded.key.as_ref(),
+            "value" => decoded.value.as_ref(),
+            _ => None,
+        };
+        format!("{name}:{}", replacement.unwrap_or(value))
+    });
+    output.json_item(&format!("{{{}}}", fields.collect::<Vec<_>>().join(",")))
 }
 
 #[cfg(test)]

@@ -6,21 +6,23 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::de::{IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
 
 use super::encoder::Encoders;
 use super::line::{Header, Line};
+use crate::json_text::{JsonFields, items};
 use crate::text_file::json_error;
 
 /// All or some fields that `consume --json` prints.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct JsonLine {
-    key: Option<Box<RawValue>>,
+    #[serde(rename = "key")]
+    _key: Option<IgnoredAny>,
     key_base64: Option<String>,
-    value: Option<Box<RawValue>>,
+    #[serde(rename = "value")]
+    _value: Option<IgnoredAny>,
     value_base64: Option<String>,
     headers: Option<JsonHeaders>,
     partition: Option<i32>,
@@ -37,11 +39,12 @@ struct JsonLine {
 struct JsonHeader {
     key: String,
     key_base64: Option<String>,
-    value: Option<Box<RawValue>>,
+    #[serde(rename = "value")]
+    _value: Option<IgnoredAny>,
     value_base64: Option<String>,
 }
 
-/// A list of headers, or an object, which is shorter to write. An untagged enum cannot contain a `RawValue`.
+/// A list of headers, or an object, which is shorter to write. An untagged enum would give worse errors.
 struct JsonHeaders(Vec<JsonHeader>);
 
 impl<'de> Deserialize<'de> for JsonHeaders {
@@ -65,11 +68,11 @@ impl<'de> Visitor<'de> for JsonHeaders {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some((key, value)) = map.next_entry()? {
+        while let Some((key, _value)) = map.next_entry()? {
             self.0.push(JsonHeader {
                 key,
                 key_base64: None,
-                value,
+                _value,
                 value_base64: None,
             });
         }
@@ -91,58 +94,48 @@ pub(super) fn parse_json(line: &[u8], encoders: &Encoders) -> Result<Line, Strin
         true => "the object does not end on this line; `jq -c .` puts each object on one line".to_owned(),
         false => json_error(text, &error).replace(" at line 1 column ", " at column "),
     })?;
+    let texts = JsonFields::of(text)?;
     let headers = read.headers.into_iter().flat_map(|headers| headers.0);
+    let headers = headers.zip(header_values(texts.get("headers").unwrap_or("[]"))?);
     // An encoder needs JSON, so strings keep their quotes.
-    let part = |json: Option<&RawValue>, base64: Option<&str>, has_encoder: bool| match json {
-        Some(json) if has_encoder => Ok(Some(compact(json.get()))),
-        _ => field(json, base64),
+    let part = |name, base64: Option<String>, has_encoder: bool| match texts.get(name) {
+        Some(json) if has_encoder => Ok(Some(json.into())),
+        json => field(json, base64.as_deref()),
     };
     Ok(Line {
-        key: part(
-            read.key.as_deref(),
-            read.key_base64.as_deref(),
-            encoders.key.is_some(),
-        )?,
-        value: part(
-            read.value.as_deref(),
-            read.value_base64.as_deref(),
-            encoders.value.is_some(),
-        )?,
+        key: part("key", read.key_base64, encoders.key.is_some())?,
+        value: part("value", read.value_base64, encoders.value.is_some())?,
         headers: headers.map(header).collect::<Result<_, String>>()?,
         partition: read.partition,
         timestamp: read.timestamp,
     })
 }
 
-fn header(json: JsonHeader) -> Result<Header, String> {
+fn header_values(headers: &str) -> Result<Vec<String>, String> {
+    if let Ok(JsonFields(fields)) = JsonFields::of(headers) {
+        return Ok(fields.into_iter().map(|(_, value)| value).collect());
+    }
+    let value = |header: &String| Ok(JsonFields::of(header)?.get("value").unwrap_or("null").to_owned());
+    items(headers).iter().map(value).collect()
+}
+
+fn header((json, value): (JsonHeader, String)) -> Result<Header, String> {
     let name = field(None, json.key_base64.as_deref())?;
-    let value = field(json.value.as_deref(), json.value_base64.as_deref())?;
+    let value = field(Some(&value), json.value_base64.as_deref())?;
     Ok((name.unwrap_or_else(|| json.key.into_bytes()), value))
 }
 
 /// The bytes in base64 if they are set. Otherwise the characters of a string, or the JSON of another value.
-fn field(value: Option<&RawValue>, encoded: Option<&str>) -> Result<Option<Vec<u8>>, String> {
-    let bytes = match (encoded, value.map(RawValue::get)) {
+fn field(value: Option<&str>, encoded: Option<&str>) -> Result<Option<Vec<u8>>, String> {
+    let bytes = match (encoded, value) {
         (Some(text), _) => STANDARD
             .decode(text)
             .map_err(|error| format!("{text:?} is not valid base64: {error}"))?,
         (None, Some(json)) if json.starts_with('"') => serde_json::from_str::<String>(json)
             .map_err(|_| "a string has half of a surrogate pair (\\ud800 to \\udfff)".to_owned())?
             .into_bytes(),
-        (None, Some(json)) => compact(json),
-        (None, None) => return Ok(None),
+        (None, None | Some("null")) => return Ok(None),
+        (None, Some(json)) => json.into(),
     };
     Ok(Some(bytes))
-}
-
-/// Removes the spaces between the tokens of valid JSON.
-fn compact(json: &str) -> Vec<u8> {
-    let (mut is_in_string, mut is_escaped) = (false, false);
-    let mut bytes = json.as_bytes().to_vec();
-    bytes.retain(|&byte| {
-        is_in_string ^= byte == b'"' && !is_escaped;
-        is_escaped = byte == b'\\' && !is_escaped;
-        is_in_string || !byte.is_ascii_whitespace()
-    });
-    bytes
 }

@@ -37,6 +37,32 @@ fn index_paths_select_the_message_type() {
 }
 
 #[test]
+fn an_index_may_or_may_not_count_the_entry_types_of_maps() {
+    let line = "message Line { required int32 id = 1; }";
+    let entry =
+        "message MEntry { option map_entry = true; optional string key = 1; optional string value = 2; }";
+    for members in [
+        format!("map<string, string> m = 1; {line}"),
+        format!("repeated MEntry m = 1; {entry} {line}"),
+    ] {
+        let schema = parse(&format!("message Cart {{ {members} }}"));
+        for (path, is_line) in [([4, 0, 0], true), ([4, 0, 2], true), ([4, 0, 4], false)] {
+            assert_eq!(
+                schema.validate(Some(&path), &[8, 1]).is_ok(),
+                is_line,
+                "{members} {path:?}"
+            );
+            assert_eq!(
+                schema.has_record_name(&path, "Cart.Line"),
+                is_line,
+                "{members} {path:?}"
+            );
+        }
+        assert!(schema.validate(Some(&[4, 0, 2]), &[]).is_err());
+    }
+}
+
+#[test]
 fn proto3_messages_must_be_well_formed() {
     check(
         &proto3(

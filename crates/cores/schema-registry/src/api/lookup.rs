@@ -1,0 +1,193 @@
+//! Parses the schema in a request, and finds it among the versions of a subject.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+use strom_schemas::ValidSchema;
+use strom_security::acl::Operation;
+
+use super::reading::not_found;
+use super::{Call, Outcome, response};
+use crate::data_contract::DataContract;
+use crate::error::RegistryError;
+use crate::json;
+use crate::references::{REFERENCES_MAX, missing_reference, too_many_references};
+use crate::schema::{DEFAULT_TYPE, LATEST, SchemaVersion, StoredSchema};
+use crate::subject::Subject;
+use crate::versions::Versions;
+
+/// The body of a request that registers, looks up or tests a schema.
+#[derive(Deserialize)]
+pub(super) struct SchemaRequest {
+    /// Negative = none.
+    pub(super) id: Option<i32>,
+    /// 0 = none.
+    pub(super) version: Option<i32>,
+    #[serde(flatten)]
+    pub(super) schema: StoredSchema,
+}
+
+impl SchemaRequest {
+    pub(super) fn parse(call: Call<'_>) -> Result<Self, RegistryError> {
+        let fields = json::parse_object(&call.request.body)?;
+        let is_set = |name: &&str| {
+            fields
+                .get(*name)
+                .is_some_and(|value| value.as_array().is_some_and(|tags| !tags.is_empty()))
+        };
+        if let Some(name) = ["schemaTagsToAdd", "schemaTagsToRemove"].into_iter().find(is_set) {
+            return Err(RegistryError::NotPermitted(format!(
+                "Strom does not support {name}"
+            )));
+        }
+        let SchemaRequest {
+            id,
+            version,
+            mut schema,
+        } = json::from_object(fields)?;
+        let name = schema.schema_type.map(|name| name.to_uppercase());
+        schema.schema_type = name.filter(|name| !name.is_empty() && name != DEFAULT_TYPE);
+        Ok(SchemaRequest {
+            id: id.filter(|id| *id >= 0),
+            version: version.filter(|version| *version != 0),
+            schema,
+        })
+    }
+}
+
+/// A valid schema from a request, with the text that would be stored.
+pub(super) struct Candidate {
+    pub(super) schema: StoredSchema,
+    pub(super) parsed: ValidSchema,
+}
+
+impl Candidate {
+    pub(super) fn new(
+        call: Call<'_>,
+        subject: &Subject,
+        mut schema: StoredSchema,
+    ) -> Result<Self, RegistryError> {
+        if schema.text.trim().is_empty() {
+            return Err(RegistryError::EmptySchema);
+        }
+        if schema.references.len() > REFERENCES_MAX {
+            return Err(too_many_references());
+        }
+        let versions = &call.registry.versions;
+        for reference in &mut schema.references {
+            let key = reference.target(subject);
+            let target = versions.find(&key.0, key.1);
+            if !target.is_some_and(|target| call.may_read(target)) {
+                call.check(Operation::Describe, &key.0)?;
+            }
+            reference.version = target.ok_or_else(|| missing_reference(&key))?.version;
+        }
+        let mut parsed = versions.parse(subject, &schema)?;
+        let normalize = call.flag("normalize") || call.registry.config_of(subject).normalize == Some(true);
+        let text = parsed.text(normalize);
+        if text != schema.text {
+            schema.text = text;
+            // Also proves that the text can be read again, within the limits.
+            parsed = versions.parse(subject, &schema)?;
+        }
+        Ok(Candidate { schema, parsed })
+    }
+
+    /// Only for new versions. Clients must still find the versions that another registry has accepted.
+    pub(super) fn check_names(&self, call: Call<'_>, subject: &Subject) -> Result<(), RegistryError> {
+        match self.parsed.invalid_name() {
+            Some(reason) if call.registry.config_of(subject).validate_new_schemas != Some(false) => {
+                Err(RegistryError::InvalidSchema(format!(
+                    "{reason}. The config validateNewSchemas=false allows such names"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the version has this schema, whatever its contract.
+    pub(super) fn is_in(&self, versions: &Versions, version: &SchemaVersion) -> bool {
+        let stored = &version.schema;
+        let references = |schema: &StoredSchema| -> BTreeSet<_> {
+            let all = schema.references.iter();
+            all.map(|reference| (reference.name.clone(), reference.target(&version.subject)))
+                .collect()
+        };
+        if stored.schema_type != self.schema.schema_type {
+            return false;
+        }
+        if references(stored) == references(&self.schema) {
+            return stored.text == self.schema.text
+                || versions.fingerprint(version) == Some(self.parsed.fingerprint());
+        }
+        // Avro's generated classes contain the definitions of all types that their schema refers to.
+        self.schema.references.is_empty()
+            && stored.schema_type.is_none()
+            && versions.resolved_fingerprint(version) == Some(self.parsed.fingerprint())
+    }
+
+    /// Finds this schema with the given contract. The same text comes first, and then the latest version.
+    pub(super) fn find<'a>(
+        &self,
+        call: Call<'_>,
+        among: impl DoubleEndedIterator<Item = &'a SchemaVersion>,
+        contract: &DataContract,
+    ) -> Option<&'a SchemaVersion> {
+        let among = among
+            .rev()
+            .take_while(|_| call.has_time())
+            .filter(|version| contract.matches(&version.schema.contract, version.version));
+        let (same_text, others): (Vec<_>, Vec<_>) =
+            among.partition(|version| version.schema.text == self.schema.text);
+        same_text
+            .into_iter()
+            .chain(others)
+            .take_while(|_| call.has_time())
+            .find(|version| self.is_in(&call.registry.versions, version))
+    }
+
+    /// The contract with what a new version inherits from the latest one and from the config.
+    pub(super) fn completed_contract(&self, call: Call<'_>, subject: &Subject) -> DataContract {
+        let latest = call.registry.versions.find(subject, LATEST);
+        let inherited = latest.map(|latest| latest.schema.contract.clone().without_version());
+        let own = self.schema.contract.clone().or(&inherited.unwrap_or_default());
+        call.registry.config_of(subject).complete(own)
+    }
+}
+
+pub(super) fn lookup(call: Call<'_>, subject: &Subject) -> Outcome {
+    call.check(Operation::Describe, subject)?;
+    let (schema, with_deleted) = (SchemaRequest::parse(call)?.schema, call.flag("deleted"));
+    let versions = &call.registry.versions;
+    let exists =
+        |subject: &Subject| versions.of_subject(subject).next().is_some() && call.may_describe(subject);
+    for namesake in call
+        .registry
+        .namesakes(subject)
+        .filter(exists)
+        .take_while(|_| call.has_time())
+    {
+        let candidate = match Candidate::new(call, &namesake, schema.clone()) {
+            Ok(candidate) => candidate,
+            Err(error) if namesake == *subject => return Err(error),
+            // The references may only exist in one context.
+            Err(_) => continue,
+        };
+        let find = |contract: &DataContract| {
+            let among = versions
+                .of_subject(&namesake)
+                .filter(|version| with_deleted || !version.deleted);
+            candidate.find(call, among, contract)
+        };
+        let found = find(&schema.contract).or_else(|| find(&candidate.completed_contract(call, &namesake)));
+        if let Some(found) = found {
+            return response::version(call, found);
+        }
+    }
+    Err(not_found(
+        call,
+        subject,
+        with_deleted,
+        RegistryError::SchemaNotFound,
+    ))
+}

@@ -1,0 +1,243 @@
+//! Registers a schema: finds it in its subject, or gives it the next version and an id.
+
+use serde::de::IgnoredAny;
+use serde_json::json;
+use strom_schemas::SchemaKind;
+use strom_security::acl::Operation;
+
+use super::lookup::{Candidate, SchemaRequest};
+use super::{Call, Outcome, compatibility, response};
+use crate::error::RegistryError;
+use crate::json::Object;
+use crate::mode::Mode;
+use crate::record::{Key, TENANT};
+use crate::references::missing_reference;
+use crate::schema::{LATEST, SchemaVersion, StoredSchema};
+use crate::subject::Subject;
+
+/// Every batch lists the highest id of each context.
+const CONTEXTS_MAX: usize = 1000;
+
+pub(super) fn register(call: Call<'_>, subject: &Subject) -> Outcome {
+    call.check(Operation::Write, subject)?;
+    subject.check()?;
+    let mut request = SchemaRequest::parse(call)?;
+    request.schema.contract.check()?;
+    let versions = &call.registry.versions;
+    // A request without a schema changes only the contract.
+    let has_only_contract =
+        request.schema.text.trim().is_empty() && request.schema.contract != Default::default();
+    if let Some(latest) = versions.find(subject, LATEST).filter(|_| has_only_contract) {
+        let contract = request.schema.contract;
+        request.schema = StoredSchema {
+            contract,
+            ..latest.schema.clone()
+        };
+    }
+    let candidate = Candidate::new(call, subject, request.schema.clone())?;
+    if let Some(existing) = find_existing(call, subject, &request, &candidate) {
+        return response::version(call, existing);
+    }
+    call.check_writable(subject)?;
+    call.check_room()?;
+    let refusal =
+        |mode: &str| RegistryError::NotPermitted(format!("Subject {subject} is not in {mode} mode"));
+    let version = match (call.registry.mode_of(subject) == Mode::Import, request.id) {
+        (true, Some(id)) => import(call, subject, request, candidate, id)?,
+        (true, None) => return Err(refusal("read-write")),
+        (false, Some(_)) => return Err(refusal("import")),
+        (false, None) => add_version(call, subject, request.version, candidate)?,
+    };
+    store(call, &version)
+}
+
+/// Works in every mode, so that running producers continue.
+fn find_existing<'a>(
+    call: Call<'a>,
+    subject: &Subject,
+    request: &SchemaRequest,
+    candidate: &Candidate,
+) -> Option<&'a SchemaVersion> {
+    let versions = &call.registry.versions;
+    let number = request
+        .version
+        .map(|number| versions.find(subject, number).map(|version| version.version));
+    let among = || {
+        versions.live(subject).filter(|version| {
+            number.is_none_or(|number| number == Some(version.version))
+                && request.id.is_none_or(|id| id == version.id)
+        })
+    };
+    let is_final = request.id.is_some() || !call.registry.config_of(subject).changes_contracts();
+    let as_sent = is_final.then(|| candidate.find(call, among(), &candidate.schema.contract));
+    let completed = || candidate.find(call, among(), &candidate.completed_contract(call, subject));
+    as_sent.flatten().or_else(completed)
+}
+
+fn next_number(call: Call<'_>, subject: &Subject) -> Result<i32, RegistryError> {
+    let last = call.registry.versions.of_subject(subject).next_back();
+    let next = last.map_or(0, |last| last.version.max(0)).checked_add(1);
+    next.ok_or_else(|| RegistryError::NotPermitted(format!("Subject {subject} has used all version numbers")))
+}
+
+fn add_version(
+    call: Call<'_>,
+    subject: &Subject,
+    requested: Option<i32>,
+    candidate: Candidate,
+) -> Result<SchemaVersion, RegistryError> {
+    let (versions, number) = (&call.registry.versions, next_number(call, subject)?);
+    if requested.is_some_and(|requested| requested != LATEST && requested != number) {
+        return Err(RegistryError::InvalidSchema(format!(
+            "the next version of the subject is {number}"
+        )));
+    }
+    let mut targets = candidate
+        .schema
+        .references
+        .iter()
+        .map(|reference| reference.target(subject));
+    if let Some(deleted) = targets.find(|key| versions.get(key).is_none_or(|target| target.deleted)) {
+        return Err(missing_reference(&deleted));
+    }
+    candidate.check_names(call, subject)?;
+    check_ids_are_unique(call)?;
+    let reasons = compatibility::reasons(call, subject, &candidate, versions.live(subject));
+    if !reasons.is_empty() {
+        let subject = subject.to_string();
+        return Err(RegistryError::Incompatible { subject, reasons });
+    }
+    let mut contract = candidate.completed_contract(call, subject);
+    let latest = versions.find(subject, LATEST);
+    let inherits_version = candidate.schema.contract.metadata.is_none()
+        && latest.is_some_and(|latest| latest.schema.contract.names_version());
+    if requested.is_some() || contract.names_version() || inherits_version {
+        contract.set_version(number);
+    }
+    // A soft-deleted version keeps its id, and so does a schema that another subject has.
+    let deleted = versions
+        .of_subject(subject)
+        .filter(|version| version.schema.contract == contract);
+    let deleted = candidate.find(call, deleted, &contract);
+    let schema = StoredSchema {
+        contract,
+        ..candidate.schema
+    };
+    let is_same = |other: &&SchemaVersion| other.subject.context == subject.context && other.schema == schema;
+    let same = deleted.filter(|deleted| deleted.schema.references == schema.references);
+    let (id, schema) = match same.or_else(|| versions.of_guid(schema.guid()).find(is_same)) {
+        Some(same) => (same.id, same.schema.clone()),
+        None => (next_id(call, subject)?, schema),
+    };
+    Ok(new_version(subject, number, id, schema))
+}
+
+fn next_id(call: Call<'_>, subject: &Subject) -> Result<i32, RegistryError> {
+    let next = call.ids().highest(&subject.context).checked_add(1);
+    next.ok_or_else(|| {
+        RegistryError::NotPermitted("The subject's context has used all schema ids".to_owned())
+    })
+}
+
+/// Another registry may have given one id to two schemas. A person must decide which one the records use.
+fn check_ids_are_unique(call: Call<'_>) -> Result<(), RegistryError> {
+    let versions = &call.registry.versions;
+    for id in &call.registry.doubtful_ids {
+        let mut users = versions.of_id(id);
+        let Some(first) = users.next() else { continue };
+        let is_same = |other: &SchemaVersion| {
+            let has_same_text = other.schema.text == first.schema.text
+                || versions
+                    .fingerprint(first)
+                    .is_some_and(|first| Some(first) == versions.fingerprint(other));
+            has_same_text && other.schema.references == first.schema.references
+        };
+        if !users.all(is_same) {
+            let (context, id) = id;
+            return Err(RegistryError::NotPermitted(format!(
+                "New schemas are refused, because the id {id} has two different schemas. List them with \
+                 /schemas/ids/{id}/versions?deleted=true&subject=:{}:, and delete the wrong one permanently.",
+                context.as_str()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Stores a schema with the id and version that it has in another registry. It replaces nothing.
+fn import(
+    call: Call<'_>,
+    subject: &Subject,
+    request: SchemaRequest,
+    candidate: Candidate,
+    id: i32,
+) -> Result<SchemaVersion, RegistryError> {
+    call.check_cluster(Operation::Alter)?;
+    let versions = &call.registry.versions;
+    let number = request.version.filter(|number| *number > 0);
+    let number = number.map_or_else(|| next_number(call, subject), Ok)?;
+    if versions.find(subject, number).is_some_and(|old| old.id != id) {
+        return Err(RegistryError::NotPermitted(format!(
+            "Version {number} of subject {subject} has another id"
+        )));
+    }
+    let schema = match versions.of_id(&(subject.context.clone(), id)).next() {
+        Some(old) if candidate.is_in(versions, old) && old.schema.contract == candidate.schema.contract => {
+            old.schema.clone()
+        }
+        Some(_) => {
+            return Err(RegistryError::NotPermitted(format!(
+                "Overwrite new schema with id {id} is not permitted."
+            )));
+        }
+        // The GUID depends on the text, and records may contain it.
+        None if is_plain_text(&request.schema) => StoredSchema {
+            text: request.schema.text,
+            ..candidate.schema
+        },
+        None => candidate.schema,
+    };
+    Ok(new_version(subject, number, id, schema))
+}
+
+/// Whether every client can parse the text. It has no byte order mark, no comments in JSON, and is not compiled.
+fn is_plain_text(schema: &StoredSchema) -> bool {
+    match schema.kind() {
+        Some(SchemaKind::Protobuf) => schema.text.contains(';') && !schema.text.starts_with('\u{feff}'),
+        _ => serde_json::from_str::<IgnoredAny>(&schema.text).is_ok(),
+    }
+}
+
+fn new_version(subject: &Subject, version: i32, id: i32, schema: StoredSchema) -> SchemaVersion {
+    SchemaVersion {
+        subject: subject.clone(),
+        version,
+        id,
+        schema,
+        deleted: false,
+        unknown: Object::new(),
+        fingerprints: Default::default(),
+    }
+}
+
+fn store(call: Call<'_>, version: &SchemaVersion) -> Outcome {
+    let SchemaVersion { subject, id, .. } = version;
+    let (context, mut ids) = (&subject.context, call.ids());
+    let contexts = ids.contexts();
+    ids.record(context, *id);
+    if ids.contexts() > contexts.max(CONTEXTS_MAX) {
+        return Err(RegistryError::NotPermitted(format!(
+            "The registry has reached its limit of {CONTEXTS_MAX} contexts"
+        )));
+    }
+    let mut records = Vec::new();
+    if !context.is_default() && !call.registry.contexts.contains(context) {
+        let key = Key::Context {
+            context: context.clone(),
+        };
+        records.push(key.record(&json!({ "tenant": TENANT, "context": context })));
+    }
+    records.push(Key::of_version(version).record(version));
+    let summary = format!("registered version {} of {subject} with id {id}", version.version);
+    call.commit_with(&ids, response::version(call, version), records, summary)
+}

@@ -1,0 +1,28 @@
+//! The state machine of the schema registry: replays the topic `_schemas`, and answers requests of Confluent's REST API.
+//! See `OVERVIEW.md`.
+
+mod api;
+mod config;
+mod data_contract;
+mod error;
+mod id_counter;
+mod json;
+mod mode;
+mod record;
+mod references;
+mod registry;
+mod request;
+mod schema;
+mod subject;
+#[cfg(test)]
+mod tests;
+mod validation;
+mod versions;
+
+pub use api::{Caller, Change, Decision, decide, is_known};
+pub use error::{Permission, RegistryError};
+pub use id_counter::Origin;
+pub use record::Record;
+pub use registry::{Registry, UnreadableRecord};
+pub use request::Request;
+pub use validation::{ParsedSchema, SchemaCache, SchemaCacheKey, Validator, Violation};

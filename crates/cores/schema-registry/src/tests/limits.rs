@@ -1,0 +1,148 @@
+//! Requests at and beyond the limits.
+
+use serde_json::{Value, json};
+
+use super::scenario::avro_record;
+use super::topic::Topic;
+use crate::Record;
+
+fn register(topic: &mut Topic, subject: &str, request: &Value) -> u16 {
+    let registered = topic.call(
+        "POST",
+        &format!("/subjects/{subject}/versions"),
+        &request.to_string(),
+    );
+    registered.map_or_else(|error| error.code(), |_| 200)
+}
+
+fn fixed(name: &str, doc_bytes: usize) -> Value {
+    json!({ "type": "fixed", "name": name, "size": 1, "doc": "x".repeat(doc_bytes) })
+}
+
+fn reference(name: &str) -> Value {
+    json!({ "name": name, "subject": name, "version": 1 })
+}
+
+#[test]
+fn the_size_of_a_schema_includes_its_references() {
+    let mut topic = Topic::new();
+    assert_eq!(
+        register(&mut topic, "A", &json!({ "schema": fixed("A", 1 << 20) })),
+        42209
+    );
+    assert_eq!(
+        register(&mut topic, "A", &json!({ "schema": fixed("A", 600_000) })),
+        200
+    );
+    let request = json!({ "schema": fixed("B", 600_000), "references": [reference("A")] });
+    assert_eq!(register(&mut topic, "B", &request), 42209);
+}
+
+#[test]
+fn indirect_references_count() {
+    let mut topic = Topic::new();
+    let mut references = Vec::new();
+    let codes = (0..202).map(|number| {
+        let name = format!("T{number}");
+        let code = register(
+            &mut topic,
+            &name,
+            &json!({ "schema": fixed(&name, 0), "references": references }),
+        );
+        references = vec![reference(&name)];
+        code
+    });
+    assert_eq!(
+        codes.collect::<Vec<_>>(),
+        [[200; 201].as_slice(), &[42209]].concat()
+    );
+}
+
+#[test]
+fn a_full_registry_accepts_only_known_schemas_and_deletions() {
+    let mut topic = Topic::new();
+    let [known, new] = ["a", "b"].map(|field| json!({ "schema": avro_record(field) }));
+    assert_eq!(register(&mut topic, "known", &known), 200);
+    // With this schema, the registry is just full.
+    topic.registry.bytes = 128 << 20;
+    assert_eq!(
+        [
+            register(&mut topic, "known", &known),
+            register(&mut topic, "new", &new)
+        ],
+        [200, 42205]
+    );
+    topic.call("DELETE", "/subjects/known", "").unwrap();
+    topic
+        .call("DELETE", "/subjects/known?permanent=true", "")
+        .unwrap();
+    assert_eq!(register(&mut topic, "new", &new), 200);
+}
+
+#[test]
+fn the_number_of_contexts_is_limited() {
+    let mut topic = Topic::new();
+    let ids: serde_json::Map<_, _> = (0..1000)
+        .map(|number| (format!(".c{number}"), json!(1)))
+        .collect();
+    let counter = json!({ "origin": "first", "highestIds": ids, "floor": 0 });
+    topic.append(Record {
+        key: br#"{"keytype":"NOOP","magic":0}"#.into(),
+        value: Some(counter.to_string().into_bytes()),
+    });
+    let request = json!({ "schema": avro_record("a") });
+    assert_eq!(
+        [":.c7:a", ":.new:a"].map(|subject| register(&mut topic, subject, &request)),
+        [200, 42205]
+    );
+}
+
+#[test]
+fn no_key_lifts_the_limit_of_nesting() {
+    let mut topic = Topic::new();
+    let rules = json!({ "x": { "$serde_json::private::RawValue": "[[1]]" } });
+    let request = json!({ "schema": avro_record("a"), "ruleSet": rules });
+    assert_eq!(register(&mut topic, "a", &request), 200);
+    let stored = topic.registry.versions.all().next().unwrap();
+    let stored = serde_json::to_string(&stored.schema.contract).unwrap();
+    assert!(stored.contains(r#"RawValue":"[[1]]""#), "{stored}");
+}
+
+#[test]
+fn rules_count_with_their_memory_and_cannot_grow_beyond_what_is_read_back() {
+    let mut topic = Topic::new();
+    let rules = |name: &str, values| json!({ name: vec![0; values] });
+    let request = |values| json!({ "schema": avro_record("a"), "ruleSet": rules("own", values) });
+    assert_eq!(register(&mut topic, "a", &request(60_000)), 400);
+    assert_eq!(register(&mut topic, "a", &request(30_000)), 200);
+    assert!(topic.registry.bytes() > 30_000 * 100);
+    let config = json!({ "defaultRuleSet": rules("default", 30_000) });
+    topic.call("PUT", "/config/b", &config.to_string()).unwrap();
+    assert_eq!(register(&mut topic, "b", &request(30_000)), 42205);
+}
+
+#[test]
+fn a_search_that_runs_out_of_time_registers_nothing() {
+    let mut topic = Topic::new();
+    let request = json!({ "schema": avro_record("a") });
+    assert_eq!(register(&mut topic, "a", &request), 200);
+    topic.is_late = true;
+    assert_ne!(register(&mut topic, "a", &request), 200);
+    assert_eq!(topic.registry.version_count(), 1);
+}
+
+#[test]
+fn a_page_of_schemas_is_limited_in_bytes() {
+    let mut topic = Topic::new();
+    for id in 1..=34 {
+        let schema = fixed("A", 1_000_000).to_string();
+        let value = json!({ "subject": "a", "version": id, "id": id, "schema": schema });
+        let key = json!({ "keytype": "SCHEMA", "subject": "a", "version": id, "magic": 1 });
+        topic.append(Record {
+            key: key.to_string().into_bytes(),
+            value: Some(value.to_string().into_bytes()),
+        });
+    }
+    assert_eq!(topic.call("GET", "/schemas", "").unwrap_err().code(), 42205);
+    topic.call("GET", "/schemas?offset=33", "").unwrap();
+}

@@ -1,0 +1,264 @@
+//! Carries out a request: catches up with the topic, lets the registry decide, and commits the change.
+
+use std::num::NonZero;
+use std::sync::Arc;
+use std::thread::available_parallelism;
+use std::time::Duration;
+
+use strom_runtime::random_id;
+use strom_schema_registry::{Caller, Change, Decision, RegistryError, Request, decide, is_known};
+use strom_security::authorizer::Client;
+use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::audit::AuditedRequest;
+use crate::gateway_state::GatewayState;
+use crate::schema_topic::{AppendError, Snapshot};
+
+/// No attempt begins after this time. It covers the election of a new leader.
+const RETRIES_MAX: Duration = Duration::from_secs(10);
+/// The time for decisions is added up to this limit, because a large schema may need several.
+const EXTENSION_MAX: Duration = Duration::from_secs(30);
+/// Limits one decision.
+const DECISION_MAX: Duration = Duration::from_secs(30);
+/// The pause is random, so that gateways do not collide again.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+pub(super) struct Executor {
+    gateway: Arc<GatewayState>,
+    /// Limits the threads that parse and compare schemas.
+    threads: Arc<Semaphore>,
+    /// Writes of one gateway would only make each other fail.
+    write_turn: Arc<Mutex<()>>,
+}
+
+pub(super) struct Answer {
+    pub body: String,
+    /// The request may have changed the registry, so the client must get this answer.
+    pub has_written: bool,
+}
+
+/// A request with its client.
+struct ClientRequest {
+    gateway: Arc<GatewayState>,
+    client: Client,
+    request: Request,
+}
+
+/// Why an attempt has no result.
+enum Failure {
+    Final(RegistryError),
+    /// Another attempt may succeed.
+    Transient(String),
+}
+
+/// What the attempts for one request share.
+struct Attempts {
+    began: Instant,
+    decided_for: Duration,
+    write_turn: Option<OwnedMutexGuard<()>>,
+    /// Why it is unknown whether an earlier attempt was stored.
+    doubt: Option<String>,
+    has_committed: bool,
+}
+
+impl Attempts {
+    fn deadline(&self) -> Instant {
+        self.began + RETRIES_MAX + self.decided_for.min(EXTENSION_MAX)
+    }
+}
+
+impl Executor {
+    pub(super) fn new(gateway: Arc<GatewayState>) -> Self {
+        let processors = available_parallelism().map_or(1, NonZero::get);
+        Executor {
+            gateway,
+            threads: Arc::new(Semaphore::new((processors / 2).max(2))),
+            write_turn: Arc::default(),
+        }
+    }
+
+    pub(super) async fn execute(&self, client: Client, request: Request) -> Result<Answer, RegistryError> {
+        let gateway = self.gateway.clone();
+        let call = ClientRequest {
+            gateway,
+            client,
+            request,
+        };
+        if let Some(snapshot) = self.gateway.schema_topic().snapshot()
+            && is_known(&snapshot.registry, &call.request)
+            && let Ok(decision) = call.decide(&snapshot)
+        {
+            return Ok(Answer {
+                body: decision.body,
+                has_written: false,
+            });
+        }
+        let call = Arc::new(call);
+        let outcome = Box::pin(self.retry(&call)).await;
+        if let Some(missing) = outcome.as_ref().err().and_then(RegistryError::missing_permission) {
+            let audit = self.gateway.audit();
+            audit.refused(
+                call.audited(),
+                missing.operation,
+                missing.resource_type,
+                &missing.name,
+            );
+        }
+        outcome
+    }
+
+    async fn retry(&self, call: &Arc<ClientRequest>) -> Result<Answer, RegistryError> {
+        let mut attempts = Attempts {
+            began: Instant::now(),
+            decided_for: Duration::ZERO,
+            write_turn: None,
+            doubt: None,
+            has_committed: false,
+        };
+        let error = loop {
+            match self.attempt(call, &mut attempts).await {
+                Ok(body) => {
+                    let has_written = attempts.has_committed || attempts.doubt.is_some();
+                    return Ok(Answer { body, has_written });
+                }
+                Err(Failure::Final(error)) => break error,
+                Err(Failure::Transient(reason)) if Instant::now() >= attempts.deadline() => {
+                    break RegistryError::Unavailable(reason);
+                }
+                Err(Failure::Transient(_)) => {
+                    let [random, ..] = random_id().into_bytes();
+                    sleep(PAUSE_MAX * u32::from(random) / 255).await;
+                }
+            }
+        };
+        Err(attempts.doubt.map_or(error, RegistryError::OutcomeUnknown))
+    }
+
+    async fn attempt(&self, call: &Arc<ClientRequest>, attempts: &mut Attempts) -> Result<String, Failure> {
+        let topic = self.gateway.schema_topic();
+        loop {
+            let snapshot = match topic.catch_up().await {
+                Ok(snapshot) => snapshot,
+                Err(reason) => {
+                    return self
+                        .answer_from_memory(call)
+                        .await
+                        .ok_or(Failure::Transient(reason));
+                }
+            };
+            let before = Instant::now();
+            let Decision { body, change } = self.decide(call, &snapshot).await.map_err(Failure::Final)?;
+            attempts.decided_for += before.elapsed();
+            let Some(change) = change else { return Ok(body) };
+            if attempts.write_turn.is_none() {
+                attempts.write_turn = self.write_turn.clone().try_lock_owned().ok();
+            }
+            if attempts.write_turn.is_some() {
+                return commit(call, snapshot, change, attempts).await.map(|()| body);
+            }
+            // The decision is outdated after the other write.
+            let turn = timeout_at(attempts.deadline(), self.write_turn.clone().lock_owned()).await;
+            attempts.write_turn =
+                Some(turn.map_err(|_| Failure::Transient("too many changes are waiting".to_owned()))?);
+        }
+    }
+
+    /// While the leader cannot be reached, clients get what this gateway knows. It cannot know that something is missing.
+    async fn answer_from_memory(&self, call: &Arc<ClientRequest>) -> Option<String> {
+        let snapshot = self.gateway.schema_topic().snapshot()?;
+        let Decision { body, change } = self.decide(call, &snapshot).await.ok()?;
+        change.is_none().then_some(body)
+    }
+
+    async fn decide(
+        &self,
+        call: &Arc<ClientRequest>,
+        snapshot: &Arc<Snapshot>,
+    ) -> Result<Decision, RegistryError> {
+        let (call, snapshot) = (call.clone(), snapshot.clone());
+        // The thread goes on if the client disconnects.
+        let permit = timeout(RETRIES_MAX, self.threads.clone().acquire_owned()).await;
+        let permit =
+            permit.map_err(|_| RegistryError::Unavailable("too many requests are waiting".to_owned()))?;
+        let decided = spawn_blocking(move || {
+            let _permit = permit;
+            call.decide(&snapshot)
+        });
+        decided
+            .await
+            .map_err(|error| RegistryError::Unavailable(error.to_string()))?
+    }
+}
+
+async fn commit(
+    call: &Arc<ClientRequest>,
+    snapshot: Arc<Snapshot>,
+    change: Change,
+    attempts: &mut Attempts,
+) -> Result<(), Failure> {
+    let writer = call.clone();
+    // In a task of its own, the change reaches the audit log even if the client disconnects.
+    let appended = tokio::spawn(async move {
+        let appended = writer
+            .gateway
+            .schema_topic()
+            .append(&snapshot, &change.records)
+            .await;
+        let summary = match &appended {
+            Ok(()) => change.summary,
+            Err(AppendError::Indeterminate(_)) => format!("possibly {}", change.summary),
+            Err(_) => return appended,
+        };
+        writer
+            .gateway
+            .audit()
+            .changed(writer.audited(), "schema", &summary);
+        appended
+    });
+    let appended = appended
+        .await
+        .unwrap_or_else(|error| Err(AppendError::Indeterminate(error.to_string())));
+    attempts.has_committed = appended.is_ok();
+    appended.map_err(|error| match error {
+        AppendError::Retry(reason) => Failure::Transient(reason),
+        AppendError::Refused(reason) => Failure::Final(RegistryError::NotPermitted(reason)),
+        AppendError::TooLarge(reason) => Failure::Final(RegistryError::SchemaTooLarge(reason)),
+        AppendError::Indeterminate(reason) if call.request.is_idempotent() => {
+            attempts.doubt = Some(reason.clone());
+            Failure::Transient(reason)
+        }
+        AppendError::Indeterminate(reason) => Failure::Final(RegistryError::OutcomeUnknown(reason)),
+    })
+}
+
+impl ClientRequest {
+    fn decide(&self, snapshot: &Snapshot) -> Result<Decision, RegistryError> {
+        let image = self.gateway.metadata().image();
+        let may = |operation, resource_type, name: &str| {
+            self.gateway.authorizer().is_none_or(|authorizer| {
+                let rules = image.access_rules();
+                authorizer
+                    .authorize(rules, &self.client, operation, resource_type, name)
+                    .is_allowed()
+            })
+        };
+        let deadline = Instant::now() + DECISION_MAX;
+        let caller = Caller {
+            is_late: &|| Instant::now() > deadline,
+            may: &may,
+            cluster_id: image.cluster_id(),
+            origin: &snapshot.origin(&image),
+        };
+        decide(&snapshot.registry, &self.request, &caller)
+    }
+
+    fn audited(&self) -> AuditedRequest<'_> {
+        AuditedRequest {
+            client: &self.client,
+            client_id: "",
+            api: "SchemaRegistry",
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! The topic of the schema registry: this gateway's copy of it in memory, and the conditional appends to it.
+
+mod reader;
+mod writer;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use strom_grpc_client::{ControllerClient, MetadataCache};
+use strom_metadata::Image;
+use strom_runtime::{Clock, Settings};
+use strom_schema_registry::{Origin, Registry};
+use strom_types::{Offset, TopicId, TopicIdPartition};
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{sleep, timeout};
+
+use self::reader::Reader;
+pub(crate) use self::writer::AppendError;
+use crate::brokers::{Broker, Brokers};
+use crate::config::GatewayConfig;
+
+/// Reads by id do not wait for the leader, so a deleted schema is still returned for this long.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// Limits one call to a broker or controller.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// Limits the wait for an attempt to catch up. The attempt goes on.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The registry after the records before an offset.
+#[derive(Clone, Default)]
+pub(crate) struct Snapshot {
+    pub registry: Registry,
+    /// `None` = the topic does not exist.
+    topic: Option<TopicId>,
+    next_offset: Offset,
+    /// The leader epoch of the last batch.
+    last_epoch: Option<i32>,
+}
+
+impl Snapshot {
+    pub(crate) fn origin(&self, image: &Image) -> Origin {
+        let topic = self.topic.map(|id| id.0).unwrap_or_default();
+        Origin {
+            id: format!("{}/{topic}", image.cluster_id()),
+            is_restored: image.restored_cluster().is_some(),
+        }
+    }
+}
+
+/// The topic's name, and the ways to its leader and the controllers.
+struct TopicClient {
+    name: String,
+    settings: Settings,
+    metadata: MetadataCache,
+    controller: ControllerClient,
+    brokers: Arc<Brokers>,
+    clock: Clock,
+}
+
+impl TopicClient {
+    fn leader(&self, topic: TopicId) -> Result<(TopicIdPartition, Broker), String> {
+        let (image, key) = (self.metadata.image(), TopicIdPartition::new(topic, 0));
+        let leader = image
+            .partition(key)
+            .and_then(|state| self.brokers.leader(&image, state).ok());
+        Ok((
+            key,
+            leader.ok_or_else(|| format!("the topic {} has no leader", self.name))?,
+        ))
+    }
+}
+
+pub(crate) struct SchemaTopic {
+    client: TopicClient,
+    replication_factor: i32,
+    /// `None` until the topic has been read to its end.
+    snapshot: ArcSwapOption<Snapshot>,
+    /// The number of attempts to catch up that have begun.
+    attempts: AtomicU64,
+    last_attempt: Arc<Mutex<Attempt>>,
+    first_use: Notify,
+}
+
+struct Attempt {
+    number: u64,
+    outcome: Result<Arc<Snapshot>, String>,
+    reader: Reader,
+}
+
+impl SchemaTopic {
+    pub(crate) fn new(
+        config: &GatewayConfig,
+        metadata: MetadataCache,
+        controller: ControllerClient,
+        brokers: Arc<Brokers>,
+        clock: Clock,
+    ) -> Self {
+        let name = config
+            .settings
+            .text("strom.schema.registry.topic")
+            .unwrap_or_default();
+        let replication_factor = config.settings.int("offsets.topic.replication.factor");
+        SchemaTopic {
+            client: TopicClient {
+                name,
+                settings: config.settings.clone(),
+                metadata,
+                controller,
+                brokers,
+                clock,
+            },
+            replication_factor: i32::try_from(replication_factor).unwrap_or(1),
+            snapshot: ArcSwapOption::empty(),
+            attempts: AtomicU64::new(0),
+            last_attempt: Arc::new(Mutex::new(Attempt {
+                number: 0,
+                outcome: Err(String::new()),
+                reader: Reader::default(),
+            })),
+            first_use: Notify::new(),
+        }
+    }
+
+    /// What this gateway has read so far.
+    pub(crate) fn snapshot(&self) -> Option<Arc<Snapshot>> {
+        self.snapshot.load_full()
+    }
+
+    /// Returns a snapshot with every change that was committed before this call. Calls share their round trips.
+    pub(crate) async fn catch_up(self: &Arc<Self>) -> Result<Arc<Snapshot>, String> {
+        self.start_following();
+        let earlier = self.attempts.load(Ordering::SeqCst);
+        let attempt = async {
+            let mut last = self.last_attempt.clone().lock_owned().await;
+            if last.number > earlier {
+                return last.outcome.clone();
+            }
+            let topic = self.clone();
+            // If callers could cancel it, each would do so before it has read anything of a large topic.
+            let read = tokio::spawn(async move { topic.attempt(&mut last).await });
+            read.await.map_err(|error| error.to_string())?
+        };
+        let outcome = timeout(CATCH_UP_TIMEOUT, Box::pin(attempt)).await;
+        outcome.unwrap_or_else(|_| Err(format!("reading the topic {} takes long", self.client.name)))
+    }
+
+    async fn attempt(&self, last: &mut Attempt) -> Result<Arc<Snapshot>, String> {
+        let number = self.attempts.fetch_add(1, Ordering::SeqCst) + 1;
+        last.outcome = last.reader.read_to_end(&self.client).await;
+        last.number = number;
+        let snapshot = last.outcome.clone()?;
+        self.snapshot.store(Some(snapshot.clone()));
+        Ok(snapshot)
+    }
+
+    /// A gateway that serves no schemas and validates no records never reads the topic.
+    pub(crate) fn start_following(&self) {
+        self.first_use.notify_one();
+    }
+
+    pub(crate) async fn follow(self: &Arc<Self>) -> Infallible {
+        self.first_use.notified().await;
+        loop {
+            let exists = self
+                .client
+                .metadata
+                .peek()
+                .topic_by_name(&self.client.name)
+                .is_some();
+            if exists || self.snapshot().is_some_and(|snapshot| snapshot.topic.is_some()) {
+                // Requests report the error.
+                let _ = self.catch_up().await;
+            }
+            sleep(REFRESH_INTERVAL).await;
+        }
+    }
+}
