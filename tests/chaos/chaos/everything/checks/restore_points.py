@@ -13,7 +13,7 @@ FAILURE = "cannot store a restore point"
 # The reasons that a slow machine, a backlog or the election of a preferred leader can cause.
 HARMLESS = re.compile(
     "lags behind|did not stand still|still to be|not read yet|no longer leads|has not reported|in time|timed out"
-    "|cannot reach broker"
+    "|no answer within|cannot reach broker"
 )
 
 
