@@ -8,6 +8,7 @@ const KEY_VALIDATION: &str = "confluent.key.schema.validation";
 const VALUE_VALIDATION: &str = "confluent.value.schema.validation";
 const KEY_STRATEGY: &str = "confluent.key.subject.name.strategy";
 const VALUE_STRATEGY: &str = "confluent.value.subject.name.strategy";
+const CONTEXT: &str = "confluent.schema.validation.context.name";
 const PAYLOAD: &str = "strom.schema.validation.payload";
 const ACTION: &str = "strom.schema.validation.action";
 
@@ -19,6 +20,7 @@ pub fn is_schema_config(name: &str) -> bool {
         VALUE_VALIDATION,
         KEY_STRATEGY,
         VALUE_STRATEGY,
+        CONTEXT,
         PAYLOAD,
         ACTION,
     ]
@@ -47,12 +49,14 @@ impl SubjectNameStrategy {
 }
 
 /// How gateways validate the records of a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaValidation {
     /// `None` = keys are not validated.
     pub key: Option<SubjectNameStrategy>,
     /// `None` = values are not validated.
     pub value: Option<SubjectNameStrategy>,
+    /// The only context whose subjects count, such as `.staging`.
+    pub context: Option<String>,
     /// Whether keys and values are also decoded with their schemas.
     pub checks_payload: bool,
     /// `false` = violations are only counted and logged.
@@ -67,7 +71,7 @@ impl SchemaValidation {
     }
 
     /// `own` looks up a config of the topic, which was checked when it was set. Returns `None` if neither keys nor
-    /// values are validated. Does not allocate.
+    /// values are validated.
     pub fn of<'a>(own: impl Fn(&str) -> Option<&'a String>) -> Option<Self> {
         let text = |name| own(name).map(|value| value.trim());
         let is_enabled = |name| text(name).is_some_and(is_true);
@@ -78,6 +82,9 @@ impl SchemaValidation {
         key.or(value).map(|_| SchemaValidation {
             key,
             value,
+            context: text(CONTEXT)
+                .filter(|name| !["", "default"].contains(name))
+                .map(str::to_owned),
             checks_payload: is_enabled(PAYLOAD),
             rejects: text(ACTION) != Some("report"),
         })

@@ -26,10 +26,11 @@ fn validation_needs_keys_or_values() {
     let of_values = SchemaValidation {
         key: None,
         value: Some(Topic),
+        context: None,
         checks_payload: false,
         rejects: true,
     };
-    assert_eq!(validation(&[VALUES]).unwrap(), Some(of_values));
+    assert_eq!(validation(&[VALUES]).unwrap(), Some(of_values.clone()));
     let with_options = SchemaValidation {
         checks_payload: true,
         rejects: false,
@@ -52,4 +53,13 @@ fn only_the_three_strategies_of_confluent_are_valid() {
     }
     assert!(validation(&[(KEY_STRATEGY, "TopicNameStrategy")]).is_err());
     assert!(validation(&[("strom.schema.validation.action", "drop")]).is_err());
+}
+
+#[test]
+fn default_is_not_the_name_of_a_context() {
+    for (name, context) in [("default", None), ("", None), (" .staging", Some(".staging"))] {
+        let config = ("confluent.schema.validation.context.name", name);
+        let settings = validation(&[VALUES, config]).unwrap().unwrap();
+        assert_eq!(settings.context.as_deref(), context);
+    }
 }

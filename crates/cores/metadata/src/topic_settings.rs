@@ -164,7 +164,7 @@ impl Image {
         is_true(own.and_then(|own| own.get(SCHEMA_REGISTRY)))
     }
 
-    /// `None` if neither the topic's keys nor its values are validated. Does not allocate.
+    /// `None` if neither the topic's keys nor its values are validated.
     pub fn schema_validation(&self, topic: TopicId) -> Option<SchemaValidation> {
         let own = self.config(&ConfigResource::Topic(topic))?;
         SchemaValidation::of(|key| own.get(key))

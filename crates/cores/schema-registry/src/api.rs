@@ -74,9 +74,7 @@ pub fn decide(
     });
     // Searches stop when the time runs out, so their result may be wrong.
     match (caller.is_late)() {
-        true => Err(RegistryError::Unavailable(
-            "the request takes too much time".to_owned(),
-        )),
+        true => Err(RegistryError::TooSlow),
         false => outcome,
     }
 }

@@ -72,6 +72,11 @@ pub enum RegistryError {
     InvalidMode,
     #[error("{0}")]
     NotPermitted(String),
+    /// Clients must not retry it.
+    #[error(
+        "The request takes too much time. Delete old versions of the subject, or use a compatibility level that is not transitive."
+    )]
+    TooSlow,
     #[error("One or more references exist to the schema {{magic=1,keytype=SCHEMA,subject={0},version={1}}}.")]
     ReferenceExists(String, i32),
     #[error("Invalid subject {0:?}: it is empty, reserved or too long, or contains a control character")]
@@ -114,7 +119,7 @@ impl RegistryError {
             Self::InvalidVersion(_) => 42202,
             Self::InvalidCompatibility => 42203,
             Self::InvalidMode => 42204,
-            Self::NotPermitted(_) => 42205,
+            Self::NotPermitted(_) | Self::TooSlow => 42205,
             Self::ReferenceExists(..) => 42206,
             Self::InvalidSubject(_) => 42208,
             Self::SchemaTooLarge(_) => 42209,

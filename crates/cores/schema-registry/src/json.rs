@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
 use serde_json::{Error, Map, Value};
-use strom_schemas::json_tokens;
+use strom_schemas::has_more_tokens;
 
 /// A token can take a hundred times its size in memory. The text of a schema is one token.
 const TOKENS_MAX: usize = 100_000;
@@ -13,7 +13,7 @@ pub(crate) type Object = Map<String, Value>;
 pub(crate) fn parse_object(bytes: &[u8]) -> Result<Object, Error> {
     let text = str::from_utf8(bytes).map_err(|_| Error::custom("the text is not UTF-8"))?;
     let text = text.trim_start_matches('\u{feff}');
-    if text.len() > TOKENS_MAX && json_tokens(text)?.nth(TOKENS_MAX).is_some() {
+    if has_more_tokens(text, TOKENS_MAX) {
         return Err(Error::custom(format!("it has more than {TOKENS_MAX} tokens")));
     }
     serde_json::from_str(text)

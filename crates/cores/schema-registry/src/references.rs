@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use strom_schemas::{Definition, Fingerprint, SchemaKind, Source, ValidSchema, resolve_avro};
+use strom_schemas::{Definition, Fingerprint, REFERENCES_MAX, SchemaKind, Source, ValidSchema, resolve_avro};
 
 use crate::error::RegistryError;
 use crate::schema::{SCHEMA_TYPES, SchemaVersion, StoredSchema, VersionKey};
 use crate::subject::Subject;
 use crate::versions::Versions;
 
-/// Both limits include indirect references.
+/// Includes indirect references.
 const SOURCES_BYTES_MAX: usize = 1 << 20;
-pub(crate) const REFERENCES_MAX: usize = 200;
 
 /// The sources of a schema, each after those that it refers to.
 struct Sources<'a> {

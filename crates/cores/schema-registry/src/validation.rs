@@ -1,40 +1,22 @@
 //! Checks that the records of a topic carry the ids of its schemas, and match them.
 
+mod batch_schemas;
+mod topic_subjects;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use strom_config::{SchemaValidation, SubjectNameStrategy};
 use strom_records::Record;
-use strom_schemas::{SchemaId, ValidSchema};
-use uuid::Uuid;
+use strom_schemas::{MessagePart, SchemaId};
 
+use self::batch_schemas::BatchSchemas;
+pub use self::batch_schemas::{ParsedSchema, SchemaCache, SchemaCacheKey};
+use self::topic_subjects::TopicSubjects;
 use crate::registry::Registry;
 use crate::schema::SchemaVersion;
-use crate::subject::Context;
-use crate::versions::ContextId;
 
 /// The different ids in one batch. Each costs a search.
 const IDS_MAX: usize = 1000;
-/// The same id can mean another schema in each context.
-const CONTEXTS_MAX: usize = 16;
-/// The latest versions of a topic's own subject are tried first, because thousands of subjects can share an id.
-const LATEST_VERSIONS: usize = 100;
-/// The parsed schemas that one batch keeps in memory, whatever the cache drops.
-const PARSED_MAX: usize = 8;
-
-/// The error says why the schema cannot be parsed.
-pub type ParsedSchema = Arc<Result<ValidSchema, String>>;
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SchemaCacheKey(ContextId, Uuid);
-
-/// Keeps parsed schemas from one batch to the next.
-pub trait SchemaCache {
-    fn get(&self, key: &SchemaCacheKey) -> Option<ParsedSchema>;
-
-    /// `text_bytes` is the size of the schema with its references.
-    fn insert(&self, key: SchemaCacheKey, schema: ParsedSchema, text_bytes: usize);
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
@@ -43,49 +25,19 @@ pub struct Violation {
     pub lacks_schema: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Field {
-    Key,
-    Value,
-}
-
-impl Field {
-    fn name(self) -> &'static str {
-        match self {
-            Field::Key => "key",
-            Field::Value => "value",
-        }
-    }
-
-    /// Serializers can put the schema's id into this header instead of the key or value.
-    fn header(self) -> &'static [u8] {
-        match self {
-            Field::Key => b"__key_schema_id",
-            Field::Value => b"__value_schema_id",
-        }
-    }
-}
-
-/// A version that a record with some id may use.
-struct AllowedSchema<'a> {
-    version: &'a SchemaVersion,
-    /// The name that the record's type must have. `None` = any.
-    record_name: Option<&'a str>,
-}
-
 /// Validates the records of one batch.
 pub struct Validator<'a> {
-    schemas: TopicSchemas<'a>,
-    allowed: BTreeMap<(Field, SchemaId), Vec<AllowedSchema<'a>>>,
+    settings: &'a SchemaValidation,
+    subjects: TopicSubjects<'a>,
+    schemas: BatchSchemas<'a>,
+    searches: BTreeMap<(MessagePart, SchemaId), IdSearch<'a>>,
 }
 
-/// Finds the schemas of one topic.
-struct TopicSchemas<'a> {
-    registry: &'a Registry,
-    cache: &'a dyn SchemaCache,
-    topic: &'a str,
-    settings: SchemaValidation,
-    parsed: BTreeMap<(i32, &'a Context), ParsedSchema>,
+/// What the registry has for an id.
+struct IdSearch<'a> {
+    version: Option<&'a SchemaVersion>,
+    /// The record types whose subjects were found to have the id.
+    record_names: BTreeSet<String>,
 }
 
 impl<'a> Validator<'a> {
@@ -93,194 +45,99 @@ impl<'a> Validator<'a> {
         registry: &'a Registry,
         cache: &'a dyn SchemaCache,
         topic: &'a str,
-        settings: SchemaValidation,
+        settings: &'a SchemaValidation,
     ) -> Self {
         Validator {
-            schemas: TopicSchemas {
-                registry,
-                cache,
-                topic,
-                settings,
-                parsed: BTreeMap::new(),
-            },
-            allowed: BTreeMap::new(),
+            settings,
+            subjects: TopicSubjects::new(registry, topic, settings.context.as_deref()),
+            schemas: BatchSchemas::new(&registry.versions, cache),
+            searches: BTreeMap::new(),
         }
     }
 
     /// The number of different ids that have been searched for.
     pub fn searches(&self) -> usize {
-        self.allowed.len()
+        self.searches.len()
     }
 
     /// Null keys and values are valid.
     pub fn validate(&mut self, record: &Record) -> Result<(), Violation> {
-        let SchemaValidation { key, value, .. } = self.schemas.settings;
-        for (field, strategy, bytes) in [
-            (Field::Key, key, &record.key),
-            (Field::Value, value, &record.value),
+        for (part, strategy, bytes) in [
+            (MessagePart::Key, self.settings.key, &record.key),
+            (MessagePart::Value, self.settings.value, &record.value),
         ] {
             if let Some((strategy, bytes)) = strategy.zip(bytes.as_deref()) {
-                let header = record
-                    .headers
-                    .iter()
-                    .filter(|header| header.key == field.header())
+                let headers = record.headers.iter();
+                let header = headers
+                    .filter(|header| header.key == part.schema_header().as_bytes())
                     .last();
                 let header = header.and_then(|header| header.value);
-                self.validate_field(field, strategy, header.as_deref(), bytes)?;
+                self.validate_part(part, strategy, header.as_deref(), bytes)?;
             }
         }
         Ok(())
     }
 
-    fn validate_field(
+    fn validate_part(
         &mut self,
-        field: Field,
+        part: MessagePart,
         strategy: SubjectNameStrategy,
         header: Option<&[u8]>,
         bytes: &[u8],
     ) -> Result<(), Violation> {
-        let violation = |problem: &str, lacks_schema| Violation {
-            reason: format!("the {} {problem}", field.name()),
-            lacks_schema,
+        let invalid = |problem: String| Violation {
+            reason: format!("the {} {problem}", part.name()),
+            lacks_schema: false,
         };
         let (id, rest) = SchemaId::of_header(header.unwrap_or(bytes)).ok_or_else(|| {
-            violation(
-                "has no schema id. Write it with a serializer that uses the schema registry",
-                false,
-            )
+            invalid("has no schema id. Write it with a serializer that uses the schema registry".to_owned())
         })?;
-        let (indexes, payload) = if header.is_some() {
-            (Some(rest), bytes)
-        } else {
-            (None, rest)
-        };
-        if self.allowed.len() == IDS_MAX && !self.allowed.contains_key(&(field, id)) {
-            return Err(violation(
-                &format!("has one schema id too many. A batch may use {IDS_MAX}"),
-                false,
-            ));
+        if self.searches.len() == IDS_MAX && !self.searches.contains_key(&(part, id)) {
+            return Err(invalid(format!(
+                "has one schema id too many. A batch may use {IDS_MAX}"
+            )));
         }
-        let allowed = self.allowed.entry((field, id));
-        let allowed = allowed.or_insert_with(|| self.schemas.allowed(field, strategy, id));
-        let (checks_payload, mut found_name) = (self.schemas.settings.checks_payload, None);
-        // The first one with the record's name decides, because a deserializer would get that one.
-        for AllowedSchema { version, record_name } in allowed.iter() {
-            if record_name.is_none() && !checks_payload {
-                return Ok(());
-            }
-            let schema = self.schemas.parsed(version).as_ref().map_err(|reason| {
-                violation(
-                    &format!("has the schema id {id}, which cannot be used. {reason}"),
-                    false,
-                )
-            })?;
-            if record_name.is_some_and(|name| !schema.has_record_name(rest, name)) {
-                found_name = found_name.or_else(|| schema.record_name(rest).map(str::to_owned));
-                continue;
-            }
-            let checked = if checks_payload {
-                schema.validate(indexes, payload)
-            } else {
-                Ok(())
-            };
-            return checked.map_err(|error| {
-                violation(&format!("does not match the schema with id {id}: {error}"), false)
-            });
-        }
-        let topic = self.schemas.topic;
-        let subject = match (strategy, found_name.as_deref().unwrap_or("RECORD_NAME")) {
-            (SubjectNameStrategy::Topic, _) => format!("{topic}-{}", field.name()),
-            (SubjectNameStrategy::Record, name) => name.to_owned(),
-            (SubjectNameStrategy::TopicRecord, name) => format!("{topic}-{name}"),
+        let subjects = &self.subjects;
+        let subject = |record_name: &str| subjects.subject(part, strategy, record_name);
+        let foreign = |record_name: Option<&str>| Violation {
+            lacks_schema: true,
+            ..invalid(format!(
+                "has the schema id {id}, which is not a version of the subject {}",
+                subject(record_name.unwrap_or("RECORD_NAME"))
+            ))
         };
-        Err(violation(
-            &format!("has the schema id {id}, which is not a version of the subject {subject}"),
-            true,
-        ))
-    }
-}
-
-impl<'a> TopicSchemas<'a> {
-    /// A record does not name its context, so the subject may be in any of them.
-    fn allowed(&self, field: Field, strategy: SubjectNameStrategy, id: SchemaId) -> Vec<AllowedSchema<'a>> {
-        let prefix = match strategy {
-            SubjectNameStrategy::Topic => {
-                let version = self.own_version(field, id);
-                return Vec::from_iter(version.map(|version| AllowedSchema {
-                    version,
-                    record_name: None,
-                }));
-            }
-            SubjectNameStrategy::Record => String::new(),
-            SubjectNameStrategy::TopicRecord => format!("{}-", self.topic),
-        };
-        let allow = |version: &'a SchemaVersion| {
-            let record_name = Some(version.subject.name.strip_prefix(&prefix)?);
-            Some(AllowedSchema { version, record_name })
-        };
-        let mut contexts = BTreeSet::new();
-        let allowed = self.live_versions(id).filter_map(allow).take_while(|allowed| {
-            contexts.insert(&allowed.version.subject.context);
-            contexts.len() <= CONTEXTS_MAX
+        let is_named_by_topic = strategy == SubjectNameStrategy::Topic;
+        let search = self.searches.entry((part, id)).or_insert_with(|| IdSearch {
+            version: match is_named_by_topic {
+                true => subjects.own_version(&subject(""), id),
+                false => subjects.any_version(id),
+            },
+            record_names: BTreeSet::new(),
         });
-        allowed.collect()
-    }
-
-    /// The version of the subject that is named after the topic.
-    fn own_version(&self, field: Field, id: SchemaId) -> Option<&'a SchemaVersion> {
-        let (registry, name) = (self.registry, format!("{}-{}", self.topic, field.name()));
-        let own_in = |context: &Context| registry.resolve_alias(&context.subject(&name));
-        let own = own_in(&Context::default());
-        let has_id = |version: &&SchemaVersion| match id {
-            SchemaId::Guid(guid) => registry.versions.guid(version) == guid,
-            SchemaId::Number(number) => u32::try_from(version.id) == Ok(number),
-        };
-        let is_own = |version: &&SchemaVersion| {
-            version.subject == own || version.subject == own_in(&version.subject.context)
-        };
-        let latest = registry.versions.of_subject(&own).rev().take(LATEST_VERSIONS);
-        let found = latest.filter(|version| !version.deleted).find(has_id);
-        found.or_else(|| self.live_versions(id).find(is_own))
-    }
-
-    fn live_versions(&self, id: SchemaId) -> impl Iterator<Item = &'a SchemaVersion> + use<'a> {
-        let versions = &self.registry.versions;
-        let (by_guid, by_number) = match id {
-            SchemaId::Guid(guid) => (Some(versions.of_guid(guid)), None),
-            SchemaId::Number(number) => (
-                None,
-                i32::try_from(number).ok().map(|id| versions.of_id_anywhere(id)),
-            ),
-        };
-        let all = by_guid
-            .into_iter()
-            .flatten()
-            .chain(by_number.into_iter().flatten());
-        all.filter(|version| !version.deleted)
-    }
-
-    fn parsed(&mut self, version: &'a SchemaVersion) -> &Result<ValidSchema, String> {
-        let key = (version.id, &version.subject.context);
-        if !self.parsed.contains_key(&key) {
-            if self.parsed.len() == PARSED_MAX {
-                self.parsed.pop_first();
-            }
-            self.parsed.insert(key, self.load(version));
+        let version = search.version.ok_or_else(|| foreign(None))?;
+        if is_named_by_topic && !self.settings.checks_payload {
+            return Ok(());
         }
-        &self.parsed[&key]
-    }
-
-    fn load(&self, version: &SchemaVersion) -> ParsedSchema {
-        let versions = &self.registry.versions;
-        let key = SchemaCacheKey(version.context_id(), versions.guid(version));
-        self.cache.get(&key).unwrap_or_else(|| {
-            let definition = versions.definition(&version.subject, &version.schema);
-            let sources = definition.iter().flat_map(|definition| &definition.sources);
-            let text_bytes = sources.map(|source| source.text.len()).sum();
-            let definition = definition.map_err(|error| error.to_string());
-            let parsed = Arc::new(definition.and_then(|definition| ValidSchema::parse(&definition)));
-            self.cache.insert(key, parsed.clone(), text_bytes);
-            parsed
+        let schema = self.schemas.parsed(version).as_ref();
+        let schema = schema
+            .map_err(|reason| invalid(format!("has the schema id {id}, which cannot be used. {reason}")))?;
+        let has_id = |name: &str| {
+            search.record_names.contains(name)
+                || subjects.version(&subject(name), id).is_some()
+                    && search.record_names.insert(name.to_owned())
+        };
+        if !is_named_by_topic && !schema.has_record_name(rest, has_id) {
+            return Err(foreign(schema.record_name(rest)));
+        }
+        let checked = match (self.settings.checks_payload, header) {
+            (false, _) => Ok(()),
+            (true, Some(_)) => schema.validate(Some(rest), bytes),
+            (true, None) => schema.validate(None, rest),
+        };
+        checked.map_err(|error| Violation {
+            // The topic's own subject may just have got the same id.
+            lacks_schema: version.subject.context != subject("").context,
+            ..invalid(format!("does not match the schema with id {id}: {error}"))
         })
     }
 }

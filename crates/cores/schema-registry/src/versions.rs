@@ -126,13 +126,6 @@ impl Versions {
         keys.filter_map(|(_, key)| self.get(key))
     }
 
-    /// The versions with an id in any context. The default context sorts first.
-    pub(crate) fn of_id_anywhere(&self, id: i32) -> impl Iterator<Item = &SchemaVersion> {
-        let following = self.by_id.range((id, Context::default(), 0)..);
-        let keys = following.take_while(move |((other, ..), _)| *other == id);
-        keys.filter_map(|(_, key)| self.get(key))
-    }
-
     pub(crate) fn of_guid(&self, guid: Uuid) -> impl Iterator<Item = &SchemaVersion> {
         let keys = self.by_guid.range((guid, 0)..=(guid, u64::MAX));
         keys.filter_map(|(_, key)| self.get(key))

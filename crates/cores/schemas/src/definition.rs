@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The references of a schema, including indirect ones.
+pub const REFERENCES_MAX: usize = 200;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SchemaKind {

@@ -172,6 +172,11 @@ pub fn json_tokens(text: &str) -> Result<impl Iterator<Item = &str>, Error> {
     }))
 }
 
+/// Whether `text` is JSON with more than `limit` tokens. It needs no memory, unlike parsing.
+pub fn has_more_tokens(text: &str, limit: usize) -> bool {
+    text.len() > limit && json_tokens(text).is_ok_and(|mut tokens| tokens.nth(limit).is_some())
+}
+
 /// The length of the quoted text at the start of `text`, with its quotes. Backslashes escape quotes.
 pub(crate) fn quoted_len(text: &str) -> Option<usize> {
     let mut bytes = text.bytes().enumerate();

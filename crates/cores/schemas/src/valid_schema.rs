@@ -87,11 +87,19 @@ impl ValidSchema {
         }
     }
 
-    /// Whether a message's type can have this name. See [`ValidProtobuf::has_record_name`].
-    pub fn has_record_name(&self, indexes: &[u8], name: &str) -> bool {
+    /// Whether a message's type can have a wanted name. See [`ValidProtobuf::has_record_name`].
+    pub fn has_record_name(&self, indexes: &[u8], is_wanted: impl FnMut(&str) -> bool) -> bool {
         match self {
-            Self::Protobuf(schema) => schema.has_record_name(indexes, name),
-            Self::Avro(_) | Self::Json(_) => self.record_name(indexes) == Some(name),
+            Self::Protobuf(schema) => schema.has_record_name(indexes, is_wanted),
+            Self::Avro(_) | Self::Json(_) => self.record_name(indexes).is_some_and(is_wanted),
+        }
+    }
+
+    /// See [`ValidJsonSchema::pattern_bytes`].
+    pub fn pattern_bytes(&self) -> usize {
+        match self {
+            Self::Json(schema) => schema.pattern_bytes(),
+            Self::Avro(_) | Self::Protobuf(_) => 0,
         }
     }
 

@@ -245,6 +245,12 @@ impl KafkaError {
             ),
             Self::Indeterminate { .. } => Some("check whether it happened before you try again"),
             Self::Unsupported { .. } => Some("`strom api-versions` shows what the server supports"),
+            // The name of the topic is not the problem.
+            Self::Server {
+                code: ErrorCode::InvalidTopicException,
+                message: Some(message),
+                ..
+            } if message.contains("schema registry") => Some("`strom schema register` adds a schema"),
             Self::Server { code, subject, .. } => Some(hints::hint(*code, subject)),
             Self::Timeout { last: Some(last), .. } => last.hint(),
             Self::Timeout { last: None, .. } => Some(

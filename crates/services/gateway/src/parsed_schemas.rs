@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use strom_locks::Mutex;
 use strom_schema_registry::{ParsedSchema, SchemaCache, SchemaCacheKey};
 
-/// The size of the texts in one generation. A parsed schema takes about ten times as much memory.
-const GENERATION_BYTES_MAX: usize = 4 << 20;
-/// Counted for each schema in addition to its text.
-const ENTRY_BYTES: usize = 200;
+/// A generation is full when its schemas take more memory than this.
+const GENERATION_BYTES_MAX: usize = 40 << 20;
+/// The memory of the smallest schema.
+const ENTRY_BYTES: usize = 2000;
 
 /// A schema is dropped if it has not been used while a generation filled up.
 #[derive(Default)]
@@ -22,12 +22,12 @@ struct Generations {
 }
 
 impl Generations {
-    fn insert(&mut self, key: SchemaCacheKey, schema: ParsedSchema, text_bytes: usize) {
+    fn insert(&mut self, key: SchemaCacheKey, schema: ParsedSchema, memory_bytes: usize) {
         if self.current_bytes > GENERATION_BYTES_MAX {
             (self.previous, self.current_bytes) = (std::mem::take(&mut self.current), 0);
         }
-        self.current_bytes += ENTRY_BYTES + text_bytes;
-        self.current.insert(key, (schema, text_bytes));
+        self.current_bytes += ENTRY_BYTES + memory_bytes;
+        self.current.insert(key, (schema, memory_bytes));
     }
 }
 
@@ -37,12 +37,12 @@ impl SchemaCache for ParsedSchemas {
         if let Some((schema, _)) = generations.current.get(key) {
             return Some(schema.clone());
         }
-        let (schema, text_bytes) = generations.previous.remove(key)?;
-        generations.insert(key.clone(), schema.clone(), text_bytes);
+        let (schema, memory_bytes) = generations.previous.remove(key)?;
+        generations.insert(key.clone(), schema.clone(), memory_bytes);
         Some(schema)
     }
 
-    fn insert(&self, key: SchemaCacheKey, schema: ParsedSchema, text_bytes: usize) {
-        self.0.lock().insert(key, schema, text_bytes);
+    fn insert(&self, key: SchemaCacheKey, schema: ParsedSchema, memory_bytes: usize) {
+        self.0.lock().insert(key, schema, memory_bytes);
     }
 }

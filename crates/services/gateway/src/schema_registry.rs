@@ -1,6 +1,8 @@
 //! The schema registry's REST API: serves HTTP on a client's connection, and carries out the registry's decisions.
 
 mod authentication;
+mod body_memory;
+mod decision_threads;
 mod execution;
 mod media_type;
 
@@ -19,10 +21,11 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use strom_schema_registry::{RegistryError, Request};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::sleep;
 
 use self::authentication::Authentication;
+use self::body_memory::BodyMemory;
 use self::execution::{Answer, Executor};
 use crate::gateway_state::GatewayState;
 use crate::net::{ClientStream, CloseReason, ConnectionInfo};
@@ -30,10 +33,6 @@ use crate::net::{ClientStream, CloseReason, ConnectionInfo};
 /// Room for the largest schema with its escapes.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// The memory for the bodies of all requests, and again for all responses. A larger response is sent alone.
-const BODIES_BYTES_MAX: usize = 32 << 20;
-/// Each connection may use this much without asking, so large bodies never delay lookups.
-const SMALL_BODY_BYTES: usize = 32 << 10;
 /// A connection closes if no request has begun for this long. This also ends slow uploads and downloads.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
@@ -43,21 +42,6 @@ pub(crate) struct SchemaRegistry {
     executor: Executor,
     requests: BodyMemory,
     responses: BodyMemory,
-}
-
-/// One permit for each byte.
-struct BodyMemory(Arc<Semaphore>);
-
-/// A body that keeps its share of the memory until it has been sent.
-struct CountedBody {
-    text: String,
-    _memory: Option<OwnedSemaphorePermit>,
-}
-
-impl AsRef<[u8]> for CountedBody {
-    fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
-    }
 }
 
 impl SchemaRegistry {
@@ -191,30 +175,5 @@ impl SchemaRegistry {
             received.extend_from_slice(&data);
         }
         Ok((received, memory))
-    }
-}
-
-impl BodyMemory {
-    fn new() -> Self {
-        BodyMemory(Arc::new(Semaphore::new(BODIES_BYTES_MAX)))
-    }
-
-    fn count(&self, text: String) -> Result<Bytes, RegistryError> {
-        let memory = self.reserve(text.len())?;
-        Ok(Bytes::from_owner(CountedBody {
-            text,
-            _memory: memory,
-        }))
-    }
-
-    fn reserve(&self, bytes: usize) -> Result<Option<OwnedSemaphorePermit>, RegistryError> {
-        if bytes <= SMALL_BODY_BYTES {
-            return Ok(None);
-        }
-        let permits = u32::try_from(bytes.min(BODIES_BYTES_MAX)).unwrap_or(u32::MAX);
-        let permit = self.0.clone().try_acquire_many_owned(permits);
-        permit
-            .map(Some)
-            .map_err(|_| RegistryError::Unavailable("too many large requests are in progress".to_owned()))
     }
 }

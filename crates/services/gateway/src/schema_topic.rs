@@ -124,6 +124,10 @@ impl SchemaTopic {
         }
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.client.name
+    }
+
     /// What this gateway has read so far.
     pub(crate) fn snapshot(&self) -> Option<Arc<Snapshot>> {
         self.snapshot.load_full()

@@ -5,6 +5,7 @@ mod prune;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use strom_config::SCHEMA_REGISTRY;
 use strom_kafka_client::acls::name_of;
 use strom_kafka_client::configs::{Alteration, ConfigChange};
 use strom_kafka_client::quotas::{IP, QuotaEntity, entity_name};
@@ -19,10 +20,11 @@ use crate::plan::{Action, Call, Change, FieldChange, Plan, Step};
 
 const HIDDEN: &str = "(hidden)";
 /// Configs that are never reset. Reassignments set the throttles while they run.
-const UNPRUNED_CONFIGS: [&str; 3] = [
+const UNPRUNED_CONFIGS: [&str; 4] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
     RESTORE_TOPIC,
+    SCHEMA_REGISTRY,
 ];
 
 /// Everything that a plan depends on.

@@ -10,11 +10,11 @@ mod schema_text;
 mod settings;
 mod subjects;
 
-pub use strom_schemas::SchemaKind;
+pub use strom_schemas::{MessagePart, SchemaKind};
 
 pub use self::changes::{NewSchema, Verdict};
 pub use self::incompatibility::Incompatibility;
-pub use self::naming::{MessagePart, SubjectTopic, subject_topic};
+pub use self::naming::{SubjectTopic, subject_topic};
 pub use self::parsed_schemas::{RegisteredSchema, SchemaError, parse_schema};
 pub use self::schema_message::SchemaMessage;
 pub use self::schema_text::{Reference, SCHEMA_BYTES_MAX, SchemaText};

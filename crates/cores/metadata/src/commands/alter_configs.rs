@@ -72,7 +72,8 @@ pub(super) fn alter_one(
         check(&builder.image, &configs, &resource, &before, &after)?;
         if let ConfigResource::Topic(id) = resource {
             let partitions = builder.image.topic(id).map_or(0, |topic| topic.partitions.len());
-            schema_registry::secure_configs(&mut after, partitions)
+            schema_registry::check_release(&before, &after)
+                .and_then(|()| schema_registry::secure_configs(&mut after, partitions))
                 .map_err(|error| refused(&resource, &error))?;
         }
         Ok((resource, before, after))
@@ -141,7 +142,9 @@ fn after(
     let mut after = before.clone();
     if change.replace_all {
         // The durability cannot change, and to clients the log levels are another resource.
-        after.retain(|key, _| key == DURABILITY || key.starts_with(LOGGER_PREFIX));
+        after.retain(|key, _| {
+            key == DURABILITY || key.starts_with(LOGGER_PREFIX) || schema_registry::is_kept(before, key)
+        });
     }
     for op in &change.ops {
         if !named.insert(op.key.as_str()) {

@@ -16,7 +16,7 @@ pub(super) fn secure_configs(own: &mut ConfigMap, partitions: usize) -> Result<(
     }
     let requirement = if partitions != 1 {
         "must have exactly one partition".to_owned()
-    } else if own.get(CLEANUP_POLICY).map(|policy| policy.trim()) != Some("compact") {
+    } else if !is_only_compacted(own) {
         format!("must have the topic config {CLEANUP_POLICY}=compact")
     } else if let Some(key) = [UNCLEAN_ELECTION, BACKUP_DISABLE]
         .into_iter()
@@ -30,6 +30,26 @@ pub(super) fn secure_configs(own: &mut ConfigMap, partitions: usize) -> Result<(
     Err(ConfigError::Conflict(format!(
         "A topic with {SCHEMA_REGISTRY}=true {requirement}."
     )))
+}
+
+fn is_only_compacted(own: &ConfigMap) -> bool {
+    own.get(CLEANUP_POLICY).map(|policy| policy.trim()) == Some("compact")
+}
+
+/// Whether a config survives a request that replaces all configs. Tools send one to change a single config.
+pub(super) fn is_kept(own: &ConfigMap, key: &str) -> bool {
+    is_true(own.get(SCHEMA_REGISTRY)) && [SCHEMA_REGISTRY, CLEANUP_POLICY].contains(&key)
+}
+
+/// The change that takes a topic from the registry must not also let its records expire.
+pub(super) fn check_release(before: &ConfigMap, after: &ConfigMap) -> Result<(), ConfigError> {
+    if is_true(before.get(SCHEMA_REGISTRY)) && !is_only_compacted(after) {
+        return Err(ConfigError::Conflict(format!(
+            "The topic of the schema registry must keep {CLEANUP_POLICY}=compact. Remove its config {SCHEMA_REGISTRY} \
+             first, in a separate request."
+        )));
+    }
+    Ok(())
 }
 
 /// Fails if the topic belongs to the schema registry. `change` completes "The topic cannot".

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
-use strom_schemas::ValidSchema;
+use strom_schemas::{REFERENCES_MAX, ValidSchema};
 use strom_security::acl::Operation;
 
 use super::reading::not_found;
@@ -11,7 +11,7 @@ use super::{Call, Outcome, response};
 use crate::data_contract::DataContract;
 use crate::error::RegistryError;
 use crate::json;
-use crate::references::{REFERENCES_MAX, missing_reference, too_many_references};
+use crate::references::{missing_reference, too_many_references};
 use crate::schema::{DEFAULT_TYPE, LATEST, SchemaVersion, StoredSchema};
 use crate::subject::Subject;
 use crate::versions::Versions;

@@ -1,10 +1,15 @@
 //! Requests at and beyond the limits.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
+use strom_config::{SchemaValidation, SubjectNameStrategy};
+use strom_records::{Batch, BatchBuilder, NewRecord};
 
 use super::scenario::avro_record;
 use super::topic::Topic;
-use crate::Record;
+use crate::{Record, Validator};
 
 fn register(topic: &mut Topic, subject: &str, request: &Value) -> u16 {
     let registered = topic.call(
@@ -21,6 +26,70 @@ fn fixed(name: &str, doc_bytes: usize) -> Value {
 
 fn reference(name: &str) -> Value {
     json!({ "name": name, "subject": name, "version": 1 })
+}
+
+fn stored(subject: &str, version: u32, id: u32, schema: &Value) -> Record {
+    let key = json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 });
+    let value = json!({ "subject": subject, "version": version, "id": id, "schema": schema.to_string() });
+    Record {
+        key: key.to_string().into_bytes(),
+        value: Some(value.to_string().into_bytes()),
+    }
+}
+
+/// Validates a batch for the topic `t` whose values have these ids. Returns the reasons.
+fn violations(topic: &Topic, ids: impl IntoIterator<Item = u32>) -> Vec<String> {
+    let mut batch = BatchBuilder::new();
+    for id in ids {
+        let value = [[0].as_slice(), &id.to_be_bytes(), b"x"].concat();
+        let record = NewRecord {
+            value: Some(&value),
+            ..NewRecord::default()
+        };
+        batch.push(&record).unwrap();
+    }
+    let settings = SchemaValidation {
+        key: None,
+        value: Some(SubjectNameStrategy::Topic),
+        context: None,
+        checks_payload: true,
+        rejects: true,
+    };
+    let (batch, cache) = (
+        Batch::whole(batch.build().unwrap()).unwrap(),
+        RefCell::new(BTreeMap::new()),
+    );
+    let mut validator = Validator::new(&topic.registry, &cache, "t", &settings);
+    let records = batch.records(1 << 20).unwrap();
+    let violations = records.filter_map(|record| validator.validate(&record.unwrap()).err());
+    violations.map(|violation| violation.reason).collect()
+}
+
+#[test]
+fn the_ids_in_a_batch_are_limited() {
+    let mut topic = Topic::new();
+    for id in 1..=1001 {
+        topic.append(stored("t-value", id, id, &fixed(&format!("F{id}"), 0)));
+    }
+    assert_eq!(
+        violations(&topic, (1..=1001).chain([1])),
+        ["the value has one schema id too many. A batch may use 1000"]
+    );
+}
+
+#[test]
+fn an_old_version_is_found_among_many_subjects_with_its_id() {
+    for (sharers, versions) in [(50, 5), (5, 50)] {
+        let mut topic = Topic::new();
+        for number in 0..sharers {
+            topic.append(stored(&format!("s{number}"), 1, 1, &fixed("F1", 0)));
+        }
+        assert_eq!(violations(&topic, [1]).len(), 1);
+        for id in 1..=versions {
+            topic.append(stored("t-value", id, id, &fixed(&format!("F{id}"), 0)));
+        }
+        assert_eq!(violations(&topic, [1]), [""; 0]);
+    }
 }
 
 #[test]
@@ -127,7 +196,7 @@ fn a_search_that_runs_out_of_time_registers_nothing() {
     let request = json!({ "schema": avro_record("a") });
     assert_eq!(register(&mut topic, "a", &request), 200);
     topic.is_late = true;
-    assert_ne!(register(&mut topic, "a", &request), 200);
+    assert_eq!(register(&mut topic, "a", &request), 42205);
     assert_eq!(topic.registry.version_count(), 1);
 }
 
@@ -135,13 +204,7 @@ fn a_search_that_runs_out_of_time_registers_nothing() {
 fn a_page_of_schemas_is_limited_in_bytes() {
     let mut topic = Topic::new();
     for id in 1..=34 {
-        let schema = fixed("A", 1_000_000).to_string();
-        let value = json!({ "subject": "a", "version": id, "id": id, "schema": schema });
-        let key = json!({ "keytype": "SCHEMA", "subject": "a", "version": id, "magic": 1 });
-        topic.append(Record {
-            key: key.to_string().into_bytes(),
-            value: Some(value.to_string().into_bytes()),
-        });
+        topic.append(stored("a", id, id, &fixed("A", 1_000_000)));
     }
     assert_eq!(topic.call("GET", "/schemas", "").unwrap_err().code(), 42205);
     topic.call("GET", "/schemas?offset=33", "").unwrap();

@@ -143,8 +143,8 @@ impl SchemaCache for RefCell<BTreeMap<SchemaCacheKey, ParsedSchema>> {
     }
 }
 
-/// Options: `key`, `value` and `header` (that of the value) in hex, `json` (follows the value), `strategy`, and the flags
-/// `keys` and `payload`.
+/// Options: `key`, `value` and `header` (that of the value) in hex, `json` (follows the value), `strategy`, `context`, and
+/// the flags `keys` and `payload`.
 fn produce(topic: &Topic, line: &str) -> String {
     let command = Command::parse(line, &["keys", "payload"]);
     let bytes = |name| {
@@ -187,11 +187,12 @@ fn produce(topic: &Topic, line: &str) -> String {
     let settings = SchemaValidation {
         key: command.has_flag("keys").then_some(strategy),
         value: Some(strategy),
+        context: command.option("context"),
         checks_payload: command.has_flag("payload"),
         rejects: true,
     };
     let cache = RefCell::new(BTreeMap::new());
-    match Validator::new(&topic.registry, &cache, command.arguments[1], settings).validate(&record) {
+    match Validator::new(&topic.registry, &cache, command.arguments[1], &settings).validate(&record) {
         Ok(()) => "valid".to_owned(),
         Err(violation) => format!(
             "{}{}",

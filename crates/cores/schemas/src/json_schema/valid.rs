@@ -8,9 +8,12 @@ use super::{compatibility, validation};
 use crate::avro::without_comments;
 use crate::definition::Source;
 use crate::encode_error::EncodeError;
-use crate::exact_json::ExactJson;
+use crate::exact_json::{ExactJson, has_more_tokens};
 use crate::fingerprint::Fingerprint;
 use crate::incompatibility::{Incompatibility, TooComplex};
+
+/// A token takes up to 120 bytes in the tree. A record of 1 MiB cannot have more.
+const RECORD_TOKENS_MAX: usize = 1 << 20;
 
 /// A schema of the drafts 4 to 2020-12, whose keywords have the right types and whose `$ref`s all have a target.
 #[derive(Debug)]
@@ -66,9 +69,22 @@ impl ValidJsonSchema {
         compatibility::incompatibilities(&self.graph, &writer.graph)
     }
 
+    /// Compiles the patterns, and returns an upper bound of their memory. It can be far larger than their text.
+    pub fn pattern_bytes(&self) -> usize {
+        self.graph.patterns.compiled_bytes()
+    }
+
     /// Checks the part of a record after the schema id. It also fails if the check takes too much work.
     pub fn validate(&self, payload: &[u8]) -> Result<(), EncodeError> {
         let text = str::from_utf8(payload).map_err(|error| error.to_string());
+        if text
+            .as_ref()
+            .is_ok_and(|text| has_more_tokens(text, RECORD_TOKENS_MAX))
+        {
+            return Err(EncodeError::new(format!(
+                "it has more than {RECORD_TOKENS_MAX} JSON tokens, which is too many to check"
+            )));
+        }
         let json = text.and_then(|text| ExactJson::parse(text).map_err(|error| error.to_string()));
         let json = json.map_err(|error| EncodeError::new(format!("this is not valid JSON: {error}")))?;
         validation::validate(&self.graph, &json, payload.len())

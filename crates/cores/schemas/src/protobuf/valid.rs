@@ -120,10 +120,14 @@ impl ValidProtobuf {
         self.take_message_type(&mut payload)?.0.strip_prefix('.')
     }
 
-    /// Like comparing [`Self::record_name`], but also accepts the indexes of serializers that count in another way.
-    pub fn has_record_name(&self, indexes: &[u8], name: &str) -> bool {
-        let is_named = |(full_name, _): &(&String, _)| full_name.strip_prefix('.') == Some(name);
-        self.record_name(indexes) == Some(name) || self.possible_types(indexes).iter().any(is_named)
+    /// Tests [`Self::record_name`] first, and then the names that serializers mean which count in another way.
+    pub fn has_record_name(&self, indexes: &[u8], mut is_wanted: impl FnMut(&str) -> bool) -> bool {
+        self.record_name(indexes).is_some_and(&mut is_wanted) || {
+            let others = self.possible_types(indexes).into_iter();
+            others
+                .filter_map(|(name, _)| name.strip_prefix('.'))
+                .any(is_wanted)
+        }
     }
 
     /// Checks the bytes after the schema id. They start with the index path, unless a record header has it in `indexes`.

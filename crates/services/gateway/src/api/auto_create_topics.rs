@@ -70,6 +70,8 @@ pub(super) async fn create_missing(call: &Call, names: &[&str]) -> NewTopics {
         .filter(|name| image.topic_by_name(name).is_none())
         .filter(|name| validate_topic_name(name).is_ok())
         .filter(|name| *name != TRANSACTION_STATE_TOPIC || !lacks_transactions(&image))
+        // With the default configs, its schemas would expire.
+        .filter(|name| *name != call.gateway.schema_topic().name())
         .take(TOPICS_PER_REQUEST_MAX)
         .collect();
     if missing.is_empty() {

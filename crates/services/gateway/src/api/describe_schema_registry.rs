@@ -42,8 +42,10 @@ async fn health(gateway: &GatewayState) -> DescribeSchemaRegistryResponse {
         let registry = &snapshot.registry;
         (registry.version_count(), registry.unreadable_records())
     });
-    let name = gateway.config().settings.text("strom.schema.registry.topic");
-    let (name, image) = (name.unwrap_or_default(), gateway.metadata().image());
+    let (name, image) = (
+        gateway.schema_topic().name().to_owned(),
+        gateway.metadata().image(),
+    );
     let topic = image.topic_by_name(&name);
     let mirrored = topic.and_then(|topic| image.mirrors().topic(topic.id));
     DescribeSchemaRegistryResponse {

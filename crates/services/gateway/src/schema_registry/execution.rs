@@ -1,34 +1,25 @@
 //! Carries out a request: catches up with the topic, lets the registry decide, and commits the change.
 
-use std::num::NonZero;
 use std::sync::Arc;
-use std::thread::available_parallelism;
 use std::time::Duration;
 
 use strom_runtime::random_id;
 use strom_schema_registry::{Caller, Change, Decision, RegistryError, Request, decide, is_known};
 use strom_security::authorizer::Client;
-use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
-use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::time::{Instant, sleep, timeout_at};
 
+use super::decision_threads::{DecisionThreads, RequestTime};
 use crate::audit::AuditedRequest;
 use crate::gateway_state::GatewayState;
 use crate::schema_topic::{AppendError, Snapshot};
 
-/// No attempt begins after this time. It covers the election of a new leader.
-const RETRIES_MAX: Duration = Duration::from_secs(10);
-/// The time for decisions is added up to this limit, because a large schema may need several.
-const EXTENSION_MAX: Duration = Duration::from_secs(30);
-/// Limits one decision.
-const DECISION_MAX: Duration = Duration::from_secs(30);
 /// The pause is random, so that gateways do not collide again.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 pub(super) struct Executor {
     gateway: Arc<GatewayState>,
-    /// Limits the threads that parse and compare schemas.
-    threads: Arc<Semaphore>,
+    threads: DecisionThreads,
     /// Writes of one gateway would only make each other fail.
     write_turn: Arc<Mutex<()>>,
 }
@@ -55,26 +46,18 @@ enum Failure {
 
 /// What the attempts for one request share.
 struct Attempts {
-    began: Instant,
-    decided_for: Duration,
+    time: RequestTime,
     write_turn: Option<OwnedMutexGuard<()>>,
     /// Why it is unknown whether an earlier attempt was stored.
     doubt: Option<String>,
     has_committed: bool,
 }
 
-impl Attempts {
-    fn deadline(&self) -> Instant {
-        self.began + RETRIES_MAX + self.decided_for.min(EXTENSION_MAX)
-    }
-}
-
 impl Executor {
     pub(super) fn new(gateway: Arc<GatewayState>) -> Self {
-        let processors = available_parallelism().map_or(1, NonZero::get);
         Executor {
             gateway,
-            threads: Arc::new(Semaphore::new((processors / 2).max(2))),
+            threads: DecisionThreads::default(),
             write_turn: Arc::default(),
         }
     }
@@ -88,7 +71,7 @@ impl Executor {
         };
         if let Some(snapshot) = self.gateway.schema_topic().snapshot()
             && is_known(&snapshot.registry, &call.request)
-            && let Ok(decision) = call.decide(&snapshot)
+            && let Ok(decision) = call.decide(&snapshot, &|| false)
         {
             return Ok(Answer {
                 body: decision.body,
@@ -111,8 +94,7 @@ impl Executor {
 
     async fn retry(&self, call: &Arc<ClientRequest>) -> Result<Answer, RegistryError> {
         let mut attempts = Attempts {
-            began: Instant::now(),
-            decided_for: Duration::ZERO,
+            time: RequestTime::start(),
             write_turn: None,
             doubt: None,
             has_committed: false,
@@ -124,7 +106,7 @@ impl Executor {
                     return Ok(Answer { body, has_written });
                 }
                 Err(Failure::Final(error)) => break error,
-                Err(Failure::Transient(reason)) if Instant::now() >= attempts.deadline() => {
+                Err(Failure::Transient(reason)) if Instant::now() >= attempts.time.deadline() => {
                     break RegistryError::Unavailable(reason);
                 }
                 Err(Failure::Transient(_)) => {
@@ -143,14 +125,13 @@ impl Executor {
                 Ok(snapshot) => snapshot,
                 Err(reason) => {
                     return self
-                        .answer_from_memory(call)
+                        .answer_from_memory(call, &mut attempts.time)
                         .await
                         .ok_or(Failure::Transient(reason));
                 }
             };
-            let before = Instant::now();
-            let Decision { body, change } = self.decide(call, &snapshot).await.map_err(Failure::Final)?;
-            attempts.decided_for += before.elapsed();
+            let decided = self.decide(call, &snapshot, &mut attempts.time).await;
+            let Decision { body, change } = decided.map_err(Failure::Final)?;
             let Some(change) = change else { return Ok(body) };
             if attempts.write_turn.is_none() {
                 attempts.write_turn = self.write_turn.clone().try_lock_owned().ok();
@@ -159,16 +140,16 @@ impl Executor {
                 return commit(call, snapshot, change, attempts).await.map(|()| body);
             }
             // The decision is outdated after the other write.
-            let turn = timeout_at(attempts.deadline(), self.write_turn.clone().lock_owned()).await;
+            let turn = timeout_at(attempts.time.deadline(), self.write_turn.clone().lock_owned()).await;
             attempts.write_turn =
                 Some(turn.map_err(|_| Failure::Transient("too many changes are waiting".to_owned()))?);
         }
     }
 
     /// While the leader cannot be reached, clients get what this gateway knows. It cannot know that something is missing.
-    async fn answer_from_memory(&self, call: &Arc<ClientRequest>) -> Option<String> {
+    async fn answer_from_memory(&self, call: &Arc<ClientRequest>, time: &mut RequestTime) -> Option<String> {
         let snapshot = self.gateway.schema_topic().snapshot()?;
-        let Decision { body, change } = self.decide(call, &snapshot).await.ok()?;
+        let Decision { body, change } = self.decide(call, &snapshot, time).await.ok()?;
         change.is_none().then_some(body)
     }
 
@@ -176,19 +157,11 @@ impl Executor {
         &self,
         call: &Arc<ClientRequest>,
         snapshot: &Arc<Snapshot>,
+        time: &mut RequestTime,
     ) -> Result<Decision, RegistryError> {
         let (call, snapshot) = (call.clone(), snapshot.clone());
-        // The thread goes on if the client disconnects.
-        let permit = timeout(RETRIES_MAX, self.threads.clone().acquire_owned()).await;
-        let permit =
-            permit.map_err(|_| RegistryError::Unavailable("too many requests are waiting".to_owned()))?;
-        let decided = spawn_blocking(move || {
-            let _permit = permit;
-            call.decide(&snapshot)
-        });
-        decided
-            .await
-            .map_err(|error| RegistryError::Unavailable(error.to_string()))?
+        let decide = move |is_late: &dyn Fn() -> bool| call.decide(&snapshot, is_late);
+        self.threads.run(time, decide).await
     }
 }
 
@@ -234,7 +207,7 @@ async fn commit(
 }
 
 impl ClientRequest {
-    fn decide(&self, snapshot: &Snapshot) -> Result<Decision, RegistryError> {
+    fn decide(&self, snapshot: &Snapshot, is_late: &dyn Fn() -> bool) -> Result<Decision, RegistryError> {
         let image = self.gateway.metadata().image();
         let may = |operation, resource_type, name: &str| {
             self.gateway.authorizer().is_none_or(|authorizer| {
@@ -244,9 +217,8 @@ impl ClientRequest {
                     .is_allowed()
             })
         };
-        let deadline = Instant::now() + DECISION_MAX;
         let caller = Caller {
-            is_late: &|| Instant::now() > deadline,
+            is_late,
             may: &may,
             cluster_id: image.cluster_id(),
             origin: &snapshot.origin(&image),

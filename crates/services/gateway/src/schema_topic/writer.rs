@@ -86,7 +86,8 @@ impl SchemaTopic {
             }
             Some(id) if !image.is_schema_registry(id) => {
                 format!(
-                    "the topic {name} may belong to another registry. Stop that one, and set {SCHEMA_REGISTRY}=true on the topic"
+                    "the topic {name} may belong to another registry. Stop that one, and set cleanup.policy=compact and \
+                     {SCHEMA_REGISTRY}=true on the topic"
                 )
             }
             _ => return Ok(()),

@@ -3,15 +3,13 @@
 use std::collections::BTreeSet;
 
 use http::StatusCode;
-use strom_schemas::{Definition, EncodeError, EncodedMessage, Schema, SchemaId, Source};
+use strom_schemas::{Definition, EncodeError, EncodedMessage, REFERENCES_MAX, Schema, SchemaId, Source};
 use thiserror::Error;
 use tokio::task::spawn_blocking;
 
 use super::schema_text::{Reference, SCHEMA_BYTES_MAX, SchemaText};
 use super::settings::SchemaRegistry;
 use crate::RestError;
-
-const REFERENCES_MAX: usize = 200;
 
 #[derive(Clone, Debug, Error)]
 pub enum SchemaError {

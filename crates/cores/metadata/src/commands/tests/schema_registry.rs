@@ -103,7 +103,7 @@ fn delete(world: &mut World, id: Option<TopicId>) -> Option<v1::ServiceError> {
 fn configs_for_schemas_need_their_feature_level() {
     let keys = registry().topic_keys().filter(|key| is_schema_config(key.name));
     let defaults = Vec::from_iter(keys.map(|key| (key.name, key.default.unwrap())));
-    assert_eq!(defaults.len(), 7);
+    assert_eq!(defaults.len(), 8);
     for (level, outcome) in [
         (SCHEMA_REGISTRY_LEVEL - 1, ErrorCode::InvalidConfig),
         (SCHEMA_REGISTRY_LEVEL, ErrorCode::None),
@@ -181,12 +181,30 @@ fn the_topic_is_deleted_only_after_it_was_taken_from_the_registry() {
         assert_eq!(code(Some(&error)), ErrorCode::PolicyViolation);
         assert!(error.message.contains(SCHEMA_REGISTRY), "{error:?}");
     }
-    let replace_all = configs::resource(Type::Topic, NAME, &[], true);
+    assert_eq!(unset(&mut world, SCHEMA_REGISTRY), ErrorCode::None);
+    assert_eq!(delete(&mut world, None), None);
+}
+
+#[test]
+fn no_single_request_lets_schemas_expire() {
+    let (mut world, id) = with_registry();
+    let replace_all = configs::resource(
+        Type::Topic,
+        NAME,
+        &[("segment.ms", Kind::Set, Some("60000"))],
+        true,
+    );
     assert_eq!(
         configs::run(&mut world, vec![replace_all], false),
         [ErrorCode::None]
     );
-    assert_eq!(delete(&mut world, None), None);
+    let remove_both = [SCHEMA_REGISTRY, CLEANUP_POLICY].map(|key| (key, Kind::Delete, None));
+    assert_eq!(
+        configs::alter(&mut world, Type::Topic, NAME, &remove_both),
+        ErrorCode::InvalidConfig
+    );
+    let own = world.image.config_map(&ConfigResource::Topic(id));
+    assert_eq!([&own[SCHEMA_REGISTRY], &own[CLEANUP_POLICY]], ["true", "compact"]);
 }
 
 #[test]

@@ -31,7 +31,9 @@ pub(crate) struct Patterns {
 #[derive(Debug)]
 pub(crate) struct CompiledPattern {
     regex: JavaRegex,
+    /// The limit for each piece.
     bytes_max: usize,
+    memory_bytes: usize,
     backtracks: bool,
 }
 
@@ -53,6 +55,15 @@ impl Patterns {
         })
     }
 
+    /// An upper bound of the memory for the compiled patterns.
+    pub(crate) fn compiled_bytes(&self) -> usize {
+        self.compiled()
+            .iter()
+            .flatten()
+            .map(|pattern| pattern.memory_bytes)
+            .sum()
+    }
+
     pub(crate) fn get(&self, id: PatternId) -> Option<&CompiledPattern> {
         self.compiled().get(id)?.as_ref()
     }
@@ -68,10 +79,12 @@ impl CompiledPattern {
             1
         };
         SIZES.into_iter().find_map(|bytes_max| {
-            *bytes_left = bytes_left.checked_sub(bytes_max * pieces + BYTES_PER_LETTER * text.len())?;
+            let memory_bytes = bytes_max * pieces + BYTES_PER_LETTER * text.len();
+            *bytes_left = bytes_left.checked_sub(memory_bytes)?;
             Some(CompiledPattern {
                 regex: JavaRegex::with_limits(text, bytes_max, BACKTRACKS_MAX).ok()?,
                 bytes_max,
+                memory_bytes,
                 backtracks,
             })
         })

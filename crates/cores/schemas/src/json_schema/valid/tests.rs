@@ -165,3 +165,19 @@ fn threads_can_share_a_schema() {
             .is_err()
     );
 }
+
+#[test]
+fn the_memory_of_patterns_is_reported() {
+    assert_eq!(schema("{}").pattern_bytes(), 0);
+    assert!((1..64 << 10).contains(&schema(r#"{"pattern": "^[a-z]+$"}"#).pattern_bytes()));
+    assert!(schema(r#"{"pattern": "^\\p{L}{1,20}$"}"#).pattern_bytes() > 256 << 10);
+}
+
+#[test]
+fn a_record_with_too_many_tokens_is_refused() {
+    let zeros = |count: usize| format!("[{}0]", "0,".repeat(count - 1));
+    let any = schema("{}");
+    any.validate(zeros(RECORD_TOKENS_MAX / 2 - 1).as_bytes()).unwrap();
+    let error = any.validate(zeros(RECORD_TOKENS_MAX / 2).as_bytes()).unwrap_err();
+    assert!(error.to_string().contains("too many to check"), "{error}");
+}

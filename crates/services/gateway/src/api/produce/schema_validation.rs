@@ -124,7 +124,7 @@ pub(super) async fn validate(call: &Call, image: &Image, request: &ProduceReques
             };
             refused.0.extend(
                 refusal
-                    .filter(|_| settings.rejects)
+                    .filter(|_| rules.settings.rejects)
                     .map(|refusal| (slot, refusal)),
             );
         }
@@ -183,7 +183,7 @@ impl TopicRules {
             &snapshot.registry,
             self.gateway.parsed_schemas(),
             &self.name,
-            self.settings,
+            &self.settings,
         );
         let unreadable = |_| {
             batch

@@ -53,7 +53,7 @@ fn an_index_may_or_may_not_count_the_entry_types_of_maps() {
                 "{members} {path:?}"
             );
             assert_eq!(
-                schema.has_record_name(&path, "Cart.Line"),
+                schema.has_record_name(&path, |name| name == "Cart.Line"),
                 is_line,
                 "{members} {path:?}"
             );
