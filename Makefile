@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 .PHONY: help setup run cluster image package check lint fmt doc bench bench-kafka compat chaos upgrade containers sim clean
-.PHONY: test test-rust test-clients test-object-store test-monitoring test-console test-chaos
+.PHONY: test test-rust test-clients test-object-store test-monitoring test-console test-drill test-chaos
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'
@@ -50,6 +50,9 @@ test-monitoring: setup ## Test the alerts and dashboards with Prometheus
 
 test-console: setup ## Test the console's pages in Chromium
 	@scripts/test console
+
+test-drill: setup ## Cause three incidents, and check that the tools name their causes
+	@scripts/test drill
 
 test-chaos: setup ## Run many features at once under faults, for one short seed
 	@scripts/test chaos

@@ -10,6 +10,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "restore",
         "mirror",
         "balancer",
+        "health",
         "controller",
         "raft",
         "broker",

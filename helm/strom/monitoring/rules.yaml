@@ -8,6 +8,7 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/monitoring.md#scraping
           summary: "{{ $labels.instance }} does not respond to scrapes."
           description: "The process is down, or Prometheus cannot reach its admin port."
 
@@ -17,6 +18,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#no-quorum
           summary: "There is no active controller."
           description: "Topics, leaders and replicas cannot change. A majority of the controllers must be running and connected."
       - alert: StromSeveralControllers
@@ -24,6 +26,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/controllers.md
           summary: "There are {{ $value }} active controllers."
           description: "The scraped controllers belong to different clusters, or one of them hangs."
       - alert: StromQuorumWithoutMargin
@@ -33,6 +36,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#controller-down
           summary: "The quorum does not tolerate the loss of another controller."
           description: "Some controllers do not respond to the active controller {{ $labels.instance }}."
       - alert: StromQuorumVoterLagging
@@ -40,12 +44,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/controllers.md
           summary: "Controller {{ $labels.voter }} is {{ $value }} entries behind in the metadata log."
           description: "It cannot become the active controller. It is down, or its disk or network is too slow."
       - alert: StromUncleanElection
         expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="strom"}[10m]) > 0
         labels: { severity: critical }
         annotations:
+          manual: docs/concepts/reliability.md#records-are-corrupted-or-lost
           summary: "An unclean leader election has taken place."
           description: "No in-sync replica was available, and the topic allows unclean leader election. Acknowledged records may be lost."
 
@@ -55,6 +61,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#no-leader
           summary: "{{ $value }} partitions have no leader."
           description: "Clients cannot read or write them until one of their in-sync replicas is available again."
       - alert: StromUnderMinIsr
@@ -62,6 +69,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#replicas-out-of-sync
           summary: "{{ $value }} partitions reject writes with acks=all."
           description: "They have fewer in-sync replicas than min.insync.replicas."
       - alert: StromUnderReplicated
@@ -69,18 +77,21 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#replicas-out-of-sync
           summary: "{{ $value }} partitions are under-replicated."
           description: "A broker is down, or too slow to replicate."
       - alert: StromIsrFlapping
         expr: changes(kafka_server_replicamanager_isrshrinks_total{job="strom"}[30m]) > 3
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#replicas-out-of-sync
           summary: "Replicas repeatedly fall out of sync with {{ $labels.instance }}."
           description: "A follower is too slow at times. Check disks, networks and CPU usage."
       - alert: StromReplicaAlarm
         expr: increase(strom_broker_replica_alarms_total{job="strom"}[10m]) > 0
         labels: { severity: critical }
         annotations:
+          manual: docs/concepts/reliability.md#records-are-corrupted-or-lost
           summary: "A replica on {{ $labels.instance }} has an error that the broker cannot repair."
           description: "See the broker's log for the partition and the error."
 
@@ -90,24 +101,28 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#broker-down
           summary: "{{ $value }} brokers are out of service."
           description: "Start them again, or remove them from the cluster."
       - alert: StromBrokerFenced
         expr: increase(strom_controller_broker_fencings_total{job="strom"}[10m]) > 0
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#broker-down
           summary: "A broker was fenced because its heartbeats stopped."
           description: "It returns to service when it reaches the controllers again."
       - alert: StromLogDirectoryOffline
         expr: kafka_log_logmanager_offlinelogdirectorycount{job="strom"} > 0
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#failed-directory
           summary: "{{ $value }} log directories of {{ $labels.instance }} are offline."
           description: "Their replicas are offline. Repair or replace the disk, then restart the broker."
       - alert: StromDamagedSegment
         expr: increase(strom_broker_scrub_damage_total{job="strom"}[1h]) > 0
         labels: { severity: warning }
         annotations:
+          manual: docs/concepts/reliability.md#records-are-corrupted-or-lost
           summary: "A disk of {{ $labels.instance }} has returned corrupt data."
           description: "The broker replaces the data with a copy from another replica. Replace the disk if this happens again."
       - alert: StromDiskNearlyFull
@@ -115,6 +130,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#nearly-full-disk
           summary: "{{ $labels.directory }} on {{ $labels.instance }} has only {{ $value | humanizePercentage }} of free space."
           description: "When a disk is full, writes fail. Reduce the retention, or use a larger disk."
       - alert: StromDiskFillsSoon
@@ -122,6 +138,7 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#full-disk
           summary: "{{ $labels.directory }} on {{ $labels.instance }} will be full within four hours."
           description: "The estimate uses the growth of the last hour. When a disk is full, writes fail."
       - alert: StromFsyncSlow
@@ -130,6 +147,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#slow-disk
           summary: "An fsync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}."
           description: "Producers wait for it. The disk is too slow for this load, or another process uses it."
 
@@ -139,6 +157,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#balancer
           summary: "The balancer cannot replace lost replicas ({{ $labels.reason }})."
           description: "`strom cluster health` names the cause. Start the lost broker, add a broker, or enlarge the volumes."
       - alert: StromLargeOutage
@@ -146,6 +165,7 @@ groups:
         for: 45m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#balancer
           summary: "A third of the brokers or a whole rack is still down, so the balancer does not replace their replicas."
           description: "Start the brokers. If they will not return, add others, or move their replicas with `strom broker drain`."
       - alert: StromStrayLogsKept
@@ -153,6 +173,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#balancer
           summary: "Broker {{ $labels.broker }} may have stray logs after a recovery of the controllers, so it gets no replicas."
           description: "Follow the section After a recovery in the manual's page on controllers. It ends with the removal of keep.strays."
       - alert: StromNoRoomForReplicas
@@ -160,6 +181,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#balancer
           summary: "A disk of broker {{ $labels.broker }} is nearly full, and its replicas cannot move."
           description: "`strom cluster health` says why they cannot move. The operator's events say why the volume cannot grow."
       - alert: StromBrokerUnstable
@@ -167,6 +189,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#restart-loop
           summary: "Broker {{ $labels.broker }} fails repeatedly."
           description: "The balancer avoids it. Look for the cause in its log and in the events of its pod."
       - alert: StromBrokerSizesUnknown
@@ -174,6 +197,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#balancer
           summary: "Broker {{ $labels.broker }} reports wrong sizes or none ({{ $labels.reason }})."
           description: "It gets no replicas, and balancing waits. `strom cluster health` names the cause."
       - alert: StromReassignmentStalled
@@ -181,6 +205,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#balancer
           summary: "The reassignments have made no progress for 30 minutes."
           description: "Check the brokers that get the replicas, and the throttle. `kafka-reassign-partitions.sh --list` shows the moves."
 
@@ -190,12 +215,14 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/findings.md#no-restore-points
           summary: "The newest restore point is {{ $value | humanizeDuration }} old."
           description: "A restore would lose everything since then. The status of brokers and controllers names the cause."
       - alert: StromBackupDamaged
         expr: increase(strom_broker_backup_failed_verifications_total{job="strom"}[150m]) > 0
         labels: { severity: critical }
         annotations:
+          manual: docs/operating/backups.md#if-objects-were-deleted-or-damaged
           summary: "{{ $labels.instance }} has found a restore point with missing or damaged objects."
           description: "Its log names them. Run `strom backup verify`, and find out what deletes objects in the bucket."
       - alert: StromUploadLag
@@ -205,6 +232,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#object-store
           summary: "{{ $labels.instance }} is more than an hour behind with its uploads to the object store."
           description: "{{ $value | humanize1024 }}B are waiting on its disks. The object store does not respond, or is too slow."
       - alert: StromObjectStoreErrors
@@ -212,6 +240,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#object-store
           summary: "Requests of {{ $labels.instance }} to the object store keep failing ({{ $labels.error }})."
           description: "Uploads are repeated, and local records stay on the disks until then. The broker's log has the reason."
 
@@ -222,6 +251,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/monitoring.md#schema-registry
           summary: "The schema registry of {{ $labels.instance }} keeps answering with status 503."
           description: "It cannot read or write its topic, so clients cannot register schemas. Run `strom topic describe _schemas`."
       - alert: StromSchemaRegistryNearlyFull
@@ -229,6 +259,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/monitoring.md#schema-registry
           summary: "The schemas use {{ $value | humanizePercentage }} of the schema registry's limit."
           description: "New schemas are refused at 128 MiB. Look for clients that keep registering versions, and delete unused ones permanently."
       - alert: StromSchemaRecordsUnreadable
@@ -236,6 +267,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/monitoring.md#schema-registry
           summary: "The schema registry has skipped {{ $value }} records of its topic."
           description: "Schemas or their configs may be missing. The gateways' logs have the offsets and the reasons."
 
@@ -247,6 +279,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/monitoring.md#clients
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail."
           description: "These errors are caused by the cluster, not by clients. Check the brokers and partitions."
       - alert: StromConsumerLagGrowing
@@ -256,6 +289,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#slow-group
           summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
           description: "Its lag is growing. Add consumers, or delete the group if it is no longer needed."
       - alert: StromDeadLettersBlocked
@@ -263,12 +297,14 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#dead-letters
           summary: "Share group {{ $labels.consumergroup }} cannot write to its dead-letter topic."
           description: "strom group describe shows the reason. A partition stops when too many of its records wait."
       - alert: StromCertificateExpires
         expr: strom_tls_certificate_expiry_timestamp_seconds{job="strom"} - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#expiring-certificate
           summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           description: "It is the certificate of {{ $labels.certificate }}. Replace the files. No restart is needed."
       - alert: StromMirrorBehind
@@ -279,24 +315,28 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#mirror
           summary: "The mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
           description: "strom mirror describe shows the reason, for example that the source cluster does not answer."
       - alert: StromMirrorFailed
         expr: sum by (mirror) (strom_mirror_partitions{job="strom",state="failed"}) > 0
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#mirror
           summary: "{{ $value }} partitions of the mirror {{ $labels.mirror }} can no longer be copied."
           description: "strom mirror describe --partitions shows the reasons. Delete a topic here to copy it again."
       - alert: StromMirrorDiverged
         expr: sum by (mirror) (strom_mirror_partitions{job="strom",state="diverged"}) > 0
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#mirror
           summary: "{{ $value }} partitions of the mirror {{ $labels.mirror }} can no longer be reverted."
           description: "strom mirror describe --partitions shows the reasons. Look for producers that still write to the source cluster."
       - alert: StromMirrorLateRecords
         expr: sum by (mirror, topic) (strom_mirror_late_records{job="strom"}) > 0
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#mirror
           summary: "The source cluster got {{ $value }} records for {{ $labels.topic }} after its promotion."
           description: "These records are not in this cluster. Find the producers that still write there, and stop them."
       - alert: StromMirrorGroupOnBothSides
@@ -305,5 +345,6 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
+          manual: docs/operating/findings.md#mirror
           summary: "{{ $value }} groups of the mirror {{ $labels.mirror }} have members in both clusters."
           description: "Records may be processed twice. strom mirror describe lists the groups. Stop their members in one cluster."

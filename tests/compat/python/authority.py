@@ -32,13 +32,13 @@ class Authority:
     def _new_key(path):
         return ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", path]
 
-    def issue(self, name, subject=None):
+    def issue(self, name, subject=None, days=30):
         """Creates NAME.pem with a key and a certificate for clients and for servers on this machine. Replaces an
         existing file."""
         key, extensions, new = (self.folder / f"{name}.{part}" for part in ("key", "extensions", "new"))
         extensions.write_text(f"basicConstraints=critical,CA:FALSE\nsubjectAltName={HOSTS}\nextendedKeyUsage=serverAuth,clientAuth\n")
         request = openssl("req", "-new", *self._new_key(key), "-subj", subject or f"/CN={name}")
-        signed = ["-CA", self.certificate, "-CAkey", self._key, "-set_serial", uuid.uuid4().int >> 1, "-days", 30]
+        signed = ["-CA", self.certificate, "-CAkey", self._key, "-set_serial", uuid.uuid4().int >> 1, "-days", days]
         certificate = openssl("x509", "-req", *signed, "-extfile", extensions, data=request)
         new.write_bytes(key.read_bytes() + certificate)
         return new.replace(self.folder / f"{name}.pem")

@@ -124,3 +124,25 @@ fn broken_links_are_found_in_documents_and_messages() {
         ["crates/gone/src"]
     );
 }
+
+#[test]
+fn each_alert_and_each_finding_has_a_section_in_the_manual() {
+    let read = |path: &str| fs::read_to_string(root().join(path)).expect("a text file");
+    let rules = read("deploy/monitoring/rules.yaml");
+    assert_eq!(
+        rules.matches("- alert:").count(),
+        rules.matches("manual: docs/").count()
+    );
+    let sections = anchors(&read("docs/operating/findings.md"));
+    let sections: Vec<_> = sections.iter().map(|anchor| anchor.replace('-', "")).collect();
+    let source = read("crates/cores/diagnosis/src/finding.rs");
+    let kinds = source
+        .lines()
+        .skip_while(|line| !line.contains("enum FindingKind"))
+        .skip(1);
+    let kinds: Vec<_> = kinds.map_while(|line| line.trim().strip_suffix(',')).collect();
+    assert!(kinds.len() > 30, "{kinds:?}");
+    for kind in kinds {
+        assert!(sections.contains(&kind.to_lowercase()), "{kind}");
+    }
+}

@@ -74,8 +74,9 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/ReportLoad", &[Broker]),
     ("Controller/FollowMirror", &[Broker]),
     ("Controller/ReportMirrorPartitions", &[Broker]),
-    // Brokers and gateways both follow the metadata.
+    // Brokers and gateways both follow the metadata, and report their status.
     ("Controller/WatchMetadata", &[Broker, Gateway]),
+    ("Controller/ReportStatus", &[Broker, Gateway]),
     // Brokers create the dead-letter topics of share groups. The controller refuses all other topics from a broker.
     ("Controller/CreateTopics", &[Broker, Gateway]),
     // Mirrors copy the configs of groups. The controller refuses all other resources from a broker.
@@ -89,6 +90,8 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/AlterPartitionReassignments", &[Gateway]),
     ("Controller/DescribeQuorum", &[Gateway]),
     ("Controller/DescribeBalancer", &[Gateway]),
+    ("Controller/DescribeNodes", &[Gateway]),
+    ("BrokerGroupProgress/DescribeGroupProgress", &[Gateway]),
     ("Controller/UpdateFeatures", &[Gateway]),
     ("Controller/RestoreTopic", &[Gateway]),
     ("Controller/AlterMirror", &[Gateway]),

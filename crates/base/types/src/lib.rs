@@ -8,6 +8,7 @@ mod dead_letters;
 mod epochs;
 mod error_code;
 mod group_side;
+mod human_units;
 mod identity;
 mod ids;
 mod mirror_producers;
@@ -28,6 +29,7 @@ pub use dead_letters::DEAD_LETTER_FAILURE_PREFIX;
 pub use epochs::{BrokerEpoch, LeaderEpoch, MetadataOffset, PartitionEpoch};
 pub use error_code::{ErrorCode, OUTCOME_UNKNOWN, UnknownErrorCode};
 pub use group_side::GroupSide;
+pub use human_units::{human_bytes, human_duration};
 pub use identity::{Identity, Role, UnknownIdentity};
 pub use ids::{
     BrokerId, DirectoryIndex, NodeId, ProducerEpoch, ProducerId, TopicId, TopicIdPartition, kafka_uuid,

@@ -13,6 +13,11 @@ impl Mono {
     pub fn since(self, earlier: Mono) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
+
+    /// Like [`Mono::since`], in milliseconds.
+    pub fn ms_since(self, earlier: Mono) -> u64 {
+        self.0.saturating_sub(earlier.0) / 1_000_000
+    }
 }
 
 impl Add<Duration> for Mono {

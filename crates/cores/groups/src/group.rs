@@ -100,6 +100,16 @@ impl Group {
         }
     }
 
+    /// Grows with each rebalance.
+    pub(crate) fn epoch(&self) -> i32 {
+        match &self.kind {
+            GroupKind::Classic(group) => group.generation,
+            GroupKind::Consumer(group) => group.committed.assignment_epoch,
+            GroupKind::Share(group) => group.committed.assignment_epoch,
+            GroupKind::Streams(group) => group.committed.assignment_epoch,
+        }
+    }
+
     /// Whether the group has no state at all.
     pub(crate) fn is_pristine(&self) -> bool {
         let is_pristine = match &self.kind {

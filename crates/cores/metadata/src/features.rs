@@ -81,6 +81,9 @@ pub(crate) const DIRECT_ADDRESSES_LEVEL: i32 = 9;
 /// older brokers would not limit the rate of the moves.
 pub const BALANCER_LEVEL: i32 = 9;
 
+/// Nodes report their status, and coordinators the progress of their groups. Older nodes would refuse these calls.
+pub const HEALTH_LEVEL: i32 = 9;
+
 /// A topic can belong to the schema registry, and topics can validate their records. Older leaders would ignore the
 /// condition of an append, and older gateways would not validate.
 pub const SCHEMA_REGISTRY_LEVEL: i32 = 9;

@@ -15,6 +15,7 @@ mod metadata;
 mod no_leader_proof;
 mod peers;
 mod refused_connections;
+mod status_reports;
 mod unary_calls;
 mod watch_state;
 
@@ -33,4 +34,5 @@ pub use metadata::{MetadataCache, MetadataWatcher};
 pub use no_leader_proof::NoLeaderProof;
 pub use peers::{LOCAL_SCHEME, Peers, Transport};
 pub use refused_connections::RefusedConnections;
+pub use status_reports::StatusReporter;
 pub use watch_state::{MetadataChange, WatchError, WatchState, WatchTimes};

@@ -116,6 +116,10 @@ impl Client {
         }
     }
 
+    pub fn options(&self) -> &Options {
+        &self.options
+    }
+
     pub fn security(&self) -> &ClientSecurity {
         &self.options.security
     }

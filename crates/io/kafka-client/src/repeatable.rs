@@ -19,6 +19,7 @@ pub(super) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::DescribeBackup
             | ApiKey::DescribeBalancer
             | ApiKey::DescribeCluster
+            | ApiKey::DescribeHealth
             | ApiKey::DescribeQuorum
             | ApiKey::DescribeSchemaRegistry
             | ApiKey::DescribeLogDirs

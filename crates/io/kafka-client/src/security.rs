@@ -45,6 +45,15 @@ impl ClientSecurity {
         Self::of(&Properties::read(path)?)
     }
 
+    /// For requests that need no login, such as ApiVersions.
+    #[must_use]
+    pub fn without_login(&self) -> Self {
+        ClientSecurity {
+            tls: self.tls.clone(),
+            credentials: None,
+        }
+    }
+
     /// The name and password.
     pub fn credentials(&self) -> Option<(&str, &str)> {
         match self.credentials.as_ref()? {

@@ -47,6 +47,8 @@ struct Inner {
     alarms: Counter,
     flush_rounds: Counter,
     sync_seconds: SyncSeconds,
+    syncs: Counter,
+    sync_micros: Counter,
     isr_changes: Counter,
     replica_lag: Family<Leader, Gauge>,
     cross_rack_sent_bytes: Counter,
@@ -128,6 +130,18 @@ impl Metrics {
     /// Records how long the disk took for a group commit.
     pub(crate) fn synced(&self, took: Duration) {
         self.inner.sync_seconds.0.observe(took.as_secs_f64());
+        self.inner.syncs.inc();
+        self.inner
+            .sync_micros
+            .inc_by(took.as_micros().try_into().unwrap_or(0));
+    }
+
+    /// The number of group commits since the start, and their time.
+    pub fn sync_totals(&self) -> (u64, Duration) {
+        (
+            self.inner.syncs.get(),
+            Duration::from_micros(self.inner.sync_micros.get()),
+        )
     }
 
     /// Records how long high watermarks stood still for a restore point.

@@ -23,16 +23,18 @@ use strom_broker_mirrors::BrokerMirrors;
 use strom_grpc_client::{ControllerClient, MetadataCache, MetadataChange, MetadataWatcher, Peers};
 use strom_proto::splice::SplicedServer;
 use strom_proto::v1::broker_control_server::BrokerControlServer;
+use strom_proto::v1::broker_group_progress_server::BrokerGroupProgressServer;
 use strom_proto::v1::broker_mirrors_server::BrokerMirrorsServer;
 use strom_proto::v1::group_coordinator_server::GroupCoordinatorServer;
 use strom_proto::v1::share_group_coordinator_server::ShareGroupCoordinatorServer;
 use strom_proto::v1::share_leader_server::ShareLeaderServer;
 use strom_proto::v1::streams_group_coordinator_server::StreamsGroupCoordinatorServer;
 use strom_proto::v1::transaction_coordinator_server::TransactionCoordinatorServer;
-use strom_runtime::admin::Report;
+use strom_runtime::admin::{CertificateExpiries, Report};
 use strom_runtime::{Clock, Health, OnFailure, Shutdown, TaskGroup, join};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::service::Routes;
 use tracing::{error, info, warn};
@@ -41,8 +43,8 @@ use crate::error::BrokerError;
 use crate::grpc::{Control, Groups, Mirrors, Transactions};
 use crate::lifecycle::{AlterPartitions, BrokerStatus, Heartbeat};
 use crate::tasks::{
-    Cleaner, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records, report_health,
-    report_load, run_coordinators, scrub, sort_partition_events, tick,
+    Cleaner, GroupSampler, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records,
+    report_health, report_load, report_status, run_coordinators, scrub, sort_partition_events, tick,
 };
 use crate::tiering::RemoteLogs;
 use remote_runtime::RemoteRuntime;
@@ -51,6 +53,7 @@ use remote_runtime::RemoteRuntime;
 pub const SERVICES: &[&str] = &[
     "strom.v1.BrokerControl",
     "strom.v1.BrokerData",
+    "strom.v1.BrokerGroupProgress",
     "strom.v1.BrokerMirrors",
     "strom.v1.GroupCoordinator",
     "strom.v1.Replication",
@@ -94,6 +97,8 @@ pub struct App {
     /// Only with an object store.
     remote_logs: Option<(RemoteLogs, RemoteRuntime)>,
     backup: Backup,
+    group_sampler: GroupSampler,
+    certificates: CertificateExpiries,
 }
 
 impl App {
@@ -134,6 +139,8 @@ impl App {
             .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         let mirrors = BrokerMirrorsServer::new(Mirrors::new(self.mirrors.clone()))
             .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        let group_progress = BrokerGroupProgressServer::new(self.group_sampler.clone())
+            .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         let mut routes = Routes::builder();
         routes
             .add_service(control)
@@ -143,6 +150,7 @@ impl App {
             .add_service(streams_groups)
             .add_service(transactions)
             .add_service(mirrors)
+            .add_service(group_progress)
             .add_service(SplicedServer(self.data.clone()))
             .add_service(SplicedServer(self.replication.clone()))
             .add_service(SplicedServer(self.broker.share_groups().clone()));
@@ -165,6 +173,8 @@ impl App {
             mirrors,
             remote_logs,
             backup,
+            group_sampler,
+            certificates,
             ..
         } = self;
         let (status, status_rx) = watch::channel(BrokerStatus::default());
@@ -201,7 +211,8 @@ impl App {
         spawn_on(&control, &tasks, "restore points", |stop| backup.run(stop));
         spawn_coordinators(&tasks, &broker, &remote_logs, leaderships_rx, transaction_tasks);
         spawn(&tasks, "replication", |stop| replication.run(stop));
-        spawn_upkeep(&tasks, &broker, mirrors);
+        spawn_upkeep(&tasks, &broker, mirrors, group_sampler);
+        let reports = control.spawn(report_status(broker.clone(), certificates, shutdown.clone()));
         spawn(&tasks, "health", |stop| {
             report_health(COMPONENT, broker.clone(), health, status_rx.clone(), stop)
         });
@@ -212,9 +223,10 @@ impl App {
                 error!(%error, "the broker stops without handing over its leaderships");
             }),
             () = failure.cancelled() => Err(BrokerError::TaskFailed(failure.reason().unwrap_or_default())),
-            () = hand_over(shutdown, &broker, want_shutdown, status_rx.clone()) => Ok(()),
+            () = hand_over(&shutdown, &broker, want_shutdown, status_rx.clone()) => Ok(()),
         };
         heartbeat_stop.trigger("the broker stops");
+        finish_reports(reports, &shutdown).await;
         tasks.stop(TASKS_STOP_MAX).await;
         closing::close(&broker).await?;
         outcome
@@ -266,7 +278,8 @@ fn spawn_coordinators(
 }
 
 /// Periodic work that no request waits for.
-fn spawn_upkeep(tasks: &TaskGroup, broker: &Broker, mirrors: BrokerMirrors) {
+fn spawn_upkeep(tasks: &TaskGroup, broker: &Broker, mirrors: BrokerMirrors, group_sampler: GroupSampler) {
+    spawn(tasks, "progress of groups", |stop| group_sampler.run(stop));
     spawn(tasks, "restores", |stop| Restores::new(broker.clone()).run(stop));
     spawn(tasks, "mirrors", |stop| mirrors.run(stop));
     spawn(tasks, "checkpoints", |stop| checkpoint(broker.clone(), stop));
@@ -283,9 +296,17 @@ fn spawn_upkeep(tasks: &TaskGroup, broker: &Broker, mirrors: BrokerMirrors) {
     });
 }
 
+/// The last report of a shutdown may name a failed disk. Without a shutdown, the end counts as a crash.
+async fn finish_reports(reports: JoinHandle<()>, shutdown: &Shutdown) {
+    if !shutdown.is_triggered() {
+        reports.abort();
+    }
+    let _ = reports.await;
+}
+
 /// Waits for `shutdown`, then requests a controlled shutdown and waits until this broker leads no partition.
 async fn hand_over(
-    shutdown: Shutdown,
+    shutdown: &Shutdown,
     broker: &Broker,
     want: watch::Sender<bool>,
     mut status: watch::Receiver<BrokerStatus>,

@@ -119,6 +119,7 @@ impl App {
             node_id: config.node_id,
             active,
             balancer,
+            restore_points: restore_points.clone(),
             log: log.clone(),
             raft: raft.clone(),
             clock,

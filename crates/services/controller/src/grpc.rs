@@ -17,6 +17,7 @@ mod balancer;
 mod controller;
 mod gateway;
 mod heartbeat;
+mod nodes;
 mod quorum;
 mod quorum_check;
 mod restore_points;
@@ -28,7 +29,8 @@ pub use heartbeat::report_no_leader;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_metadata::{Command, Reply};
+use strom_locks::Mutex;
+use strom_metadata::{Command, Reply, RestorePointStatus};
 use strom_proto::convert::{error_code, service_error};
 use strom_proto::status::to_status;
 use strom_proto::v1;
@@ -37,6 +39,7 @@ use strom_runtime::{Clock, TaskGroup};
 use strom_types::{ErrorCode, NodeId};
 use tonic::{Response, Status};
 
+use self::nodes::NodeReports;
 use crate::active::ActiveControllerHandle;
 use crate::balancer::BalancerHandle;
 use crate::state_machine::MetadataLog;
@@ -49,12 +52,14 @@ pub(crate) struct Service {
     inner: Arc<Inner>,
     /// Whether this controller is in contact with a quorum.
     has_quorum: tokio::sync::watch::Receiver<bool>,
+    nodes: Arc<Mutex<NodeReports>>,
 }
 
 pub(crate) struct Inner {
     pub(crate) node_id: NodeId,
     pub(crate) active: ActiveControllerHandle,
     pub(crate) balancer: BalancerHandle,
+    pub(crate) restore_points: tokio::sync::watch::Receiver<RestorePointStatus>,
     pub(crate) log: MetadataLog,
     pub(crate) raft: RaftHandle,
     pub(crate) clock: Clock,
@@ -68,6 +73,7 @@ impl Service {
     pub(crate) fn new(inner: Inner) -> Self {
         Service {
             has_quorum: quorum_check::spawn(&inner.tasks, inner.raft.clone()),
+            nodes: Arc::default(),
             inner: Arc::new(inner),
         }
     }

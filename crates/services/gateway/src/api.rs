@@ -33,6 +33,7 @@ mod describe_balancer;
 mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
+mod describe_health;
 mod describe_log_dirs;
 mod describe_mirrors;
 mod describe_producers;

@@ -5,8 +5,9 @@ use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 
+use futures::future::try_join;
 use strom_grpc_client::{ControllerClient, MetadataCache, MetadataWatcher, Peers, StreamLimits};
-use strom_runtime::admin::GatewayReports;
+use strom_runtime::admin::{CertificateExpiries, GatewayReports};
 use strom_runtime::telemetry::{MetricsExporter, PastTraces};
 use strom_runtime::{Clock, Health, SecurityProtocol, Shutdown};
 use tokio::sync::Notify;
@@ -26,6 +27,7 @@ use crate::rack_coverage::RackCoverage;
 use crate::readiness::wait_for_broker;
 use crate::registration;
 use crate::server::{BoundListener, Listeners};
+use crate::status_reports;
 
 const COMPONENT: &str = "gateway";
 
@@ -47,8 +49,7 @@ pub struct Environment {
 pub struct App {
     gateway: Arc<GatewayState>,
     watcher: MetadataWatcher,
-    metadata: MetadataCache,
-    controller: ControllerClient,
+    certificates: CertificateExpiries,
     health: Health,
     listeners: Vec<BoundListener>,
 }
@@ -102,8 +103,8 @@ impl App {
                 &metrics,
             ),
             config,
-            metadata: metadata.clone(),
-            controller: controller.clone(),
+            metadata,
+            controller,
             brokers: Brokers::new(peers, StreamLimits::default(), clock.clone()),
             past_traces,
             clock,
@@ -113,15 +114,14 @@ impl App {
         Ok(App {
             gateway,
             watcher,
-            metadata,
-            controller,
+            certificates: metrics.certificates().clone(),
             health,
             listeners,
         })
     }
 
     pub fn metadata(&self) -> MetadataCache {
-        self.metadata.clone()
+        self.gateway.metadata().clone()
     }
 
     /// Serves until shutdown.
@@ -129,12 +129,12 @@ impl App {
         let App {
             gateway,
             watcher,
-            metadata,
-            controller,
+            certificates,
             health,
             listeners,
         } = self;
         let request = registration::request(gateway.config(), &listeners);
+        let addresses = request.listeners.clone();
         let reports = quota_reports::report(&gateway, request.gateway_id.clone());
         let prepared = Notify::new();
         // Other gateways send clients to registered ones, so the registration ends before the listeners close.
@@ -144,7 +144,8 @@ impl App {
                 if !request.direct_addresses.is_empty() {
                     prepared.notified().await;
                 }
-                registration::register(controller, metadata.clone(), request).await;
+                registration::register(gateway.controller().clone(), gateway.metadata().clone(), request)
+                    .await;
             };
             tokio::select! {
                 () = shutdown.cancelled() => {}
@@ -154,36 +155,13 @@ impl App {
         };
         // The watch does not stop at shutdown, because requests in flight still need the metadata.
         let watch = watcher.run(Shutdown::new());
-        // Until the metadata arrives, clients wait in the listen queue.
-        let serve = async {
-            let mut changes = metadata.changes();
-            while !can_serve(&metadata) {
-                tokio::select! {
-                    () = shutdown.cancelled() => return Ok(()),
-                    changed = changes.changed() => if changed.is_err() { return Ok(()) },
-                }
-            }
-            check_cluster(gateway.config(), metadata.peek().cluster_id())?;
-            warn_of_missing_acls(&gateway);
-            for security in BoundListener::securities(&listeners) {
-                security.prepare().await?;
-            }
-            if gateway.schema_registry().is_some() {
-                gateway.schema_topic().start_following();
-            }
-            prepared.notify_one();
-            let mut served = pin!(Listeners::new(gateway.clone(), shutdown.clone()).run(listeners));
-            tokio::select! {
-                () = &mut served => return Ok(()),
-                () = wait_for_broker(&gateway, &health, COMPONENT) => {}
-            }
-            info!("gateway is ready");
-            health.set_ready(COMPONENT);
-            served.await;
+        let serve = serve(&gateway, listeners, &health, &prepared, &shutdown);
+        let statuses = async {
+            status_reports::report(&gateway, &addresses, certificates, shutdown.clone()).await;
             Ok(())
         };
         tokio::select! {
-            served = serve => served,
+            served = try_join(serve, statuses) => served.map(drop),
             watched = watch => watched.map_err(RunError::Metadata),
             never = registered => match never {},
             never = reports => match never {},
@@ -191,6 +169,42 @@ impl App {
             never = gateway.client_telemetry().run() => match never {},
         }
     }
+}
+
+/// Until the metadata arrives, clients wait in the listen queue. `prepared` is notified before they are accepted.
+async fn serve(
+    gateway: &Arc<GatewayState>,
+    listeners: Vec<BoundListener>,
+    health: &Health,
+    prepared: &Notify,
+    shutdown: &Shutdown,
+) -> Result<(), RunError> {
+    let metadata = gateway.metadata();
+    let mut changes = metadata.changes();
+    while !can_serve(metadata) {
+        tokio::select! {
+            () = shutdown.cancelled() => return Ok(()),
+            changed = changes.changed() => if changed.is_err() { return Ok(()) },
+        }
+    }
+    check_cluster(gateway.config(), metadata.peek().cluster_id())?;
+    warn_of_missing_acls(gateway);
+    for security in BoundListener::securities(&listeners) {
+        security.prepare().await?;
+    }
+    if gateway.schema_registry().is_some() {
+        gateway.schema_topic().start_following();
+    }
+    prepared.notify_one();
+    let mut served = pin!(Listeners::new(gateway.clone(), shutdown.clone()).run(listeners));
+    tokio::select! {
+        () = &mut served => return Ok(()),
+        () = wait_for_broker(gateway, health, COMPONENT) => {}
+    }
+    info!("gateway is ready");
+    health.set_ready(COMPONENT);
+    served.await;
+    Ok(())
 }
 
 /// Reads the security settings of each listener.

@@ -13,12 +13,14 @@ use strom_metadata::{Image, PartitionState};
 use strom_proto::local_channel::RangeSlot;
 use strom_proto::status::from_status;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
+use strom_proto::v1::broker_group_progress_client::BrokerGroupProgressClient;
 use strom_proto::v1::broker_mirrors_client::BrokerMirrorsClient;
 use strom_proto::v1::group_coordinator_client::GroupCoordinatorClient;
 use strom_proto::v1::share_group_coordinator_client::ShareGroupCoordinatorClient;
 use strom_proto::v1::share_leader_client::ShareLeaderClient;
 use strom_proto::v1::streams_group_coordinator_client::StreamsGroupCoordinatorClient;
 use strom_proto::v1::transaction_coordinator_client::TransactionCoordinatorClient;
+use strom_proto::v1::{DescribeGroupProgressReply, DescribeGroupProgressRequest};
 use strom_runtime::Clock;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, Mono};
 use tonic::{Code, Response, Status};
@@ -202,6 +204,20 @@ impl Broker {
         let transport = self.peers.control(&self.endpoint)?;
         let stub = BrokerMirrorsClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
+    }
+
+    pub(crate) async fn group_progress(
+        &self,
+        limit: Duration,
+    ) -> Result<DescribeGroupProgressReply, CallError> {
+        let transport = self.peers.control(&self.endpoint)?;
+        let mut stub =
+            BrokerGroupProgressClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
+        self.with_timeout(
+            limit,
+            stub.describe_group_progress(DescribeGroupProgressRequest {}),
+        )
+        .await
     }
 
     async fn with_timeout<A>(

@@ -8,8 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use strom_grpc_client::{ControllerClient, MetadataCache};
+use strom_health::ClientEvent;
 #[cfg(test)]
 use strom_locks::Mutex;
+use strom_proto::v1::client_problem::Kind;
 use strom_runtime::SecurityProtocol;
 use strom_runtime::clock::Clock;
 use strom_runtime::telemetry::PastTraces;
@@ -22,12 +24,14 @@ use tokio::sync::Semaphore;
 use crate::audit::Audit;
 use crate::auto_topic_creation::AutoTopicCreation;
 use crate::brokers::{Broker, Brokers};
+use crate::client_problems::ClientProblemLog;
 use crate::client_telemetry::ClientTelemetry;
 use crate::config::{ConnectionLimits, GatewayConfig};
 use crate::connected_clients::ConnectedClients;
 use crate::fetch_sessions::FetchSessions;
 use crate::handshake_permits::HandshakePermits;
 use crate::ignored_configs::IgnoredConfigs;
+use crate::login::LoginFailure;
 use crate::message_conversion::MessageConversion;
 use crate::metrics::{BadInputLog, Direction, Metrics};
 use crate::net::{ConnectionInfo, MemoryBudget};
@@ -63,6 +67,7 @@ pub(crate) struct GatewayState {
     memory: MemoryBudget,
     authorizer: Option<Authorizer>,
     audit: Audit,
+    client_problems: ClientProblemLog,
     quotas: Quotas,
     record_traffic: Arc<RecordTraffic>,
     permits: HandshakePermits,
@@ -129,6 +134,7 @@ impl GatewayState {
             file_send_permits: Arc::new(Semaphore::new(FILE_SENDS_MAX)),
             record_traffic: Arc::default(),
             audit: Audit::new(parts.clock.clone(), parts.has_audit),
+            client_problems: ClientProblemLog::new(parts.clock.clone()),
             authorizer: parts.authorizer,
             config: parts.config,
             clock: parts.clock,
@@ -231,6 +237,16 @@ impl GatewayState {
         &self.audit
     }
 
+    pub(crate) fn client_problems(&self) -> &ClientProblemLog {
+        &self.client_problems
+    }
+
+    pub(crate) fn login_failed(&self, connection: &ConnectionInfo, failure: &LoginFailure) {
+        self.metrics.login_failed();
+        self.audit.login_failed(connection, failure);
+        self.client_problems.record_login(connection, failure);
+    }
+
     pub(crate) fn quotas(&self) -> &Quotas {
         &self.quotas
     }
@@ -249,6 +265,15 @@ impl GatewayState {
         let client = (connection.login.client().principal.name(), client_id);
         let wait = self.quotas.charge(&image, key, client, amount, self.clock.mono());
         connection.throttle.extend(wait);
+        if !wait.is_zero() {
+            let event = ClientEvent {
+                kind: Kind::Quota,
+                client_id,
+                operation: key.name(),
+                ..ClientEvent::default()
+            };
+            self.client_problems.record(connection, event);
+        }
     }
 
     /// The number of bytes that a client may fetch at once without being throttled.

@@ -7,6 +7,7 @@ mod audit;
 mod auto_topic_creation;
 mod backup_report;
 mod brokers;
+mod client_problems;
 mod client_telemetry;
 mod config;
 mod connected_clients;
@@ -38,6 +39,7 @@ mod schema_topic;
 mod server;
 mod share_sessions;
 mod slow_requests;
+mod status_reports;
 mod tls;
 
 pub use app::{App, Environment};

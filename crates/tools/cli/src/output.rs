@@ -1,8 +1,8 @@
 //! The output of a command: results as a table, JSON or YAML on stdout, everything else on stderr.
 
 mod confirmation;
-mod duration;
 mod escape;
+mod findings;
 mod table;
 mod terminal;
 mod units;
@@ -13,9 +13,10 @@ use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 
 use clap::ValueEnum;
 use serde::Serialize;
+pub(crate) use strom_types::{human_bytes, human_duration};
 
-pub(crate) use self::duration::human_duration;
 pub(crate) use self::escape::{lines, one_line};
+pub(crate) use self::findings::{finding_blocks, finding_details, severity_label};
 pub(crate) use self::table::Table;
 pub(crate) use self::terminal::{Terminal, Tone};
 pub(crate) use self::units::with_unit;
@@ -298,24 +299,6 @@ fn text_of(block: Block, terminal: Option<Terminal>) -> String {
 
 fn wrapped(line: &str, terminal: Terminal) -> String {
     wrap(&one_line(line), terminal.width).join("\n")
-}
-
-/// Formats a number of bytes, such as `1.5 MiB`.
-pub(crate) fn human_bytes(bytes: u64) -> String {
-    const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
-    if bytes < 1024 {
-        return format!("{bytes} B");
-    }
-    let mut value = bytes as f64;
-    let mut unit = "B";
-    for next in UNITS {
-        if value < 1024.0 {
-            break;
-        }
-        value /= 1024.0;
-        unit = next;
-    }
-    format!("{value:.1} {unit}")
 }
 
 /// Joins the values as `1,2,3`. An empty list is `-`.

@@ -30,15 +30,16 @@ def environment(access_key: str) -> dict[str, str]:
 
 
 class Nodes:
-    """Controllers, brokers and a gateway. They use 100 ports, as with scripts/cluster."""
+    """Controllers, brokers and gateways. They use 100 ports for each gateway, as with scripts/cluster."""
 
     def __init__(
-        self, directory: pathlib.Path, binary: pathlib.Path, base_port: int, controllers: int = 1, brokers: int = 3
+        self, directory: pathlib.Path, binary: pathlib.Path, base_port: int, controllers: int = 1, brokers: int = 3, gateways: int = 1
     ) -> None:
         self.dir, self.binary, self.base_port = directory, binary, base_port
         self.controllers = [("controller", n) for n in range(controllers)]
         self.brokers = BROKERS[:brokers]
-        self.all = [*self.controllers, *self.brokers, GATEWAY]
+        self.gateways = [("gateway", n) for n in range(gateways)]
+        self.all = [*self.controllers, *self.brokers, *self.gateways]
         self.cluster_id = base64.b64encode(os.urandom(16), b"A_").decode().rstrip("=")
         self.bootstrap = f"127.0.0.1:{base_port}"
         self.client = Client(self.bootstrap)
@@ -49,6 +50,7 @@ class Nodes:
         self.access_key = "strom"
         self.clock_offsets: dict[Node, int] = {}
         self.records_syncs = False
+        self.sync_delays_us: dict[Node, int] = {}
         self.processes: dict[Node, subprocess.Popen[bytes]] = {}
         self.is_destroyed = False
         (self.dir / "logs").mkdir(parents=True)
@@ -77,12 +79,13 @@ class Nodes:
 
     def _command(self, node: Node) -> list[str]:
         role, n = node
+        port = self.base_port + 100 * n
         voters = ",".join(f"{9000 + voter[1]}@{self._grpc(voter)}" for voter in self.controllers)
         storage = ["--data-dir", self.data_dir(node), "--grpc", self._grpc(node)]
         own = {
             "controller": ["--node-id", 9000 + n, *storage, "--voters", voters],
             "broker": ["--node-id", n, *storage, "--controllers", voters],
-            "gateway": ["--kafka", self.bootstrap, "--broker-ports", self.base_port + 1, "--controllers", voters],
+            "gateway": ["--kafka", f"127.0.0.1:{port}", "--broker-ports", port + 1, "--controllers", voters],
         }[role]
         values = self.settings | {key: value for source in self.own_settings for key, value in source(node).items()}
         settings = [word for key, value in values.items() for word in ("--set", f"{key}={value}")]
@@ -101,10 +104,10 @@ class Nodes:
         if offset := self.clock_offsets.get(node):
             shims.append(self._shim("clock"))
             variables["CHAOS_CLOCK_OFFSET_S"] = str(offset)
-        if self.records_syncs and node != GATEWAY:
+        if delay := self.sync_delays_us.get(node, 3000 if self.records_syncs and node not in self.gateways else 0):
             shims.append(self._shim("synced"))
             root = self.data_dir(node)
-            variables |= {"CHAOS_SYNC_ROOT": str(root), "CHAOS_SYNC_LOG": f"{root}.synced", "CHAOS_SYNC_DELAY_US": "3000"}
+            variables |= {"CHAOS_SYNC_ROOT": str(root), "CHAOS_SYNC_LOG": f"{root}.synced", "CHAOS_SYNC_DELAY_US": str(delay)}
         if self.is_destroyed:
             raise ScenarioFailed("the run has ended")
         with open(self.log_file(node), "ab") as log:

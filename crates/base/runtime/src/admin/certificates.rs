@@ -21,6 +21,15 @@ impl CertificateExpiries {
     pub fn watch(&self, name: &str, expiry: impl Fn() -> Option<i64> + Send + Sync + 'static) {
         self.0.lock().push((name.to_owned(), Box::new(expiry)));
     }
+
+    /// The name of each certificate, and when it expires, in seconds since the Unix epoch.
+    pub fn all(&self) -> Vec<(String, i64)> {
+        let watched = self.0.lock();
+        watched
+            .iter()
+            .filter_map(|(name, expiry)| Some((name.clone(), expiry()?)))
+            .collect()
+    }
 }
 
 impl fmt::Debug for CertificateExpiries {
@@ -31,10 +40,10 @@ impl fmt::Debug for CertificateExpiries {
 
 impl Collector for CertificateExpiries {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let watched = self.0.lock();
-        let known = watched
+        let all = self.all();
+        let known = all
             .iter()
-            .filter_map(|(name, expiry)| Some(([("certificate", name.as_str())], expiry()?)));
+            .map(|(name, expiry)| ([("certificate", name.as_str())], *expiry));
         SeriesWriter::new(encoder).gauges(
             "strom_tls_certificate_expiry_timestamp_seconds",
             "End of a certificate's validity since the Unix epoch, by listener; grpc = between services",

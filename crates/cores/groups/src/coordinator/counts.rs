@@ -32,7 +32,10 @@ pub struct GroupCounts {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupProgress {
     pub group_id: Arc<str>,
+    pub is_share_group: bool,
     pub members: usize,
+    /// The generation of a classic group.
+    pub epoch: i32,
     /// Topic, partition and committed offset, sorted. In a share group, the first offset that is not finished.
     pub committed: Vec<(Arc<str>, i32, Offset)>,
 }
@@ -84,7 +87,9 @@ impl Coordinator {
             .filter(|group| group.state() != GroupState::Dead);
         let progress = living.map(|group| GroupProgress {
             group_id: Arc::clone(&group.id),
+            is_share_group: matches!(group.kind, GroupKind::Share(_)),
             members: group.members(),
+            epoch: group.epoch(),
             committed: match &group.kind {
                 GroupKind::Share(share) => share.start_offsets(&self.groups.topics),
                 _ => self.committed_offsets(group),
@@ -164,9 +169,11 @@ mod tests {
             ..GroupCounts::default()
         };
         assert_eq!(coordinator.counts(), loaded);
-        let progress = |group, members, committed: &[i32]| GroupProgress {
+        let progress = |group, members, epoch, committed: &[i32]| GroupProgress {
             group_id: name(group),
+            is_share_group: false,
             members,
+            epoch,
             committed: committed
                 .iter()
                 .map(|partition| (name("t"), *partition, 7))
@@ -174,7 +181,7 @@ mod tests {
         };
         assert_eq!(
             coordinator.progress(),
-            [progress("g", 1, &[]), progress("simple", 0, &[0, 1])]
+            [progress("g", 1, 1, &[]), progress("simple", 0, 0, &[0, 1])]
         );
         let due = coordinator.next_deadline().unwrap();
         coordinator.step(due, WallMs(0), Event::Tick, &mut effects);

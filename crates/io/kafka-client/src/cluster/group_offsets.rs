@@ -27,6 +27,11 @@ pub async fn groups_with_offsets(
     client: &Client,
     brokers: &[i32],
 ) -> Result<BTreeMap<String, GroupOffsets>, KafkaError> {
+    Ok(fetch_offsets(client, groups_at(client, brokers).await?.into_iter()).await)
+}
+
+/// Like [`groups_with_offsets`], without the offsets.
+pub async fn groups_at(client: &Client, brokers: &[i32]) -> Result<Vec<ListedGroup>, KafkaError> {
     let lists = join_all(brokers.iter().map(|&id| list_groups_at(client, id))).await;
     let (mut listed, mut failure) = (BTreeMap::new(), None);
     for list in lists {
@@ -38,10 +43,11 @@ pub async fn groups_with_offsets(
     if let Some(error) = failure.filter(|_| listed.is_empty()) {
         return Err(error);
     }
-    Ok(fetch_offsets(client, listed.into_values()).await)
+    Ok(listed.into_values().collect())
 }
 
-async fn fetch_offsets(
+/// These groups with their offsets, by id.
+pub async fn fetch_offsets(
     client: &Client,
     groups: impl Iterator<Item = ListedGroup>,
 ) -> BTreeMap<String, GroupOffsets> {

@@ -8,17 +8,13 @@ use strom_kafka_codec::messages::DescribeClusterResponse;
 use strom_kafka_codec::messages::describe_quorum_response::PartitionData as QuorumState;
 
 use super::{
-    BalancerStatus, MIN_ISR, UnhealthyPartitions, active_brokers, describe_balancer, describe_cluster,
-    describe_quorum, is_under_replicated, silent_voters,
+    BalancerStatus, MIN_ISR, UnhealthyPartitions, describe_balancer, is_under_replicated, silent_voters,
 };
-use crate::configs::Resource;
 use crate::partition_names::{counted, named};
-use crate::topic_changes::{NewTopic, create_topic};
 use crate::{Client, KafkaError, TopicView};
 
 /// Timeout for DescribeQuorum. Without a controller, servers answer it only after their own timeout.
 pub const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
-const RESTORE_FROM: &str = "strom.restore.from";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Health {
@@ -38,67 +34,7 @@ pub struct Health {
     pub balancer: Option<BalancerStatus>,
 }
 
-/// Whether the cluster was started from a backup. `false` if the caller may not know that.
-async fn is_restored(client: &Client, cluster: &DescribeClusterResponse) -> bool {
-    let Some(broker) = active_brokers(cluster).first().copied() else {
-        return false;
-    };
-    let entries = client.describe_configs(&Resource::broker(broker)).await;
-    let mut entries = entries.into_iter().flatten();
-    entries.any(|entry| entry.key == RESTORE_FROM && entry.value.is_some_and(|value| !value.is_empty()))
-}
-
-/// Whether a topic could be created. Until it has the topics of its backup, a cluster refuses that. Creates nothing.
-async fn accepts_topics(client: &Client) -> bool {
-    let probe = NewTopic {
-        name: "strom-health-check",
-        partitions: Some(1),
-        replication_factor: Some(1),
-        configs: Vec::new(),
-        validate_only: true,
-    };
-    create_topic(client, &probe).await.is_ok()
-}
-
 impl Health {
-    /// Checks once. An unreachable cluster is reported as a reason, not as an error.
-    pub async fn check(client: &Client) -> Self {
-        let mut health = Health::default();
-        if let Err(error) = health.examine(client).await {
-            health.reasons.push(error.to_string());
-        }
-        health.healthy = health.reasons.is_empty();
-        health
-    }
-
-    async fn examine(&mut self, client: &Client) -> Result<(), KafkaError> {
-        let cluster = describe_cluster(client).await?;
-        let topics = client.all_topics().await?;
-        self.cluster_id = Some(cluster.cluster_id.as_str().to_owned());
-        let quorum_client = client.with_own_connections(QUORUM_TIMEOUT);
-        let quorum = describe_quorum(&quorum_client).await;
-        self.add_quorum(&quorum, &cluster);
-        self.add_balancer(&quorum_client).await;
-        self.add_brokers(&cluster, &topics);
-        let min_isr = match Self::fetch_min_isr(client, &topics).await {
-            Ok(found) => found,
-            Err(error) => {
-                self.reasons
-                    .push(format!("min.insync.replicas is unknown: {error}"));
-                BTreeMap::new()
-            }
-        };
-        self.add_partitions(&topics, &min_isr);
-        // A restore point may have no topics.
-        if topics.is_empty() && is_restored(client, &cluster).await && !accepts_topics(client).await {
-            self.reasons.push(format!(
-                "the cluster is waiting for the topics of a backup ({RESTORE_FROM}); /status on the admin ports of the \
-                 brokers names any problem"
-            ));
-        }
-        Ok(())
-    }
-
     /// `min.insync.replicas` of the topics with under-replicated partitions, for
     /// [`add_partitions`](Self::add_partitions).
     pub async fn fetch_min_isr(

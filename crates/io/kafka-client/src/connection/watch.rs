@@ -24,12 +24,10 @@ impl Connection {
     /// From now on, repeatable requests fail with `Lost` when the server hangs, so that the caller can use another
     /// server. A slow reply is not enough, since some requests take minutes.
     pub fn watch(&mut self, security: &ClientSecurity) {
-        let mut security = security.clone();
-        security.credentials = None;
         let server = Server {
             address: self.address.clone(),
             client_id: Arc::clone(&self.client_id),
-            security,
+            security: security.without_login(),
         };
         let task = tokio::spawn(watch(server, Arc::clone(&self.shared)));
         self.tasks.push(task.abort_handle());

@@ -33,6 +33,7 @@ use super::{App, COMPONENT, Environment};
 use crate::error::BrokerError;
 use crate::exposition;
 use crate::lifecycle::register;
+use crate::tasks::GroupSampler;
 use crate::tiering::RemoteLogs;
 
 /// The folder in a log directory for records from the object store.
@@ -155,6 +156,8 @@ impl OpenedBroker {
         let remote_logs = remote_logs(&broker, images.clone())?;
         let backup = backup(&broker, images, peers, &remote_logs);
         let app = App {
+            group_sampler: GroupSampler::new(broker.clone(), ends.clone()),
+            certificates: environment.metrics.certificates().clone(),
             mirrors,
             data,
             broker,

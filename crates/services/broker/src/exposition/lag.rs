@@ -63,7 +63,8 @@ struct GroupLags(Vec<Group>);
 
 impl ConsumerLag {
     pub(crate) async fn collect(self) -> Box<dyn Collector> {
-        let mut groups = self.groups().await;
+        let groups = group_progress(&self.coordinators).await;
+        let mut groups: Vec<Group> = groups.into_iter().map(Group::from).collect();
         let positions = groups.iter_mut().flat_map(|group| &mut group.positions);
         let mut positions: Vec<&mut Position> = positions.collect();
         let requests = positions.iter().map(|position| EndRequest {
@@ -80,16 +81,15 @@ impl ConsumerLag {
         }
         Box::new(GroupLags(groups))
     }
+}
 
-    /// The groups of all coordinators on this broker that are loaded and hold a lease.
-    async fn groups(&self) -> Vec<Group> {
-        let requests = self.coordinators.led().into_iter().map(|key| async move {
-            let progress = self.coordinators.read_state(key, |groups| groups.progress());
-            timeout(ANSWER_MAX, progress).await.ok()?.ok()
-        });
-        let groups = join_all(requests).await.into_iter().flatten().flatten();
-        groups.map(Group::from).collect()
-    }
+/// The groups of all coordinators on this broker that are loaded and hold a lease.
+pub(crate) async fn group_progress(coordinators: &Coordinators) -> Vec<GroupProgress> {
+    let requests = coordinators.led().into_iter().map(|key| async move {
+        let progress = coordinators.read_state(key, |groups| groups.progress());
+        timeout(ANSWER_MAX, progress).await.ok()?.ok()
+    });
+    join_all(requests).await.into_iter().flatten().flatten().collect()
 }
 
 impl From<GroupProgress> for Group {

@@ -131,6 +131,16 @@ impl Controller for Service {
         self.balancer_status().map(Response::new)
     }
 
+    async fn report_status(&self, request: Request<Streaming<v1::NodeStatus>>) -> Answer<v1::ChangeReply> {
+        let caller = Caller::of(request.extensions());
+        self.receive_statuses(&caller, request.into_inner()).await?;
+        Ok(Response::new(v1::ChangeReply::default()))
+    }
+
+    async fn describe_nodes(&self, _: Request<v1::DescribeNodesRequest>) -> Answer<v1::DescribeNodesReply> {
+        self.node_descriptions().map(Response::new)
+    }
+
     async fn alter_mirror(&self, request: Request<v1::AlterMirrorRequest>) -> Answer<v1::ChangeReply> {
         change!(self, request.into_inner(), AlterMirror => Change)
     }

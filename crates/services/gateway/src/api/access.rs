@@ -2,7 +2,9 @@
 //!
 //! As in Kafka, a client that may not describe a topic cannot find out whether the topic exists.
 
+use strom_health::ClientEvent;
 use strom_metadata::{Image, TopicImage};
+use strom_proto::v1::client_problem::Kind;
 use strom_security::acl::{CLUSTER_NAME, Operation, ResourceType};
 use strom_types::{ErrorCode, TopicId};
 
@@ -44,6 +46,19 @@ impl Call {
         }
         let audit = self.gateway.audit();
         audit.refused(self.audited(), operation, resource_type, name);
+        // Tools try these to find out what they may show.
+        if resource_type != ResourceType::Cluster && operation != Operation::DescribeConfigs {
+            let event = ClientEvent {
+                kind: Kind::MissingAcl,
+                client_id: self.client_id(),
+                operation: operation.name(),
+                resource_type: resource_type.name(),
+                resource: name,
+                detail: self.api.name(),
+                ..ClientEvent::default()
+            };
+            self.gateway.client_problems().record(&self.connection, event);
+        }
         Err(refusal(resource_type))
     }
 

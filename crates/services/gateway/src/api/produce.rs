@@ -3,6 +3,7 @@
 mod leader_hints;
 mod message_sets;
 mod partition_reply;
+mod refused_records;
 mod request_rules;
 mod schema_validation;
 
@@ -346,6 +347,7 @@ async fn finish(call: Call, acks: i16, pending: PendingReply) -> Result<Reply, R
         record_times(&call, &leader, &response, &parts, outcome.as_ref().ok());
         complete(&mut response, parts, outcome);
     }
+    refused_records::record(&call, &response);
     if call.version >= LEADER_HINTS_SINCE_VERSION {
         add_leader_hints(&call, &mut response);
     } else {
@@ -385,13 +387,20 @@ async fn unacknowledged(
         .map(|topic| topic.partition_responses.len())
         .sum();
     let mut failed = waited < all;
-    for SentRequest { call: reply, .. } in sent {
+    for SentRequest {
+        call: reply, parts, ..
+    } in sent
+    {
         match reply.await {
-            Ok(Ok(reply)) => failed |= reply.partitions.iter().any(|p| p.error != 0),
+            Ok(Ok(reply)) => {
+                failed |= reply.partitions.iter().any(|p| p.error != 0);
+                complete(&mut response, parts, Ok(reply));
+            }
             _ => failed = true,
         }
     }
     if failed {
+        refused_records::record(call, &response);
         call.gateway.metrics().count_errors(call.version, &mut response);
         return Err(RequestFailure::UnacknowledgedProduce);
     }

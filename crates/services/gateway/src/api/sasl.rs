@@ -102,8 +102,7 @@ async fn exchange(
 
 /// Delays the error reply, which slows down attempts to guess passwords.
 async fn report_failure(gateway: &GatewayState, connection: &ConnectionInfo, refusal: &LoginFailure) {
-    gateway.metrics().login_failed();
-    gateway.audit().login_failed(connection, refusal);
+    gateway.login_failed(connection, refusal);
     if let Some(sasl) = connection.login.sasl() {
         sleep(sasl.failure_delay()).await;
     }

@@ -69,6 +69,7 @@ rows! { SERIAL:
     DescribeConfigs => describe_configs::start, [DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster];
     DescribeDelegationToken => delegation_tokens::describe, [Describe DelegationToken, DescribeTokens User];
     DescribeGroups => describe_groups::start, [Describe Group];
+    DescribeHealth => describe_health::start, [Describe Cluster, Describe Group, Describe Topic];
     DescribeLogDirs => describe_log_dirs::start, (cluster Describe);
     DescribeMirrors => describe_mirrors::start, (cluster Describe);
     DescribeProducers => describe_producers::start, [Read Topic];

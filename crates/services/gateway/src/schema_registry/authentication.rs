@@ -88,10 +88,7 @@ impl Authentication {
             let _permit = permit;
             checker
                 .check_authorization(&credentials, &image, now)
-                .inspect_err(|failure| {
-                    gateway.metrics().login_failed();
-                    gateway.audit().login_failed(&connection, failure);
-                })
+                .inspect_err(|failure| gateway.login_failed(&connection, failure))
         });
         match checked
             .await

@@ -11,6 +11,7 @@ mod traffic;
 use std::time::Duration;
 
 use clap::Args;
+use strom_examiner::Examiner;
 use tokio::time::Instant;
 
 use self::sample::ClusterSample;
@@ -46,13 +47,14 @@ pub struct TopArgs {
 
 pub(crate) async fn run(args: TopArgs, output: &mut Output) -> Result<(), Error> {
     args.connect.apply(output);
-    let client = args.connect.client_within(REQUEST_TIMEOUT);
+    let examiner = Examiner::new(&args.connect.client_within(REQUEST_TIMEOUT));
     if !args.once && output.is_interactive() {
-        return live::run(&client, args.interval.0, output).await;
+        return live::run(&examiner, args.interval.0, output).await;
     }
     let begun = Instant::now();
-    let before = ClusterSample::fetch(&client, begun).await?;
+    let before = ClusterSample::fetch(&examiner, begun).await?;
     tokio::time::sleep(args.interval.0).await;
-    let now = ClusterSample::fetch(&client, begun).await?;
-    output.show(&Snapshot::between(&before, &now))
+    let now = ClusterSample::fetch(&examiner, begun).await?;
+    output.show(&Snapshot::between(&before, &now))?;
+    output.add_findings(&now.findings)
 }

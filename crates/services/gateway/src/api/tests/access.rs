@@ -33,10 +33,11 @@ const REFUSALS: [ErrorCode; 5] = [
     ErrorCode::DelegationTokenAuthorizationFailed,
 ];
 /// These APIs leave out what the client may not see, or are about the client itself.
-const WITHOUT_REFUSAL: [ApiKey; 6] = [
+const WITHOUT_REFUSAL: [ApiKey; 7] = [
     ApiKey::CreateDelegationToken,
     ApiKey::DescribeCluster,
     ApiKey::DescribeDelegationToken,
+    ApiKey::DescribeHealth,
     ApiKey::DescribeTopicPartitions,
     ApiKey::ListGroups,
     ApiKey::ListTransactions,

@@ -289,6 +289,20 @@ impl Controller for FakeController {
         Ok(Response::new(v1::DescribeBalancerReply::default()))
     }
 
+    async fn report_status(
+        &self,
+        _: Request<Streaming<v1::NodeStatus>>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        Ok(Response::new(v1::ChangeReply::default()))
+    }
+
+    async fn describe_nodes(
+        &self,
+        _: Request<v1::DescribeNodesRequest>,
+    ) -> Result<Response<v1::DescribeNodesReply>, Status> {
+        Ok(Response::new(v1::DescribeNodesReply::default()))
+    }
+
     async fn describe_quorum(
         &self,
         _: Request<v1::DescribeQuorumRequest>,

@@ -6,23 +6,26 @@ mod addresses;
 mod backups;
 mod certificates;
 mod clocks;
+mod diagnosis;
 mod dial;
-mod disks;
 mod machine;
 mod nodes;
 mod quorum;
 mod racks;
-mod readers;
 mod replication;
 mod schemas;
 mod settings;
+mod transactions;
 mod versions;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
+use futures::future::join_all;
 use serde::Serialize;
+use strom_diagnosis::Finding;
+use strom_examiner::Examiner;
 use strom_types::{ErrorCode, quantity};
 
 use self::addresses::AdvertisedCluster;
@@ -31,9 +34,9 @@ use crate::admin_port::servers::{AdminArgs, AdminServers};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::kafka::KafkaError;
-use crate::kafka::cluster::UnhealthyPartitions;
+use crate::kafka::configs::Resource;
 use crate::local_node::{LocalNode, LocalNodeArgs, LocalNodeExaminer};
-use crate::output::{Block, Output, Table, Tone, View};
+use crate::output::{Block, Output, Table, Tone, View, finding_details};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -71,21 +74,24 @@ enum Verdict {
 }
 
 #[derive(Debug, Serialize)]
-struct Finding {
+struct CheckResult {
     verdict: Verdict,
     check: &'static str,
     subject: String,
     detail: String,
     /// What the user can try.
-    advice: Option<&'static str>,
+    advice: Option<String>,
+    /// If the result comes from the diagnosis that all tools share.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    finding: Option<Finding>,
 }
 
 #[derive(Debug, Default, Serialize)]
 #[serde(transparent)]
-pub(crate) struct Findings(Vec<Finding>);
+pub(crate) struct Findings(Vec<CheckResult>);
 
-/// Time limit for one request about a group or a transaction.
-const READERS_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit for one request about a transaction.
+const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(10);
 
 const HIDDEN: &str =
     "use a user with more permissions in the file for --command-config, or grant them with `strom acl add`";
@@ -104,7 +110,7 @@ impl Verdict {
 
 impl View for Findings {
     fn blocks(&self) -> Vec<Block> {
-        let row = |finding: &Finding| {
+        let row = |finding: &CheckResult| {
             vec![
                 finding.verdict.label().to_owned(),
                 finding.check.to_owned(),
@@ -126,13 +132,18 @@ impl View for Findings {
         for verdict in [Verdict::Failed, Verdict::Warning, Verdict::Info, Verdict::Skipped] {
             let mut findings = self.of(verdict).peekable();
             while let Some(finding) = findings.next() {
+                if let Some(finding) = &finding.finding {
+                    rows.push((verdict.label(), finding.cause.clone()));
+                    rows.extend(finding_details(finding).into_iter().map(|line| ("", line)));
+                    continue;
+                }
                 rows.push((
                     verdict.label(),
                     format!("{}: {}", finding.subject, finding.detail),
                 ));
                 // Similar problems follow each other.
-                let next = findings.peek().and_then(|next| next.advice);
-                let advice = finding.advice.filter(|advice| next != Some(*advice));
+                let next = findings.peek().and_then(|next| next.advice.as_ref());
+                let advice = finding.advice.as_ref().filter(|advice| next != Some(*advice));
                 rows.extend(advice.map(|advice| ("", format!("try: {advice}"))));
             }
         }
@@ -147,17 +158,18 @@ impl View for Findings {
 }
 
 impl Findings {
-    fn of(&self, verdict: Verdict) -> impl Iterator<Item = &Finding> {
+    fn of(&self, verdict: Verdict) -> impl Iterator<Item = &CheckResult> {
         self.0.iter().filter(move |finding| finding.verdict == verdict)
     }
 
     fn add(&mut self, verdict: Verdict, check: &'static str, subject: &str, detail: impl Into<String>) {
-        self.0.push(Finding {
+        self.0.push(CheckResult {
             verdict,
             check,
             subject: subject.to_owned(),
             detail: detail.into(),
             advice: None,
+            finding: None,
         });
     }
 
@@ -176,7 +188,7 @@ impl Findings {
     /// Adds advice to the last finding.
     fn advise(&mut self, advice: &'static str) {
         if let Some(finding) = self.0.last_mut() {
-            finding.advice = Some(advice);
+            finding.advice = Some(advice.to_owned());
         }
     }
 
@@ -184,7 +196,9 @@ impl Findings {
     fn advice(&self) -> Vec<String> {
         let mut advice: Vec<(&str, Vec<&str>)> = Vec::new();
         for finding in &self.0 {
-            let Some(text) = finding.advice else { continue };
+            let Some(text) = finding.advice.as_deref() else {
+                continue;
+            };
             match advice.iter_mut().find(|(known, _)| *known == text) {
                 Some((_, subjects)) if subjects.contains(&finding.subject.as_str()) => {}
                 Some((_, subjects)) => subjects.push(&finding.subject),
@@ -239,7 +253,9 @@ pub(crate) async fn examine(
         security: connect.security(),
     };
     let mut findings = Findings::default();
-    let advertised = findings.bootstrap(connect.bootstrap(), &how).await;
+    let examiner = Examiner::new(&connect.client()).waiting(how.limit);
+    let (advertised, examination) =
+        tokio::join!(findings.bootstrap(connect.bootstrap(), &how), examiner.examine());
     let (mut clocks, mut backup_interval) = (Vec::new(), None);
     if !advertised.servers.is_empty() {
         // Leave out the servers that did not reply, since each would time out again.
@@ -247,18 +263,21 @@ pub(crate) async fn examine(
         let offers = findings.brokers(&advertised, &how, output).await;
         findings.versions(&offers);
         findings.rights(&advertised.cluster);
-        clocks.extend(findings.quorum(&advertised.cluster, &connect).await);
+        if examination.health.controller.is_some() {
+            clocks.extend(findings.quorum(&advertised.cluster, &connect).await);
+        }
         let reached = offers.keys().copied().collect();
         backup_interval = Box::pin(findings.contents(&advertised, &reached, &connect)).await;
     }
     clocks.extend(findings.nodes(admin, args.dial_timeout.0, backup_interval).await);
     findings.clocks(&clocks);
     findings.machine(node);
+    findings.add_diagnosis(examination);
     findings
 }
 
 impl Findings {
-    /// Checks topics, disks, groups, transactions and schemas. It leaves out brokers that were not `reached`, since they
+    /// Checks settings, transactions and schemas. It leaves out brokers that were not `reached`, since they
     /// are findings already and would time out again. Returns the interval of the backup.
     async fn contents(
         &mut self,
@@ -276,20 +295,27 @@ impl Findings {
             }
         };
         match settings::topic_configs(&client, &topics).await {
-            Ok(configs) => {
-                let min_isr = settings::min_isr(&configs);
-                self.partitions(&topics, &UnhealthyPartitions::among(&topics, &min_isr), &up);
-                self.settings(&topics, &configs, &up);
-            }
+            Ok(configs) => self.settings(&topics, &configs, &up),
             Err(error) => self.request_failed("replication", "topics", &error),
         }
         self.balance(&topics, &up);
-        let brokers = self.disks(&client, reached).await;
+        let configs = reached.iter().map(|&id| {
+            let client = &client;
+            async move {
+                (
+                    id,
+                    client
+                        .describe_configs(&Resource::broker(id))
+                        .await
+                        .unwrap_or_default(),
+                )
+            }
+        });
+        let brokers = BTreeMap::from_iter(join_all(configs).await);
         self.defaults(&brokers);
         self.restored(&brokers);
-        let client = client.with_own_connections(READERS_TIMEOUT);
+        let client = client.with_own_connections(TRANSACTIONS_TIMEOUT);
         let topics = replication::led_by(topics, reached);
-        self.groups(&client, &topics, reached).await;
         self.transactions(&client, &topics).await;
         self.schema_registry(&client).await;
         backups::interval(&brokers)

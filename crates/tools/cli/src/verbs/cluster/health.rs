@@ -1,12 +1,15 @@
-//! `strom cluster health`: checks the brokers, the partitions and the controller.
+//! `strom cluster health`: shows whether the cluster is healthy, and the causes of its problems.
 
 use clap::Args;
+use serde::Serialize;
+use strom_diagnosis::{Finding, GatewaySummary};
+use strom_examiner::{Examination, Examiner};
 
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::kafka::cluster::{BalancerStatus, Health};
-use crate::output::{Block, Output, View, human_bytes, human_duration, or_dash};
+use crate::output::{Block, Output, View, finding_blocks, human_bytes, human_duration, or_dash};
 
 /// Check whether the cluster is healthy; if not, show the reasons and exit with code 3
 #[derive(Args, Clone, Debug)]
@@ -22,27 +25,46 @@ pub(crate) struct HealthArgs {
     interval: TimeSpan,
 }
 
-impl View for Health {
-    fn blocks(&self) -> Vec<Block> {
-        let reasons = self.reasons.iter();
-        let reasons = reasons.map(|reason| Block::Line(format!("  {reason}")));
-        let balancer = self.balancer.iter().flat_map(balancer_lines);
-        std::iter::once(headline(self))
-            .chain(reasons)
-            .chain(balancer)
-            .collect()
+#[derive(Serialize)]
+struct HealthReport {
+    #[serde(flatten)]
+    health: Health,
+    gateways: Vec<GatewaySummary>,
+    findings: Vec<Finding>,
+}
+
+impl HealthReport {
+    /// The evidence changes with each check.
+    fn is_same(&self, other: &Self) -> bool {
+        self.health == other.health && self.causes().eq(other.causes())
     }
 
-    fn terminal_blocks(&self) -> Vec<Block> {
-        let reasons = self.reasons.iter();
-        let reasons = reasons.map(|reason| vec![String::new(), reason.clone()]);
-        let mut blocks = vec![headline(self), Block::table(&["", ""], reasons.collect())];
-        blocks.extend(self.balancer.iter().flat_map(balancer_lines));
-        blocks
+    fn causes(&self) -> impl Iterator<Item = &String> {
+        self.findings.iter().map(|finding| &finding.cause)
+    }
+
+    fn with_reasons(&self, reasons: impl IntoIterator<Item = Block>) -> Vec<Block> {
+        let balancer = self.health.balancer.iter().flat_map(balancer_lines);
+        let summary = std::iter::once(headline(self)).chain(reasons).chain(balancer);
+        summary.chain(finding_blocks(&self.findings)).collect()
     }
 }
 
-fn headline(health: &Health) -> Block {
+impl View for HealthReport {
+    fn blocks(&self) -> Vec<Block> {
+        let reasons = self.health.reasons.iter();
+        self.with_reasons(reasons.map(|reason| Block::Line(format!("  {reason}"))))
+    }
+
+    /// The findings contain the reasons. A reassignment is a reason, but no finding.
+    fn terminal_blocks(&self) -> Vec<Block> {
+        let reasons = self.health.reasons.iter().filter(|_| self.findings.is_empty());
+        let reasons = reasons.map(|reason| vec![String::new(), reason.clone()]);
+        self.with_reasons([Block::table(&["", ""], reasons.collect())])
+    }
+}
+
+fn headline(HealthReport { health, gateways, .. }: &HealthReport) -> Block {
     let state = if health.healthy { "healthy" } else { "unhealthy" };
     let numbers = format!(
         "  cluster {}  controller {}  brokers {} of {}  topics {}  partitions {}",
@@ -53,7 +75,18 @@ fn headline(health: &Health) -> Block {
         health.topics,
         health.partitions,
     );
-    Block::State(state, numbers)
+    let gateways = match gateways
+        .iter()
+        .filter(|gateway| gateway.state != "stopped")
+        .count()
+    {
+        0 => String::new(),
+        expected => format!(
+            "  gateways {} of {expected}",
+            gateways.iter().filter(|gateway| gateway.state == "up").count()
+        ),
+    };
+    Block::State(state, numbers + &gateways)
 }
 
 fn balancer_lines(status: &BalancerStatus) -> Vec<Block> {
@@ -90,13 +123,24 @@ pub(super) async fn run(
     output: &mut Output,
 ) -> Result<(), Error> {
     let mut interrupts = Interrupts::listen()?;
-    let client = connect.client();
+    let examiner = Examiner::new(&connect.client());
     let mut shown = None;
     loop {
-        let health = Health::check(&client).await;
+        let Examination {
+            health,
+            gateways,
+            findings,
+            ..
+        } = examiner.examine().await;
+        let report = HealthReport {
+            health,
+            gateways,
+            findings,
+        };
+        let health = &report.health;
         let watching = (args.watch || args.exit_when_healthy) && !(args.exit_when_healthy && health.healthy);
-        if shown.as_ref() != Some(&health) {
-            show(&health, args.watch || args.exit_when_healthy, output)?;
+        if !shown.is_some_and(|shown| report.is_same(&shown)) {
+            show(&report, args.watch || args.exit_when_healthy, output)?;
         }
         let pause = tokio::time::sleep(args.interval.0);
         let continues = watching
@@ -115,12 +159,12 @@ pub(super) async fn run(
                 ))),
             };
         }
-        shown = Some(health);
+        shown = Some(report);
     }
 }
 
 /// In the formats for programs, a watch prints one item for each change.
-fn show(health: &Health, watching: bool, output: &mut Output) -> Result<(), Error> {
+fn show(health: &HealthReport, watching: bool, output: &mut Output) -> Result<(), Error> {
     if watching && output.format.is_data() {
         output.item(health)?;
         return output.flush();

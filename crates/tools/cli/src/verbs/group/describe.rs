@@ -4,6 +4,8 @@ use clap::Args;
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use serde::Serialize;
+use strom_diagnosis::{Finding, Pace};
+use strom_examiner::Examiner;
 use strom_types::{ErrorCode, quantity};
 
 use crate::exit::Error;
@@ -57,6 +59,9 @@ pub(crate) struct GroupDescription {
     /// Only of Streams groups.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     topology: Vec<SubtopologyView>,
+    pace: Pace,
+    /// The causes of its problems, including those in the cluster.
+    findings: Vec<Finding>,
 }
 
 #[derive(Debug, Serialize)]
@@ -319,18 +324,32 @@ fn progress_table(group: &GroupDescription) -> Block {
 }
 
 pub(super) async fn run(args: &DescribeArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
-    let groups = match args.all {
+    let mut groups = match args.all {
         true => describe_all(client).await?,
         false => {
             let names = args.names.iter().chain(&args.groups);
             try_join_all(names.map(|name| describe(client, name))).await?
         }
     };
+    let examiner = Examiner::new(client).of_groups(groups.iter().map(|group| group.group.clone()).collect());
+    let mut examination = examiner.examine().await;
+    examination
+        .findings
+        .retain(|finding| groups.iter().any(|group| finding.groups.contains(&group.group)));
+    for group in &mut groups {
+        let findings = examination
+            .findings
+            .iter()
+            .filter(|finding| finding.groups.contains(&group.group));
+        group.findings = findings.cloned().collect();
+        group.pace = examination.paces.get(&group.group).copied().unwrap_or_default();
+    }
     output.show(&Descriptions {
         groups,
         members: args.members,
         topology: args.topology,
-    })
+    })?;
+    output.add_findings(&examination.findings)
 }
 
 async fn describe_all(client: &Client) -> Result<Vec<GroupDescription>, KafkaError> {
@@ -378,5 +397,7 @@ pub(crate) async fn describe(client: &Client, name: &str) -> Result<GroupDescrip
         members: members.collect(),
         partitions,
         topology: group.topology.clone(),
+        pace: Pace::Unknown,
+        findings: Vec::new(),
     })
 }

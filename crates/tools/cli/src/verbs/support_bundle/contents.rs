@@ -128,7 +128,10 @@ impl Bundle<'_> {
         admin: &AdminServers,
         node: Option<&LocalNode>,
     ) -> Result<(), Error> {
-        let found = Box::pin(examine(&args.doctor, &args.connect, admin, node, self.output)).await;
+        let mut found = Box::pin(examine(&args.doctor, &args.connect, admin, node, self.output)).await;
+        if args.redact_names {
+            found.remove_diagnosed_names();
+        }
         let found = serde_json::to_value(found).map_err(|error| Error::Output(error.into()))?;
         let lines = match found {
             Value::Array(lines) => lines,

@@ -3,6 +3,8 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use strom_examiner::Examiner;
+use strom_types::quantity;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
@@ -13,8 +15,8 @@ use super::snapshot::Snapshot;
 use super::terminal::Terminal;
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
-use crate::kafka::{Client, KafkaError};
-use crate::output::Output;
+use crate::kafka::KafkaError;
+use crate::output::{Output, severity_label};
 
 /// The last sample of the cluster, and what it shows.
 #[derive(Default)]
@@ -25,7 +27,7 @@ struct LiveState {
     fault: Option<String>,
 }
 
-pub(super) async fn run(client: &Client, interval: Duration, output: &mut Output) -> Result<(), Error> {
+pub(super) async fn run(examiner: &Examiner, interval: Duration, output: &mut Output) -> Result<(), Error> {
     let mut interrupts = Interrupts::listen()?;
     let unfit = |error| {
         let message = format!("cannot draw on the terminal: {error}");
@@ -37,7 +39,7 @@ pub(super) async fn run(client: &Client, interval: Duration, output: &mut Output
     let mut keys = read_keys(output.take_input());
     let begun = Instant::now();
     let mut asked = begun;
-    let mut asking = pin!(sample_at(client, asked, begun));
+    let mut asking = pin!(sample_at(examiner, asked, begun));
     loop {
         let lines = screen.draw(known.snapshot.as_ref(), &known.status(interval), terminal.size());
         terminal.show(&lines).map_err(Error::Output)?;
@@ -46,7 +48,7 @@ pub(super) async fn run(client: &Client, interval: Duration, output: &mut Output
                 known.take(look);
                 // If the cluster takes longer than the interval, start the next sample immediately, but not earlier.
                 asked = (asked + interval).max(Instant::now());
-                asking.set(sample_at(client, asked, begun));
+                asking.set(sample_at(examiner, asked, begun));
             }
             key = keys.recv() => match key {
                 Some(key) if screen.press(key) => {}
@@ -59,9 +61,9 @@ pub(super) async fn run(client: &Client, interval: Duration, output: &mut Output
     }
 }
 
-async fn sample_at(client: &Client, when: Instant, begun: Instant) -> Result<ClusterSample, KafkaError> {
+async fn sample_at(examiner: &Examiner, when: Instant, begun: Instant) -> Result<ClusterSample, KafkaError> {
     sleep_until(when).await;
-    ClusterSample::fetch(client, begun).await
+    ClusterSample::fetch(examiner, begun).await
 }
 
 impl LiveState {
@@ -81,6 +83,14 @@ impl LiveState {
             (Some(fault), _) => format!("retrying: {fault}"),
             (None, None) => "connecting to the cluster …".to_owned(),
             (None, Some(look)) => {
+                if let Some(first) = look.findings.first() {
+                    let all = quantity(look.findings.len(), "finding");
+                    return format!(
+                        "{} {}   ({all} in `strom cluster health`)",
+                        severity_label(first.severity),
+                        first.cause
+                    );
+                }
                 let up = look.brokers.values().filter(|broker| broker.state == "up");
                 format!(
                     "brokers {} of {}   topics {}   groups {}   every {interval:?}",

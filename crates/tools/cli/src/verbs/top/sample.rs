@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use strom_diagnosis::{Finding, Pace};
+use strom_examiner::{Examination, Examiner};
 use strom_types::Offset;
 use tokio::time::Instant;
 
@@ -12,7 +14,7 @@ use crate::kafka::cluster::{
 };
 use crate::kafka::log_dirs::LOG_DIRS_TIMEOUT;
 use crate::kafka::offsets::Offsets;
-use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
+use crate::kafka::{KafkaError, TopicPartition, TopicView};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClusterSample {
@@ -23,6 +25,8 @@ pub(super) struct ClusterSample {
     pub(super) groups: BTreeMap<String, Group>,
     /// The largest lag of a group in each topic that groups read.
     pub(super) lags: BTreeMap<String, i64>,
+    pub(super) findings: Vec<Finding>,
+    pub(super) paces: BTreeMap<String, Pace>,
 }
 
 /// The partitions of a topic by number.
@@ -44,7 +48,14 @@ pub(super) struct Group {
 }
 
 impl ClusterSample {
-    pub(super) async fn fetch(client: &Client, begun: Instant) -> Result<Self, KafkaError> {
+    pub(super) async fn fetch(examiner: &Examiner, begun: Instant) -> Result<Self, KafkaError> {
+        let Examination {
+            findings,
+            paces,
+            client,
+            ..
+        } = examiner.examine().await;
+        let client = &*client;
         let cluster = describe_cluster(client).await?;
         let topics = client.all_topics().await?;
         let active = active_brokers(&cluster);
@@ -64,6 +75,8 @@ impl ClusterSample {
                 .map(|(id, group)| (id, Group::of(group, &ends)))
                 .collect(),
             topics: with_sizes(topics, &ends, &log_dirs),
+            findings,
+            paces,
         })
     }
 }

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::time::Duration;
 
 use serde::Serialize;
+use strom_diagnosis::{Finding, Pace};
 
 use super::sample::{ClusterSample, Group, Topic};
 use super::traffic::{Traffic, per_second};
@@ -21,6 +22,7 @@ pub(super) struct Snapshot {
     topics: Vec<TopicRow>,
     /// Sorted by their lag, with the largest first.
     groups: Vec<GroupRow>,
+    findings: Vec<Finding>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -60,6 +62,7 @@ struct GroupRow {
     lag_change_per_second: Option<f64>,
     /// Estimated time until the lag is zero; null if the lag does not shrink.
     caught_up_in_seconds: Option<u64>,
+    pace: Pace,
 }
 
 /// A cell of a table, with the value to sort by.
@@ -100,10 +103,15 @@ impl Snapshot {
             lag: now.lags.get(name).copied(),
             ..TopicRow::of(name, before.topics.get(name), topic, interval)
         });
-        let groups = now
-            .groups
-            .iter()
-            .map(|(name, group)| GroupRow::of(name, before.groups.get(name), group, interval));
+        let groups = now.groups.iter().map(|(name, group)| {
+            GroupRow::of(
+                name,
+                before.groups.get(name),
+                group,
+                interval,
+                now.paces.get(name).copied().unwrap_or_default(),
+            )
+        });
         let (mut topics, mut groups): (Vec<_>, Vec<_>) = (topics.collect(), groups.collect());
         topics.sort_by(|a: &TopicRow, b: &TopicRow| {
             let rates = |row: &TopicRow| (row.records_per_second, row.bytes_per_second, row.bytes);
@@ -115,6 +123,7 @@ impl Snapshot {
             brokers: brokers.collect(),
             topics,
             groups,
+            findings: now.findings.clone(),
         }
     }
 
@@ -204,9 +213,17 @@ impl TopicRow {
 }
 
 impl GroupRow {
-    fn of(name: &str, before: Option<&Group>, now: &Group, interval: Duration) -> Self {
+    fn of(name: &str, before: Option<&Group>, now: &Group, interval: Duration, pace: Pace) -> Self {
         let more = before.and_then(|before| Some(now.lag?.saturating_sub(before.lag?)));
-        let change = more.and_then(|more| per_second(more as f64, interval));
+        // Between two samples, the lag of a group that keeps up depends on whether it has just committed.
+        let change = match pace {
+            Pace::KeepsUp | Pace::Constant => Some(0.0),
+            Pace::FallsBehind { records_per_second } => Some(records_per_second),
+            Pace::CatchesUp { records_per_second } => Some(-records_per_second),
+            Pace::Unknown | Pace::Stopped | Pace::Stalled => {
+                more.and_then(|more| per_second(more as f64, interval))
+            }
+        };
         let shrinks = change.filter(|change| *change < 0.0);
         GroupRow {
             group: name.to_owned(),
@@ -214,6 +231,7 @@ impl GroupRow {
             lag: now.lag,
             lag_change_per_second: change,
             caught_up_in_seconds: shrinks.and_then(|change| Some((now.lag? as f64 / -change).ceil() as u64)),
+            pace,
         }
     }
 
@@ -221,6 +239,9 @@ impl GroupRow {
         let never = |text: &str| Cell::Number(f64::INFINITY, text.to_owned());
         match (self.lag, self.lag_change_per_second, self.caught_up_in_seconds) {
             (Some(0), ..) => Cell::Number(0.0, "-".to_owned()),
+            _ if self.pace == Pace::KeepsUp => Cell::Number(0.0, "keeps up".to_owned()),
+            _ if self.pace == Pace::Stopped => never("no consumers"),
+            _ if self.pace == Pace::Stalled => never("stuck"),
             (_, _, Some(seconds)) => Cell::Number(seconds as f64, span(seconds)),
             (_, Some(change), None) if change > 0.0 => never("growing"),
             (_, Some(_), None) => never("constant"),

@@ -75,6 +75,7 @@ pub(super) async fn cluster_wide(round: &mut Round) {
     round.api(|_| ListConfigResourcesRequest::default()).await;
     round.api(|_| DescribeBackupRequest::default()).await;
     round.api(|_| DescribeBalancerRequest::default()).await;
+    round.api(|_| DescribeHealthRequest::default()).await;
     round.api(|_| DescribeMirrorsRequest::default()).await;
     round
         .api(|_| DescribeSchemaRegistryRequest { include_health: true })

@@ -30,7 +30,6 @@ pub(super) struct AdvertisedCluster {
     addresses: BTreeMap<Address, BTreeSet<i32>>,
     /// Brokers with an invalid address.
     invalid: BTreeMap<String, i32>,
-    fenced: BTreeSet<i32>,
 }
 
 impl AdvertisedCluster {
@@ -39,11 +38,7 @@ impl AdvertisedCluster {
             self.cluster = cluster.clone();
         }
         self.servers.push(server.clone());
-        for broker in &cluster.brokers {
-            if broker.is_fenced {
-                self.fenced.insert(broker.broker_id);
-                continue;
-            }
+        for broker in cluster.brokers.iter().filter(|broker| !broker.is_fenced) {
             let host = broker.host.as_str().to_owned();
             match u16::try_from(broker.port) {
                 Ok(port) if port > 0 && !host.is_empty() => {
@@ -106,14 +101,6 @@ impl Findings {
         how: &DialOptions,
         output: &mut Output,
     ) -> BTreeMap<i32, ServerCapabilities> {
-        for id in &advertised.fenced {
-            let subject = format!("broker {id}");
-            let detail = "the broker is fenced: it is down or starting";
-            self.add(Verdict::Failed, "address", &subject, detail);
-            self.advise(
-                "start it; if it was removed permanently, run `strom broker drain ID` and `strom broker forget ID`",
-            );
-        }
         for (text, id) in &advertised.invalid {
             self.fault(
                 "address",

@@ -27,6 +27,11 @@ const MOUNT: &str =
 const READABLE: &str = "correct the path, or allow the node's user to read the file (chown, chmod)";
 const CLOSE: &str = "only the node's user needs to read it: chmod 600 FILE";
 
+const RESERVE: &str = "strom.disk.reserve.bytes";
+/// Free space, the same threshold as in the alert StromDiskNearlyFull.
+const NEARLY_FULL_PERCENT: u64 = 15;
+const MORE_ROOM: &str = "reduce retention.ms or retention.bytes, move replicas to other brokers, or enlarge the disk (docs/operating/retention.md)";
+
 impl Findings {
     pub(super) fn machine(&mut self, node: Option<&LocalNode>) {
         let Some(node) = node else {
@@ -112,7 +117,30 @@ impl Findings {
         let free = bytes(space.f_bavail);
         let detail = format!("{user} may write to it; {} free", human_bytes(free));
         self.add(Verdict::Ok, "machine", &subject, detail);
-        self.free_space("this machine", &subject, free, bytes(space.f_blocks), reserve);
+        self.free_space(&subject, free, bytes(space.f_blocks), reserve);
+    }
+
+    /// Reports a disk that is nearly full.
+    fn free_space(&mut self, path: &str, free: u64, total: u64, reserve: u64) {
+        let subject = "this machine";
+        let reserve = strom_log::disk_reserve(reserve, total);
+        let left = format!("{} of {} free", human_bytes(free), human_bytes(total));
+        if free <= reserve {
+            let detail = format!(
+                "{path}: {left}, which is below {RESERVE} ({}): writes are rejected",
+                human_bytes(reserve)
+            );
+            self.add(Verdict::Failed, "disks", subject, detail);
+            self.advise(MORE_ROOM);
+        } else if free / NEARLY_FULL_PERCENT < total / 100 {
+            self.add(
+                Verdict::Warning,
+                "disks",
+                subject,
+                format!("{path} is nearly full: {left}"),
+            );
+            self.advise(MORE_ROOM);
+        }
     }
 
     fn named_file(&mut self, file: &NamedFile, user: &User) {

@@ -1,4 +1,4 @@
-//! Checks whether the controllers have a leader and tolerate a failure.
+//! Checks whether there are enough controllers to tolerate a failure.
 
 use std::time::Duration;
 
@@ -9,14 +9,10 @@ use super::clocks::Clock;
 use super::{Findings, Verdict};
 use crate::args::ConnectionArgs;
 use crate::datetime::Timestamp;
-use crate::output::joined;
 use crate::verbs::quorum::{describe_quorum, silent_voters};
 
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
-const LOST: &str = "start the controllers that are down; if a majority was lost permanently, run `strom controller recover` on a remaining one";
-const DOWN: &str =
-    "start it; if its disk was lost, start it with an empty one and run `strom quorum replace ID`";
 const VOTERS: &str = "three controllers tolerate one failure: add another one with `strom quorum add ID`";
 
 impl Findings {
@@ -29,14 +25,8 @@ impl Findings {
         let (check, subject) = ("quorum", "controllers");
         let state = match describe_quorum(&connect.client_within(QUORUM_TIMEOUT)).await {
             Ok(state) => state,
-            Err(error) if error.is_denied() => {
-                self.request_failed(check, subject, &error);
-                return None;
-            }
             Err(error) => {
-                let detail = format!("the controllers have no leader, or it does not reply: {error}");
-                self.add(Verdict::Failed, check, subject, detail);
-                self.advise(LOST);
+                self.request_failed(check, subject, &error);
                 return None;
             }
         };
@@ -57,19 +47,11 @@ impl Findings {
     fn voters(&mut self, cluster: &DescribeClusterResponse, state: &PartitionData) {
         let (check, subject) = ("quorum", "controllers");
         let voters = state.current_voters.len();
-        let silent = silent_voters(state);
-        if state.leader_id < 0 {
-            self.add(Verdict::Failed, check, subject, "the quorum has no leader");
-            self.advise(LOST);
-        } else if !silent.is_empty() {
-            let more = (voters.saturating_sub(1) / 2).saturating_sub(silent.len());
-            let detail = format!(
-                "down: {}; {more} more of {voters} voters may fail",
-                joined(&silent)
-            );
-            self.add(Verdict::Failed, check, subject, detail);
-            self.advise(DOWN);
-        } else if voters > 0 && voters.is_multiple_of(2) {
+        // The diagnosis reports these.
+        if state.leader_id < 0 || !silent_voters(state).is_empty() {
+            return;
+        }
+        if voters > 0 && voters.is_multiple_of(2) {
             let detail = format!(
                 "{voters} voters tolerate no more failures than {}: use an odd number",
                 voters - 1

@@ -39,15 +39,6 @@ fn value<'a>(entries: &'a [ConfigEntry], key: &str) -> Option<&'a str> {
     entries.iter().find(|entry| entry.key == key)?.value.as_deref()
 }
 
-/// `min.insync.replicas` by topic, for the topics whose configs are visible.
-pub(super) fn min_isr(configs: &TopicConfigs) -> BTreeMap<String, String> {
-    let known = configs.iter().filter_map(|(topic, entries)| {
-        let value = value(entries.as_ref().ok()?, MIN_ISR)?;
-        Some((topic.clone(), value.to_owned()))
-    });
-    known.collect()
-}
-
 impl Findings {
     pub(super) fn settings(&mut self, topics: &[TopicView], configs: &TopicConfigs, up: &BTreeSet<i32>) {
         let before = self.0.len();

@@ -1,7 +1,25 @@
-//! Durations for people.
+//! Sizes and durations for people.
+
+/// Formats a number of bytes, such as `1.5 MiB`.
+pub fn human_bytes(bytes: u64) -> String {
+    const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
+    if bytes < 1024 {
+        return format!("{bytes} B");
+    }
+    let mut value = bytes as f64;
+    let mut unit = "B";
+    for next in UNITS {
+        if value < 1024.0 {
+            break;
+        }
+        value /= 1024.0;
+        unit = next;
+    }
+    format!("{value:.1} {unit}")
+}
 
 /// The two largest units, such as `2 h 5 min`.
-pub(crate) fn human_duration(ms: u64) -> String {
+pub fn human_duration(ms: u64) -> String {
     let seconds = ms / 1000;
     let units = [
         (seconds / 86_400, "d"),

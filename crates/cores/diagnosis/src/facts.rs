@@ -1,0 +1,144 @@
+//! What is known about a cluster at one time. Facts that could not be fetched are empty.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use strom_proto::v1::{DescribeNodesReply, GroupProgress, NodeDescription, NodeStatus};
+use strom_types::{Offset, TopicPartition};
+
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// Milliseconds since the Unix epoch.
+    pub now_ms: i64,
+    /// Why the cluster could not be described at all.
+    pub unreachable: Option<String>,
+    pub address_faults: Vec<AddressFault>,
+    pub quorum: QuorumFacts,
+    /// Including those that only replicas name.
+    pub brokers: BTreeMap<i32, BrokerFacts>,
+    /// Only those without a leader, or with a replica that is not in sync.
+    pub partitions: BTreeMap<TopicPartition, PartitionFacts>,
+    /// The cluster was started from a backup, and has not got its topics yet.
+    pub waits_for_backup: bool,
+    pub nodes: DescribeNodesReply,
+    pub groups: Vec<GroupFacts>,
+    /// Of the partitions in which a group has lag.
+    pub start_offsets: BTreeMap<TopicPartition, Offset>,
+    pub stable_offsets: BTreeMap<TopicPartition, Offset>,
+    /// Only those that have been open for some time.
+    pub transactions: Vec<OpenTransaction>,
+    pub mirrors: Vec<MirrorFacts>,
+    pub balancer: Vec<BalancerObstacle>,
+    /// What could not be fetched, and why.
+    pub gaps: Vec<String>,
+}
+
+/// An address to which the tool cannot connect.
+#[derive(Clone, Debug, Default)]
+pub struct AddressFault {
+    pub address: String,
+    /// `None` = a bootstrap server.
+    pub broker: Option<i32>,
+    /// The server has accepted the connection, but does not answer.
+    pub hangs: bool,
+    pub error: String,
+}
+
+#[derive(Clone, Debug, Default)]
+pub enum QuorumFacts {
+    #[default]
+    Unknown,
+    /// With the error.
+    NoLeader(String),
+    Active {
+        voters: usize,
+        /// The voters that do not fetch, and for how many milliseconds. `None` = not since the election.
+        silent: BTreeMap<i32, Option<u64>>,
+    },
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct BrokerFacts {
+    pub is_up: bool,
+    pub directories: Vec<DirectoryFacts>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct DirectoryFacts {
+    pub path: String,
+    pub error: Option<String>,
+    /// The free and the total bytes of its file system.
+    pub space: Option<(u64, u64)>,
+    /// The broker rejects writes if no more than these bytes are free. Only needed if it does not report that itself.
+    pub reserve: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct PartitionFacts {
+    pub has_leader: bool,
+    pub is_under_min_isr: bool,
+    /// The brokers whose replicas are out of sync or offline, except those that a reassignment is adding.
+    pub missing: Vec<i32>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct GroupFacts {
+    pub progress: GroupProgress,
+    pub is_rebalancing: bool,
+    /// Kafka Streams and Kafka Connect commit rarely.
+    pub default_commit_interval_ms: u64,
+    /// `None` = the assignment is unknown, or partitions have no single owner.
+    pub owners: Option<BTreeMap<TopicPartition, Owner>>,
+    pub dead_letter_failures: BTreeSet<String>,
+}
+
+/// The member to which a partition is assigned.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Owner {
+    pub member_id: String,
+    pub client_id: String,
+    pub host: String,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct OpenTransaction {
+    pub id: String,
+    pub started_ms: i64,
+    pub timeout_ms: u64,
+    pub partitions: BTreeSet<TopicPartition>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct MirrorFacts {
+    pub name: String,
+    pub failed_topics: Vec<String>,
+    pub diverged_topics: Vec<String>,
+    pub groups_on_both_sides: Vec<String>,
+    /// Written to the source after the promotion.
+    pub late_records: i64,
+    /// Deleted by the source before they were copied.
+    pub missed_records: i64,
+    pub lag_ms: u64,
+    /// What brokers report, by topic or group. The empty name stands for the whole mirror.
+    pub problems: BTreeSet<(String, String)>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct BalancerObstacle {
+    pub reason: String,
+    pub broker: Option<i32>,
+    pub message: String,
+}
+
+impl Facts {
+    /// The nodes with their last reports.
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = (&NodeDescription, &NodeStatus)> {
+        self.nodes
+            .nodes
+            .iter()
+            .filter_map(|node| Some((node, node.status.as_ref()?)))
+    }
+
+    pub(crate) fn broker_status(&self, id: i32) -> Option<(&NodeDescription, &NodeStatus)> {
+        self.statuses().find(|(_, status)| status.broker_id == Some(id))
+    }
+}

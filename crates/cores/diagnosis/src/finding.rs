@@ -1,0 +1,175 @@
+//! A problem with its cause, its evidence, its symptoms and what to do next.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+/// The worst is first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// A part of the cluster does not work. Problems of clients are never failures.
+    Failure,
+    Warning,
+    /// It may be intended, or end by itself.
+    Notice,
+}
+
+/// Each kind has a section in the manual. Among findings of the same severity, earlier kinds come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FindingKind {
+    Unreachable,
+    NoQuorum,
+    HangingGateway,
+    FailedDirectory,
+    RestartLoop,
+    HangingBroker,
+    BrokerDown,
+    ControllerDown,
+    FullDisk,
+    SlowDisk,
+    NoLeader,
+    WaitingForBackup,
+    GatewayDown,
+    UnreachableAddress,
+    ObjectStore,
+    NoRestorePoints,
+    ExpiringCertificate,
+    FailedLogin,
+    MissingAcl,
+    RecordTooLarge,
+    InvalidRecord,
+    Quota,
+    DeadLetters,
+    OpenTransaction,
+    ExpiredRecords,
+    Rebalancing,
+    StuckPartition,
+    HotPartition,
+    SlowGroup,
+    Mirror,
+    ReplicasOutOfSync,
+    Balancer,
+    NearlyFullDisk,
+    Restarting,
+    StoppedGroup,
+    NotChecked,
+}
+
+/// What to look at next.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case", tag = "type")]
+pub enum Subject {
+    #[default]
+    Cluster,
+    Controllers,
+    Broker {
+        id: i32,
+    },
+    Gateway {
+        name: String,
+    },
+    Topic {
+        name: String,
+    },
+    Record {
+        topic: String,
+        partition: i32,
+        offset: i64,
+    },
+    Group {
+        name: String,
+    },
+    Transaction {
+        name: String,
+    },
+    User {
+        name: String,
+    },
+    Mirror {
+        name: String,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    pub severity: Severity,
+    pub kind: FindingKind,
+    pub subject: Subject,
+    /// One line. It has no measurements, so it stays the same while the problem lasts.
+    pub cause: String,
+    /// Sentences.
+    pub evidence: Vec<String>,
+    /// Sentences about the partitions, clients and groups that are affected.
+    pub symptoms: Vec<String>,
+    /// The consumer groups that are affected.
+    pub groups: BTreeSet<String>,
+    pub advice: String,
+    /// For a shell.
+    pub command: Option<String>,
+    /// How long the problem has lasted, if that is known.
+    #[serde(skip)]
+    pub(crate) age_ms: Option<u64>,
+    /// The id of a consumer that this problem holds up.
+    #[serde(skip)]
+    pub(crate) consumer: Option<String>,
+    /// The unreachable addresses that this explains.
+    #[serde(skip)]
+    pub addresses: Vec<String>,
+}
+
+impl Finding {
+    pub(crate) fn new(
+        severity: Severity,
+        kind: FindingKind,
+        subject: Subject,
+        cause: impl Into<String>,
+    ) -> Self {
+        Finding {
+            severity,
+            kind,
+            subject,
+            cause: cause.into(),
+            evidence: Vec::new(),
+            symptoms: Vec::new(),
+            groups: BTreeSet::new(),
+            advice: String::new(),
+            command: None,
+            age_ms: None,
+            consumer: None,
+            addresses: Vec::new(),
+        }
+    }
+
+    pub(crate) fn evidence(mut self, sentence: impl Into<String>) -> Self {
+        self.evidence.push(sentence.into());
+        self
+    }
+
+    pub(crate) fn symptom(mut self, sentence: impl Into<String>) -> Self {
+        self.symptoms.push(sentence.into());
+        self
+    }
+
+    pub(crate) fn advice(mut self, advice: impl Into<String>) -> Self {
+        self.advice = advice.into();
+        self
+    }
+
+    pub(crate) fn command(mut self, command: impl Into<String>) -> Self {
+        self.command = Some(command.into());
+        self
+    }
+
+    pub(crate) fn since(mut self, age_ms: u64) -> Self {
+        self.age_ms = Some(age_ms);
+        self
+    }
+
+    /// Makes another finding a symptom of this one.
+    pub(crate) fn explain(&mut self, effect: Finding) {
+        self.symptoms.push(format!("{}.", effect.cause));
+        self.groups.extend(effect.groups);
+    }
+}

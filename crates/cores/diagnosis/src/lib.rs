@@ -1,0 +1,22 @@
+//! Names the causes of a cluster's problems. [`diagnose`] is a pure function of the [`Facts`], and all tools use it, so
+//! they agree with each other.
+//!
+//! The rules run from the cluster to its clients. A rule adds its problem as a symptom to an earlier finding if that
+//! explains it, and only otherwise as a finding of its own. `docs/operating/findings.md` lists the limits.
+
+mod facts;
+mod finding;
+mod pace;
+mod rules;
+#[cfg(test)]
+mod tests;
+mod text;
+
+pub use facts::{
+    AddressFault, BalancerObstacle, BrokerFacts, DirectoryFacts, Facts, GroupFacts, MirrorFacts,
+    OpenTransaction, Owner, PartitionFacts, QuorumFacts,
+};
+pub use finding::{Finding, FindingKind, Severity, Subject};
+pub use pace::Pace;
+pub use rules::diagnose;
+pub use rules::gateways::{GatewaySummary, gateways};

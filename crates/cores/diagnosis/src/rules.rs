@@ -1,0 +1,68 @@
+//! Runs the rules, and sorts their findings.
+
+mod brokers;
+mod clients;
+mod controllers;
+mod disks;
+pub(crate) mod gateways;
+mod groups;
+mod mirrors;
+mod partitions;
+mod restarts;
+mod services;
+mod transactions;
+
+use crate::facts::Facts;
+use crate::finding::{Finding, FindingKind, Severity, Subject};
+use crate::text::sentence;
+
+/// The worst finding is first.
+pub fn diagnose(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    controllers::add(facts, &mut findings);
+    brokers::add(facts, &mut findings);
+    gateways::add(facts, &mut findings);
+    partitions::add(facts, &mut findings);
+    services::add(facts, &mut findings);
+    clients::add(facts, &mut findings);
+    transactions::add(facts, &mut findings);
+    groups::add(facts, &mut findings);
+    mirrors::add(facts, &mut findings);
+    if findings
+        .iter()
+        .all(|finding| finding.severity != Severity::Failure)
+    {
+        findings.extend(gaps(facts));
+    }
+    findings.iter_mut().for_each(limit_symptoms);
+    findings.sort_by_key(|finding| (finding.severity, finding.kind, finding.age_ms.unwrap_or(u64::MAX)));
+    findings
+}
+
+/// A failure explains why facts are missing. Otherwise, the lack of findings must not look like health.
+fn gaps(facts: &Facts) -> Option<Finding> {
+    let cause = "Some checks were not possible";
+    let mut finding = Finding::new(Severity::Notice, FindingKind::NotChecked, Subject::Cluster, cause);
+    finding
+        .evidence
+        .extend(facts.gaps.iter().map(|gap| sentence(gap)));
+    let finding =
+        finding.advice("Try again. If permissions are missing, use a user that may describe the cluster.");
+    (!facts.gaps.is_empty()).then_some(finding)
+}
+
+fn limit_symptoms(finding: &mut Finding) {
+    const SYMPTOMS_MAX: usize = 8;
+    if let more @ 2.. = finding.symptoms.len().saturating_sub(SYMPTOMS_MAX) {
+        finding.symptoms.truncate(SYMPTOMS_MAX);
+        finding.symptoms.push(format!("There are {more} more symptoms."));
+    }
+}
+
+/// Adds `effect` as a symptom to the first finding that is its cause, or else as a finding of its own.
+fn add_effect(findings: &mut Vec<Finding>, effect: Finding, is_cause: impl Fn(&Finding) -> bool) {
+    match findings.iter_mut().find(|finding| is_cause(finding)) {
+        Some(cause) => cause.explain(effect),
+        None => findings.push(effect),
+    }
+}

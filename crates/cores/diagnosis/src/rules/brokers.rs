@@ -1,0 +1,110 @@
+//! Brokers that are down, and why.
+
+use strom_proto::v1::node_description::State;
+use strom_proto::v1::{NodeDescription, NodeStatus};
+
+use super::disks;
+use super::restarts::{RESTART_MS_MAX, restart_loop};
+use crate::facts::Facts;
+use crate::finding::FindingKind::{BrokerDown, HangingBroker, Restarting};
+use crate::finding::Severity::{Failure, Notice};
+use crate::finding::{Finding, Subject};
+use crate::text::duration;
+
+/// A fenced broker that has missed a report hangs.
+const MISSED_REPORT_MS: u64 = 4_000;
+
+/// The first finding of a broker is the one that explains its missing replicas.
+pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    for (&id, broker) in &facts.brokers {
+        let report = facts.broker_status(id);
+        let failed = disks::failed_directories(id, broker, report.map(|(_, status)| status));
+        let looping = report.and_then(|(node, status)| {
+            restart_loop(&format!("Broker {id}"), Subject::Broker { id }, node, status)
+        });
+        let is_explained = !failed.is_empty() || looping.is_some();
+        let mut own = Vec::from_iter(failed.into_iter().chain(looping));
+        if broker.is_up {
+            own.extend(disks::strained_disks(
+                id,
+                broker,
+                report.map(|(_, status)| status),
+            ));
+        } else if let Some(first) = own.first_mut().filter(|_| is_explained) {
+            first.severity = Failure;
+            first.symptoms.push(format!("Broker {id} is down."));
+        } else {
+            own.push(down(facts, id, report));
+        }
+        findings.extend(
+            own.into_iter()
+                .map(|finding| finding.command(format!("strom broker describe {id}"))),
+        );
+    }
+}
+
+fn down(facts: &Facts, id: i32, report: Option<(&NodeDescription, &NodeStatus)>) -> Finding {
+    let finding = |severity, kind, problem: &str| {
+        Finding::new(
+            severity,
+            kind,
+            Subject::Broker { id },
+            format!("Broker {id} {problem}"),
+        )
+    };
+    let start = format!(
+        "Start it again, and its replicas catch up. If it was removed permanently, run `strom broker drain {id}` and `strom broker forget {id}`."
+    );
+    let Some((node, status)) = report else {
+        // A new active controller does not know how the broker has ended.
+        let is_recent = !facts.nodes.nodes.is_empty() && facts.nodes.observed_ms < RESTART_MS_MAX;
+        let down = match is_recent {
+            true => finding(Notice, Restarting, "is down, and may be restarting"),
+            false => finding(Failure, BrokerDown, "is down"),
+        };
+        return down
+            .evidence("The controllers get no heartbeats from it. The reason is unknown.")
+            .advice(start);
+    };
+    let (age_ms, ago) = (node.reported_ms_ago, duration(node.reported_ms_ago));
+    let down = match node.state() {
+        State::Crashed => finding(
+            Failure,
+            BrokerDown,
+            "is down, because its process has crashed or was killed",
+        )
+        .evidence(format!("Its connection ended {ago} ago, without a shutdown."))
+        .advice(format!("Read the end of its log. {start}")),
+        State::Stopped if age_ms < RESTART_MS_MAX => {
+            finding(Notice, Restarting, "was stopped, and may be restarting")
+                .evidence(format!("It began to shut down {ago} ago."))
+                .advice("Wait until it is back and in sync before you stop another broker.")
+        }
+        State::Stopped => finding(Failure, BrokerDown, "is down, because it was stopped")
+            .evidence(format!("It began to shut down {ago} ago."))
+            .advice(start),
+        State::Running if age_ms < MISSED_REPORT_MS && status.uptime_ms < RESTART_MS_MAX => {
+            finding(Notice, Restarting, "is starting")
+                .evidence(format!(
+                    "It has been running for {}, and is still fenced.",
+                    duration(status.uptime_ms)
+                ))
+                .advice("Wait until it is in sync before you stop another broker.")
+        }
+        State::Running if age_ms < MISSED_REPORT_MS => {
+            finding(Failure, BrokerDown, "is fenced, although its process runs")
+                .evidence("It reports to the controller, but gets no lease. The reason is unknown.")
+                .advice("Read its log.")
+        }
+        State::Running | State::Silent => finding(
+            Failure,
+            HangingBroker,
+            "hangs, or is cut off from the network",
+        )
+        .evidence(format!(
+            "Its reports stopped {ago} ago, but it did not close its connection."
+        ))
+        .advice("Check its machine and its network. If the process is frozen, kill it and start it again."),
+    };
+    down.since(age_ms)
+}

@@ -1,0 +1,63 @@
+//! A quorum without a leader, and controllers that are down.
+
+use super::restarts::RESTART_MS_MAX;
+use crate::facts::{Facts, QuorumFacts};
+use crate::finding::FindingKind::{ControllerDown, NoQuorum, Restarting};
+use crate::finding::Severity::{Failure, Notice};
+use crate::finding::{Finding, Subject};
+use crate::text::{duration, sentence};
+
+pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    match &facts.quorum {
+        QuorumFacts::Unknown => {}
+        QuorumFacts::NoLeader(error) => findings.push(
+            Finding::new(
+                Failure,
+                NoQuorum,
+                Subject::Controllers,
+                "The controllers have lost their quorum",
+            )
+            .evidence("The server answers, but it reaches no active controller.")
+            .evidence(sentence(error))
+            .symptom("Topics cannot be created or changed, and no leader can be elected.")
+            .advice("Start the controllers that are down. A majority must run and reach each other.")
+            .command("strom quorum status"),
+        ),
+        QuorumFacts::Active { voters, silent } => {
+            let spare = (voters.saturating_sub(1) / 2).saturating_sub(silent.len());
+            let since_election = Some(facts.nodes.observed_ms).filter(|_| !facts.nodes.nodes.is_empty());
+            for (id, silent_ms) in silent {
+                let finding = silent_voter(*id, silent_ms.or(since_election));
+                findings.push(finding.symptom(format!("{spare} more of the {voters} controllers may fail.")));
+            }
+        }
+    }
+}
+
+/// Controllers do not report why they stop.
+fn silent_voter(id: i32, silent_ms: Option<u64>) -> Finding {
+    let finding = match silent_ms {
+        Some(..RESTART_MS_MAX) => Finding::new(
+            Notice,
+            Restarting,
+            Subject::Controllers,
+            format!("Controller {id} is down, and may be restarting"),
+        ),
+        _ => Finding::new(
+            Failure,
+            ControllerDown,
+            Subject::Controllers,
+            format!("Controller {id} is down"),
+        ),
+    };
+    let since = silent_ms.map_or_else(
+        || "since the last election".to_owned(),
+        |ms| format!("for {}", duration(ms)),
+    );
+    finding
+        .evidence(format!("The active controller has not heard from it {since}."))
+        .advice(format!(
+            "Start it. If its disk was lost, start it with an empty one, and run `strom quorum replace {id}`."
+        ))
+        .command("strom quorum status")
+}

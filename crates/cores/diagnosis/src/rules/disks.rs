@@ -1,0 +1,95 @@
+//! Log directories that have failed, and disks that are full or slow.
+
+use std::collections::BTreeMap;
+
+use strom_proto::v1::node_problem::Kind;
+use strom_proto::v1::{NodeProblem, NodeStatus};
+use strom_types::human_bytes;
+
+use crate::facts::{BrokerFacts, DirectoryFacts};
+use crate::finding::FindingKind::{FailedDirectory, FullDisk, NearlyFullDisk, SlowDisk};
+use crate::finding::Severity::{Failure, Warning};
+use crate::finding::{Finding, Subject};
+use crate::text::sentence;
+
+/// Free space, as in the alert StromDiskNearlyFull.
+const NEARLY_FULL_PERCENT: u64 = 15;
+const MORE_ROOM: &str =
+    "Enlarge the disk, reduce retention.ms or retention.bytes, or move replicas to other brokers.";
+
+fn problems(status: Option<&NodeStatus>, kind: Kind) -> impl Iterator<Item = &NodeProblem> {
+    let all = status.into_iter().flat_map(|status| &status.problems);
+    all.filter(move |problem| problem.kind() == kind)
+}
+
+pub(super) fn failed_directories(id: i32, broker: &BrokerFacts, status: Option<&NodeStatus>) -> Vec<Finding> {
+    let described = broker.directories.iter();
+    let mut errors = BTreeMap::from_iter(described.filter_map(|dir| Some((&dir.path, dir.error.as_ref()?))));
+    errors.extend(problems(status, Kind::FailedDirectory).map(|problem| (&problem.path, &problem.detail)));
+    let finding = |(path, error): (&String, &String)| {
+        Finding::new(
+            Failure,
+            FailedDirectory,
+            Subject::Broker { id },
+            format!("The log directory {path} of broker {id} has failed"),
+        )
+        .evidence(sentence(error))
+        .advice("Check the disk. Repair or replace it, and restart the broker.")
+    };
+    errors.into_iter().map(finding).collect()
+}
+
+pub(super) fn strained_disks(id: i32, broker: &BrokerFacts, status: Option<&NodeStatus>) -> Vec<Finding> {
+    let finding = |severity, kind, problem: &str| {
+        Finding::new(
+            severity,
+            kind,
+            Subject::Broker { id },
+            format!("The disk of broker {id} is {problem}"),
+        )
+    };
+    let space = |path: &str, (free, total)| {
+        format!("{path} has {} of {} free.", human_bytes(free), human_bytes(total))
+    };
+    let spaces = BTreeMap::from_iter(
+        broker
+            .directories
+            .iter()
+            .filter_map(|dir| Some((dir.path.as_str(), dir.space?))),
+    );
+    let is_full = |dir: &&DirectoryFacts| {
+        dir.space
+            .is_some_and(|(free, total)| free <= dir.reserve && total > 0)
+    };
+    let empty = broker.directories.iter().filter(is_full);
+    let reported = problems(status, Kind::FullDisk).map(|problem| problem.path.as_str());
+    let full = BTreeMap::from_iter(
+        reported
+            .chain(empty.map(|dir| dir.path.as_str()))
+            .map(|path| (path, spaces.get(path))),
+    );
+    let mut findings = Vec::from_iter(full.iter().map(|(path, known)| {
+        finding(Failure, FullDisk, "full")
+            .evidence(known.map_or_else(|| format!("{path} has no room."), |known| space(path, *known)))
+            .symptom("The broker rejects writes to this directory.")
+            .advice(MORE_ROOM)
+    }));
+    findings.extend(problems(status, Kind::SlowDisk).next().map(|problem| {
+        finding(Warning, SlowDisk, "slow")
+            .evidence(sentence(&problem.detail))
+            .symptom(
+                "Producers with acks=all wait for it in all partitions that have a replica on this broker.",
+            )
+            .advice("Check the disk, its limits for IOPS and throughput, and other processes that use it.")
+    }));
+    let is_tight = |(free, total): (u64, u64)| free / NEARLY_FULL_PERCENT < total / 100;
+    let tight = spaces
+        .iter()
+        .filter(|(path, known)| is_tight(**known) && !full.contains_key(*path));
+    findings.extend(tight.map(|(path, known)| {
+        finding(Warning, NearlyFullDisk, "nearly full")
+            .evidence(space(path, *known))
+            .advice(MORE_ROOM)
+    }));
+    findings
+}

@@ -1,0 +1,228 @@
+//! Gateways that hang or are down, and addresses that the tool cannot reach.
+
+use serde::Serialize;
+use strom_proto::v1::node_description::State;
+use strom_proto::v1::{NodeDescription, NodeStatus};
+
+use super::restarts::{RESTART_MS_MAX, restart_loop};
+use crate::facts::{AddressFault, Facts};
+use crate::finding::FindingKind::{GatewayDown, HangingGateway, Restarting, Unreachable, UnreachableAddress};
+use crate::finding::Severity::{Failure, Notice, Warning};
+use crate::finding::{Finding, Severity, Subject};
+use crate::text::{duration, listed, sentence};
+
+/// A gateway whose stream has ended for a shorter time may be connecting again.
+const CRASHED_MS_MIN: u64 = 4_000;
+/// A gateway that started this recently may have been down when its address was tried.
+const STARTED_MS_MAX: u64 = 10_000;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct GatewaySummary {
+    /// Its address, or its machine if gateways share their address.
+    pub name: String,
+    pub machine: String,
+    pub addresses: Vec<String>,
+    /// `up`, `silent`, `crashed` or `stopped`.
+    pub state: &'static str,
+    pub uptime_ms: u64,
+}
+
+/// Empty if the nodes do not report.
+pub fn gateways(facts: &Facts) -> Vec<GatewaySummary> {
+    let summaries = reports(facts).map(|(node, status)| GatewaySummary {
+        name: gateway_name(facts, status),
+        machine: status.machine.clone(),
+        addresses: status.addresses.clone(),
+        state: match state_of(node) {
+            State::Running => "up",
+            State::Silent => "silent",
+            State::Crashed => "crashed",
+            State::Stopped => "stopped",
+        },
+        uptime_ms: status.uptime_ms,
+    });
+    summaries.collect()
+}
+
+fn reports(facts: &Facts) -> impl Iterator<Item = (&NodeDescription, &NodeStatus)> {
+    facts.statuses().filter(|(_, status)| status.broker_id.is_none())
+}
+
+fn state_of(node: &NodeDescription) -> State {
+    match node.state() {
+        State::Crashed if node.reported_ms_ago < CRASHED_MS_MIN => State::Running,
+        state => state,
+    }
+}
+
+pub(super) fn gateway_name(facts: &Facts, status: &NodeStatus) -> String {
+    let is_own = |address: &&String| {
+        let users = reports(facts).filter(|(_, other)| other.addresses.contains(address));
+        users.count() == 1 && !address.starts_with("0.0.0.0:") && !address.starts_with("[::]:")
+    };
+    status
+        .addresses
+        .iter()
+        .find(is_own)
+        .unwrap_or(&status.machine)
+        .clone()
+}
+
+pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    let (mut faults, before) = (Vec::from_iter(&facts.address_faults), findings.len());
+    for (node, status) in reports(facts) {
+        let name = gateway_name(facts, status);
+        let own = faults
+            .iter()
+            .position(|fault| fault.broker.is_none() && fault.address == name);
+        let fault = own.and_then(|index| faults.get(index).copied());
+        if let Some(mut finding) = of_gateway(&name, node, status, fault) {
+            finding
+                .addresses
+                .extend(own.map(|index| faults.remove(index).address.clone()));
+            findings.push(finding.command("strom cluster doctor"));
+        }
+    }
+    let (hanging, others): (Vec<_>, Vec<_>) = faults
+        .into_iter()
+        .partition(|fault| fault.hangs && fault.broker.is_none());
+    for fault in hanging {
+        // It may be behind a load balancer, or known by another name.
+        let silent = findings
+            .iter_mut()
+            .find(|one| one.kind == HangingGateway && one.addresses.is_empty());
+        match silent {
+            Some(silent) => {
+                silent.severity = Failure;
+                silent.evidence.push(no_answer(fault));
+                silent.addresses.push(fault.address.clone());
+            }
+            None => findings.push(Finding {
+                addresses: vec![fault.address.clone()],
+                ..hanging_gateway(Failure, &fault.address).evidence(no_answer(fault))
+            }),
+        }
+    }
+    let is_explained = findings.iter().skip(before).any(|one| one.kind == HangingGateway);
+    match (&facts.unreachable, findings.get_mut(before)) {
+        (Some(_), _) if is_explained => {}
+        (Some(error), _) => findings.push(unreachable(error)),
+        (None, _) if others.is_empty() => {}
+        (None, Some(gateway)) => {
+            gateway.symptoms.push(format!(
+                "This machine cannot reach {}.",
+                listed(others.iter().map(|fault| &fault.address))
+            ));
+            gateway
+                .addresses
+                .extend(others.iter().map(|fault| fault.address.clone()));
+        }
+        (None, None) => findings.extend(others.into_iter().map(unreachable_address)),
+    }
+}
+
+fn no_answer(fault: &AddressFault) -> String {
+    format!("{} accepts connections, but answers no requests.", fault.address)
+}
+
+fn hanging_gateway(severity: Severity, name: &str) -> Finding {
+    let subject = Subject::Gateway {
+        name: name.to_owned(),
+    };
+    Finding::new(
+        severity,
+        HangingGateway,
+        subject,
+        format!("Gateway {name} does not respond"),
+    )
+    .symptom("Its clients wait until their requests time out.")
+    .advice("Kill it, so that its clients move to other gateways. It has no data. Then check its machine.")
+    .command("strom cluster doctor")
+}
+
+fn of_gateway(
+    name: &str,
+    node: &NodeDescription,
+    status: &NodeStatus,
+    fault: Option<&AddressFault>,
+) -> Option<Finding> {
+    let (title, subject) = (
+        format!("Gateway {name}"),
+        Subject::Gateway {
+            name: name.to_owned(),
+        },
+    );
+    if let Some(looping) = restart_loop(&title, subject.clone(), node, status) {
+        return Some(looping);
+    }
+    let finding = |severity, kind, problem: &str| {
+        Finding::new(severity, kind, subject.clone(), format!("{title} {problem}"))
+    };
+    let (age_ms, ago) = (node.reported_ms_ago, duration(node.reported_ms_ago));
+    let silence = format!("Its reports stopped {ago} ago.");
+    let state = if fault.is_some() {
+        node.state()
+    } else {
+        state_of(node)
+    };
+    let finding = match (state, fault) {
+        (State::Running | State::Crashed | State::Silent, Some(fault)) if fault.hangs => {
+            hanging_gateway(Failure, name).evidence(no_answer(fault))
+        }
+        (State::Silent, _) => hanging_gateway(Warning, name).evidence(silence),
+        (State::Crashed, _) => finding(
+            Warning,
+            GatewayDown,
+            "is down, because its process has crashed or was killed",
+        )
+        .evidence(format!("Its connection ended {ago} ago, without a shutdown."))
+        .symptom("Its clients move to the other gateways.")
+        .advice("Read the end of its log, and start it again."),
+        (State::Stopped, _) if age_ms < RESTART_MS_MAX => {
+            finding(Notice, Restarting, "was stopped, and may be restarting")
+                .evidence(silence)
+                .advice("Nothing needs to be done if it was restarted or removed on purpose.")
+        }
+        (State::Running, Some(_)) if status.uptime_ms < STARTED_MS_MAX => {
+            finding(Notice, Restarting, "is starting")
+                .evidence(format!("It has been running for {}.", duration(status.uptime_ms)))
+                .advice("Nothing needs to be done if it was restarted on purpose.")
+        }
+        (State::Stopped | State::Running, _) => return None,
+    };
+    Some(finding.since(age_ms))
+}
+
+fn unreachable(error: &str) -> Finding {
+    Finding::new(
+        Failure,
+        Unreachable,
+        Subject::Cluster,
+        "The cluster cannot be reached from this machine",
+    )
+    .evidence(sentence(error))
+    .evidence("Whether other clients can reach it is unknown.")
+    .advice("Check that the gateways run, and check the address and the login of this tool.")
+    .command("strom cluster doctor")
+}
+
+fn unreachable_address(fault: &AddressFault) -> Finding {
+    let whose = fault.broker.map_or_else(
+        || "The bootstrap server".to_owned(),
+        |id| format!("The address of broker {id},"),
+    );
+    let comma = if fault.broker.is_some() { "," } else { "" };
+    let subject = fault.broker.map_or(Subject::Cluster, |id| Subject::Broker { id });
+    Finding::new(
+        Warning,
+        UnreachableAddress,
+        subject,
+        format!(
+            "{whose} {}{comma} cannot be reached from this machine",
+            fault.address
+        ),
+    )
+    .evidence(sentence(&fault.error))
+    .advice("Check that the server runs, its advertised.listeners, and the network.")
+    .command("strom cluster doctor")
+}

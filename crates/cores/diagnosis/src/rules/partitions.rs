@@ -1,0 +1,107 @@
+//! Partitions without a leader or with missing replicas. They are symptoms if one of their brokers has a problem.
+
+use std::collections::BTreeMap;
+
+use strom_types::{TopicPartition, quantity};
+
+use crate::facts::{Facts, PartitionFacts};
+use crate::finding::FindingKind::{NearlyFullDisk, NoLeader, NoQuorum, ReplicasOutOfSync, Restarting};
+use crate::finding::Severity::{Failure, Notice, Warning};
+use crate::finding::{Finding, Subject};
+use crate::text::{duration, listed, verb};
+
+/// A broker that has started this recently is expected to have replicas that are out of sync.
+const CATCH_UP_MS_MAX: u64 = 600_000;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Shortage {
+    Leader,
+    MinIsr,
+    Replica,
+}
+
+impl Shortage {
+    fn of(partition: &PartitionFacts) -> Self {
+        match (partition.has_leader, partition.is_under_min_isr) {
+            (false, _) => Shortage::Leader,
+            (true, true) => Shortage::MinIsr,
+            (true, false) => Shortage::Replica,
+        }
+    }
+
+    fn describe(self, keys: &[&TopicPartition]) -> String {
+        let (count, have) = (quantity(keys.len(), "partition"), verb(keys.len(), "has", "have"));
+        let problem = match self {
+            Shortage::Leader => "no leader, and cannot be written or read",
+            Shortage::MinIsr => {
+                "fewer replicas in sync than min.insync.replicas, and cannot be written with acks=all"
+            }
+            Shortage::Replica => "a replica that is not in sync, but can still be written and read",
+        };
+        format!("{count} {have} {problem}: {}.", listed(keys))
+    }
+}
+
+type Shortages<'a> = BTreeMap<Shortage, Vec<&'a TopicPartition>>;
+
+/// Whether the finding is the reason why replicas of this broker are missing.
+pub(super) fn explains_replicas(finding: &Finding, id: i32) -> bool {
+    finding.kind == NoQuorum || finding.subject == (Subject::Broker { id }) && finding.kind != NearlyFullDisk
+}
+
+pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    let mut by_broker: BTreeMap<Option<i32>, Shortages<'_>> = BTreeMap::new();
+    for (key, partition) in &facts.partitions {
+        let unexplained = (partition.missing.is_empty() && !partition.has_leader).then_some(None);
+        for broker in partition.missing.iter().copied().map(Some).chain(unexplained) {
+            by_broker
+                .entry(broker)
+                .or_default()
+                .entry(Shortage::of(partition))
+                .or_default()
+                .push(key);
+        }
+    }
+    for (broker, shortages) in by_broker {
+        let explains = |finding: &Finding| broker.is_some_and(|id| explains_replicas(finding, id));
+        if !findings.iter().any(explains) {
+            findings.push(without_known_cause(facts, broker));
+        }
+        let position = findings.iter().position(explains).unwrap_or(findings.len() - 1);
+        if let Some(cause) = findings.get_mut(position) {
+            cause
+                .symptoms
+                .extend(shortages.iter().map(|(shortage, keys)| shortage.describe(keys)));
+            if shortages.keys().any(|shortage| *shortage != Shortage::Replica) {
+                cause.severity = Failure;
+            }
+        }
+    }
+}
+
+fn without_known_cause(facts: &Facts, broker: Option<i32>) -> Finding {
+    let Some(id) = broker else {
+        return Finding::new(Failure, NoLeader, Subject::Cluster, "Partitions have no leader")
+            .evidence("Their brokers are up. The reason is unknown.")
+            .advice("Read the logs of their brokers and of the active controller.")
+            .command("strom cluster health -o json");
+    };
+    let finding = |severity, kind, problem: &str| {
+        Finding::new(
+            severity,
+            kind,
+            Subject::Broker { id },
+            format!("The replicas of broker {id} {problem}"),
+        )
+        .command(format!("strom broker describe {id}"))
+    };
+    match facts.broker_status(id).map(|(_, status)| status.uptime_ms) {
+        Some(uptime_ms @ ..CATCH_UP_MS_MAX) => finding(Notice, Restarting, "are catching up after its start")
+            .evidence(format!("It has been running for {}.", duration(uptime_ms)))
+            .advice("Wait until they are in sync before you stop another broker.")
+            .since(uptime_ms),
+        _ => finding(Warning, ReplicasOutOfSync, "are not in sync")
+            .evidence("The broker is up. The reason is unknown.")
+            .advice("If their number does not fall, check the broker's log, disk and network."),
+    }
+}

@@ -1,0 +1,173 @@
+//! Problems of the object store, backups, certificates and the balancer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use strom_proto::v1::node_description::State;
+use strom_proto::v1::node_problem::Kind;
+use strom_types::quantity;
+
+use super::add_effect;
+use super::gateways::gateway_name;
+use crate::facts::{BalancerObstacle, Facts};
+use crate::finding::FindingKind::{
+    Balancer, ExpiringCertificate, NoRestorePoints, ObjectStore, WaitingForBackup,
+};
+use crate::finding::Severity::{Failure, Warning};
+use crate::finding::{Finding, Subject};
+use crate::text::{duration, listed, sentence};
+
+/// A week before the alert StromCertificateExpires.
+const CERTIFICATE_MS_MIN: i64 = 21 * 86_400_000;
+/// A restart of a broker prevents restore points for a shorter time.
+const RESTORE_POINT_MS_MAX: u64 = 60_000;
+
+pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    findings.extend(object_store(facts));
+    if let Some(finding) = restore_points(facts) {
+        add_effect(findings, finding, |cause| {
+            cause.kind == ObjectStore
+                || cause.severity == Failure && matches!(cause.subject, Subject::Broker { .. })
+        });
+    }
+    findings.extend(facts.waits_for_backup.then(|| {
+        Finding::new(
+            Failure,
+            WaitingForBackup,
+            Subject::Cluster,
+            "The cluster is waiting for the topics of a backup",
+        )
+        .evidence("strom.restore.from is set, and the cluster has no topics yet.")
+        .advice("/status on the admin ports of the brokers names any problem.")
+    }));
+    findings.extend(certificates(facts));
+    for obstacle in &facts.balancer {
+        if let Some(finding) = balancer(obstacle) {
+            add_effect(findings, finding, |cause| {
+                cause.kind != Balancer
+                    && obstacle
+                        .broker
+                        .is_some_and(|id| cause.subject == Subject::Broker { id })
+            });
+        }
+    }
+}
+
+fn object_store(facts: &Facts) -> Option<Finding> {
+    let running = facts
+        .statuses()
+        .filter(|(node, _)| node.state() == State::Running);
+    let errors = BTreeMap::from_iter(running.filter_map(|(_, status)| {
+        let problem = status
+            .problems
+            .iter()
+            .find(|problem| problem.kind() == Kind::ObjectStore)?;
+        Some((status.broker_id?, &problem.detail))
+    }));
+    let finding = Finding::new(
+        Warning,
+        ObjectStore,
+        Subject::Cluster,
+        "Requests to the object store fail",
+    )
+    .evidence(sentence(errors.values().next()?))
+    .evidence(format!(
+        "This is reported by {}: {}.",
+        quantity(errors.len(), "broker"),
+        listed(errors.keys())
+    ))
+    .symptom(
+        "Backups and uploads of tiered topics stop. Their records stay on the disks until it works again.",
+    )
+    .advice("Check the store, the credentials of the brokers, and their permissions for the bucket.");
+    Some(finding.command("strom cluster doctor"))
+}
+
+fn restore_points(facts: &Facts) -> Option<Finding> {
+    let (obstacle, age_ms) = (
+        facts.nodes.restore_point_obstacle.as_ref()?,
+        facts.nodes.restore_point_age_ms,
+    );
+    let newest = age_ms.map_or_else(
+        || "There is no restore point.".to_owned(),
+        |ms| format!("Changes of the last {} cannot be restored.", duration(ms)),
+    );
+    let finding = Finding::new(
+        Warning,
+        NoRestorePoints,
+        Subject::Cluster,
+        "The backup gets no new restore points",
+    )
+    .evidence(sentence(obstacle))
+    .symptom(newest)
+    .advice("Remove this obstacle. The controller keeps trying.");
+    (age_ms.unwrap_or(facts.nodes.observed_ms) >= RESTORE_POINT_MS_MAX).then_some(finding)
+}
+
+fn certificates(facts: &Facts) -> impl Iterator<Item = Finding> {
+    let mut expiring: BTreeMap<&str, (i64, BTreeSet<String>)> = BTreeMap::new();
+    for (_, status) in facts
+        .statuses()
+        .filter(|(node, _)| node.state() == State::Running)
+    {
+        for certificate in &status.certificates {
+            let left_ms = certificate.expires_ms.saturating_sub(facts.now_ms);
+            if left_ms < CERTIFICATE_MS_MIN {
+                let (soonest, nodes) = expiring
+                    .entry(&certificate.name)
+                    .or_insert((left_ms, BTreeSet::new()));
+                *soonest = left_ms.min(*soonest);
+                let gateway = || format!("gateway {}", gateway_name(facts, status));
+                nodes.insert(status.broker_id.map_or_else(gateway, |id| format!("broker {id}")));
+            }
+        }
+    }
+    expiring.into_iter().map(|(name, (left_ms, nodes))| {
+        let (whose, peers) = match name {
+            "grpc" => ("for connections between nodes".to_owned(), "nodes"),
+            listener => (format!("of the listener {listener}"), "clients"),
+        };
+        let time = duration(left_ms.unsigned_abs());
+        let (severity, state, when) = match left_ms {
+            ..=0 => (Failure, "has expired", format!("It expired {time} ago")),
+            _ => (Warning, "expires soon", format!("It expires in {time}")),
+        };
+        Finding::new(
+            severity,
+            ExpiringCertificate,
+            Subject::Cluster,
+            format!("The certificate {whose} {state}"),
+        )
+        .evidence(format!("{when} on {}.", listed(nodes)))
+        .symptom(format!(
+            "With an expired certificate, {peers} cannot open new connections."
+        ))
+        .advice("Renew the certificate. Nodes load the new file without a restart.")
+        .command("strom cluster doctor")
+    })
+}
+
+/// `None` for the obstacles that end by themselves.
+fn balancer(obstacle: &BalancerObstacle) -> Option<Finding> {
+    let advice = match obstacle.reason.as_str() {
+        "feature_level" => "Raise the feature level with `strom features upgrade`.",
+        "no_leader" => "Start a broker that had the records.",
+        "no_broker" => "Start the lost broker, or add one.",
+        "no_room" => "Enlarge the volumes, or add a broker.",
+        "disk_full" => "Enlarge the volumes, add a broker, or lower the retention.",
+        "no_report" | "unstable_broker" => "Look for the cause in the broker's log.",
+        "wrong_report" => "Check the file system of its log directories.",
+        "stray_logs" => "Follow the section After a recovery in the manual's page on controllers.",
+        "stalled" => "Check the brokers that get the replicas, and the throttle.",
+        _ => return None,
+    };
+    let subject = obstacle
+        .broker
+        .map_or(Subject::Cluster, |id| Subject::Broker { id });
+    let finding = Finding::new(
+        Warning,
+        Balancer,
+        subject,
+        format!("The balancer waits: {}", obstacle.message),
+    );
+    Some(finding.advice(advice).command("strom cluster health"))
+}

@@ -1,0 +1,113 @@
+//! Open transactions, and the groups that wait for them.
+
+use strom_proto::v1::PartitionProgress;
+use strom_types::quantity;
+
+use crate::facts::{Facts, GroupFacts, OpenTransaction};
+use crate::finding::FindingKind::OpenTransaction as Open;
+use crate::finding::Severity::{Notice, Warning};
+use crate::finding::{Finding, Subject};
+use crate::pace::key_of;
+use crate::text::{duration, last_argument, listed};
+
+/// A transaction that blocks no known group is only a notice, because some frameworks keep theirs open for minutes.
+pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    for transaction in &facts.transactions {
+        let OpenTransaction { id, partitions, .. } = transaction;
+        let age_ms = age_ms(facts, transaction);
+        let (age, timeout) = (duration(age_ms), duration(transaction.timeout_ms));
+        let finding = Finding::new(
+            Notice,
+            Open,
+            Subject::Transaction { name: id.clone() },
+            format!("The transaction {id} is still open"),
+        )
+        .evidence(format!(
+            "It has been open for {age}, and is aborted after {timeout}."
+        ))
+        .symptom(format!(
+            "Consumers with read_committed cannot read past it in {}.",
+            listed(partitions)
+        ))
+        .advice("Check its producer. A restart of the producer with the same transactional.id aborts it.")
+        .command(format!("strom txn describe {}", last_argument(id)));
+        findings.push(finding.since(age_ms));
+    }
+}
+
+/// Adds the group to the transactions that block it. Returns whether there is one.
+pub(super) fn add_blocked_group(facts: &Facts, group: &GroupFacts, findings: &mut Vec<Finding>) -> bool {
+    let limit_ms = group.stall_limit_ms();
+    let blocked = Vec::from_iter(
+        group
+            .partitions()
+            .filter(|partition| is_at_stable_offset(facts, partition)),
+    );
+    let name = &group.progress.group_id;
+    let waits = |partitions: &[&PartitionProgress]| {
+        format!(
+            "Group {name} waits at the last stable offset of {}: {}.",
+            quantity(partitions.len(), "partition"),
+            listed(partitions.iter().map(|one| key_of(one)))
+        )
+    };
+    let mut is_blocked = false;
+    for transaction in &facts.transactions {
+        // A tool that has just begun to watch the group knows only the age of the transaction.
+        let is_old = group.usual_stall_ms().is_none() && age_ms(facts, transaction) >= limit_ms;
+        let waits_long = |one: &&PartitionProgress| {
+            (is_old || one.stalled_ms >= limit_ms) && transaction.partitions.contains(&key_of(one))
+        };
+        let own = Vec::from_iter(blocked.iter().copied().filter(waits_long));
+        let subject = Subject::Transaction {
+            name: transaction.id.clone(),
+        };
+        if let Some(finding) = findings
+            .iter_mut()
+            .find(|finding| finding.subject == subject && !own.is_empty())
+        {
+            finding.severity = Warning;
+            finding.cause = format!("The open transaction {} blocks consumers", transaction.id);
+            finding.symptoms.push(waits(&own));
+            finding.groups.insert(name.clone());
+            is_blocked = true;
+        }
+    }
+    let long = Vec::from_iter(
+        blocked
+            .into_iter()
+            .filter(|partition| partition.stalled_ms >= limit_ms),
+    );
+    if !is_blocked && !long.is_empty() {
+        let mut finding = Finding::new(
+            Warning,
+            Open,
+            Subject::Group { name: name.clone() },
+            format!("An open transaction blocks group {name}"),
+        )
+        .evidence(
+            "Its transactional id is unknown. It may be a hanging transaction, or hidden from this user.",
+        )
+        .symptom(waits(&long))
+        .advice("Look for a hanging transaction, and abort it.")
+        .command("strom txn find-hanging");
+        finding.groups.insert(name.clone());
+        findings.push(finding);
+    }
+    is_blocked || !long.is_empty()
+}
+
+/// The committed offset can be before the marker of an earlier transaction.
+fn is_at_stable_offset(facts: &Facts, partition: &PartitionProgress) -> bool {
+    facts
+        .stable_offsets
+        .get(&key_of(partition))
+        .is_some_and(|&stable| {
+            let has_arrived = |committed| (stable.saturating_sub(1)..=stable).contains(&committed);
+            partition.end > Some(stable) && partition.committed.is_none_or(has_arrived)
+        })
+}
+
+fn age_ms(facts: &Facts, transaction: &OpenTransaction) -> u64 {
+    u64::try_from(facts.now_ms.saturating_sub(transaction.started_ms)).unwrap_or(0)
+}

@@ -1,0 +1,211 @@
+//! Incidents of a group whose only member reads the three partitions of `orders`.
+
+use strom_proto::v1::node_description::State;
+use strom_proto::v1::{GroupProgress, PartitionProgress};
+use strom_types::TopicPartition;
+
+use super::nodes::without_broker_1;
+use super::{causes, healthy};
+use crate::{Facts, GroupFacts, OpenTransaction, Owner, Pace, diagnose};
+
+const STUCK: &str = "Warning: Group billing is stuck in partition 0 of orders";
+const SLOW: &str = "Warning: Group billing reads more slowly than records are written";
+
+fn key(partition: i32) -> TopicPartition {
+    TopicPartition::new("orders", partition)
+}
+
+/// The group keeps up until `change` is applied to it and to its first partition.
+fn reading(change: impl FnOnce(&mut GroupFacts, &mut PartitionProgress)) -> Facts {
+    let partition = |partition| PartitionProgress {
+        topic: "orders".to_owned(),
+        partition,
+        committed: Some(100),
+        end: Some(150),
+        stalled_ms: 4_000,
+        usual_stall_ms: Some(5_000),
+        delay_ms: 0,
+        write_rate: 10.0,
+        read_rate: 10.0,
+    };
+    let mut group = GroupFacts {
+        progress: GroupProgress {
+            group_id: "billing".to_owned(),
+            members: 1,
+            observed_ms: 600_000,
+            partitions: vec![partition(1), partition(2)],
+            ..GroupProgress::default()
+        },
+        owners: Some(
+            (0..3)
+                .map(|partition| (key(partition), Owner::default()))
+                .collect(),
+        ),
+        ..GroupFacts::default()
+    };
+    let mut first = partition(0);
+    change(&mut group, &mut first);
+    group.progress.partitions.push(first);
+    Facts {
+        groups: vec![group],
+        ..healthy()
+    }
+}
+
+fn stall(partition: &mut PartitionProgress) {
+    (partition.stalled_ms, partition.read_rate) = (20_000, 0.0);
+}
+
+fn fall_behind(partition: &mut PartitionProgress) {
+    (partition.delay_ms, partition.read_rate) = (20_000, 3.0);
+}
+
+#[test]
+fn what_only_looks_like_a_stall_is_no_finding() {
+    let harmless: [fn(&mut GroupFacts, &mut PartitionProgress); 5] = [
+        |_, first| first.stalled_ms = 4_000,
+        |_, first| first.end = Some(101),
+        |_, first| first.usual_stall_ms = Some(30_000),
+        |group, _| group.default_commit_interval_ms = 30_000,
+        |group, _| drop(group.owners.as_mut().unwrap().remove(&key(0))),
+    ];
+    assert_eq!(causes(&reading(|_, first| stall(first))), [STUCK]);
+    for change in harmless {
+        let facts = reading(|group, first| {
+            stall(first);
+            change(group, first);
+        });
+        assert_eq!((causes(&facts), facts.groups[0].pace()), (vec![], Pace::KeepsUp));
+    }
+}
+
+#[test]
+fn a_partition_is_not_stuck_while_its_consumer_works_off_another_one() {
+    let facts = reading(|group, first| {
+        stall(first);
+        fall_behind(&mut group.progress.partitions[0]);
+    });
+    assert_eq!(causes(&facts), [SLOW]);
+    assert_eq!(
+        diagnose(&facts)[0].evidence,
+        ["Records are written at 30/s, and read at 13/s."]
+    );
+}
+
+#[test]
+fn the_rates_decide_between_a_slow_group_a_hot_key_and_catching_up() {
+    let with_rates = |written, read| {
+        reading(|_, first| {
+            fall_behind(first);
+            (first.write_rate, first.read_rate) = (written, read);
+        })
+    };
+    assert_eq!(causes(&with_rates(10.0, 3.0)), [SLOW]);
+    assert_eq!(
+        causes(&with_rates(90.0, 30.0)),
+        ["Warning: Partition 0 of orders gets far more records than the others"]
+    );
+    for (read, pace) in [
+        (10.5, Pace::Constant),
+        (
+            50.0,
+            Pace::CatchesUp {
+                records_per_second: 40.0,
+            },
+        ),
+    ] {
+        let facts = with_rates(10.0, read);
+        assert_eq!((causes(&facts), facts.groups[0].pace()), (vec![], pace));
+    }
+}
+
+#[test]
+fn an_open_transaction_is_the_cause_only_at_the_last_stable_offset() {
+    let mut facts = reading(|_, first| stall(first));
+    facts.stable_offsets.insert(key(0), 100);
+    assert_eq!(
+        causes(&facts),
+        ["Warning: An open transaction blocks group billing"]
+    );
+    facts.transactions.push(OpenTransaction {
+        id: "refunds".to_owned(),
+        partitions: [key(0)].into(),
+        ..OpenTransaction::default()
+    });
+    assert_eq!(
+        causes(&facts),
+        ["Warning: The open transaction refunds blocks consumers"]
+    );
+    assert!(diagnose(&facts)[0].groups.contains("billing"));
+    facts.stable_offsets.insert(key(0), 140);
+    assert_eq!(
+        causes(&facts),
+        [STUCK, "Notice: The transaction refunds is still open"]
+    );
+}
+
+#[test]
+fn a_broker_explains_a_stall_that_began_with_its_failure_or_has_no_leader() {
+    for (seconds, has_leader, findings) in [(25, true, 1), (3600, false, 1), (3600, true, 2)] {
+        let groups = reading(|_, first| stall(first)).groups;
+        let facts = Facts {
+            groups,
+            ..without_broker_1(State::Crashed, seconds, has_leader)
+        };
+        assert_eq!(causes(&facts).len(), findings, "{seconds} {has_leader}");
+        assert!(diagnose(&facts).last().unwrap().groups.contains("billing"));
+    }
+}
+
+#[test]
+fn a_stopped_group_is_a_notice_until_it_loses_records() {
+    let stopped = |write_rate| {
+        reading(|group, first| {
+            (group.progress.members, group.progress.empty_ms, group.owners) = (0, Some(60_000), None);
+            group.progress.partitions.clear();
+            first.write_rate = write_rate;
+        })
+    };
+    assert_eq!(causes(&stopped(0.0)), [""; 0]);
+    let mut facts = stopped(10.0);
+    assert_eq!(
+        causes(&facts),
+        ["Notice: Group billing has no consumers, and its lag grows"]
+    );
+    facts.start_offsets.insert(key(0), 120);
+    assert_eq!(
+        causes(&facts),
+        ["Warning: Records were deleted before group billing read them"]
+    );
+    assert_eq!(
+        diagnose(&facts)[0].symptoms,
+        ["Group billing has no consumers, and its lag grows."]
+    );
+}
+
+#[test]
+fn rebalances_are_no_finding_while_a_group_grows() {
+    let rebalances = |member_change| {
+        causes(&reading(|group, _| {
+            (group.progress.rebalances, group.progress.member_change) = (6, member_change);
+        }))
+    };
+    assert_eq!(rebalances(6), [""; 0]);
+    assert_eq!(rebalances(1), ["Warning: Group billing rebalances constantly"]);
+}
+
+#[test]
+fn no_record_is_blamed_if_all_partitions_stall() {
+    let facts = reading(|group, first| {
+        group
+            .progress
+            .partitions
+            .iter_mut()
+            .chain([first])
+            .for_each(stall);
+    });
+    assert_eq!(
+        causes(&facts),
+        ["Warning: The consumers of group billing have stopped committing"]
+    );
+}

@@ -1,0 +1,256 @@
+//! Incidents of processes, disks and clients.
+
+use strom_proto::v1::node_description::State;
+use strom_proto::v1::{CertificateExpiry, ClientProblem, NodeProblem, NodeRun, client_problem, node_problem};
+use strom_types::TopicPartition;
+
+use super::{GATEWAY, causes, healthy, status};
+use crate::{AddressFault, Facts, PartitionFacts, QuorumFacts, diagnose};
+
+fn without_replica_of_broker_1(has_leader: bool) -> Facts {
+    let mut facts = healthy();
+    let partition = PartitionFacts {
+        has_leader,
+        is_under_min_isr: false,
+        missing: vec![1],
+    };
+    facts
+        .partitions
+        .insert(TopicPartition::new("orders", 0), partition);
+    facts
+}
+
+pub(super) fn without_broker_1(state: State, seconds: u64, has_leader: bool) -> Facts {
+    let mut facts = without_replica_of_broker_1(has_leader);
+    facts.brokers.get_mut(&1).unwrap().is_up = false;
+    let node = &mut facts.nodes.nodes[1];
+    (node.state, node.reported_ms_ago) = (state.into(), seconds * 1000);
+    facts
+}
+
+fn problem(kind: node_problem::Kind) -> NodeProblem {
+    NodeProblem {
+        kind: kind.into(),
+        path: "/data".to_owned(),
+        detail: "input/output error".to_owned(),
+    }
+}
+
+#[test]
+fn the_way_a_broker_ended_is_the_cause_of_its_missing_replicas() {
+    for (state, seconds, has_leader, cause) in [
+        (
+            State::Crashed,
+            1,
+            true,
+            "Failure: Broker 1 is down, because its process has crashed or was killed",
+        ),
+        (
+            State::Running,
+            6,
+            true,
+            "Failure: Broker 1 hangs, or is cut off from the network",
+        ),
+        (
+            State::Running,
+            1,
+            true,
+            "Failure: Broker 1 is fenced, although its process runs",
+        ),
+        (
+            State::Stopped,
+            5,
+            true,
+            "Notice: Broker 1 was stopped, and may be restarting",
+        ),
+        (
+            State::Stopped,
+            5,
+            false,
+            "Failure: Broker 1 was stopped, and may be restarting",
+        ),
+        (
+            State::Stopped,
+            120,
+            true,
+            "Failure: Broker 1 is down, because it was stopped",
+        ),
+    ] {
+        let facts = without_broker_1(state, seconds, has_leader);
+        assert_eq!(causes(&facts), [cause]);
+        assert!(diagnose(&facts)[0].symptoms[0].ends_with(": orders-0."));
+    }
+}
+
+#[test]
+fn a_failed_disk_is_the_cause_if_its_broker_has_stopped() {
+    let mut facts = without_broker_1(State::Stopped, 5, true);
+    status(&mut facts, 1)
+        .problems
+        .push(problem(node_problem::Kind::FailedDirectory));
+    assert_eq!(
+        causes(&facts),
+        ["Failure: The log directory /data of broker 1 has failed"]
+    );
+}
+
+#[test]
+fn replicas_of_a_running_broker_are_behind_for_a_reason() {
+    let mut facts = without_replica_of_broker_1(true);
+    assert_eq!(
+        causes(&facts),
+        ["Warning: The replicas of broker 1 are not in sync"]
+    );
+    status(&mut facts, 1).uptime_ms = 5000;
+    assert_eq!(
+        causes(&facts),
+        ["Notice: The replicas of broker 1 are catching up after its start"]
+    );
+    status(&mut facts, 1)
+        .problems
+        .push(problem(node_problem::Kind::FullDisk));
+    assert_eq!(causes(&facts), ["Failure: The disk of broker 1 is full"]);
+}
+
+#[test]
+fn restarts_are_a_loop_until_the_broker_outlasts_them() {
+    let runs = |seconds: &[u64], has_crashed, uptime_s: u64| {
+        let mut facts = healthy();
+        let run = |seconds: &u64| NodeRun {
+            uptime_ms: seconds * 1000,
+            has_crashed,
+        };
+        facts.nodes.nodes[0].earlier_runs = seconds.iter().map(run).collect();
+        status(&mut facts, 0).uptime_ms = uptime_s * 1000;
+        causes(&facts)
+    };
+    assert_eq!(
+        runs(&[9999, 5, 40], false, 70),
+        ["Warning: Broker 0 restarts again and again"]
+    );
+    assert_eq!(runs(&[9999, 300, 300], true, 70).len(), 1);
+    for quiet in [
+        runs(&[9999, 5], true, 1),
+        runs(&[9999, 5, 40], true, 81),
+        runs(&[9999, 300, 300], false, 1),
+    ] {
+        assert_eq!(quiet, [""; 0]);
+    }
+}
+
+#[test]
+fn a_gateway_has_one_finding_with_its_addresses() {
+    for (state, hangs, cause) in [
+        (
+            State::Running,
+            true,
+            "Failure: Gateway 10.0.0.1:9092 does not respond",
+        ),
+        (
+            State::Crashed,
+            false,
+            "Warning: Gateway 10.0.0.1:9092 is down, because its process has crashed or was killed",
+        ),
+        (
+            State::Stopped,
+            false,
+            "Notice: Gateway 10.0.0.1:9092 was stopped, and may be restarting",
+        ),
+    ] {
+        let mut facts = healthy();
+        facts.nodes.nodes[3].state = state.into();
+        let fault = |(address, broker): (&str, _)| AddressFault {
+            address: address.to_owned(),
+            broker,
+            hangs,
+            ..AddressFault::default()
+        };
+        facts.address_faults = [(GATEWAY, None), ("10.0.0.1:9093", Some(0))].map(fault).into();
+        assert_eq!(causes(&facts), [cause]);
+        assert_eq!(diagnose(&facts)[0].addresses.len(), 2);
+    }
+}
+
+#[test]
+fn a_lost_quorum_explains_missing_replicas_and_one_controller_may_restart() {
+    let mut facts = without_replica_of_broker_1(true);
+    facts.quorum = QuorumFacts::NoLeader("timed out".to_owned());
+    assert_eq!(
+        causes(&facts),
+        ["Failure: The controllers have lost their quorum"]
+    );
+    let silent = [(1, Some(5_000)), (2, Some(500_000))].into();
+    let facts = Facts {
+        quorum: QuorumFacts::Active { voters: 5, silent },
+        ..healthy()
+    };
+    assert_eq!(
+        causes(&facts),
+        [
+            "Failure: Controller 2 is down",
+            "Notice: Controller 1 is down, and may be restarting"
+        ]
+    );
+}
+
+#[test]
+fn the_object_store_explains_missing_restore_points() {
+    let mut facts = healthy();
+    (
+        facts.nodes.restore_point_obstacle,
+        facts.nodes.restore_point_age_ms,
+    ) = (Some("denied".to_owned()), Some(5_000));
+    assert_eq!(causes(&facts), [""; 0]);
+    facts.nodes.restore_point_age_ms = Some(60_000);
+    assert_eq!(causes(&facts), ["Warning: The backup gets no new restore points"]);
+    status(&mut facts, 0)
+        .problems
+        .push(problem(node_problem::Kind::ObjectStore));
+    assert_eq!(causes(&facts), ["Warning: Requests to the object store fail"]);
+}
+
+#[test]
+fn a_certificate_is_named_three_weeks_before_its_end() {
+    let expiring = |days: i64| {
+        let mut facts = healthy();
+        status(&mut facts, 3).certificates.push(CertificateExpiry {
+            name: "TLS".to_owned(),
+            expires_ms: days * 86_400_000,
+        });
+        causes(&facts)
+    };
+    assert_eq!(expiring(21), [""; 0]);
+    assert_eq!(
+        expiring(20),
+        ["Warning: The certificate of the listener TLS expires soon"]
+    );
+    assert_eq!(
+        expiring(-1),
+        ["Failure: The certificate of the listener TLS has expired"]
+    );
+}
+
+#[test]
+fn the_refusals_of_all_gateways_add_up() {
+    let mut facts = healthy();
+    status(&mut facts, 3).client_problems.push(ClientProblem {
+        kind: client_problem::Kind::MissingAcl.into(),
+        user: "User:bob".to_owned(),
+        operation: "WRITE".to_owned(),
+        resource_type: "TOPIC".to_owned(),
+        resource: "a b".to_owned(),
+        count: 2,
+        ..ClientProblem::default()
+    });
+    assert_eq!(
+        causes(&facts),
+        ["Notice: User:bob has no ACL for WRITE on the topic a b"]
+    );
+    facts.nodes.nodes.push(facts.nodes.nodes[3].clone());
+    assert_eq!(
+        causes(&facts),
+        ["Warning: User:bob has no ACL for WRITE on the topic a b"]
+    );
+    let command = "strom acl add --allow-principal=User:bob --operation=WRITE --topic='a b'";
+    assert_eq!(diagnose(&facts)[0].command.as_deref(), Some(command));
+}

@@ -1,0 +1,107 @@
+//! Groups whose offsets follow a function of the time, sampled every two seconds.
+
+use strom_proto::v1::PartitionProgress;
+
+use super::*;
+
+fn sample(members: u32, epoch: i32, committed: Option<Offset>, end: Offset) -> GroupSample {
+    GroupSample {
+        members,
+        epoch,
+        partitions: vec![PartitionSample {
+            key: TopicPartition::new("orders", 0),
+            committed,
+            end: Some(end),
+        }],
+        ..GroupSample::default()
+    }
+}
+
+fn after(seconds: i64, sample_at: impl Fn(i64) -> GroupSample) -> GroupProgress {
+    let mut history = GroupHistory::default();
+    for second in (0..=seconds).step_by(2) {
+        history.record(
+            Mono(second.unsigned_abs() * 1_000_000_000),
+            vec![sample_at(second)],
+        );
+    }
+    history.progress().next().unwrap()
+}
+
+/// 100 records are written per second.
+fn reading(seconds: i64, committed: impl Fn(i64) -> Option<Offset>) -> PartitionProgress {
+    after(seconds, |second| sample(1, 1, committed(second), 100 * second))
+        .partitions
+        .remove(0)
+}
+
+#[test]
+fn a_group_that_keeps_up_has_no_delay_however_rarely_it_commits() {
+    for interval in [6, 30, 60] {
+        for seconds in 200..260 {
+            let progress = reading(seconds, |second| Some(100 * (second - second % interval)));
+            assert_eq!(
+                (progress.delay_ms, progress.write_rate, progress.read_rate),
+                (0, 100.0, 100.0)
+            );
+            assert!(
+                Some(progress.stalled_ms) < progress.usual_stall_ms,
+                "{progress:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_slow_group_has_a_delay_and_a_lower_rate() {
+    let progress = reading(24, |second| Some(25 * (second - second % 6)));
+    assert_eq!((progress.delay_ms, progress.read_rate), (16_000, 25.0));
+}
+
+#[test]
+fn a_stall_begins_with_the_first_record_that_waits() {
+    let stuck = reading(100, |second| Some(100 * second.min(20)));
+    assert_eq!(
+        (stuck.stalled_ms, stuck.usual_stall_ms, stuck.read_rate),
+        (78_000, Some(0), 0.0)
+    );
+    let idle = after(100, |second| {
+        sample(1, 1, Some(5), if second < 96 { 5 } else { 6 })
+    });
+    assert_eq!(idle.partitions[0].stalled_ms, 4_000);
+    assert_eq!(reading(10, |_| None).stalled_ms, 8_000);
+    assert_eq!(after(10, |_| sample(1, 1, None, 5)).partitions[0].stalled_ms, 0);
+}
+
+#[test]
+fn the_time_without_members_is_no_stall_of_the_next_ones() {
+    let restarted = |second| sample(u32::from(!(10..100).contains(&second)), 1, Some(0), second);
+    assert_eq!(after(50, restarted).empty_ms, Some(42_000));
+    let progress = after(104, restarted);
+    assert_eq!(
+        (progress.empty_ms, progress.partitions[0].stalled_ms),
+        (None, 4_000)
+    );
+}
+
+#[test]
+fn rebalances_are_counted_with_their_net_change() {
+    let small = |second: i64| u16::try_from(second.min(10) / 2).unwrap();
+    let growing = |second| sample(small(second).into(), small(second).into(), None, 0);
+    let counts = |progress: GroupProgress| (progress.rebalances, progress.member_change);
+    assert_eq!(
+        [10, 40].map(|seconds| counts(after(seconds, growing))),
+        [(5, 5), (0, 0)]
+    );
+    let flapping = |second| sample((1 + small(second) % 2).into(), small(second).into(), None, 0);
+    assert_eq!(counts(after(10, flapping)), (5, 1));
+}
+
+#[test]
+fn a_commit_just_after_the_first_sample_does_not_show_the_interval() {
+    let committed = |second| Some(100 * (second - (second + 58) % 60));
+    assert_eq!(
+        [30, 70].map(|seconds| reading(seconds, committed).usual_stall_ms),
+        [None, Some(58_000)]
+    );
+}

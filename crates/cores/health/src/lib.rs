@@ -1,0 +1,12 @@
+//! Remembers what has happened in the last minutes: to nodes, to the requests of clients, and to consumer groups.
+//!
+//! The services keep these records, so a tool that has just started has the same facts as one that has been watching.
+//! `strom-diagnosis` draws the conclusions.
+
+mod client_problems;
+mod group_history;
+mod node_history;
+
+pub use client_problems::{ClientEvent, ClientProblems};
+pub use group_history::{GroupHistory, GroupSample, PartitionSample};
+pub use node_history::{NodeHistory, NodeName};

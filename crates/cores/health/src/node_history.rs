@@ -1,0 +1,167 @@
+//! What the active controller knows about brokers and gateways: their last reports, and how their processes ended.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use strom_proto::v1::node_description::State;
+use strom_proto::v1::{NodeDescription, NodeRun, NodeStatus};
+use strom_types::Mono;
+
+/// Nodes report every two seconds.
+const SILENT_MS: u64 = 8_000;
+/// A gateway that is gone may have been replaced by one with another name.
+const GATEWAY_KEPT_MS: u64 = 300_000;
+const BROKER_KEPT_MS: u64 = 7 * 86_400_000;
+/// Covers several of the longest pauses that Kubernetes makes between restarts.
+const RUNS_KEPT_MS: u64 = 1_800_000;
+const RUNS_MAX: usize = 10;
+const NODES_MAX: usize = 10_000;
+
+/// Stays the same when the node restarts.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NodeName {
+    Broker(i32),
+    Gateway { machine: String, addresses: Vec<String> },
+}
+
+impl NodeName {
+    pub fn of(status: &NodeStatus) -> Self {
+        let gateway = || NodeName::Gateway {
+            machine: status.machine.clone(),
+            addresses: status.addresses.clone(),
+        };
+        status.broker_id.map_or_else(gateway, NodeName::Broker)
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct NodeHistory(BTreeMap<NodeName, NodeRecord>);
+
+#[derive(Debug, Default)]
+struct NodeRecord {
+    status: NodeStatus,
+    reported: Mono,
+    /// Identifies the stream of the last report.
+    stream: u64,
+    /// The stream has ended while the node was reporting.
+    has_ended: bool,
+    /// With the time of their last report.
+    earlier_runs: VecDeque<(Mono, NodeRun)>,
+}
+
+impl NodeHistory {
+    pub fn record(&mut self, now: Mono, stream: u64, status: NodeStatus) {
+        let name = NodeName::of(&status);
+        if !self.0.contains_key(&name) {
+            self.forget_old(now);
+            if self.0.len() == NODES_MAX {
+                return;
+            }
+        }
+        let node = self.0.entry(name).or_default();
+        if node.status.incarnation != status.incarnation && !node.status.incarnation.is_empty() {
+            let run = NodeRun {
+                uptime_ms: node.status.uptime_ms,
+                has_crashed: !node.status.is_stopping,
+            };
+            node.earlier_runs.truncate(RUNS_MAX - 1);
+            node.earlier_runs.push_front((node.reported, run));
+        }
+        (node.status, node.reported, node.stream, node.has_ended) = (status, now, stream, false);
+    }
+
+    pub fn end_stream(&mut self, now: Mono, stream: u64, name: &NodeName) {
+        if let Some(node) = self.0.get_mut(name).filter(|node| node.stream == stream) {
+            // The connection of a process that hangs ends, too, but later.
+            node.has_ended = now.ms_since(node.reported) < SILENT_MS;
+        }
+    }
+
+    pub fn describe(&mut self, now: Mono) -> Vec<NodeDescription> {
+        self.forget_old(now);
+        self.0.values().map(|node| node.describe(now)).collect()
+    }
+
+    fn forget_old(&mut self, now: Mono) {
+        self.0.retain(|name, node| match name {
+            NodeName::Broker(_) => now.ms_since(node.reported) < BROKER_KEPT_MS,
+            NodeName::Gateway { .. } => now.ms_since(node.reported) < GATEWAY_KEPT_MS,
+        });
+    }
+}
+
+impl NodeRecord {
+    fn describe(&self, now: Mono) -> NodeDescription {
+        let reported_ms_ago = now.ms_since(self.reported);
+        let state = match self.has_ended {
+            _ if self.status.is_stopping => State::Stopped,
+            true => State::Crashed,
+            false if reported_ms_ago >= SILENT_MS => State::Silent,
+            false => State::Running,
+        };
+        let runs = self.earlier_runs.iter().rev();
+        let recent = runs.filter(|(ended, _)| now.ms_since(*ended) < RUNS_KEPT_MS);
+        NodeDescription {
+            status: Some(self.status.clone()),
+            state: state.into(),
+            reported_ms_ago,
+            earlier_runs: recent.map(|(_, run)| *run).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NAME: NodeName = NodeName::Broker(1);
+
+    fn at(seconds: u64) -> Mono {
+        Mono(seconds * 1_000_000_000)
+    }
+
+    fn status(incarnation: u8, is_stopping: bool) -> NodeStatus {
+        NodeStatus {
+            broker_id: Some(1),
+            incarnation: vec![incarnation].into(),
+            is_stopping,
+            ..NodeStatus::default()
+        }
+    }
+
+    #[test]
+    fn the_end_of_the_stream_shows_how_a_process_ended() {
+        for (is_stopping, ended, state) in [
+            (false, 1, State::Crashed),
+            (false, 15, State::Silent),
+            (true, 1, State::Stopped),
+        ] {
+            let mut nodes = NodeHistory::default();
+            nodes.record(at(0), 7, status(1, is_stopping));
+            nodes.end_stream(at(ended), 7, &NAME);
+            assert_eq!(nodes.describe(at(20))[0].state(), state);
+        }
+    }
+
+    #[test]
+    fn the_stream_of_an_earlier_process_does_not_end_the_next_one() {
+        let mut nodes = NodeHistory::default();
+        nodes.record(at(0), 1, status(1, true));
+        nodes.record(at(1), 2, status(2, false));
+        nodes.record(at(2), 3, status(3, false));
+        nodes.end_stream(at(3), 2, &NAME);
+        let node = nodes.describe(at(3)).remove(0);
+        assert_eq!(node.state(), State::Running);
+        assert_eq!(
+            Vec::from_iter(node.earlier_runs.iter().map(|run| run.has_crashed)),
+            [false, true]
+        );
+        assert_eq!(nodes.describe(at(1802))[0].earlier_runs, []);
+    }
+
+    #[test]
+    fn a_gateway_that_is_gone_is_forgotten() {
+        let mut nodes = NodeHistory::default();
+        nodes.record(at(0), 1, NodeStatus::default());
+        assert_eq!([299, 300].map(|second| nodes.describe(at(second)).len()), [1, 0]);
+    }
+}

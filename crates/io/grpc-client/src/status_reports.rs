@@ -1,0 +1,119 @@
+//! Reports the status of a broker or a gateway to the active controller.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use strom_metadata::HEALTH_LEVEL;
+use strom_proto::v1;
+use strom_runtime::admin::CertificateExpiries;
+use strom_runtime::{Clock, Shutdown, machine_name, random_id};
+use strom_types::Mono;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_stream::wrappers::WatchStream;
+use tracing::debug;
+
+use crate::{ControllerClient, MetadataCache};
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The last report must not delay the shutdown.
+const LAST_REPORT_MAX: Duration = Duration::from_millis(200);
+
+pub struct StatusReporter {
+    controller: ControllerClient,
+    metadata: MetadataCache,
+    certificates: CertificateExpiries,
+    clock: Clock,
+    started: Mono,
+}
+
+impl StatusReporter {
+    pub fn new(
+        controller: ControllerClient,
+        metadata: MetadataCache,
+        certificates: CertificateExpiries,
+        clock: Clock,
+    ) -> Self {
+        StatusReporter {
+            started: clock.mono(),
+            controller,
+            metadata,
+            certificates,
+            clock,
+        }
+    }
+
+    /// Reports what `status` returns, with the fields that all nodes have. Returns soon after `shutdown`.
+    pub async fn run(self, mut status: impl FnMut() -> v1::NodeStatus, shutdown: Shutdown) {
+        let (machine, incarnation) = (machine_name(), random_id());
+        let mut complete = |is_stopping| v1::NodeStatus {
+            machine: machine.clone(),
+            incarnation: incarnation.as_bytes().to_vec().into(),
+            uptime_ms: self.clock.mono().ms_since(self.started),
+            is_stopping,
+            certificates: self.certificates(),
+            ..status()
+        };
+        let (sender, reports) = watch::channel(complete(false));
+        let mut sending = pin!(async {
+            while !shutdown.is_triggered() {
+                self.send(reports.clone()).await;
+                let _ = timeout(RETRY_PAUSE, shutdown.cancelled()).await;
+            }
+        });
+        loop {
+            tokio::select! {
+                biased;
+                () = shutdown.cancelled() => break,
+                () = &mut sending => return,
+                () = sleep(REPORT_INTERVAL) => drop(sender.send_replace(complete(false))),
+            }
+        }
+        sender.send_replace(complete(true));
+        drop(sender);
+        let _ = timeout(LAST_REPORT_MAX, sending).await;
+    }
+
+    /// Sends reports until the stream ends. Other calls of the same client find the active controller.
+    async fn send(&self, reports: watch::Receiver<v1::NodeStatus>) {
+        if self.metadata.peek().feature_level() < HEALTH_LEVEL {
+            return;
+        }
+        let target = self.controller.target();
+        let stream = async {
+            let mut stub = self
+                .controller
+                .stub_at(&target)
+                .map_err(|error| error.to_string())?;
+            let reply = stub.report_status(WatchStream::new(reports)).await;
+            reply.map(drop).map_err(|status| status.to_string())
+        };
+        // A controller that hangs does not end the stream.
+        let has_changed = async {
+            while self.controller.target() == target {
+                sleep(RETRY_PAUSE).await;
+            }
+            Err::<Infallible, _>("another controller is active".to_owned())
+        };
+        let outcome = tokio::select! {
+            outcome = stream => outcome,
+            Err(reason) = has_changed => Err(reason),
+        };
+        if let Err(reason) = outcome {
+            debug!(
+                controller = target,
+                reason, "the reports of the status have ended"
+            );
+        }
+    }
+
+    fn certificates(&self) -> Vec<v1::CertificateExpiry> {
+        let expiry = |(name, seconds): (String, i64)| v1::CertificateExpiry {
+            name,
+            expires_ms: seconds.saturating_mul(1000),
+        };
+        self.certificates.all().into_iter().map(expiry).collect()
+    }
+}

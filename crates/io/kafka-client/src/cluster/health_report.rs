@@ -1,0 +1,32 @@
+//! The status of the nodes and the progress of the groups. Only Strom has this request.
+
+use prost::Message;
+use strom_kafka_codec::messages::{DescribeHealthRequest, DescribeHealthResponse};
+use strom_proto::v1::HealthReport;
+use strom_types::ErrorCode;
+
+use crate::supported_level::supports_level;
+use crate::{Client, Deadline, KafkaError, Target};
+
+const DESCRIBE_HEALTH_LEVEL: i16 = 9;
+
+/// `None` if the cluster does not have this request, or not at its feature level.
+pub async fn health_report(client: &Client) -> Result<Option<HealthReport>, KafkaError> {
+    let subject = "describing the health of the cluster";
+    if !supports_level(client, DESCRIBE_HEALTH_LEVEL, subject).await? {
+        return Ok(None);
+    }
+    let build = |_: i16, _: Deadline| DescribeHealthRequest::default();
+    let failure =
+        |response: &DescribeHealthResponse| KafkaError::from_code(subject, response.error_code, None);
+    let response = match client.request_ok(Target::Any, subject, build, failure).await {
+        Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => return Ok(None),
+        response => response?,
+    };
+    let report = HealthReport::decode(response.report).map_err(|error| KafkaError::Server {
+        subject: subject.to_owned(),
+        code: ErrorCode::UnknownServerError,
+        message: Some(error.to_string()),
+    });
+    report.map(Some)
+}

@@ -1,0 +1,103 @@
+//! Reports the problems of the broker's disks and of its object store to the active controller.
+
+use std::collections::VecDeque;
+use std::path::Path;
+use std::time::Duration;
+
+use strom_broker_core::broker::Broker;
+use strom_grpc_client::StatusReporter;
+use strom_proto::v1::node_problem::Kind;
+use strom_proto::v1::{NodeProblem, NodeStatus};
+use strom_runtime::Shutdown;
+use strom_runtime::admin::CertificateExpiries;
+
+/// The limit of the alert StromFsyncSlow.
+const SLOW_SYNC: Duration = Duration::from_millis(250);
+const SYNCS_MIN: u32 = 5;
+/// The time of syncs is averaged over this number of reports.
+const REPORTS_AVERAGED: usize = 6;
+const STALL_MIN: Duration = Duration::from_secs(3);
+
+pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpiries, shutdown: Shutdown) {
+    let (controller, metadata) = (broker.controller().clone(), broker.metadata().clone());
+    let reporter = StatusReporter::new(controller, metadata, certificates, broker.clock().clone());
+    let mut syncs = RecentSyncs::default();
+    let status = || {
+        let slow = syncs.slow_average(broker.metrics().sync_totals());
+        let slow = slow.map(|average| format!("a sync takes {} ms on average", average.as_millis()));
+        let store = broker
+            .context()
+            .remote_storage()
+            .and_then(|storage| storage.failure());
+        let others = [(Kind::SlowDisk, slow), (Kind::ObjectStore, store)].into_iter();
+        let others = others.filter_map(|(kind, detail)| Some(problem(kind, Path::new(""), detail?)));
+        NodeStatus {
+            broker_id: Some(broker.id().get()),
+            problems: directory_problems(&broker).into_iter().chain(others).collect(),
+            ..NodeStatus::default()
+        }
+    };
+    reporter.run(status, shutdown).await;
+}
+
+fn problem(kind: Kind, path: &Path, detail: String) -> NodeProblem {
+    NodeProblem {
+        kind: kind.into(),
+        path: path.display().to_string(),
+        detail,
+    }
+}
+
+fn directory_problems(broker: &Broker) -> Vec<NodeProblem> {
+    let missing = broker.dirs().missing().iter();
+    let missing = missing.map(|dir| {
+        problem(
+            Kind::FailedDirectory,
+            &dir.path,
+            "it was not usable at the start".to_owned(),
+        )
+    });
+    let opened = broker.dirs().all().iter().filter_map(|dir| {
+        let (kind, detail) = match (dir.failure(), dir.stalled_for()) {
+            (Some(error), _) => (Kind::FailedDirectory, error.to_string()),
+            (None, stall) if stall >= STALL_MIN => (
+                Kind::SlowDisk,
+                format!("an operation has been waiting for {} s", stall.as_secs()),
+            ),
+            (None, _) => dir.is_full().then(|| (Kind::FullDisk, String::new()))?,
+        };
+        Some(problem(kind, dir.path(), detail))
+    });
+    missing.chain(opened).collect()
+}
+
+/// The number and the time of all syncs, at each of the last reports.
+#[derive(Default)]
+struct RecentSyncs(VecDeque<(u64, Duration)>);
+
+impl RecentSyncs {
+    fn slow_average(&mut self, (count, time): (u64, Duration)) -> Option<Duration> {
+        self.0.truncate(REPORTS_AVERAGED);
+        self.0.push_front((count, time));
+        let (earlier_count, earlier_time) = self.0.back()?;
+        let count = u32::try_from(count - earlier_count)
+            .ok()
+            .filter(|count| *count >= SYNCS_MIN)?;
+        Some((time - *earlier_time) / count).filter(|average| *average >= SLOW_SYNC)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_recent_syncs_count_and_not_a_single_one() {
+        let (mut syncs, second) = (RecentSyncs::default(), Duration::from_secs(1));
+        assert_eq!(syncs.slow_average((1_000_000, second)), None);
+        assert_eq!(syncs.slow_average((1_000_001, second * 2)), None);
+        assert_eq!(syncs.slow_average((1_000_005, second * 6)), Some(second));
+        let later = (0..REPORTS_AVERAGED).map(|_| syncs.slow_average((1_000_005, second * 6)));
+        assert_eq!(later.last(), Some(None));
+    }
+}

@@ -1,0 +1,103 @@
+//! ReportStatus and DescribeNodes: the active controller keeps the reports of brokers and gateways in memory.
+
+use strom_health::{NodeHistory, NodeName};
+use strom_proto::v1;
+use strom_runtime::Caller;
+use strom_types::{BrokerId, Mono};
+use tonic::{Status, Streaming};
+
+use super::Service;
+use super::gateway::{leadership_lost, leading_term};
+
+/// The reports of one term.
+#[derive(Default)]
+pub(super) struct NodeReports {
+    term: u64,
+    began: Mono,
+    streams: u64,
+    history: NodeHistory,
+}
+
+/// Records the end of a stream when it is dropped, because the server drops a call whose connection breaks.
+struct ReportStream<'a> {
+    service: &'a Service,
+    number: u64,
+    node: Option<NodeName>,
+}
+
+impl Drop for ReportStream<'_> {
+    fn drop(&mut self) {
+        if let Some(node) = &self.node {
+            let now = self.service.inner.clock.mono();
+            self.service
+                .nodes
+                .lock()
+                .history
+                .end_stream(now, self.number, node);
+        }
+    }
+}
+
+impl NodeReports {
+    /// While another controller was active, the nodes have reported to that one.
+    fn of_term(&mut self, term: u64, now: Mono) -> &mut Self {
+        if term > self.term {
+            (self.term, self.began, self.history) = (term, now, NodeHistory::default());
+        }
+        self
+    }
+}
+
+impl Service {
+    pub(super) async fn receive_statuses(
+        &self,
+        caller: &Caller,
+        mut statuses: Streaming<v1::NodeStatus>,
+    ) -> Result<(), Status> {
+        let mut raft = self.inner.raft.status();
+        let term = leading_term(&raft).ok_or_else(|| self.not_controller())?;
+        let number = {
+            let mut nodes = self.nodes.lock();
+            nodes.streams += 1;
+            nodes.streams
+        };
+        let mut stream = ReportStream {
+            service: self,
+            number,
+            node: None,
+        };
+        loop {
+            let status = tokio::select! {
+                status = statuses.message() => status?,
+                _ = leadership_lost(&mut raft, term) => return Err(self.not_controller()),
+            };
+            let Some(status) = status else { return Ok(()) };
+            if let Some(id) = status.broker_id {
+                caller.check_broker(BrokerId(id), "ReportStatus")?;
+            }
+            stream.node = Some(NodeName::of(&status));
+            let now = self.inner.clock.mono();
+            self.nodes
+                .lock()
+                .of_term(term, now)
+                .history
+                .record(now, number, status);
+        }
+    }
+
+    pub(super) fn node_descriptions(&self) -> Result<v1::DescribeNodesReply, Status> {
+        let term = leading_term(&self.inner.raft.status()).ok_or_else(|| self.not_controller())?;
+        let (now, restore_points) = (
+            self.inner.clock.mono(),
+            self.inner.restore_points.borrow().clone(),
+        );
+        let mut nodes = self.nodes.lock();
+        let nodes = nodes.of_term(term, now);
+        Ok(v1::DescribeNodesReply {
+            nodes: nodes.history.describe(now),
+            observed_ms: now.ms_since(nodes.began),
+            restore_point_obstacle: restore_points.obstacle,
+            restore_point_age_ms: restore_points.age.and_then(|age| age.as_millis().try_into().ok()),
+        })
+    }
+}

@@ -1,0 +1,28 @@
+//! Reports the gateway's addresses and the problems of its clients to the active controller.
+
+use strom_grpc_client::StatusReporter;
+use strom_proto::v1;
+use strom_runtime::Shutdown;
+use strom_runtime::admin::CertificateExpiries;
+
+use crate::gateway_state::GatewayState;
+
+pub(crate) async fn report(
+    gateway: &GatewayState,
+    listeners: &[v1::GatewayListener],
+    certificates: CertificateExpiries,
+    shutdown: Shutdown,
+) {
+    let address = |listener: &v1::GatewayListener| match listener.host.contains(':') {
+        true => format!("[{}]:{}", listener.host, listener.bootstrap_port),
+        false => format!("{}:{}", listener.host, listener.bootstrap_port),
+    };
+    let status = || v1::NodeStatus {
+        addresses: listeners.iter().map(address).collect(),
+        client_problems: gateway.client_problems().report(),
+        ..v1::NodeStatus::default()
+    };
+    let (controller, metadata) = (gateway.controller().clone(), gateway.metadata().clone());
+    let reporter = StatusReporter::new(controller, metadata, certificates, gateway.clock().clone());
+    reporter.run(status, shutdown).await;
+}

@@ -1,0 +1,85 @@
+//! The findings of the diagnosis, as all commands show them.
+
+use serde::Serialize;
+use strom_diagnosis::{Finding, Severity};
+
+use super::{Block, Output, Table, Tone, View};
+use crate::exit::Error;
+
+/// JSON has all findings.
+const SHOWN_MAX: usize = 10;
+
+pub(crate) fn severity_label(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Failure => "FAILED",
+        Severity::Warning => "WARNING",
+        Severity::Notice => "info",
+    }
+}
+
+/// The lines below the cause.
+pub(crate) fn finding_details(finding: &Finding) -> Vec<String> {
+    let evidence = Some(finding.evidence.join(" ")).filter(|evidence| !evidence.is_empty());
+    let symptoms = finding.symptoms.iter().map(|symptom| format!("- {symptom}"));
+    let command = finding.command.iter().map(|command| format!("$ {command}"));
+    let advice = [format!("try: {}", finding.advice)];
+    evidence
+        .into_iter()
+        .chain(symptoms)
+        .chain(advice)
+        .chain(command)
+        .collect()
+}
+
+/// Nothing if there are no findings. Otherwise, the first block is an empty line.
+pub(crate) fn finding_blocks(findings: &[Finding]) -> Vec<Block> {
+    let mut rows = Vec::new();
+    for finding in findings.iter().take(SHOWN_MAX) {
+        rows.push((severity_label(finding.severity), finding.cause.clone()));
+        rows.extend(finding_details(finding).into_iter().map(|line| ("", line)));
+    }
+    if let more @ 1.. = findings.len().saturating_sub(SHOWN_MAX) {
+        rows.push(("", format!("… and {more} more; -o json shows all of them")));
+    }
+    let tones = rows.iter().map(|(label, _)| Tone::of_state(label)).collect();
+    let rows = Vec::from_iter(rows.into_iter().map(|(label, text)| vec![label.to_owned(), text]));
+    match rows.is_empty() {
+        true => Vec::new(),
+        false => vec![
+            Block::Line(String::new()),
+            Block::Table(Table::new(&["", ""], rows).toned(0, tones)),
+        ],
+    }
+}
+
+#[derive(Serialize)]
+struct FindingList<'a>(&'a [Finding]);
+
+impl View for FindingList<'_> {
+    fn blocks(&self) -> Vec<Block> {
+        finding_blocks(self.0)
+    }
+}
+
+impl Output {
+    /// Shows findings below a table. Without a terminal, they go to stderr, because scripts parse the table.
+    pub(crate) fn add_findings(&mut self, findings: &[Finding]) -> Result<(), Error> {
+        if self.format.is_data() || findings.is_empty() {
+            return Ok(());
+        }
+        if self.out_terminal.is_some() {
+            return self.show(&FindingList(findings));
+        }
+        for finding in findings.iter().take(SHOWN_MAX) {
+            self.note(&format!(
+                "{}: {}",
+                severity_label(finding.severity),
+                finding.cause
+            ));
+            finding_details(finding)
+                .iter()
+                .for_each(|line| self.note(&format!("  {line}")));
+        }
+        Ok(())
+    }
+}

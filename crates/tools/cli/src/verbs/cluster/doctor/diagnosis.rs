@@ -1,0 +1,137 @@
+//! Puts the findings of the shared diagnosis before the doctor's own checks.
+
+use strom_diagnosis::{Finding, FindingKind as Kind, Severity, Subject};
+use strom_examiner::Examination;
+
+use super::{CheckResult, Findings, Verdict};
+
+/// The checks that only the diagnosis makes, with their subject and their result if it finds nothing.
+const PASSED: [(&str, &str, &str); 3] = [
+    (
+        "partitions",
+        "all",
+        "all partitions have a leader and all replicas in sync",
+    ),
+    (
+        "disks",
+        "brokers",
+        "all log directories are online and have free space",
+    ),
+    ("groups", "consumer groups", "no problem was found"),
+];
+
+impl Findings {
+    pub(super) fn add_diagnosis(&mut self, examination: Examination) {
+        let Examination {
+            mut findings, health, ..
+        } = examination;
+        // The doctor knows more about why it cannot connect.
+        let cannot_connect = self
+            .of(Verdict::Failed)
+            .any(|own| ["bootstrap", "address"].contains(&own.check));
+        findings.retain(|finding| {
+            !cannot_connect || ![Kind::Unreachable, Kind::UnreachableAddress].contains(&finding.kind)
+        });
+        let explained = Vec::from_iter(findings.iter().flat_map(|finding| &finding.addresses));
+        let has_certificate = findings
+            .iter()
+            .any(|finding| finding.kind == Kind::ExpiringCertificate);
+        self.0.retain(|own| match own.check {
+            "bootstrap" | "address" if own.verdict == Verdict::Failed => {
+                !own.detail.split_whitespace().any(|word| {
+                    explained
+                        .iter()
+                        .any(|address| word.trim_end_matches([':', ',']) == *address)
+                })
+            }
+            "certificate" if own.verdict == Verdict::Warning => !has_certificate,
+            _ => true,
+        });
+        let is_complete =
+            health.cluster_id.is_some() && findings.iter().all(|finding| finding.kind != Kind::NotChecked);
+        let is_complete = is_complete && self.0.iter().all(|own| own.check != "rights");
+        let has_failure = findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Failure);
+        // Scripts wait with the doctor until a restart has ended.
+        if !health.healthy && !has_failure && health.cluster_id.is_some() {
+            self.add(Verdict::Failed, "partitions", "all", health.reasons.join("; "));
+            self.advise("wait until all nodes are up and all replicas are in sync");
+        }
+        self.0.splice(..0, findings.into_iter().map(result_of));
+        for (check, subject, detail) in PASSED {
+            if is_complete && health.healthy && self.0.iter().all(|result| result.check != check) {
+                self.add(Verdict::Ok, check, subject, detail);
+            }
+        }
+    }
+
+    /// Keeps only the kinds of the shared findings. They contain names that no other request returns.
+    pub(crate) fn remove_diagnosed_names(&mut self) {
+        for result in &mut self.0 {
+            if let Some(finding) = result.finding.take() {
+                (result.subject, result.detail, result.advice) =
+                    (String::new(), format!("{:?}", finding.kind), None);
+            }
+        }
+    }
+}
+
+fn result_of(finding: Finding) -> CheckResult {
+    let texts = finding.evidence.iter().chain(&finding.symptoms);
+    CheckResult {
+        verdict: match finding.severity {
+            Severity::Failure => Verdict::Failed,
+            Severity::Warning => Verdict::Warning,
+            Severity::Notice => Verdict::Info,
+        },
+        check: check_of(finding.kind),
+        subject: subject_of(&finding.subject),
+        detail: texts.fold(format!("{}.", finding.cause), |detail, text| {
+            format!("{detail} {text}")
+        }),
+        advice: Some(finding.advice.clone()),
+        finding: Some(finding),
+    }
+}
+
+fn check_of(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Unreachable | Kind::HangingGateway | Kind::GatewayDown => "bootstrap",
+        Kind::UnreachableAddress | Kind::BrokerDown | Kind::HangingBroker => "address",
+        Kind::NoQuorum | Kind::ControllerDown => "quorum",
+        Kind::RestartLoop | Kind::Restarting | Kind::NotChecked => "nodes",
+        Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk => "disks",
+        Kind::NoLeader | Kind::ReplicasOutOfSync => "partitions",
+        Kind::Balancer => "balance",
+        Kind::WaitingForBackup | Kind::ObjectStore | Kind::NoRestorePoints => "backup",
+        Kind::ExpiringCertificate => "certificate",
+        Kind::FailedLogin | Kind::MissingAcl | Kind::RecordTooLarge | Kind::InvalidRecord | Kind::Quota => {
+            "clients"
+        }
+        Kind::OpenTransaction => "transactions",
+        Kind::DeadLetters
+        | Kind::ExpiredRecords
+        | Kind::Rebalancing
+        | Kind::StuckPartition
+        | Kind::HotPartition
+        | Kind::SlowGroup
+        | Kind::StoppedGroup => "groups",
+        Kind::Mirror => "mirrors",
+    }
+}
+
+fn subject_of(subject: &Subject) -> String {
+    match subject {
+        Subject::Cluster => "cluster".to_owned(),
+        Subject::Controllers => "controllers".to_owned(),
+        Subject::Broker { id } => format!("broker {id}"),
+        Subject::Record { topic, partition, .. } => format!("{topic}-{partition}"),
+        Subject::Gateway { name }
+        | Subject::Topic { name }
+        | Subject::Group { name }
+        | Subject::Transaction { name }
+        | Subject::User { name }
+        | Subject::Mirror { name } => name.clone(),
+    }
+}
