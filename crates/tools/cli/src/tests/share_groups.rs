@@ -3,8 +3,10 @@
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::*;
 
+use super::doctor::assert_found;
 use super::fake_broker::{Answer, Call, FakeBroker};
 use super::golden::{self, check, mask_port};
+use super::scripted_cluster::ScriptedCluster;
 use super::strom;
 use crate::ExitCode;
 
@@ -170,4 +172,35 @@ async fn changes_of_offsets_explain_what_is_wrong() {
         assert_eq!(ran.code == ExitCode::Ok, succeeds, "{line}: {all}");
         assert!(all.contains(text), "{line}: {all}");
     }
+}
+
+#[tokio::test]
+async fn the_doctor_accepts_share_groups_and_groups_that_were_just_deleted() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::ListGroups => {
+            let listed = |(id, kind): (&'static str, &'static str)| list_groups_response::ListedGroup {
+                group_id: id.into(),
+                group_type: kind.into(),
+                ..Default::default()
+            };
+            call.reply(&ListGroupsResponse {
+                groups: [("workers", "share"), ("deleted", "consumer")].map(listed).into(),
+                ..Default::default()
+            })
+        }
+        ApiKey::OffsetFetch => call.reply(&OffsetFetchResponse {
+            error_code: 69,
+            ..Default::default()
+        }),
+        ApiKey::DescribeShareGroupOffsets
+        | ApiKey::ListOffsets
+        | ApiKey::DescribeGroups
+        | ApiKey::ConsumerGroupDescribe
+        | ApiKey::ShareGroupDescribe => answer(call),
+        _ => ScriptedCluster::healthy().answer(call),
+    })
+    .await;
+    let ran = strom(&broker.address, "cluster doctor -o json", "").await;
+    assert_eq!(ran.code, ExitCode::Ok, "{}", ran.out);
+    assert_found(&ran, "groups", &["no problem was found"]);
 }
