@@ -7,6 +7,7 @@ mod args;
 mod completion;
 mod console;
 mod error;
+mod help;
 mod kafka_quorum;
 mod node_examiner;
 mod open_files;
@@ -16,9 +17,10 @@ mod runtimes;
 mod settings;
 mod startup_message;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 
 use crate::args::{Arguments, BrokerArgs, Command, ControllerArgs, ControllerVerb, Role};
 use crate::error::ProcessError;
@@ -28,9 +30,8 @@ use crate::node_examiner::NodeExaminer;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let arguments = strom_cli::translate_kafka_tool(std::env::args_os()).unwrap_or_else(|error| error.exit());
-    let arguments =
-        Arguments::try_parse_from(arguments).unwrap_or_else(|error| strom_cli::explain_usage(error).exit());
+    let words = strom_cli::translate_kafka_tool(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let arguments = parse(&words).unwrap_or_else(|error| strom_cli::explain_usage(error).exit());
     match arguments.command {
         Command::Verb(verb) => strom_cli::execute(verb, Some(&NodeExaminer)).into(),
         Command::Role(Role::Broker(BrokerArgs { verb: Some(verb), .. })) => {
@@ -51,6 +52,14 @@ fn main() -> ExitCode {
             }
         },
     }
+}
+
+fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
+    let mut command = help::with_headings(Arguments::command());
+    let mut matches = command
+        .try_get_matches_from_mut(words)
+        .map_err(|error| strom_cli::with_similar_command(error, &Arguments::command(), words))?;
+    Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
 fn conclude(outcome: Result<(), ProcessError>) -> ExitCode {

@@ -67,6 +67,47 @@ fn every_shell_has_a_completion_script() {
     }
 }
 
+#[test]
+fn the_help_has_headings_and_its_short_form_fits_on_a_screen() {
+    let help = |flag| String::from_utf8(strom(&[flag]).stdout).expect("text");
+    let (short, long) = (help("-h"), help("--help"));
+    let rows: usize = short.lines().map(|line| line.len().div_ceil(80).max(1)).sum();
+    assert!(
+        rows < 24 && short.contains("\nAccess:      user, acl, quota\nServices:    standalone, "),
+        "{short}"
+    );
+    for part in [
+        "Data:\n  topic  ",
+        "Manage users and their passwords",
+        "\nExamples:\n",
+    ] {
+        assert!(long.contains(part), "{part}: {long}");
+    }
+}
+
+#[test]
+fn an_unknown_command_gets_suggestions_from_all_levels() {
+    for (line, expected) in [
+        ("doctor", "'strom cluster doctor'"),
+        ("docter", "'strom cluster doctor'"),
+        ("health", "'strom cluster health'"),
+        ("restore orders", "'strom topic restore'"),
+        ("lag", "'strom group list'"),
+        ("group -b kafka:9092 seek", "'strom group reset'"),
+        ("topic consume orders", "'strom consume'"),
+        ("cluster info", "'strom broker list'"),
+        ("prodce", "'produce'"),
+        ("topic creat", "'create'"),
+    ] {
+        let output = strom(&line.split(' ').collect::<Vec<_>>());
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(2) && stderr.contains(expected),
+            "{line}: {stderr}"
+        );
+    }
+}
+
 const RIGHTS: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
                       super.users=User:ANONYMOUS\n";
 

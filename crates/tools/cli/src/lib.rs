@@ -41,6 +41,7 @@ use clap::Subcommand;
 
 pub use admin_port::token::admin_token;
 pub use exit::ExitCode;
+pub use hints::similar_command::with_similar_command;
 pub use kafka_tools::{KafkaToolArgs, translate_kafka_tool};
 pub use local_node::{
     CheckedKey, ConfigReport, KeyVerdict, LocalNode, LocalNodeExaminer, NamedFile, Secrets,
