@@ -1,18 +1,19 @@
-//! Tables for people. On a terminal they have its width, and never break a number or a name.
+//! Tables for people. On a terminal they have its width, and keep their columns although a name is long.
 
 use std::borrow::Cow;
-use std::cmp::Reverse;
 
 use unicode_width::UnicodeWidthStr;
 
 use super::escape::one_line;
 use super::terminal::{Terminal, Tone};
 use super::units::with_unit;
-use super::wrap::{word_width_max, wrap};
+use super::wrap::{word_width_max, wrap, wrap_within};
 
 const GAP: &str = "  ";
 /// A column of text is not wrapped to less than this.
 const WRAPPED_WIDTH_MIN: usize = 16;
+/// Words up to this width, such as timestamps, are never broken.
+const WHOLE_WORD_WIDTH_MAX: usize = 24;
 /// The titles of columns whose values are words for a state.
 const STATE_TITLES: [&str; 3] = ["STATE", "RESULT", "VERDICT"];
 
@@ -106,7 +107,8 @@ impl Table {
                 return self.lines(&columns, Some(terminal));
             }
         }
-        match self.wrapped_columns(terminal.width) {
+        let whole_words = self.narrowed_columns(terminal.width, false);
+        match whole_words.or_else(|| self.narrowed_columns(terminal.width, true)) {
             Some(columns) => self.lines(&columns, Some(terminal)),
             None => self.paragraphs(terminal),
         }
@@ -135,22 +137,30 @@ impl Table {
         rows.filter_map(move |row| row.get(column)).map(String::as_str)
     }
 
-    /// The columns without the optional ones, with one column of text wrapped. `None` = they are still too wide.
-    fn wrapped_columns(&self, width: usize) -> Option<Vec<Column>> {
+    /// The columns without the optional ones, after the widest columns of text were narrowed to fit. With `cuts_words`,
+    /// a column can become narrower than its longest word. `None` = they are still too wide.
+    fn narrowed_columns(&self, width: usize, cuts_words: bool) -> Option<Vec<Column>> {
         let mut columns = self.columns(self.optional);
-        let excess = total_width(&columns).saturating_sub(width);
-        let narrowed = |column: &Column| {
-            let longest_words = self.cells(column.index).map(word_width_max);
+        let width_min = |(position, column): (usize, &Column)| {
             let title = self.titles.get(column.index).map_or(0, |title| title.width());
-            let least = longest_words.chain([title, WRAPPED_WIDTH_MIN]).max()?;
-            column.width.checked_sub(excess).filter(|width| *width >= least)
+            let word = self.cells(column.index).map(word_width_max).max().unwrap_or(0);
+            let word = match (cuts_words, position) {
+                (false, _) => word,
+                (true, 0) => 0,
+                (true, _) => word.min(WHOLE_WORD_WIDTH_MAX),
+            };
+            match column.is_number {
+                true => column.width,
+                false => word.max(title).max(WRAPPED_WIDTH_MIN),
+            }
         };
-        let mut texts: Vec<&mut Column> = columns.iter_mut().filter(|column| !column.is_number).collect();
-        texts.sort_by_key(|column| Reverse(column.width));
-        let (width, column) = texts
-            .into_iter()
-            .find_map(|column| Some((narrowed(column)?, column)))?;
-        column.width = width;
+        let widths_min: Vec<usize> = columns.iter().enumerate().map(width_min).collect();
+        for _ in width..total_width(&columns) {
+            let columns = columns.iter_mut().zip(&widths_min);
+            let reducible = columns.filter(|(column, width_min)| column.width > **width_min);
+            let (widest, _) = reducible.max_by_key(|(column, _)| column.width)?;
+            widest.width -= 1;
+        }
         Some(columns)
     }
 
@@ -165,12 +175,26 @@ impl Table {
             };
             push_row(columns, columns.iter().map(title), terminal, &mut lines);
         }
+        let mut heading = None;
         for (at, row) in self.rows.iter().enumerate() {
             let cell = |column: &Column| {
                 let cell = row.get(column.index).map(String::as_str).unwrap_or_default();
                 (cell, self.tone(at, column.index, cell))
             };
-            push_row(columns, columns.iter().map(cell), terminal, &mut lines);
+            let mut cells: Vec<(&str, Tone)> = columns.iter().map(cell).collect();
+            let previous = heading.take();
+            // A long name in the first column stays whole, on a line above its rows.
+            if let (Some(terminal), Some(column), Some((name, _))) =
+                (terminal, columns.first(), cells.first_mut())
+                && word_width_max(name) > column.width
+            {
+                heading = Some(*name);
+                if heading != previous {
+                    lines.extend(wrap(name, terminal.width));
+                }
+                *name = "";
+            }
+            push_row(columns, cells.into_iter(), terminal, &mut lines);
         }
         lines.join("\n")
     }
@@ -246,7 +270,7 @@ fn push_row<'a>(
         .zip(cells)
         .map(|(column, (cell, tone))| match cell.width() <= column.width {
             true => (vec![cell.to_owned()], tone),
-            false => (wrap(cell, column.width), tone),
+            false => (wrap_within(cell, column.width), tone),
         })
         .collect();
     let height = cells.iter().map(|(cell, _)| cell.len()).max().unwrap_or(0);

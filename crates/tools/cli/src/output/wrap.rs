@@ -1,6 +1,6 @@
 //! Breaks text into lines: between words, and in lists after a comma.
 
-use unicode_width::UnicodeWidthStr;
+use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// The parts of the text that stay on one line. Commands in backticks stay whole, so that they can be copied, and a
 /// number stays with the word before it, as in "broker 2".
@@ -53,6 +53,25 @@ pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
     lines.push(line);
     for line in &mut lines {
         line.truncate(line.trim_end().len());
+    }
+    lines
+}
+
+/// Like [`wrap`], but a word that is longer than `width` continues on the next line.
+pub(super) fn wrap_within(text: &str, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    for wrapped in wrap(text, width) {
+        let (mut line, mut used) = (String::new(), 0);
+        for letter in wrapped.chars() {
+            let needed = letter.width().unwrap_or(0);
+            if used + needed > width {
+                lines.push(std::mem::take(&mut line));
+                used = 0;
+            }
+            line.push(letter);
+            used += needed;
+        }
+        lines.push(line);
     }
     lines
 }

@@ -59,6 +59,54 @@ fn text_is_wrapped_between_words() {
     );
 }
 
+fn table<const N: usize>(titles: &'static [&'static str], rows: &[[&str; N]]) -> Table {
+    Table::new(
+        titles,
+        rows.iter().map(|row| row.map(str::to_owned).to_vec()).collect(),
+    )
+}
+
+#[test]
+fn a_long_first_name_is_a_heading_of_its_rows() {
+    let long = "prod.payments.service-0777.events.v1";
+    let rows = [
+        ["orders", "0", "12"],
+        [long, "0", "7"],
+        [long, "1", "0"],
+        ["users", "0", "3"],
+    ];
+    assert_eq!(
+        drawn(&table(&["TOPIC", "PARTITION", "LAG"], &rows), 40),
+        "\
+TOPIC                     PARTITION  LAG
+orders                            0   12
+prod.payments.service-0777.events.v1
+                                  0    7
+                                  1    0
+users                             0    3"
+    );
+}
+
+#[test]
+fn several_columns_are_wrapped_and_a_long_name_continues_in_its_column() {
+    let titles = &["TOOK", "PARTITIONS", "OF WHICH"];
+    let cause = "790 ms waiting for follower 2";
+    let rows = [["812 ms", "orders-0,orders-1,orders-2,orders-3", cause]];
+    assert_eq!(
+        drawn(&table(titles, &rows), 46),
+        "  TOOK  PARTITIONS          OF WHICH
+812 ms  orders-0,orders-1,  790 ms waiting for
+        orders-2,orders-3   follower 2"
+    );
+    let rows = [["812 ms", "prod.payments.service-0777.events.v1-0", cause]];
+    assert_eq!(
+        drawn(&table(titles, &rows), 52),
+        "  TOOK  PARTITIONS                OF WHICH
+812 ms  prod.payments.service-07  790 ms waiting for
+        77.events.v1-0            follower 2"
+    );
+}
+
 #[test]
 fn a_narrow_terminal_gets_a_paragraph_for_each_row() {
     assert_eq!(
@@ -77,7 +125,7 @@ fn a_narrow_terminal_gets_a_paragraph_for_each_row() {
 
 /// A line may only be longer than the terminal if a single word is.
 #[test]
-fn no_width_breaks_a_number_or_a_name() {
+fn no_width_breaks_a_number_or_the_first_name() {
     for table in [group(), slow_requests()] {
         for width in 1..=120 {
             let text = drawn(&table, width);
