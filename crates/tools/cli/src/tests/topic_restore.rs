@@ -59,3 +59,23 @@ async fn a_topic_is_restored_once_its_records_can_be_read() {
         assert!(ran.err.contains(hint), "{}", ran.err);
     }
 }
+
+#[tokio::test]
+async fn a_refusal_suggests_commands_with_their_required_options() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::CreateTopics => call.reply(&CreateTopicsResponse {
+            topics: vec![CreatableTopicResult {
+                error_code: 40,
+                error_message: Some("The backup has no topic 'orders'.".into()),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }),
+        _ => call.basics(&[]),
+    })
+    .await;
+    let ran = strom(&broker.address, "topic restore orders", "").await;
+    for hint in ["`strom backup list`", "`strom backup verify --from URL`"] {
+        assert!(ran.err.contains(hint), "{}", ran.err);
+    }
+}

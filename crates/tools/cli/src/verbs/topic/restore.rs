@@ -163,7 +163,8 @@ fn explain(error: KafkaError, args: &RestoreArgs) -> Error {
             ..
         } if args.configs.is_empty() => Error::failed(
             message,
-            "`strom backup list` shows the times and deleted topics that can be restored, and `strom backup verify` checks one",
+            "`strom backup list` shows the times and deleted topics that can be restored, and \
+             `strom backup verify --from URL` checks a restore point in the object store",
         ),
         error => error.into(),
     }
