@@ -13,7 +13,7 @@ pub enum Error {
     Kafka(#[from] KafkaError),
     #[error(transparent)]
     PasswordFile(#[from] PasswordFileError),
-    /// The validation of a step has failed. The message starts with the location of its declaration.
+    /// A step has failed. After a validation, the message starts with the location of its declaration.
     #[error("{message}")]
     Step {
         message: String,

@@ -12,10 +12,12 @@ use crate::declarations::{Declarations, Secret, Topic};
 use crate::error::Error;
 use crate::fields::Location;
 use crate::plan::{Call, DONE, Plan, Step};
+use crate::topic_batches::TopicBatches;
 
 impl Plan {
     /// Adds the steps that would fail to the refusals, without changing anything.
     pub async fn validate(&mut self, declared: &Declarations, client: &Client) {
+        let mut batches = TopicBatches::send(self, true, client).await;
         for step in self.changes.iter().flat_map(|change| &change.steps) {
             let result = match &step.call {
                 Call::SetPassword { password, .. } => password.read().map(drop),
@@ -24,7 +26,7 @@ impl Plan {
                 | Call::RemovePassword { .. }
                 | Call::CreateAcl(_)
                 | Call::DeleteAcl(_) => Ok(()),
-                call => run(call, true, client).await,
+                call => run(call, true, &mut batches, client).await,
             };
             if let Err(error) = result {
                 self.refusals.push(with_location(step, &error, declared));
@@ -34,11 +36,12 @@ impl Plan {
 
     /// Executes as many changes as possible. Returns the failures.
     pub async fn execute(&mut self, client: &Client) -> Vec<Error> {
+        let mut batches = TopicBatches::send(self, false, client).await;
         let mut failures = Vec::new();
         for change in &mut self.changes {
             change.result = Some(DONE);
             for step in &change.steps {
-                if let Err(error) = run(&step.call, false, client).await {
+                if let Err(error) = run(&step.call, false, &mut batches, client).await {
                     change.result = Some("failed");
                     failures.push(error);
                     break;
@@ -69,7 +72,15 @@ fn with_location(step: &Step, error: &Error, declared: &Declarations) -> Error {
     }
 }
 
-async fn run(call: &Call, validate_only: bool, client: &Client) -> Result<(), Error> {
+async fn run(
+    call: &Call,
+    validate_only: bool,
+    batches: &mut TopicBatches,
+    client: &Client,
+) -> Result<(), Error> {
+    if let Some(result) = batches.take_result(call) {
+        return result;
+    }
     match call {
         Call::CreateTopic { name, topic } => create(name, topic, validate_only, client).await?,
         Call::GrowTopic { name, partitions } => {

@@ -22,6 +22,7 @@ mod export;
 mod fields;
 mod ownership;
 mod plan;
+mod topic_batches;
 
 pub use cluster_state::{ClusterState, ExportedKind, TopicState};
 pub use comparison::{Comparison, PruneKind};

@@ -13,6 +13,9 @@ use crate::fields::Location;
 /// The result of a change that has succeeded.
 pub(crate) const DONE: &str = "done";
 
+/// Takes the name of a field and its value, and returns the text to show.
+type ValueFormat = fn(&str, &str) -> String;
+
 /// The changes to make, in their order. Its serialized form is the output of `strom apply` for programs.
 #[derive(Debug, Default, Serialize)]
 pub struct Plan {
@@ -114,6 +117,11 @@ impl Plan {
 
     /// The plan for people: the changes with their fields, and a summary.
     pub fn lines(&self) -> Vec<String> {
+        self.lines_with(unchanged)
+    }
+
+    /// Like [`Self::lines`], with another form of the values.
+    pub fn lines_with(&self, format: ValueFormat) -> Vec<String> {
         let mut lines = Vec::new();
         for change in &self.changes {
             lines.push(change.heading());
@@ -121,7 +129,7 @@ impl Plan {
                 change
                     .fields
                     .iter()
-                    .map(|field| format!("    {}", field.summary())),
+                    .map(|field| format!("    {}", field.summary(format))),
             );
         }
         lines.push(self.summary());
@@ -146,15 +154,16 @@ impl Change {
 
     /// The change in one line.
     pub fn summary(&self) -> String {
-        let fields = self.fields.iter().map(FieldChange::summary);
+        let fields = self.fields.iter().map(|field| field.summary(unchanged));
         let parts: Vec<String> = [self.heading()].into_iter().chain(fields).collect();
         parts.join(", ")
     }
 }
 
 impl FieldChange {
-    fn summary(&self) -> String {
+    fn summary(&self, format: ValueFormat) -> String {
         let field = &self.field;
+        let shown = |value: &str| format(field, or_empty(value));
         match (self.from.as_deref().map(shown), self.to.as_deref().map(shown)) {
             (None, None) => field.clone(),
             (None, Some(to)) => format!("{field}: {to}"),
@@ -164,7 +173,11 @@ impl FieldChange {
     }
 }
 
+fn unchanged(_field: &str, value: &str) -> String {
+    value.to_owned()
+}
+
 /// An empty value is not the default. An empty `cleanup.policy`, for example, keeps all records.
-fn shown(value: &str) -> &str {
+fn or_empty(value: &str) -> &str {
     if value.is_empty() { "(empty)" } else { value }
 }

@@ -12,7 +12,7 @@ use strom_kafka_codec::messages::*;
 use tempfile::TempDir;
 
 use super::fake_broker::{Answer, Call, FakeBroker};
-use super::{CommandResult, golden, strom};
+use super::{CommandResult, golden, parse, run_with, strom};
 use crate::ExitCode;
 
 type ReceivedChanges = Arc<Mutex<Vec<(ApiKey, bool)>>>;
@@ -36,19 +36,17 @@ fn change(call: &Call) -> (Option<bool>, Answer) {
     match call.key {
         ApiKey::CreateTopics => {
             let request: CreateTopicsRequest = call.read();
-            let name = request.topics[0].name.clone();
-            let is_wrong = request.topics[0]
-                .configs
-                .iter()
-                .any(|config| config.name == "retension.ms");
-            let result = CreatableTopicResult {
-                name,
-                error_code: if is_wrong { 40 } else { 0 },
-                error_message: is_wrong.then(|| "Unknown topic config name: retension.ms".into()),
-                ..Default::default()
-            };
+            let results = request.topics.iter().map(|topic| {
+                let is_wrong = topic.configs.iter().any(|config| config.name == "retension.ms");
+                CreatableTopicResult {
+                    name: topic.name.clone(),
+                    error_code: if is_wrong { 40 } else { 0 },
+                    error_message: is_wrong.then(|| "Unknown topic config name: retension.ms".into()),
+                    ..Default::default()
+                }
+            });
             let response = CreateTopicsResponse {
-                topics: vec![result],
+                topics: results.collect(),
                 ..Default::default()
             };
             (Some(request.validate_only), call.reply(&response))
@@ -206,4 +204,63 @@ async fn files_are_read_in_different_encodings() {
         assert!(ran.out.ends_with("1 to create, 1 to change\n"), "{}", ran.out);
         assert_eq!(ran.err.contains("read as ISO-8859-1"), is_guessed, "{}", ran.err);
     }
+}
+
+fn new_topics(count: usize, partitions: i32) -> String {
+    let topic = |number| {
+        format!("---\nkind: KafkaTopic\nmetadata: {{name: t{number}}}\nspec: {{partitions: {partitions}}}\n")
+    };
+    (0..count).map(topic).collect()
+}
+
+#[tokio::test]
+async fn topics_are_validated_and_created_in_batches() {
+    for (count, partitions, batches) in [(250, 1, 3), (5, 400, 3)] {
+        let (broker, _) = broker().await;
+        let (_folder, path) = file(&new_topics(count, partitions));
+        let ran = apply(&broker, &format!("-f {path} --yes -o json")).await;
+        assert_eq!(ran.out.matches("\"done\"").count(), count, "{}", ran.err);
+        assert_eq!(broker.count(ApiKey::CreateTopics), 2 * batches);
+    }
+}
+
+#[tokio::test]
+async fn a_rejected_topic_of_a_batch_is_reported_with_its_line() {
+    let (broker, seen) = broker().await;
+    let wrong = "kind: KafkaTopic\nmetadata: {name: wrong}\nspec: {config: {retension.ms: 1}}\n";
+    let (_folder, path) = file(&format!("{wrong}{}", new_topics(5, 1)));
+    let ran = apply(&broker, &format!("-f {path} --yes")).await;
+    assert!(
+        ran.err.contains("topics.yaml:3: topic wrong: INVALID_CONFIG"),
+        "{}",
+        ran.err
+    );
+    assert_eq!(*seen.lock().unwrap(), [(ApiKey::CreateTopics, true); 2]);
+}
+
+#[tokio::test]
+async fn a_batch_is_not_repeated_if_its_response_is_lost() {
+    let broker = FakeBroker::start(|call| match change(call) {
+        (Some(false), _) => Answer::Hangup,
+        (_, answer) => answer,
+    })
+    .await;
+    let (_folder, path) = file(&new_topics(3, 1));
+    let ran = apply(&broker, &format!("-f {path} --yes")).await;
+    assert_eq!(ran.code, ExitCode::Failed);
+    assert_eq!(ran.err.matches("it is unknown whether").count(), 3, "{}", ran.err);
+    assert_eq!(broker.count(ApiKey::CreateTopics), 2);
+}
+
+#[tokio::test]
+async fn a_plan_has_units_on_a_terminal() {
+    let (broker, _) = broker().await;
+    let (_folder, path) = file(&TOPICS.replace("ms: 5", "ms: 7d"));
+    let verb = parse(&broker.address, &format!("apply -f {path} --dry-run"));
+    let ran = run_with(verb, "", None, |output| output.on_terminal(80)).await;
+    assert!(
+        ran.out.contains("retention.ms: 86400000 (1d) → 604800000 (7d)"),
+        "{}",
+        ran.out
+    );
 }

@@ -13,7 +13,7 @@ use strom_types::quantity;
 use crate::args::ConnectionArgs;
 use crate::exit::{Error, ExitCode};
 use crate::kafka::Client;
-use crate::output::{Block, Format, Output, View};
+use crate::output::{Block, Format, Output, View, with_unit};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -138,6 +138,10 @@ impl ExportChoice {
 impl View for Plan {
     fn blocks(&self) -> Vec<Block> {
         self.lines().into_iter().map(Block::Line).collect()
+    }
+
+    fn terminal_blocks(&self) -> Vec<Block> {
+        self.lines_with(with_unit).into_iter().map(Block::Line).collect()
     }
 }
 
