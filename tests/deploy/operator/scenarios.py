@@ -244,7 +244,7 @@ def resyncs_repair_drift(release):
     wait_for("the ACLs", lambda: release.acls("greta") == {("READ", "steady")})
     wait_for("the new password", lambda: (secret := release.secret("greta"))["password"] == "second" and release.run_as(secret))
     assert not release.run_as(first)
-    release.node.run("user", "add", "greta")
+    release.node.run("user", "add", "greta", "--yes")
     wait_for("the password of the Secret", lambda: release.run_as(release.secret("greta")))
     assert release.get(TOPIC, "steady")["metadata"]["resourceVersion"] == version, "resyncs have rewritten the status"
     release.operate()

@@ -437,7 +437,6 @@ async fn results_match_the_golden_files() {
         ("acl-list", "acl list"),
         ("user-list", "user list"),
         ("quota-describe", "quota describe"),
-        ("txn-list", "txn list"),
         ("txn-describe", "txn describe payments"),
         ("txn-find-hanging", "txn find-hanging --topic orders"),
         ("quorum-status", "quorum status"),

@@ -220,6 +220,9 @@ async fn replacing_a_password_with_a_generated_one_needs_confirmation() {
         "{}",
         refused.err
     );
+    let script = strom(&broker.address, "user add alice", "secret\n").await;
+    assert_eq!(script.code, ExitCode::Usage);
+    assert!(script.err.contains("add --yes"), "{}", script.err);
     assert!(seen.lock().unwrap().is_empty());
     for (line, input) in [
         ("user add alice", "y\n"),
@@ -250,7 +253,7 @@ async fn a_password_is_sent_salted() {
         let expected = ScramCredential::from_password(*mechanism, "open sesame", &sent.salt, 5000);
         assert_eq!(of_sent, expected);
     }
-    let made_up = strom(&broker.address, "user add alice -o json", "").await;
+    let made_up = strom(&broker.address, "user add alice --yes -o json", "").await;
     let shown: serde_json::Value = serde_json::from_str(&made_up.out).unwrap();
     assert_eq!(shown["password"].as_str().map(str::len), Some(24));
     assert!(made_up.err.contains("alice already existed"), "{}", made_up.err);

@@ -7,7 +7,7 @@ use super::golden::{answer, check, mask_port};
 use super::scripted_cluster::{ScriptedCluster, nowhere};
 use super::{parse, run_with};
 
-const COMMANDS: [&str; 15] = [
+const COMMANDS: [&str; 14] = [
     "topic list",
     "topic describe orders --offsets",
     "topic offsets orders",
@@ -20,7 +20,6 @@ const COMMANDS: [&str; 15] = [
     "acl list",
     "user list",
     "quota describe",
-    "txn list",
     "quorum status",
     "features describe",
 ];

@@ -1,4 +1,4 @@
-//! Topics that Kafka's tools select with regular expressions, against a scripted broker.
+//! Topics that are selected with wildcards or regular expressions, against a scripted broker.
 
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::DeleteTopicsResponse;
@@ -32,4 +32,24 @@ async fn only_matching_topics_are_listed_and_deleted() {
     }
     let ran = strom(&broker.address, "topic describe --regex --topic=x.*", "").await;
     assert!(ran.err.contains("no topic matches x.*"), "{}", ran.err);
+}
+
+#[tokio::test]
+async fn topics_are_listed_by_patterns() {
+    let topics = [("prod-payments", 1), ("prod.payments", 1), ("prod.users", 1)];
+    let broker = FakeBroker::start(move |call| call.basics(&topics)).await;
+    for (rest, expected) in [
+        ("list prod.pay*", "prod.payments\n"),
+        ("list prod?payments", "prod-payments\nprod.payments\n"),
+        ("list *users prod-payments", "prod-payments\nprod.users\n"),
+        ("list --regex prod.pay.*", "prod-payments\nprod.payments\n"),
+        ("--regex list .*user[a-z]{1,2}", "prod.users\n"),
+        ("list payments[", ""),
+    ] {
+        let ran = strom(&broker.address, &format!("topic {rest} --names"), "").await;
+        assert_eq!((ran.code, ran.out.as_str()), (ExitCode::Ok, expected), "{rest}");
+        assert_eq!(ran.err.contains("no topic matches"), expected.is_empty());
+    }
+    let invalid = strom(&broker.address, "topic list --regex payments[", "").await;
+    assert_eq!(invalid.code, ExitCode::Usage);
 }

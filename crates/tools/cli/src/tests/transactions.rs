@@ -18,8 +18,10 @@ use strom_kafka_codec::messages::{
 };
 
 use super::fake_broker::{Answer, Call, FakeBroker};
+use super::golden::{self, check};
 use super::strom;
 use crate::ExitCode;
+use crate::datetime::Timestamp;
 
 /// Producer 7 is `payments` and writes to partition 0 of `orders`. Producer 8 has a hanging transaction in partition
 /// 1.
@@ -190,4 +192,30 @@ async fn hanging_transactions_are_not_reported_while_a_coordinator_is_missing() 
         assert!(refused.err.contains("have no leader"), "{}", refused.err);
     }
     assert_eq!(broker.count(ApiKey::WriteTxnMarkers), 0);
+}
+
+#[tokio::test]
+async fn open_transactions_are_listed_with_their_age() {
+    let list = async |state: &'static str, start: i64, format: &str| {
+        let broker = FakeBroker::start(move |call| match call.key {
+            ApiKey::DescribeTransactions => call.reply(&DescribeTransactionsResponse {
+                transaction_states: vec![describe_transactions_response::TransactionState {
+                    transaction_state: state.into(),
+                    transaction_start_time_ms: start,
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }),
+            _ => golden::answer(call),
+        })
+        .await;
+        strom(&broker.address, &format!("txn list -o {format}"), "")
+            .await
+            .out
+    };
+    let start = Timestamp::now().0 - 26 * 3_600_000;
+    check("txn-list.table", &list("Ongoing", start, "table").await);
+    check("txn-list.json", &list("Ongoing", 1_769_848_200_000, "json").await);
+    let ended = list("CompleteCommit", start, "table").await;
+    assert!(ended.ends_with("  -\n"), "{ended}");
 }

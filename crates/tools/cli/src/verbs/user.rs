@@ -14,7 +14,7 @@ use crate::hints::similar_name::with_similar_name;
 use crate::kafka::passwords::{generate_password, read_password};
 use crate::kafka::users::{Credential, NewCredential, mechanism_name};
 use crate::kafka::{Client, KafkaError};
-use crate::output::{Block, Output, View};
+use crate::output::{Block, Output, View, one_line};
 use crate::text_file::{Content, Lines};
 
 const EXAMPLES: &str = "\
@@ -64,7 +64,7 @@ struct AddArgs {
     /// File with the password in its first line, or - for standard input
     #[arg(long, value_name = "FILE", conflicts_with = "password")]
     password_file: Option<PathBuf>,
-    /// Replace the password of an existing user without asking; without a terminal, this is the default
+    /// Replace the password of an existing user with a generated one without asking
     #[arg(long, short = 'y', visible_alias = "yes")]
     replace: bool,
     /// Login mechanism, SCRAM-SHA-256 or SCRAM-SHA-512; may be repeated [default: both, with the same password]
@@ -214,8 +214,8 @@ async fn add(args: &AddArgs, client: &Client, output: &mut Output) -> Result<(),
     })
 }
 
-/// Whether the user already has a password. A generated one locks out all clients that use the old one, so a person
-/// must confirm it.
+/// Whether the user already has a password. A generated one locks out all clients that use the old one, so it
+/// needs confirmation.
 async fn is_replaced(
     args: &AddArgs,
     mechanisms: &[ScramMechanism],
@@ -231,9 +231,18 @@ async fn is_replaced(
     let is_new = |mechanism| mechanisms.iter().any(|new| new.code() == mechanism);
     has.retain(|credential| credential.user == *name && is_new(credential.mechanism));
     let is_given = args.password.is_some() || args.password_file.is_some();
-    if !has.is_empty() && !is_given && !args.replace && output.is_attended() {
-        output.note(&format!("user {name} already exists"));
-        output.ask("Replace the password with a new one?", false, "")?;
+    if !has.is_empty() && !is_given {
+        output.ask(
+            &format!(
+                "The user {} already exists. Replace the password with a new one?",
+                one_line(name)
+            ),
+            args.replace,
+            &format!(
+                "user {name} already exists; add --yes to replace the password with a generated one, or use \
+                 --password-file - to read it from standard input"
+            ),
+        )?;
     }
     Ok(!has.is_empty())
 }

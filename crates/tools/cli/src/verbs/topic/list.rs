@@ -12,6 +12,12 @@ use crate::output::{Block, Output, View};
 /// List topics
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ListArgs {
+    /// Names to list, in which * matches any text and ? one character, such as 'prod.pay*' [default: all]
+    #[arg(value_name = "PATTERN")]
+    patterns: Vec<String>,
+    /// Read the patterns as regular expressions that match whole names
+    #[arg(long)]
+    regex: bool,
     /// Also list internal topics (__consumer_offsets, __transaction_state)
     #[arg(long, short)]
     internal: bool,
@@ -19,14 +25,22 @@ pub(crate) struct ListArgs {
     #[arg(long)]
     names: bool,
     /// For kafka-topics: regular expressions for the names
-    #[arg(
-        long,
-        hide = true,
-        value_name = "REGEX",
-        value_delimiter = ',',
-        default_value = ".*"
-    )]
+    #[arg(long, hide = true, value_name = "REGEX", value_delimiter = ',')]
     matching: Vec<String>,
+}
+
+impl ListArgs {
+    fn filter(&self) -> Result<NameFilter, Error> {
+        let patterns = self.patterns.iter().map(|pattern| match self.regex {
+            true => pattern.clone(),
+            false => regex::escape(pattern).replace(r"\*", ".*").replace(r"\?", "."),
+        });
+        let mut expressions: Vec<String> = patterns.chain(self.matching.iter().cloned()).collect();
+        if expressions.is_empty() {
+            expressions.push(".*".to_owned());
+        }
+        NameFilter::new(&expressions, &[]).map_err(Error::Usage)
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -70,13 +84,20 @@ impl View for TopicList {
 }
 
 pub(super) async fn run(args: &ListArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
-    let filter = NameFilter::new(&args.matching, &[]).map_err(Error::Usage)?;
+    let filter = args.filter()?;
     let all = client.all_topics().await?;
     let shown = all
         .iter()
         .filter(|topic| (args.internal || !topic.internal) && filter.selects(&topic.name));
+    let topics: Vec<ListedTopic> = shown.map(listed).collect();
+    if topics.is_empty() && !args.patterns.is_empty() {
+        let patterns = args.patterns.join(" or ");
+        output.note(&format!(
+            "no topic matches {patterns}; a pattern must match the whole name"
+        ));
+    }
     output.show(&TopicList {
-        topics: shown.map(listed).collect(),
+        topics,
         names: args.names,
     })
 }

@@ -1,15 +1,17 @@
 //! `strom txn list`: shows transactional ids.
 
 use clap::Args;
+use futures::{StreamExt, stream};
 use serde::Serialize;
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::ListTransactionsRequest;
 
+use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::kafka::transactions::ListedTransaction;
 use crate::kafka::units::milliseconds;
 use crate::kafka::{Client, KafkaError};
-use crate::output::{Block, Output, View};
+use crate::output::{Block, Output, View, human_duration, or_dash};
 use crate::verbs::broker::describe_cluster;
 
 /// Kafka's `TransactionState`.
@@ -22,7 +24,12 @@ const STATES: [&str; 6] = [
     "CompleteAbort",
 ];
 
-/// List transactional ids with their state and coordinator
+/// The states of a transaction that has begun and is not complete.
+const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
+/// Transactions that are described at the same time.
+const CONCURRENT_REQUESTS: usize = 16;
+
+/// List transactional ids with their coordinator, their state and the age of open transactions
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ListArgs {
     /// Minimum age of the transaction, in milliseconds or with a unit such as 5m
@@ -49,6 +56,8 @@ struct TransactionRow {
     coordinator: i32,
     producer_id: i64,
     state: String,
+    /// Null unless the transaction is open.
+    start_time_ms: Option<i64>,
 }
 
 #[derive(Serialize)]
@@ -57,16 +66,20 @@ struct TransactionList(Vec<TransactionRow>);
 
 impl View for TransactionList {
     fn blocks(&self) -> Vec<Block> {
+        let now = Timestamp::now().0;
+        // The clock of the coordinator may be ahead.
+        let age = |start: i64| human_duration(u64::try_from(now.saturating_sub(start)).unwrap_or(0));
         let row = |listed: &TransactionRow| {
             vec![
                 listed.transactional_id.clone(),
                 listed.coordinator.to_string(),
                 listed.producer_id.to_string(),
                 listed.state.clone(),
+                or_dash(listed.start_time_ms.map(age)),
             ]
         };
         vec![Block::table(
-            &["TRANSACTIONAL ID", "COORDINATOR", "PRODUCER", "STATE"],
+            &["TRANSACTIONAL ID", "COORDINATOR", "PRODUCER", "STATE", "AGE"],
             self.0.iter().map(row).collect(),
         )]
     }
@@ -83,13 +96,27 @@ pub(super) async fn run(args: &ListArgs, client: &Client, output: &mut Output) -
         ..Default::default()
     };
     let listed = list_everywhere(client, &filter).await?;
-    let listed = listed.into_iter().map(|listed| TransactionRow {
-        transactional_id: listed.transactional_id,
-        coordinator: listed.coordinator,
-        producer_id: listed.producer_id,
-        state: listed.state,
+    let rows = stream::iter(listed).map(|listed| async move {
+        TransactionRow {
+            start_time_ms: start_time_ms(client, &listed).await,
+            transactional_id: listed.transactional_id,
+            coordinator: listed.coordinator,
+            producer_id: listed.producer_id,
+            state: listed.state,
+        }
     });
-    output.show(&TransactionList(listed.collect()))
+    let rows = rows.buffered(CONCURRENT_REQUESTS).collect().await;
+    output.show(&TransactionList(rows))
+}
+
+/// The start of an open transaction. `None` if it has ended since it was listed, or cannot be described.
+async fn start_time_ms(client: &Client, listed: &ListedTransaction) -> Option<i64> {
+    if !OPEN_STATES.contains(&listed.state.as_str()) {
+        return None;
+    }
+    let described = client.describe_transaction(&listed.transactional_id).await.ok()?;
+    let is_open = OPEN_STATES.contains(&described.transaction_state.as_str());
+    Some(described.transaction_start_time_ms).filter(|start| is_open && *start >= 0)
 }
 
 /// Lists transactions from all brokers that are up, since each broker returns only those that it coordinates.
