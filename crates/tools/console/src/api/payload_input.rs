@@ -55,6 +55,11 @@ pub(super) struct HeaderInput {
 }
 
 impl MessageAddress {
+    /// The partition of the message, if it is in this topic.
+    pub(super) fn partition_in(&self, topic: &str) -> Option<i32> {
+        (self.topic == topic).then_some(self.partition)
+    }
+
     /// Reads the message. Masked fields would become visible in a topic without the same masks, so this is refused.
     pub(super) async fn read(&self, app: &App, user: &User, target: &str) -> Result<Record, ApiError> {
         let (source, target) = (app.masks.of_topic(&self.topic), app.masks.of_topic(target));

@@ -86,12 +86,21 @@ pub(super) async fn produce(
         value: value.as_deref(),
         headers: &headers,
     };
-    let partition = choose_partition(client, &topic, new.partition, key.as_deref()).await?;
+    // Producers use different partitioners, so only the original shows where the records of its key belong.
+    let same_key = new.source.filter(|_| original_key == Some(key.as_ref()));
+    let original = same_key.and_then(|source| source.partition_in(&topic));
+    let wanted = new.partition.or(original);
+    let partition = choose_partition(client, &topic, wanted, key.as_deref()).await?;
+    if let Some(original) = original.filter(|original| *original != partition && key.is_some()) {
+        warnings.push(format!(
+            "The original is in partition {original}. Ordering by key and log compaction only work within a partition."
+        ));
+    }
     let offset = match new.execute {
         true => Some(send(client, &topic, partition, &batch(&record)?).await?),
         false => None,
     };
-    let is_random = new.partition.is_none() && key.is_none();
+    let is_random = wanted.is_none() && key.is_none();
     Ok(Json(ProduceResult {
         executed: new.execute,
         partition: (new.execute || !is_random).then_some(partition),

@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
+use strom_kafka_client::partitioner::partition_of;
 use strom_kafka_codec::ApiKey;
 
 use super::fake_cluster::{Records, start};
@@ -151,5 +152,37 @@ async fn messages_are_written_and_sent_again() {
     assert_eq!(
         (status, &refused["error"]),
         (StatusCode::FORBIDDEN, &json!("forbidden"))
+    );
+}
+
+#[tokio::test]
+async fn a_message_that_is_sent_again_stays_in_its_partition() {
+    // One of these is not where Java's partitioner would put it.
+    let same_key = |partition| (partition, vec![(10, &b"ann"[..], &b"1"[..])]);
+    let broker = start(Records::from([same_key(0), same_key(1)])).await;
+    let mut browser = Browser::open(config(&broker.address));
+    let mut plan = async |from: i32, key: Value, to: Option<i32>| {
+        let source = json!({"topic": "orders", "partition": from, "offset": 0});
+        let body = json!({"source": source, "key": key, "partition": to, "execute": false});
+        browser.post("/api/topics/orders/messages", body).await.1
+    };
+    for from in [0, 1] {
+        for key in [json!("original"), json!({"text": "ann"})] {
+            let same = plan(from, key, None).await;
+            assert_eq!(
+                (&same["partition"], &same["warnings"]),
+                (&json!(from), &Value::Null)
+            );
+        }
+        let other_key = plan(from, json!({"text": "bob"}), None).await;
+        assert_eq!(other_key["partition"], partition_of(b"bob", 2));
+    }
+    let moved = plan(0, json!("original"), Some(1)).await;
+    assert_eq!(moved["partition"], 1);
+    assert!(
+        moved["warnings"][0]
+            .as_str()
+            .unwrap()
+            .starts_with("The original is in partition 0.")
     );
 }
