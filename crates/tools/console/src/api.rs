@@ -27,6 +27,7 @@ mod subjects;
 mod summary;
 mod topics;
 mod traffic;
+mod transactions;
 mod uploaded_schemas;
 mod users;
 
@@ -67,6 +68,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         )
         .route("/api/brokers/{id}/cordon", post(brokers::set_cordoned))
         .route("/api/clients", get(clients::list))
+        .route("/api/transactions", get(transactions::list))
         .route("/api/mirrors", get(mirrors::list))
         .route("/api/topics", get(topics::list).post(topics::create))
         .route("/api/topics/{topic}", get(topics::describe))

@@ -19,6 +19,7 @@ mod single_sign_on;
 mod streams_groups;
 mod subjects;
 mod traffic;
+mod transactions;
 
 #[path = "../../cli/src/tests/fake_broker.rs"]
 #[allow(dead_code)] // the CLI's tests use more of it

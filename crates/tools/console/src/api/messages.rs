@@ -20,7 +20,7 @@ use crate::app::App;
 use crate::error::{ApiError, ErrorKind, Json};
 use crate::messages::{
     BrowseRequest, DETAIL_LIMITS, Deserializer, Filter, Message, MessagePage, Order, Search, SearchScope,
-    SelectedFormats, Start, Tail, TailEvent, TimeRange, browse, cursor_of, read_one, tail,
+    SelectedFormats, Start, Tail, TailEvent, TimeRange, browse, cursor_of, find_outcomes, read_one, tail,
 };
 use crate::query::Query;
 use crate::user::User;
@@ -74,6 +74,16 @@ fn partitions(query: &Query) -> Result<Vec<i32>, ApiError> {
         .map_err(|_| ApiError::bad_request("partitions: expected numbers, separated by commas"))
 }
 
+fn read_committed(query: &Query) -> Result<bool, ApiError> {
+    match query.get("isolation") {
+        None | Some("read_uncommitted") => Ok(false),
+        Some("read_committed") => Ok(true),
+        Some(_) => Err(ApiError::bad_request(
+            "isolation: expected read_uncommitted or read_committed",
+        )),
+    }
+}
+
 fn start(query: &Query) -> Result<Start, ApiError> {
     if let Some(cursor) = query.get("cursor") {
         return cursor_of(cursor).map(Start::Cursor);
@@ -100,6 +110,7 @@ pub(super) async fn list(
             Some("oldest") => Order::Oldest,
             Some(_) => return Err(ApiError::bad_request("order: expected newest or oldest")),
         },
+        read_committed: read_committed(&query)?,
         start: start(&query)?,
         times: times(&query)?,
         limit: query.number("limit")?.unwrap_or(LIMIT).clamp(1, LIMIT_MAX),
@@ -119,9 +130,11 @@ pub(super) async fn one(
     let deserializer = deserializer(&app, &user, &topic, &query).await?;
     let _permit = app.reader_permit().await?;
     let key = TopicPartition::new(&topic, partition);
-    let (record, time_of) = read_one(&user.session.client, key, offset).await?;
-    let message = Message::of(partition, &record, time_of, &deserializer, DETAIL_LIMITS);
-    Ok(Json(message.await))
+    let (record, batch) = read_one(&user.session.client, key, offset).await?;
+    let mut message = Message::of(partition, &record, &batch, &deserializer, DETAIL_LIMITS).await;
+    let transactions = Vec::from_iter(&mut message.transaction);
+    find_outcomes(&user.session.client, &topic, transactions).await;
+    Ok(Json(message))
 }
 
 /// The raw bytes, as a download, so that browsers do not interpret them as a page.
@@ -168,6 +181,7 @@ pub(super) async fn follow(
     let request = Tail {
         client: session.client.with_own_connections(TAIL_TIMEOUT),
         keys: keys.collect(),
+        read_committed: read_committed(&query)?,
         search: search(&query)?,
         deserializer: deserializer(&app, &user, &topic, &query).await?,
     };

@@ -26,6 +26,7 @@ pub(super) struct Partition {
     offline: Vec<i32>,
     start: Option<Offset>,
     end: Option<Offset>,
+    last_stable: Option<Offset>,
     bytes: Option<u64>,
 }
 
@@ -51,6 +52,7 @@ pub(super) async fn list(
         offline: view.offline.clone(),
         start: None,
         end: None,
+        last_stable: None,
         bytes: largest(&sizes, &TopicPartition::new(&name, partition)),
     });
     let mut page = listing.page(partitions.collect(), order, app.clock.wall().0);
@@ -60,18 +62,28 @@ pub(super) async fn list(
         .filter(|key| shown.contains(&key.partition))
         .collect();
     // If a request fails, the partitions are shown without offsets.
-    let (starts, ends) = tokio::join!(offsets(client, &led, EARLIEST), offsets(client, &led, LATEST));
+    let (starts, ends) = tokio::join!(
+        offsets(client, &led, EARLIEST, false),
+        offsets(client, &led, LATEST, false)
+    );
+    // These come after the end offsets, because new records would otherwise look like an open transaction.
+    let answered: Vec<TopicPartition> = ends.keys().cloned().collect();
+    let stable = offsets(client, &answered, LATEST, true).await;
     for partition in &mut page.items {
         let key = TopicPartition::new(&name, partition.partition);
         partition.start = starts.get(&key).copied();
         partition.end = ends.get(&key).copied();
+        partition.last_stable = stable.get(&key).copied().min(partition.end);
     }
     Ok(Json(page))
 }
 
-async fn offsets(client: &Client, of: &[TopicPartition], timestamp: i64) -> Offsets {
+async fn offsets(client: &Client, of: &[TopicPartition], timestamp: i64, read_committed: bool) -> Offsets {
     let specs: OffsetSpecs = of.iter().map(|key| (key.clone(), timestamp)).collect();
-    client.list_offsets(&specs, false).await.unwrap_or_default()
+    client
+        .list_offsets(&specs, read_committed)
+        .await
+        .unwrap_or_default()
 }
 
 /// Size of each replica, by partition and broker. Replicas on unreachable brokers are missing.

@@ -7,12 +7,13 @@ use serde::Serialize;
 use strom_kafka_client::fetch::{FetchSettings, FetchedPartition, Fetcher};
 use strom_kafka_client::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, Deadline, TopicPartition};
-use strom_records::{MAX_DECOMPRESSED_BYTES, Record, TimestampType};
+use strom_records::{BatchHeader, MAX_DECOMPRESSED_BYTES, Record};
 use strom_types::{ErrorCode, Offset};
 use tokio::time::timeout;
 
 use super::deserializer::Deserializer;
 use super::message::{LIST_LIMITS, Message};
+use super::outcome::find_outcomes;
 use super::partition_reader::{Order, PartitionReader, Window};
 use super::search::Search;
 use crate::error::{ApiError, ErrorKind};
@@ -56,6 +57,7 @@ pub(crate) struct BrowseRequest<'a> {
     /// All partitions if this is empty.
     pub(crate) partitions: Vec<i32>,
     pub(crate) order: Order,
+    pub(crate) read_committed: bool,
     pub(crate) start: Start,
     pub(crate) times: TimeRange,
     pub(crate) limit: usize,
@@ -122,7 +124,14 @@ pub(crate) async fn browse(request: &BrowseRequest<'_>) -> Result<MessagePage, A
         let message = format!("the partition leaders of {} do not respond", request.topic);
         return Err(ApiError::new(ErrorKind::Timeout, message));
     }
-    let messages = merge(&mut readers, request.limit);
+    let mut messages = merge(&mut readers, request.limit);
+    if !request.read_committed {
+        let transactions = messages
+            .iter_mut()
+            .flat_map(|message| &mut message.transaction)
+            .collect();
+        find_outcomes(request.client, request.topic, transactions).await;
+    }
     let left = readers
         .iter()
         .filter_map(|(partition, reader)| Some(format!("{partition}:{}", reader.cursor()?)));
@@ -229,7 +238,7 @@ impl BrowseRequest<'_> {
 
     async fn offsets(&self, of: &[TopicPartition], timestamp: i64) -> Result<Offsets, ApiError> {
         let specs: OffsetSpecs = of.iter().map(|key| (key.clone(), timestamp)).collect();
-        Ok(self.client.list_offsets(&specs, false).await?)
+        Ok(self.client.list_offsets(&specs, self.read_committed).await?)
     }
 
     /// The partitions whose unread messages may still belong on this page.
@@ -264,7 +273,7 @@ impl BrowseRequest<'_> {
                     .map(|reader| (*id, reader.window(len, self.limit))),
             );
         }
-        let mut fetcher = Fetcher::new(self.client, settings(len, scanned));
+        let mut fetcher = Fetcher::new(self.client, settings(len, scanned, self.read_committed));
         let key = |id: &i32| TopicPartition::new(self.topic, *id);
         fetcher.assign(
             windows
@@ -324,7 +333,6 @@ impl BrowseRequest<'_> {
                 return Ok(false);
             }
             scanned.bytes += u64::try_from(batch.header.total_len()).unwrap_or(0);
-            let time_of = batch.header.timestamp_type();
             for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
                 let record = record.map_err(unreadable)?;
                 if !window.range.contains(&record.offset) {
@@ -335,7 +343,7 @@ impl BrowseRequest<'_> {
                 let is_wanted = self.times.contains(record.timestamp)
                     && self.search.matches(&record, &self.deserializer).await;
                 let message = match is_wanted {
-                    true => Some(self.message(part.key.partition, &record, time_of).await),
+                    true => Some(self.message(part.key.partition, &record, &batch.header).await),
                     false => None,
                 };
                 window.add(record.offset, record.timestamp, message);
@@ -344,19 +352,20 @@ impl BrowseRequest<'_> {
         Ok(true)
     }
 
-    async fn message(&self, partition: i32, record: &Record, time_of: TimestampType) -> Message {
-        Message::of(partition, record, time_of, &self.deserializer, LIST_LIMITS).await
+    async fn message(&self, partition: i32, record: &Record, batch: &BatchHeader) -> Message {
+        let message = Message::of(partition, record, batch, &self.deserializer, LIST_LIMITS).await;
+        message.read_with(self.read_committed)
     }
 }
 
 /// Limits each fetch to the expected size of a window, because records after the window are discarded.
-fn settings(window: i64, scanned: &ScanProgress) -> FetchSettings {
+fn settings(window: i64, scanned: &ScanProgress, read_committed: bool) -> FetchSettings {
     let record_bytes = scanned.bytes.checked_div(scanned.records).unwrap_or(1 << 10);
     let expected = u64::try_from(window).unwrap_or(0).saturating_mul(record_bytes);
     FetchSettings {
+        read_committed,
         max_wait: Duration::from_millis(100),
         max_bytes: 8 << 20,
         partition_max_bytes: i32::try_from(expected.clamp(64 << 10, 1 << 20)).unwrap_or(1 << 20),
-        ..FetchSettings::default()
     }
 }

@@ -2,11 +2,10 @@
 
 use bytes::Bytes;
 use serde::Serialize;
-use serde::de::IgnoredAny;
 use strom_schemas::{hex, printable};
 
 use super::deserializer::{Payload, SchemaInfo};
-use super::format::Format;
+use super::format::{Format, is_json};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Content {
@@ -72,9 +71,7 @@ fn readable(bytes: &[u8], decoded: Option<Format>) -> Option<(Format, &str)> {
         Some(format) => return Some((format, text)),
         None => {}
     }
-    let is_json =
-        text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok();
-    if is_json {
+    if is_json(bytes) {
         return Some((Format::Json, text));
     }
     printable(bytes).map(|text| (Format::Text, text))

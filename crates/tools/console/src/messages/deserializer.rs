@@ -11,7 +11,7 @@ use strom_schemas::{
 };
 
 use super::fixed_size;
-use super::format::{Format, SelectedFormat, SelectedFormats};
+use super::format::{Format, SelectedFormat, SelectedFormats, is_json};
 use super::masks::MaskedFields;
 use crate::schemas::{Schemas, WaitBudget};
 
@@ -104,7 +104,10 @@ impl Deserializer {
     }
 
     async fn recognize(&self, part: MessagePart, bytes: &Bytes, headers: &Headers) -> Payload {
-        let Some(message) = SchemaMessage::of(part, bytes, headers) else {
+        // The ids of registries are positive numbers with 32 bits.
+        let has_valid_id =
+            |message: &SchemaMessage| message.prefix_id.is_none_or(|id| i32::try_from(id).is_ok());
+        let Some(message) = SchemaMessage::of(part, bytes, headers).filter(has_valid_id) else {
             return self.plain(bytes);
         };
         let has_prefix = message.prefix_id.is_some();
@@ -112,9 +115,14 @@ impl Deserializer {
             Ok(decoded) => decoded,
             // Data with this size is usually a number or UUID, not an encoded message.
             Err(_) if has_prefix && fixed_size::detect(bytes).is_some() => return self.plain(bytes),
+            // The first bytes may only look like an id, so they are shown unless JSON follows them.
             Err(problem) => Payload {
                 problem: Some(problem),
-                ..self.mask(if has_prefix { &message.payload } else { bytes })
+                ..self.mask(if has_prefix && is_json(&message.payload) {
+                    &message.payload
+                } else {
+                    bytes
+                })
             },
         };
         Payload {
@@ -286,6 +294,18 @@ mod tests {
             avro.problem.unwrap(),
             "to read schema 42, start the console with --schema-registry"
         );
+    }
+
+    #[tokio::test]
+    async fn binary_data_that_starts_with_zero_keeps_all_bytes() {
+        for (bytes, schema_id) in [
+            (&b"\0\xff\xfe\x80bin"[..], None),
+            (b"\0\0\0\x01\x02bin!", Some(258)),
+        ] {
+            let read = read(bytes).await;
+            assert_eq!((read.shown.as_deref(), read.schema_id), (Some(bytes), schema_id));
+            assert_eq!(read.problem.is_some(), schema_id.is_some());
+        }
     }
 
     #[tokio::test]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde::Serialize;
+use serde::de::IgnoredAny;
 use strom_schemas::Schema;
 
 /// The format of a key, value or header.
@@ -54,6 +55,12 @@ impl Format {
         let found = SELECTABLE.iter().find(|(known, _)| *known == name);
         found.map(|(_, format)| *format)
     }
+}
+
+/// Whether the bytes are a JSON object or list.
+pub(super) fn is_json(bytes: &[u8]) -> bool {
+    matches!(bytes.trim_ascii_start(), [b'{' | b'[', ..])
+        && serde_json::from_slice::<IgnoredAny>(bytes).is_ok()
 }
 
 /// The format that a user has selected.

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use serde::Serialize;
 use strom_http_clients::registry::MessagePart;
-use strom_records::{Record, TimestampType};
+use strom_records::{BatchHeader, Record, TimestampType};
 use strom_types::Offset;
 
 use super::content::Content;
 use super::deserializer::Deserializer;
+use super::outcome::Transaction;
 
 /// Maximum number of headers to show. Producers may send thousands.
 const HEADERS_MAX: usize = 100;
@@ -36,6 +37,8 @@ pub(crate) struct Message {
     pub(crate) time: Option<i64>,
     /// Whether `time` was set by the producer (`create`) or the broker (`append`).
     time_of: &'static str,
+    /// `None` if the message was not written in a transaction.
+    pub(crate) transaction: Option<Transaction>,
     pub(crate) key: Option<Content>,
     pub(crate) value: Option<Content>,
     headers: Vec<Header>,
@@ -51,10 +54,18 @@ struct Header {
 }
 
 impl Message {
+    /// Marks a message that was read with read_committed as committed.
+    pub(super) fn read_with(mut self, read_committed: bool) -> Self {
+        if let Some(transaction) = self.transaction.as_mut().filter(|_| read_committed) {
+            transaction.set_committed();
+        }
+        self
+    }
+
     pub(crate) async fn of(
         partition: i32,
         record: &Record,
-        time_of: TimestampType,
+        batch: &BatchHeader,
         deserializer: &Deserializer,
         limits: TextLimits,
     ) -> Self {
@@ -72,10 +83,11 @@ impl Message {
             partition,
             offset: record.offset,
             time: (record.timestamp >= 0).then_some(record.timestamp),
-            time_of: match time_of {
+            time_of: match batch.timestamp_type() {
                 TimestampType::CreateTime => "create",
                 TimestampType::LogAppendTime => "append",
             },
+            transaction: Transaction::of(partition, record.offset, batch),
             key: content(MessagePart::Key, record, deserializer, limits).await,
             value: content(MessagePart::Value, record, deserializer, limits).await,
             headers,

@@ -5,17 +5,17 @@ use std::time::Duration;
 use strom_kafka_client::fetch::{FetchSettings, Fetcher};
 use strom_kafka_client::offsets::{LATEST, OffsetSpecs};
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
-use strom_records::{MAX_DECOMPRESSED_BYTES, Record, TimestampType};
+use strom_records::{BatchHeader, MAX_DECOMPRESSED_BYTES, Record};
 use strom_types::Offset;
 
 use crate::error::{ApiError, ErrorKind};
 
-/// The record at an offset, and the type of its timestamp.
+/// The record at an offset, and the header of its batch.
 pub(crate) async fn read_one(
     client: &Client,
     key: TopicPartition,
     offset: Offset,
-) -> Result<(Record, TimestampType), ApiError> {
+) -> Result<(Record, BatchHeader), ApiError> {
     let missing = || {
         ApiError::new(
             ErrorKind::NotFound,
@@ -55,7 +55,7 @@ pub(crate) async fn read_one(
             for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
                 let record = record.map_err(unreadable)?;
                 if record.offset == offset {
-                    return Ok((record, batch.header.timestamp_type()));
+                    return Ok((record, batch.header));
                 }
             }
         }

@@ -38,6 +38,7 @@ pub(crate) struct Tail {
     /// Has its own connections, because a fetch blocks a connection while it waits for messages.
     pub(crate) client: Client,
     pub(crate) keys: Vec<TopicPartition>,
+    pub(crate) read_committed: bool,
     pub(crate) search: Search,
     pub(crate) deserializer: Deserializer,
 }
@@ -57,6 +58,7 @@ pub(crate) async fn tail(tail: &Tail, events: &mpsc::Sender<TailEvent>) {
 impl Tail {
     async fn run(&self, events: &mpsc::Sender<TailEvent>) -> Result<(), ApiError> {
         let settings = FetchSettings {
+            read_committed: self.read_committed,
             max_bytes: 4 << 20,
             partition_max_bytes: 256 << 10,
             ..FetchSettings::default()
@@ -91,7 +93,7 @@ impl Tail {
 
     async fn ends(&self) -> Result<Offsets, ApiError> {
         let specs: OffsetSpecs = self.keys.iter().map(|key| (key.clone(), LATEST)).collect();
-        Ok(self.client.list_offsets(&specs, false).await?)
+        Ok(self.client.list_offsets(&specs, self.read_committed).await?)
     }
 
     /// Adds the matching messages to `event`, and returns the size of the batches.
@@ -103,7 +105,6 @@ impl Tail {
             )
         };
         for batch in &part.batches {
-            let time_of = batch.header.timestamp_type();
             for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
                 let record = record.map_err(unreadable)?;
                 if record.offset < part.from || !self.search.matches(&record, &self.deserializer).await {
@@ -114,8 +115,8 @@ impl Tail {
                     continue;
                 }
                 let partition = part.key.partition;
-                let message = Message::of(partition, &record, time_of, &self.deserializer, LIST_LIMITS);
-                event.messages.push(message.await);
+                let message = Message::of(partition, &record, &batch.header, &self.deserializer, LIST_LIMITS);
+                event.messages.push(message.await.read_with(self.read_committed));
             }
         }
         Ok(part.batches.iter().map(|batch| batch.header.total_len()).sum())

@@ -13,7 +13,7 @@ use axum::routing::get;
 use futures::stream;
 use serde_json::json;
 use strom_kafka_client::Properties;
-use strom_records::{Batch, BatchBuilder, MAX_DECOMPRESSED_BYTES, NewRecord, TimestampType};
+use strom_records::{Batch, BatchBuilder, MAX_DECOMPRESSED_BYTES, NewRecord};
 use strom_runtime::Clock;
 use strom_types::{Mono, WallMs};
 use tokio::net::TcpListener;
@@ -143,14 +143,7 @@ async fn schema_ids_in_headers_are_used() {
     let (clock, _hand) = Clock::manual(Mono(1), WallMs(1));
     let schemas = Arc::new(Schemas::new(registry.unwrap(), clock));
     let deserializer = Deserializer::new(Masks::new(Vec::new()).of_topic("orders"), Some(schemas));
-    let message = Message::of(
-        0,
-        &record,
-        TimestampType::CreateTime,
-        &deserializer,
-        DETAIL_LIMITS,
-    )
-    .await;
+    let message = Message::of(0, &record, &batch.header, &deserializer, DETAIL_LIMITS).await;
     assert_eq!(
         message.key.unwrap().text,
         r#"{"name":"Ann","email":"a@b.example","age":42}"#
@@ -208,14 +201,14 @@ async fn undecodable_values_are_shown_as_bytes_with_a_reason() {
     ];
     let broker = start(values(&broken.map(|(value, _)| value))).await;
     let mut browser = Browser::open(config_with(&Registry::default(), &broker.address).await);
-    for (offset, (_, problem)) in broken.into_iter().enumerate() {
+    for (offset, (bytes, problem)) in broken.into_iter().enumerate() {
         let (_, message) = browser
             .get(&format!("/api/topics/orders/messages/0/{offset}"))
             .await;
         let value = &message["value"];
         assert_eq!(
             (&value["text"], &value["problem"]),
-            (&json!("ff"), &json!(problem))
+            (&json!(strom_schemas::hex(bytes)), &json!(problem))
         );
     }
 }
