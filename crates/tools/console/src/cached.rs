@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_locks::Mutex;
-use strom_runtime::Clock;
+use strom_runtime::{Clock, join};
 use strom_types::Mono;
+use tokio::time::timeout;
 
 use crate::error::ApiError;
 
-/// How old a cached result may be.
+/// How long a result is used after its fetch has ended.
 const AGE_MAX: Duration = Duration::from_secs(5);
-/// A result that was slow to fetch may be older: this many times as long as the fetch took.
-const AGE_MAX_BY_COST: u32 = 10;
+/// How long a page waits for a new result if there is an older one.
+const PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 struct Outcome<T> {
@@ -28,10 +29,7 @@ impl<T> Outcome<T> {
             // Requests that waited during the failed fetch share its error, instead of waiting for another one.
             Err(_) => self.ended >= asked,
             Ok(_) if fresh => self.begun >= asked,
-            Ok(_) => {
-                let cost = self.ended.since(self.begun);
-                asked.since(self.begun) <= AGE_MAX.max(cost * AGE_MAX_BY_COST)
-            }
+            Ok(_) => asked.since(self.ended) <= AGE_MAX,
         }
     }
 }
@@ -104,6 +102,18 @@ impl<T> Cached<T> {
     }
 }
 
+/// The result of `get`, or `last` if that is slow. `get` continues then, so that a later request finds its result.
+pub(crate) async fn get_or_last<T: Send + Sync + 'static>(
+    get: impl Future<Output = Result<Arc<T>, ApiError>> + Send + 'static,
+    last: Option<Arc<T>>,
+) -> Result<Arc<T>, ApiError> {
+    let result = join(tokio::spawn(get));
+    match last {
+        Some(last) => timeout(PATIENCE, result).await.unwrap_or(Ok(last)),
+        None => result.await,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
@@ -139,6 +149,20 @@ mod tests {
         assert!(next.now_or_never().is_none());
         assert_eq!(cached.last_if_slow(second).as_deref(), Some(&1));
         assert_eq!(cached.last_if_slow(second * 3), None);
+    }
+
+    #[tokio::test]
+    async fn a_slow_fetch_does_not_delay_the_next_one() {
+        let (clock, hand) = Clock::manual(Mono(1), WallMs(0));
+        let cached = Cached::new(clock);
+        let slow = cached.get(false, async {
+            hand.advance(Duration::from_secs(5));
+            Ok(1)
+        });
+        slow.await.unwrap();
+        assert_eq!(*cached.get(false, async { Ok(2) }).await.unwrap(), 1);
+        hand.advance(Duration::from_secs(6));
+        assert_eq!(*cached.get(false, async { Ok(3) }).await.unwrap(), 3);
     }
 
     #[tokio::test]

@@ -57,9 +57,16 @@ impl Listing {
         })
     }
 
-    /// Whether the name contains the search text.
+    /// Lets `*` separate words. This is for topics, whose names cannot contain it.
+    pub(crate) fn with_wildcards(mut self) -> Self {
+        self.search = self.search.replace('*', " ");
+        self
+    }
+
+    /// Whether the name contains all words of the search text.
     pub(crate) fn matches(&self, name: &str) -> bool {
-        self.search.is_empty() || name.to_lowercase().contains(&self.search)
+        let name = name.to_lowercase();
+        self.search.split_whitespace().all(|word| name.contains(word))
     }
 
     /// The requested order, or the first of `orders` by default.

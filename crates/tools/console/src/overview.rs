@@ -18,7 +18,7 @@ use crate::error::ApiError;
 use crate::rights::rights;
 
 /// Brokers that take longer to describe their log directories are shown without them.
-const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Debug)]
 pub(crate) struct Overview {

@@ -10,7 +10,7 @@ use strom_runtime::{Clock, Shutdown};
 use strom_types::ErrorCode;
 use tokio::sync::Semaphore;
 
-use crate::cached::Cached;
+use crate::cached::{Cached, get_or_last};
 use crate::config::Config;
 use crate::error::{ApiError, ErrorKind};
 use crate::groups::Groups;
@@ -51,6 +51,8 @@ pub(crate) struct Session {
     quorum_client: Client,
     /// For requests about mirrors, which wait for all brokers.
     mirror_client: Client,
+    /// For requests about the backup, which may wait for the object store.
+    pub(crate) backup_client: Client,
     /// For the samples of the history, which must not delay the requests of the pages.
     pub(crate) sampling_client: Arc<Client>,
     /// Whether the user may describe the cluster. False until the first overview.
@@ -96,6 +98,7 @@ impl Session {
             needs_token: config.security.needs_token(),
             quorum_client: client.with_own_connections(QUORUM_TIMEOUT),
             mirror_client: client.with_own_connections(TIMEOUT),
+            backup_client: client.with_own_connections(TIMEOUT),
             sampling_client: Arc::new(client.with_own_connections(TIMEOUT)),
             may_describe: AtomicBool::new(false),
             client,
@@ -140,15 +143,30 @@ impl Session {
         Ok(overview)
     }
 
+    /// Like [`overview`](Self::overview), but returns the last one while the cluster is slow, unless `fresh` is set.
+    pub(crate) async fn overview_soon(
+        self: &Arc<Self>,
+        now_ms: i64,
+        fresh: bool,
+    ) -> Result<Arc<Overview>, ApiError> {
+        let session = Arc::clone(self);
+        let get = async move { session.overview(now_ms, fresh).await };
+        get_or_last(get, self.overview.last().filter(|_| !fresh)).await
+    }
+
     /// The last overview, if it took at least this long to fetch.
     pub(crate) fn last_slow_overview(&self, cost_min: Duration) -> Option<Arc<Overview>> {
         self.overview.last_if_slow(cost_min)
     }
 
-    /// The cached groups, or new ones if these are too old. `fresh` fetches them again.
-    pub(crate) async fn groups(&self, now_ms: i64, fresh: bool) -> Result<Arc<Groups>, ApiError> {
-        let fetch = Groups::fetch(&self.client, now_ms);
-        self.groups.get(fresh, fetch).await
+    /// The cached groups, or new ones if these are too old and the cluster is not slow. `fresh` always fetches them.
+    pub(crate) async fn groups(self: &Arc<Self>, now_ms: i64, fresh: bool) -> Result<Arc<Groups>, ApiError> {
+        let session = Arc::clone(self);
+        let get = async move {
+            let fetch = Groups::fetch(&session.client, now_ms);
+            session.groups.get(fresh, Box::pin(fetch)).await
+        };
+        get_or_last(get, self.groups.last().filter(|_| !fresh)).await
     }
 
     /// The cached mirrors, or new ones if these are too old.

@@ -27,7 +27,7 @@ impl User {
     /// For data that does not come from the user's own requests to the cluster: refuses it unless the user's ACLs allow
     /// to describe the cluster.
     pub(crate) async fn check_describe_cluster(&self, now_ms: i64) -> Result<(), ApiError> {
-        match self.session.overview(now_ms, false).await?.may_describe() {
+        match self.session.overview_soon(now_ms, false).await?.may_describe() {
             true => Ok(()),
             false => Err(ApiError::new(
                 ErrorKind::Forbidden,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
+use strom_kafka_codec::messages::DescribeBackupResponse;
 
 use crate::app::App;
 use crate::error::{ApiError, ErrorKind, Json};
@@ -45,9 +46,38 @@ struct Gap {
     until_ms: i64,
 }
 
+impl From<DescribeBackupResponse> for BackupTimes {
+    fn from(backup: DescribeBackupResponse) -> Self {
+        let gaps = backup.gaps.iter().map(|gap| Gap {
+            from_ms: gap.from_ms,
+            until_ms: gap.until_ms,
+        });
+        let deleted = backup.deleted_topics.iter().map(|topic| DeletedTopic {
+            name: topic.name.to_string(),
+            partitions: topic.partitions,
+            deleted_ms: topic.deleted_ms,
+        });
+        BackupTimes {
+            enabled: backup.is_enabled,
+            first_ms: backup.first_ms,
+            last_ms: backup.last_ms,
+            interval_ms: backup.interval_ms,
+            gaps: gaps.collect(),
+            deleted_topics: deleted.collect(),
+        }
+    }
+}
+
+/// Older gateways report the backup only on their admin ports.
 pub(super) async fn times(State(app): State<Arc<App>>, user: User) -> Result<Json<BackupTimes>, ApiError> {
     user.check_describe_cluster(app.clock.wall().0).await?;
-    let reports = app.config.gateways.fetch::<Report>(ReportKind::Backup).await?;
+    let reports = match app.config.gateways.fetch::<Report>(ReportKind::Backup).await {
+        Ok(reports) => reports,
+        Err(error) => {
+            let backup = user.session.backup_client.describe_backup(None).await?;
+            return backup.map(|backup| Json(backup.into())).ok_or(error);
+        }
+    };
     let mut problems = String::new();
     for (_, report) in reports {
         match report {

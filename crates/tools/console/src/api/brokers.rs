@@ -1,11 +1,11 @@
 //! `api/brokers`: brokers, their replicas, and cordoning.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
+use strom_kafka_client::cluster::{active_brokers, describe_cluster, describe_log_dirs, partition_sizes};
 use strom_kafka_client::reassign::{cordon, uncordon};
 
 use crate::app::App;
@@ -13,7 +13,7 @@ use crate::error::{ApiError, Json};
 use crate::history::Traffic;
 use crate::input::Input;
 use crate::listing::{Listing, Page};
-use crate::overview::Broker;
+use crate::overview::{Broker, LOG_DIRS_TIMEOUT};
 use crate::query::Query;
 use crate::user::{Editor, User};
 
@@ -41,7 +41,7 @@ pub(super) async fn list(
     ])?;
     let found = user
         .session
-        .overview(app.clock.wall().0, query.is_true("fresh"))
+        .overview_soon(app.clock.wall().0, query.is_true("fresh"))
         .await?;
     let history = app.history();
     let brokers = found.brokers.iter();
@@ -61,8 +61,8 @@ pub(super) async fn list(
 pub(super) struct Replica {
     topic: String,
     partition: i32,
-    leader: Option<bool>,
-    in_sync: Option<bool>,
+    leader: bool,
+    in_sync: bool,
     bytes: Option<u64>,
 }
 
@@ -72,7 +72,7 @@ pub(super) async fn replicas(
     Path(id): Path<i32>,
     query: Query,
 ) -> Result<Json<Page<Replica>>, ApiError> {
-    let listing = Listing::of(&query)?;
+    let listing = Listing::of(&query)?.with_wildcards();
     let order = listing.order::<Replica>(&[
         ("topic", |a, b| {
             a.topic.cmp(&b.topic).then(a.partition.cmp(&b.partition))
@@ -80,35 +80,25 @@ pub(super) async fn replicas(
         ("bytes", |a, b| a.bytes.cmp(&b.bytes)),
     ])?;
     let client = &user.session.client;
-    let dirs = client.log_dirs(id).await?;
-    let topics = dirs
-        .iter()
-        .flat_map(|dir| &dir.topics)
-        .filter(|topic| listing.matches(&topic.name));
-    let replicas = topics.flat_map(|topic| {
-        topic.partitions.iter().map(|partition| Replica {
-            topic: topic.name.to_string(),
-            partition: partition.partition_index,
-            leader: None,
-            in_sync: None,
-            bytes: u64::try_from(partition.partition_size).ok(),
-        })
-    });
-    let mut page = listing.page(replicas.collect(), order, app.clock.wall().0);
-    // Only fetch the metadata of the topics on this page.
-    let mut names: Vec<String> = page.items.iter().map(|replica| replica.topic.clone()).collect();
-    names.sort();
-    names.dedup();
-    let topics = client.existing_topics(&names).await?;
-    let topics: BTreeMap<&str, _> = topics.iter().map(|topic| (topic.name.as_str(), topic)).collect();
-    for replica in &mut page.items {
-        let topic = topics.get(replica.topic.as_str());
-        if let Some(partition) = topic.and_then(|topic| topic.partitions.get(&replica.partition)) {
-            replica.leader = Some(partition.leader == id);
-            replica.in_sync = Some(partition.isr.contains(&id));
-        }
+    let topics = client.all_topics().await?;
+    // A broker that is down cannot report sizes, but the metadata still lists its replicas.
+    let mut active = active_brokers(&describe_cluster(client).await?);
+    active.retain(|broker| *broker == id);
+    let log_dirs = describe_log_dirs(client, &active, LOG_DIRS_TIMEOUT).await;
+    let sizes = partition_sizes(&log_dirs);
+    let mut replicas = Vec::new();
+    for topic in topics.iter().filter(|topic| listing.matches(&topic.name)) {
+        let partitions = topic.partitions.iter();
+        let here = partitions.filter(|(_, view)| view.replicas.contains(&id));
+        replicas.extend(here.map(|(&partition, view)| Replica {
+            topic: topic.name.clone(),
+            partition,
+            leader: view.leader == id,
+            in_sync: view.isr.contains(&id),
+            bytes: sizes.get(&(topic.name.as_str(), partition)).copied(),
+        }));
     }
-    Ok(Json(page))
+    Ok(Json(listing.page(replicas, order, app.clock.wall().0)))
 }
 
 #[derive(Deserialize)]

@@ -32,6 +32,7 @@ pub(super) struct Cluster {
     brokers: usize,
     brokers_down: Vec<i32>,
     topics: usize,
+    internal_topics: usize,
     partitions: usize,
     offline: usize,
     under_replicated: usize,
@@ -49,7 +50,7 @@ pub(super) async fn cluster(
 ) -> Result<Json<Cluster>, ApiError> {
     let found = user
         .session
-        .overview(app.clock.wall().0, query.is_true("fresh"))
+        .overview_soon(app.clock.wall().0, query.is_true("fresh"))
         .await?;
     Ok(Json(Cluster::of(&found, &app.history())))
 }
@@ -72,6 +73,7 @@ impl Cluster {
             brokers: health.brokers,
             brokers_down: health.brokers_down.clone(),
             topics: health.topics,
+            internal_topics: overview.topics.iter().filter(|topic| topic.internal).count(),
             partitions: health.partitions,
             offline: health.unhealthy.offline.len(),
             under_replicated: health.unhealthy.under_replicated.len(),

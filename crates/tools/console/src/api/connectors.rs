@@ -51,7 +51,7 @@ struct ClusterSummary {
 /// The failed connectors, for the first page, or those that use a `topic`. It responds quickly, even if a worker does
 /// not. Users who may not describe the cluster see no Kafka Connect clusters.
 async fn summary(State(app): State<Arc<App>>, user: User, query: Query) -> Result<Json<Summary>, ApiError> {
-    let overview = user.session.overview(app.clock.wall().0, false).await?;
+    let overview = user.session.overview_soon(app.clock.wall().0, false).await?;
     if !may(&app, &overview, "describe") {
         return Ok(Json(Summary { clusters: Vec::new() }));
     }

@@ -38,7 +38,7 @@ pub(super) async fn list(
     user: User,
     query: Query,
 ) -> Result<Json<Page<ListedTopic>>, ApiError> {
-    let listing = Listing::of(&query)?;
+    let listing = Listing::of(&query)?.with_wildcards();
     let order = listing.order::<(&Topic, TopicActivity)>(&[
         ("name", |(a, _), (b, _)| a.name.cmp(&b.name)),
         ("partitions", |(a, _), (b, _)| a.partitions.cmp(&b.partitions)),
@@ -53,7 +53,7 @@ pub(super) async fn list(
     ])?;
     let found = user
         .session
-        .overview(app.clock.wall().0, query.is_true("fresh"))
+        .overview_soon(app.clock.wall().0, query.is_true("fresh"))
         .await?;
     let (internal, unwell) = (query.is_true("internal"), query.is_true("unwell"));
     let is_wanted = |topic: &&Topic| {
@@ -91,7 +91,7 @@ pub(super) async fn describe(
     let topic = client.topic(&name).await?;
     let found = user
         .session
-        .overview(app.clock.wall().0, query.is_true("fresh"))
+        .overview_soon(app.clock.wall().0, query.is_true("fresh"))
         .await?;
     let known = found.topics.iter().find(|known| known.name == name);
     let rights = rights_of(client, &name).await?;

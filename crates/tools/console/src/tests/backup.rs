@@ -2,9 +2,13 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
+use strom_kafka_codec::ApiKey;
+use strom_kafka_codec::messages::describe_backup_response::DeletedTopic;
+use strom_kafka_codec::messages::{DescribeBackupResponse, DescribeBalancerResponse};
 use strom_runtime::admin::GatewayReports;
 
-use super::fake_cluster::{Records, start};
+use super::fake_broker::{FakeBroker, api_versions};
+use super::fake_cluster::{Records, answer, start};
 use super::{Browser, config};
 use crate::Gateways;
 
@@ -38,4 +42,39 @@ async fn a_missing_backup_is_explained() {
     let (status, error) = backup(json!({ "problem": "This cluster has no backup." })).await;
     assert_eq!(status, StatusCode::NOT_IMPLEMENTED);
     assert_eq!(error["message"], "This cluster has no backup.");
+}
+
+#[tokio::test]
+async fn the_backup_is_shown_without_admin_ports() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::ApiVersions => {
+            let mut versions = api_versions();
+            versions.supported_features[0].max_version = 9;
+            call.reply(&versions)
+        }
+        ApiKey::DescribeBalancer => call.reply(&DescribeBalancerResponse::default()),
+        ApiKey::DescribeBackup => call.reply(&DescribeBackupResponse {
+            is_enabled: true,
+            first_ms: 1000,
+            last_ms: 90_000,
+            interval_ms: 10_000,
+            deleted_topics: vec![DeletedTopic {
+                name: "orders".into(),
+                partitions: 3,
+                deleted_ms: 70_000,
+            }],
+            ..Default::default()
+        }),
+        _ => answer(&Records::new(), call),
+    })
+    .await;
+    let (_, times) = Browser::open(config(&broker.address)).get("/api/backup").await;
+    assert_eq!(
+        times,
+        json!({"enabled": true, "first_ms": 1000, "last_ms": 90_000, "interval_ms": 10_000, "gaps": [],
+            "deleted_topics": [{"name": "orders", "partitions": 3, "deleted_ms": 70_000}]})
+    );
+    let other = start(Records::new()).await;
+    let (status, _) = Browser::open(config(&other.address)).get("/api/backup").await;
+    assert_eq!(status, StatusCode::NOT_IMPLEMENTED);
 }

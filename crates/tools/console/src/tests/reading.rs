@@ -1,6 +1,6 @@
 //! Tests requests that read, and their errors.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
@@ -8,8 +8,10 @@ use serde_json::{Value, json};
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use strom_kafka_codec::messages::{MetadataRequest, MetadataResponse};
+use strom_runtime::Clock;
+use strom_types::{Mono, WallMs};
 
-use super::fake_broker::{Call, FakeBroker};
+use super::fake_broker::{Answer, Call, FakeBroker};
 use super::fake_cluster::{Records, answer, start};
 use super::{Browser, config};
 
@@ -67,6 +69,8 @@ async fn responses_stay_small_with_100_000_partitions() {
         ("/api/cluster", "partitions", 100_000),
         ("/api/topics", "total", 10_000),
         ("/api/topics?search=events-0999", "total", 10),
+        ("/api/topics?search=0777+Events", "total", 11),
+        ("/api/topics?search=ev*-0999*", "total", 10),
     ] {
         let (_, found) = browser.get(path).await;
         assert_eq!(found[field], expected, "{path}");
@@ -102,6 +106,10 @@ async fn the_cluster_reports_its_problems() {
     let mut browser = Browser::open(config(&broker.address));
     let (_, cluster) = browser.get("/api/cluster").await;
     assert_eq!(cluster["healthy"], false);
+    assert_eq!(
+        (&cluster["topics"], &cluster["internal_topics"]),
+        (&json!(3), &json!(1))
+    );
     assert_eq!(cluster["problems"][0], "broker 2 is down (fenced)");
     assert_eq!(
         cluster["controllers"],
@@ -110,6 +118,39 @@ async fn the_cluster_reports_its_problems() {
     let (_, brokers) = browser.get("/api/brokers").await;
     assert_eq!(brokers["items"][0]["disks"][0]["usable_bytes"], 8000);
     assert_eq!(brokers["items"][1]["state"], "fenced");
+}
+
+#[tokio::test]
+async fn a_broker_that_is_down_has_replicas_without_sizes() {
+    let broker = start(records()).await;
+    let mut browser = Browser::open(config(&broker.address));
+    for (id, is_up, bytes) in [(1, true, json!(900)), (2, false, Value::Null)] {
+        let (_, found) = browser
+            .get(&format!("/api/brokers/{id}/replicas?search=billing"))
+            .await;
+        assert_eq!(
+            found["items"],
+            json!([{"topic": "billing", "partition": 0, "leader": is_up, "in_sync": is_up, "bytes": bytes}])
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_slow_cluster_is_shown_with_the_time_of_its_last_state() {
+    let mut has_replied = false;
+    let broker = FakeBroker::start(move |call| match call.key {
+        ApiKey::DescribeQuorum if std::mem::replace(&mut has_replied, true) => Answer::Silence,
+        _ => answer(&Records::new(), call),
+    })
+    .await;
+    let (clock, hand) = Clock::manual(Mono(1), WallMs(1000));
+    let mut browser = Browser::open_at(config(&broker.address), &clock);
+    assert_eq!(browser.get("/api/cluster").await.1["as_of"], 1000);
+    hand.advance(Duration::from_secs(6));
+    assert_eq!(browser.get("/api/cluster").await.1["as_of"], 1000);
+    // The refresh continues without a request that waits for it.
+    while browser.get("/api/cluster").await.1["as_of"] == 1000 {}
+    assert_eq!(broker.count(ApiKey::DescribeCluster), 2);
 }
 
 #[tokio::test]
