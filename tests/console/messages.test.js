@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { launch, open, waitForText, assertNoErrors } from "./browser.js";
+import { go, launch, open, waitForText, assertNoErrors } from "./browser.js";
 
 let page;
 before(async () => (page = await launch()));
@@ -103,6 +103,48 @@ test("sends a message again, with a change and to another topic", async (t) => {
   assertNoErrors();
 });
 
+test("a message that is sent again stays in its partition, unless its key changes", async (t) => {
+  await open(t, page, "healthy", "topics/orders/produce?from=4:1000");
+  await waitForText(page, /to partition 4 of orders\.$/);
+  await page.getByPlaceholder("4, as the original").waitFor();
+  await page.getByRole("textbox", { name: /^Key/ }).fill("another");
+  await page.getByPlaceholder("by key").waitFor();
+  assertNoErrors();
+});
+
+test("aborted and open transactions are marked, and read_committed hides them", async (t) => {
+  await open(t, page, "healthy", "topics/payments?partitions=0");
+  await page.locator(".line", { hasText: "open transaction" }).first().waitFor();
+  await page.locator(".line", { hasText: "aborted" }).first().click();
+  await pane().getByText("was aborted").waitFor();
+  await page.getByRole("link", { name: "Send again …" }).click();
+  await page.locator("form").getByText("was aborted").waitFor();
+  await go(page, "topics/payments?partitions=0");
+  await page.getByLabel("Isolation level").selectOption("read_committed");
+  await page.waitForURL(/isolation=read_committed/);
+  await page.locator(".messages:has(.line):not(:has(.outcome))").waitFor();
+  assertNoErrors();
+});
+
+test("a partition leads to the transaction that holds back its last stable offset", async (t) => {
+  await open(t, page, "healthy", "topics/payments/partitions");
+  await page.getByRole("columnheader", { name: "Last stable offset" }).waitFor();
+  await page.getByRole("link", { name: "open transaction" }).click();
+  await page.getByRole("row", { name: /payments-tx 2 min 15 min Ongoing payments/ }).waitFor();
+  assertNoErrors();
+});
+
+test("the list shows whole keys, and a column for each filtered field", async (t) => {
+  await open(t, page, "healthy", "topics/payments?filter=total > 200");
+  await waitForText(page, /^Searched [\d,]+ records, found [1-9]\d*$/);
+  assert.deepEqual((await page.locator(".heads > span").allTextContents()).slice(3), ["Key", "total", "Value"]);
+  for (const total of await page.locator(".line .filtered bdi").allTextContents())
+    assert.ok(Number(total) > 200, total);
+  const cutOff = (cells) => cells.filter((cell) => cell.scrollWidth > cell.clientWidth).map((cell) => cell.textContent);
+  assert.deepEqual(await page.locator(".line > :not(.value), .heads > span").evaluateAll(cutOff), []);
+  assertNoErrors();
+});
+
 test("writes a message with a schema, and shows mistakes beside their field", async (t) => {
   const server = await open(t, page, "healthy", "topics/orders/produce");
   const mistake = (text) => page.locator("label small.bad", { hasText: text }).waitFor();
@@ -131,6 +173,7 @@ test("writes a message with a schema, and shows mistakes beside their field", as
 
 test("empties a topic after the effect was shown", async (t) => {
   const server = await open(t, page, "healthy", "topics/orders");
+  await page.getByText("Actions").click();
   await page.getByRole("link", { name: "Delete records …" }).click();
   await page.getByText("records before an offset").click();
   await page.getByLabel("First offset to keep").fill("100");

@@ -53,7 +53,7 @@ test("copies the command of the next step", async (t) => {
   await page.getByRole("button", { name: "Copy" }).click();
   await page.getByRole("button", { name: "Copied" }).waitFor();
   const copied = await page.evaluate(() => navigator.clipboard.readText());
-  assert.equal(copied, "strom mirror failover standby --all --dry-run -b kafka-1.example:9092");
+  assert.equal(copied, "strom mirror failover standby --all --dry-run -b kafka-1.example:9092,kafka-2.example:9092");
   assertNoErrors();
 });
 

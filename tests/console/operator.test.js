@@ -71,6 +71,28 @@ test("the first page shows the traffic of the last hour", async (t) => {
   assertNoErrors();
 });
 
+test("the charts have a period", async (t) => {
+  await open(t, page, "healthy");
+  const points = async () => (await page.locator(".plot .curve").first().getAttribute("d")).split("L").length;
+  assert.ok((await points()) > 100);
+  await page.getByRole("button", { name: "5 min", exact: true }).click();
+  assert.ok((await points()) < 15);
+  assert.equal(await page.locator(".chart").first().locator(".scale").count(), 2);
+  assertNoErrors();
+});
+
+test("the first page names the cluster, counts the listed topics, and aligns its tables", async (t) => {
+  const { cluster } = await open(t, page, "healthy", "topics");
+  cluster.topics.set("__consumer_offsets", cluster.makeTopic("__consumer_offsets", 1));
+  const listed = await page.locator("tbody tr").count();
+  await go(page, "");
+  assert.equal(await page.locator(".facts a[href='#/topics']").innerText(), String(listed));
+  assert.equal(await page.locator(".account .user").innerText(), "kafka-1.example:9092");
+  const widths = await page.locator("table").evaluateAll((tables) => tables.map((table) => table.offsetWidth));
+  assert.equal(new Set(widths).size, 1);
+  assertNoErrors();
+});
+
 test("selects all replicas of a page", async (t) => {
   await open(t, page, "healthy", "brokers/3");
   await page.getByLabel("Select all on this page").check();
@@ -92,7 +114,12 @@ test("changes a setting with a unit", async (t) => {
 
 test("deletes a topic after its name was entered", async (t) => {
   const server = await open(t, page, "healthy", "topics/prices");
-  await page.getByRole("link", { name: "Delete topic …" }).click();
+  const link = page.getByRole("link", { name: "Delete topic …" });
+  await page.getByText("Actions").click();
+  await page.keyboard.press("Escape");
+  assert.ok(await link.isHidden());
+  await page.getByText("Actions").click();
+  await link.click();
   const button = page.getByRole("button", { name: "Delete" });
   assert.ok(await button.isDisabled());
   await waitForText(page, "Enter the topic's name first");

@@ -18,6 +18,7 @@ import {
 } from "../../crates/tools/console/web/js/new-message.js";
 import { part } from "../../crates/tools/console/web/js/notice.js";
 import { partitionNumbers } from "../../crates/tools/console/web/js/numbers.js";
+import { fieldText, filteredFields } from "../../crates/tools/console/web/js/filtered-fields.js";
 import { Page } from "../../crates/tools/console/web/js/page.js";
 import { problemsOf } from "../../crates/tools/console/web/js/problems.js";
 import { address, find, parse } from "../../crates/tools/console/web/js/route.js";
@@ -291,4 +292,25 @@ test("an error is shown once, even if a part without notices fails first", () =>
   const notices = noticesAfter(["traffic", "brokers", "cluster"], {});
   assert.equal(notices.length, 1);
   assert.match(notices[0], /^The cluster is unreachable/);
+});
+
+test("the fields of a filter are found in a message", () => {
+  const value = content("json", '{"id":9007199254740993,"a b":null,"items":[{"n":1},{"n":[2]}],"key":{"x":true}}');
+  const message = { key: content("text", "ann"), value, headers: [{ name: "a.b", value: content("text", "web") }] };
+  const texts = (filter, of = message) => filteredFields(filter).map((field) => fieldText(field, of));
+  assert.deepEqual(texts('id>1 and (id<"x = y" or not items.n CONTAINS 2)'), ["9007199254740993", "1, 2"]);
+  assert.deepEqual(texts("'a b' != 1 && !header.a.b = web || value.key <> 1"), ["null", "web", "{…}"]);
+  assert.deepEqual(texts("key = ann and key.id = 1 and constructor = null"), ["", ""]);
+  assert.deepEqual(texts("id = 1", { value: content("json", '{"id":', { cut: true }) }), ["…"]);
+  assert.deepEqual(texts("id = null", { value: null }), [""]);
+});
+
+test("only a failure of the main part slows down the refresh of a page", async () => {
+  const failedLoads = async (failing) => {
+    const answer = (part) => (part === failing ? Promise.reject({ kind: "unsupported" }) : {});
+    const page = new Page({ load: () => ({ main: answer("main"), other: answer("other") }) }, {}, () => {});
+    await page.load();
+    return page.failedLoads;
+  };
+  assert.deepEqual([await failedLoads("main"), await failedLoads("other")], [1, 0]);
 });

@@ -53,6 +53,7 @@ test("the mock server has the same response fields as the real one", async (t) =
     "groups",
     "group?id=billing",
     "group/partitions?id=billing",
+    "transactions",
     "reassignments",
     "users",
     "acls",
@@ -150,6 +151,8 @@ test("reports a failed broker, while the other pages still work", async () => {
   await show(page, url);
   await waitForText(page, "The cluster needs attention");
   await waitForText(page, "broker 2 is down");
+  await go(page, "brokers/2");
+  await page.getByRole("table", { name: "Replicas" }).waitFor();
   await go(page, "topics/orders");
   await page.locator(".line").first().waitFor();
   await cluster.cluster("restart", "broker", "2");

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { go, launch, open, waitForText, assertNoErrors } from "./browser.js";
+import { go, launch, open, waitForText, waitUntil, assertNoErrors } from "./browser.js";
 import { PATHS } from "./mock/paths.js";
 import { HOSTILE } from "./mock/cluster.js";
 
@@ -57,6 +57,8 @@ test("10,000 topics are paginated and searched", async (t) => {
   await page.getByLabel("Find a topic").fill("events-09999");
   await page.getByText("events-00100").waitFor({ state: "detached" });
   assert.equal(await page.locator("tbody tr").count(), 1);
+  await page.getByLabel("Find a topic").fill("events nothing");
+  await waitForText(page, /^Enter parts of the name, separated by spaces. Internal topics are hidden.$/);
   assertNoErrors();
 });
 
@@ -95,6 +97,34 @@ test("old data is not presented as current while the cluster does not respond", 
   await waitForText(page, /^Waiting for the cluster, as of \d\d:\d\d:\d\d$/);
   server.hang(false);
   await waitForText(page, "The cluster is healthy");
+  assertNoErrors();
+});
+
+test("old data from the server's cache has one notice, whatever the browser's clock shows", async (t) => {
+  const other = await page.context().browser().newPage();
+  await other.clock.install({ time: Date.now() + 3_600_000 });
+  const server = await open(t, other, "healthy");
+  t.after(() => other.close());
+  await waitForText(other, "The cluster is healthy");
+  server.cluster.cacheAge = 46_000;
+  await other.getByRole("heading", { name: /^As of \d\d:\d\d:\d\d$/ }).waitFor();
+  assert.equal(await other.getByText("The cluster responds slowly.").count(), 1);
+  server.cluster.cacheAge = 0;
+  await waitForText(other, "The cluster is healthy");
+});
+
+test("a request that hangs does not stop the refresh of the other parts", async (t) => {
+  const server = await open(t, page, "healthy");
+  let hanging = 0;
+  const count = (request) => (hanging += request.url().includes("slow-requests") ? 1 : 0);
+  server.hang(true, "slow-requests");
+  page.on("request", count);
+  t.after(() => page.off("request", count));
+  await waitUntil(() => hanging > 0);
+  await page.waitForResponse(/api\/cluster$/);
+  server.cluster.down.push(2);
+  await waitForText(page, "The cluster needs attention");
+  assert.equal(hanging, 1);
   assertNoErrors();
 });
 

@@ -80,7 +80,7 @@ function produce(cluster, { partition, key, value, source, execute = true }, nam
   if (value?.registered && !("id" in JSON.parse(value.registered.json)))
     throw new RequestError(400, "bad_request", "id: this field is missing", null, { field: "value" });
   if (execute) (cluster.written ??= []).push({ topic: name, key, value, source });
-  const chosen = partition ?? 0;
+  const chosen = partition ?? (source?.topic === name && key === "original" ? source.partition : 0);
   return {
     executed: execute,
     partition: chosen,

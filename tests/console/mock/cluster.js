@@ -51,6 +51,8 @@ export class Cluster {
   constructor({ brokers = 3, down = [], topics = NAMES.length, hostile = false, mirrors = false } = {}) {
     this.started = Date.now();
     this.ahead = 0;
+    /** The age of cached data, in milliseconds. */
+    this.cacheAge = 0;
     this.down = down;
     this.cordoned = new Set();
     this.brokerIds = Array.from({ length: brokers }, (_, i) => i + 1);
@@ -172,6 +174,11 @@ export class Cluster {
     return base + Math.floor(rate * this.seconds());
   }
 
+  /** The last records of the first partition of `payments` belong to an open transaction. */
+  lastStable(topic, partition) {
+    return this.end(topic, partition) - (topic === "payments" && partition === 0 ? 3 : 0);
+  }
+
   inSync(partition) {
     return partition.replicas.filter((id) => !this.down.includes(id));
   }
@@ -202,7 +209,7 @@ export class Cluster {
   brokers() {
     return this.brokerIds.map((id) => {
       const replicas = this.replicasOn(id);
-      const bytes = replicas.reduce((sum, replica) => sum + replica.bytes, 0);
+      const bytes = replicas.reduce((sum, replica) => sum + (replica.bytes ?? 0), 0);
       const up = !this.down.includes(id);
       const total = id === 3 ? bytes / 0.93 : Math.max(bytes * (1.6 + fraction(`disk ${id}`)), GIB);
       return {
@@ -243,7 +250,7 @@ export class Cluster {
           partition: partition.partition,
           leader: this.inSync(partition)[0] === id,
           in_sync: !this.down.includes(id),
-          bytes: partition.bytes,
+          bytes: this.down.includes(id) ? null : partition.bytes,
         })),
     );
   }

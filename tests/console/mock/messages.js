@@ -39,12 +39,19 @@ function timeOf(cluster, topic, partition, offset) {
   return Math.round(cluster.started + ((offset - base) / rate) * 1000);
 }
 
+function outcome(cluster, topic, partition, offset) {
+  if (topic !== "payments") return null;
+  if (offset >= cluster.lastStable(topic, partition)) return "open";
+  return offset % 10 === 0 ? "aborted" : "committed";
+}
+
 export function message(cluster, topic, partition, offset, whole = false) {
   const made = {
     partition,
     offset,
     time: timeOf(cluster, topic, partition, offset),
     time_of: "create",
+    transaction: outcome(cluster, topic, partition, offset),
     headers: [],
     headers_total: 0,
     size: 160,
@@ -67,7 +74,7 @@ export function message(cluster, topic, partition, offset, whole = false) {
     const value = content(type, text, { schema_id: 17, schema: { type, name: "shop.Order" }, size: 58 });
     return {
       ...made,
-      key: content("hex", "06616e6e", { schema_id: 9, problem: "schema 9: the registry did not respond" }),
+      key: content("hex", "000000000906616e6e", { schema_id: 9, problem: "schema 9: the registry did not respond" }),
       value,
     };
   }
@@ -87,7 +94,7 @@ export function message(cluster, topic, partition, offset, whole = false) {
     ...made,
     headers,
     headers_total: headers.length,
-    key: content("text", PEOPLE[offset % 5]),
+    key: content("text", topic === "payments" ? `PAY-2026-${offset}-EU` : PEOPLE[offset % 5]),
     value: content("json", written(order(topic, partition, offset))),
   };
 }
@@ -160,7 +167,8 @@ export function messages(cluster, topic, query) {
     next.set(chosen.partition, chosen.offset + (oldest ? 1 : -1));
     scanned += 1;
     const isWanted = isInTime(chosen) && passes(chosen) && (!query.search || matches(chosen, query.search, where));
-    if (isWanted) found.push(chosen);
+    const isHidden = query.isolation === "read_committed" && ["aborted", "open"].includes(chosen.transaction);
+    if (isWanted && !isHidden) found.push(chosen);
   }
   const end = [...next].filter(isLeft).length === 0;
   return {

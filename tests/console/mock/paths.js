@@ -24,6 +24,8 @@ export const PATHS = [
   "groups/warehouse/reset",
   "groups/warehouse/redrive",
   "clients",
+  "transactions",
+  "topics/payments?partitions=0",
   "moves",
   "schemas",
   "schemas/orders-value",

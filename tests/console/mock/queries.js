@@ -8,8 +8,8 @@ import { schemaAnswer } from "./schemas.js";
 
 /** A filtered, sorted and paginated list, as in the API. */
 export function list(cluster, items, query, searched, sorts = {}) {
-  const search = (query.search ?? "").toLowerCase();
-  const found = items.filter((item) => searched(item).toLowerCase().includes(search));
+  const words = (query.search ?? "").toLowerCase().split(/\s+/);
+  const found = items.filter((item) => words.every((word) => searched(item).toLowerCase().includes(word)));
   const by = sorts[query.sort] ?? Object.values(sorts)[0];
   if (by) found.sort((a, b) => (by(a) < by(b) ? -1 : by(a) > by(b) ? 1 : 0));
   if (query.order === "desc") found.reverse();
@@ -18,7 +18,7 @@ export function list(cluster, items, query, searched, sorts = {}) {
     total: found.length,
     page,
     per_page,
-    as_of: cluster.now(),
+    as_of: cluster.now() - cluster.cacheAge,
     items: found.slice((page - 1) * per_page, page * per_page),
   };
 }
@@ -91,6 +91,7 @@ function overview(cluster) {
     brokers: cluster.brokerIds.length,
     brokers_down: cluster.down,
     topics: topics.length,
+    internal_topics: topics.filter((topic) => topic.internal).length,
     controllers: [101, 102, 103].map((id, i) => ({
       id,
       role: i === 0 ? "leader" : "voter",
@@ -103,7 +104,7 @@ function overview(cluster) {
     under_min_isr: sum(offline),
     lagging: 0,
     rights: RIGHTS,
-    as_of: cluster.now(),
+    as_of: cluster.now() - cluster.cacheAge,
   };
 }
 
@@ -182,6 +183,13 @@ function backup(cluster) {
   };
 }
 
+function transactions(cluster) {
+  const [first, second = first] = cluster.topics.keys();
+  if (first === undefined) return [];
+  const open = { state: "Ongoing", producer_id: 7, started_ms: cluster.started - 120_000, timeout_ms: 900_000 };
+  return [{ transactional_id: `${second}-tx`, ...open, topics: [{ topic: second, partitions: [0] }] }];
+}
+
 const summary = (cluster) => ({
   ...overview(cluster),
   records_in: clusterTraffic(cluster).records_in,
@@ -200,6 +208,8 @@ export function answer(cluster, path, query) {
     return list(cluster, slowRequests(cluster), query, (request) => request.client_id, {
       took_ms: (request) => request.took_ms,
     });
+  if (what === "transactions")
+    return list(cluster, transactions(cluster), query, (one) => `${one.transactional_id} ${one.topics[0].topic}`);
   if (what === "mirrors") return mirrorList(cluster, query);
   if (what === "backup") return backup(cluster);
   if (what === "brokers" && !id)
@@ -255,8 +265,10 @@ export function answer(cluster, path, query) {
 
 function topicList(cluster, query) {
   const topics = [...cluster.topics.values()].map((topic) => topicSummary(cluster, topic));
-  const shown = query.unwell ? topics.filter((topic) => topic.offline + topic.under_replicated > 0) : topics;
-  const page = list(cluster, shown, query, (topic) => topic.name, {
+  const shown = topics
+    .filter((topic) => query.internal || !topic.internal)
+    .filter((topic) => !query.unwell || topic.offline + topic.under_replicated > 0);
+  const page = list(cluster, shown, { ...query, search: query.search?.replaceAll("*", " ") }, (topic) => topic.name, {
     name: (t) => t.name,
     partitions: (t) => t.partitions,
     bytes: (t) => t.bytes,
@@ -295,6 +307,7 @@ function topicAnswer(cluster, topic, part, [partition, offset], query) {
       offline: partition.replicas.filter((id) => cluster.down.includes(id)),
       start: partition.start,
       end: cluster.end(topic.name, partition.partition),
+      last_stable: cluster.lastStable(topic.name, partition.partition),
     })),
     query,
     () => "",

@@ -56,8 +56,9 @@ export async function startMock(scene, port = 0) {
     expire: () => (state.user = null),
     /** Sets whether a cluster is reachable. */
     reach: (reaches, name = "default") => (states.get(name).unreachable = !reaches),
-    /** Sets whether requests to the cluster get no response. */
-    hang: (hangs) => {
+    /** Sets whether requests to the cluster get no response: all of them, or those of one route. */
+    hang: (hangs, route = undefined) => {
+      state.hangingRoute = route;
       state.resume?.();
       state.response = hangs ? new Promise((resume) => (state.resume = resume)) : null;
     },
@@ -98,7 +99,7 @@ async function serve(states, request, response) {
     return state.common.provider ? send(response, 200, { url: `${url.origin}/provider` }) : send(response, 204);
   }
   if (state.common.login && state.user === null) throw new RequestError(401, "login_required", "log in first");
-  await state.response;
+  if ([undefined, path[1]].includes(state.hangingRoute)) await state.response;
   if (state.unreachable) throw new RequestError(502, "unreachable", "kafka-1.example:9092: connection refused");
   if (path[3] === "tail") return tail(state.cluster, path[2], response);
   if (!body) return ask(state, path.slice(1), Object.fromEntries(url.searchParams), response);
@@ -113,7 +114,7 @@ const sessionOf = ({ common, name, user }) => ({
   single_sign_on: common.provider,
   user,
   may_change: common.mayChange,
-  bootstrap: "kafka-1.example:9092",
+  bootstrap: "kafka-1.example:9092,kafka-2.example:9092",
   cluster: name,
   clusters: common.names,
   version: "0.1.0",

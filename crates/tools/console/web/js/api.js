@@ -18,6 +18,10 @@ export class ApiError extends Error {
 let loginRequired = () => {};
 export const onLoginRequired = (callback) => (loginRequired = callback);
 
+let clockDifference = 0;
+/** The time of the server, to the second. The clock of this device may be wrong. */
+export const serverTime = () => Date.now() + clockDifference;
+
 /** Builds a path and escapes the names in it: path`topics/${name}/messages`. */
 export const path = (texts, ...names) => String.raw({ raw: texts }, ...names.map(segment));
 
@@ -54,6 +58,7 @@ async function request(url, options, onMissingLogin = loginRequired) {
       hint: "Check that `strom console` is running and this device is online. The page retries automatically.",
     });
   }
+  clockDifference = Date.parse(response.headers.get("Date")) - Date.now() || 0;
   if (response.status === 204) return null;
   const body = await response.json().catch(() => null);
   if (response.ok && body !== null) return body;

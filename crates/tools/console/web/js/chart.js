@@ -9,12 +9,41 @@ const HEIGHT = 100;
 const HEADROOM = 1.15;
 /** A young history begins near the right edge, instead of being stretched. */
 const SHORTEST_MS = 5 * 60_000;
+const PERIODS_MIN = [5, 15, 60];
+
+const minutesOf = (page) => page.state.minutes ?? PERIODS_MIN.at(-1);
+
+/** Selects the period of all charts on the page. */
+export function periodButtons(page) {
+  const button = (minutes) => {
+    const onclick = () => {
+      page.state.minutes = minutes;
+      page.redraw();
+    };
+    const isSelected = minutes === minutesOf(page);
+    return h("button", { type: "button", "aria-pressed": String(isSelected), onclick }, `${minutes} min`);
+  };
+  return h("span", { class: "ways", role: "group", "aria-label": "Period" }, PERIODS_MIN.map(button));
+}
+
+/** Leaves out the points before the period, so that an earlier burst does not set the scale. */
+function withinPeriod(chart, minutes) {
+  const skipped = chart.times.filter((time) => time <= chart.times.at(-1) - minutes * 60_000).length;
+  return {
+    ...chart,
+    since: chart.times[skipped - 1] ?? chart.since,
+    times: chart.times.slice(skipped),
+    series: chart.series.map((one) => ({ ...one, points: one.points.slice(skipped) })),
+  };
+}
 
 /**
+ * `chart` is { title, since, times, series, format, base }.
  * `series` are { name, now, points, class }, and `times` are the ends of the points. `format` turns a value into text, and
  * `base` is the factor between its units. `page.state.pointer` is the pointer's position, from 0 to 1.
  */
-export function rateChart(page, { title, since, times, series, format, base = 1000 }) {
+export function rateChart(page, chart) {
+  const { title, since, times, series, format, base = 1000 } = withinPeriod(chart, minutesOf(page));
   const end = times.at(-1) ?? 0;
   const begin = Math.min(since ?? end, end - SHORTEST_MS);
   const x = (time) => (((time - begin) / (end - begin)) * WIDTH).toFixed(1);
@@ -53,14 +82,15 @@ export function rateChart(page, { title, since, times, series, format, base = 10
           viewBox: `0 0 ${WIDTH} ${HEIGHT}`,
           preserveAspectRatio: "none",
           role: "img",
-          "aria-label": `${title} in the last hour. ${series.map((one) => range(one, format)).join(" ")}`,
+          "aria-label": `${title} in the last ${minutesOf(page)} minutes. ${series.map((one) => range(one, format)).join(" ")}`,
         },
         h("path", { key: "area", class: "area", d: areaPath(lines[0]) }),
         h("path", { key: "grid", class: "grid", d: `M0 0H${WIDTH}M0 ${HEIGHT / 2}H${WIDTH}` }),
         series.map(({ name, class: cssClass }, i) => h("path", { key: name, class: `curve ${cssClass}`, d: lines[i] })),
         selected !== null && h("path", { key: "selected", class: "selected", d: `M${x(times[selected])} 0V${HEIGHT}` }),
       ),
-      h("span", { class: "highest" }, format(highest)),
+      h("span", { class: "scale" }, format(highest)),
+      h("span", { class: "scale half" }, format(highest / 2)),
       times.length === 0 && h("span", { class: "measuring" }, "Measuring …"),
     ),
     h("div", { class: "axis" }, h("span", {}, times.length > 0 && clock(begin).slice(0, 5)), h("span", {}, "now")),

@@ -30,4 +30,4 @@ export function diskMeter(disk, error = null) {
 
 /** A bar filled to `share`. Screen readers skip it, because there is always a text beside it. */
 export const bar = (share, level = "") =>
-  h("span", { class: `bar ${level}`, share: Math.min(Math.max(share, 0), 1), "aria-hidden": "true" });
+  h("span", { class: `bar ${level}`, "--share": Math.min(Math.max(share, 0), 1), "aria-hidden": "true" });

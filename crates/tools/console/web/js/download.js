@@ -23,6 +23,8 @@ export function saveCsv(topic, messages) {
     text(message.key),
     text(message.value),
     message.headers.map((header) => `${header.name}=${text(header.value) ?? ""}`).join("; "),
+    message.transaction,
   ]);
-  save(`${topic}.csv`, "text/csv", csv([["partition", "offset", "time", "key", "value", "headers"], ...rows]));
+  const titles = ["partition", "offset", "time", "key", "value", "headers", "transaction"];
+  save(`${topic}.csv`, "text/csv", csv([titles, ...rows]));
 }

@@ -34,6 +34,20 @@ export function actionLink(text, path, { query = {}, permitted = true, primary =
   return h("a", { class: primary ? "button primary" : "button", href: address(path, query) }, text);
 }
 
+/** Actions that are rarely needed, behind one button. */
+export function actionMenu(title, links) {
+  if (!session.may_change) return null;
+  const close = (event) => {
+    const menu = event.currentTarget;
+    if (!menu.open || event.key !== "Escape") return;
+    event.preventDefault();
+    menu.open = false;
+    menu.firstChild.focus();
+  };
+  const button = h("summary", { class: "button" }, title);
+  return h("details", { class: "menu", onkeydown: close }, button, h("div", {}, links));
+}
+
 /** A figure with its name, for a list with the class "facts". */
 export const fact = (term, value, bad = false) =>
   h("div", { class: bad ? "bad" : null }, h("dt", {}, term), h("dd", {}, value));

@@ -115,7 +115,7 @@ function header() {
     h(
       "div",
       { class: "account" },
-      hasSeveral() ? clusterList(here) : h("span", { class: "user", title: "The cluster" }, name(session.bootstrap)),
+      hasSeveral() ? clusterList(here) : h("span", { class: "user", title: session.bootstrap }, name(clusterName())),
       !session.may_change &&
         !needsLogin() &&
         !isOverview() &&
@@ -149,6 +149,9 @@ function header() {
     ),
   );
 }
+
+/** A cluster without a name is named after its first bootstrap server. */
+const clusterName = () => (session.cluster === "default" ? session.bootstrap.split(",")[0] : session.cluster);
 
 /** Switches to another cluster, and stays in the same section. */
 function clusterList(here) {

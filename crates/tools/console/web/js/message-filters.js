@@ -8,12 +8,13 @@ import { h } from "./view.js";
 
 /** The parameters of the API for the search, the filter and the partitions. */
 export function searchParameters({ query }) {
-  const { search, in: where, filter, partitions, key_format, value_format } = query;
+  const { search, in: where, filter, partitions, isolation, key_format, value_format } = query;
   return {
     search,
     in: search ? where : null,
     filter,
     partitions: partitionNumbers(partitions ?? "")?.join(","),
+    isolation,
     key_format,
     value_format,
   };
@@ -24,6 +25,11 @@ const PLACES = [
   ["key", "in keys"],
   ["value", "in values"],
   ["header", "in headers"],
+];
+
+const ISOLATION_LEVELS = [
+  ["", "read_uncommitted"],
+  ["read_committed", "read_committed"],
 ];
 
 /** `error` is the error of the current search. */
@@ -40,6 +46,9 @@ export function messageFilters(page, error) {
         ),
       !live && startField(page),
       partitionsField(page),
+      selectField("Isolation level", page.query.isolation ?? "", ISOLATION_LEVELS, (isolation) =>
+        refine(page, { isolation }),
+      ),
       h(
         "label",
         { class: "check" },

@@ -1,10 +1,11 @@
 // A list of messages beside the selected one. On narrow screens, the details are below the selected line.
 
 import { get } from "./api.js";
+import { fieldText, filteredFields } from "./filtered-fields.js";
 import { shortTime, zone } from "./format.js";
 import { selectedFormats } from "./format-field.js";
 import { step } from "./keyboard.js";
-import { idOf, messageDetails, messagePath } from "./message.js";
+import { idOf, messageDetails, messagePath, transactionLabel } from "./message.js";
 import { contentSummary } from "./payload.js";
 import { visible } from "./text.js";
 import { h } from "./view.js";
@@ -15,6 +16,11 @@ const TWO_PANES = "(min-width: 1100px)";
 const STEP_PAUSE_MS = 150;
 /** Browsers limit how often a page may change its address. */
 const ADDRESS_PAUSE_MS = 400;
+
+/** Number of filtered fields that get a column. */
+const FIELDS_MAX = 3;
+/** Width of a character of keys. Each row is a grid of its own, so the browser cannot fit the columns. */
+const MONOSPACE_PX = 8;
 
 const hasTwoPanes = () => matchMedia(TWO_PANES).matches;
 
@@ -31,38 +37,60 @@ export function messageList(page, topic, messages) {
   const selected = id && wholeMessage(page, topic, id, messages);
   const details = selected && messageDetails(page, topic, selected);
   const isListed = messages.some((message) => idOf(message) === id);
+  const fields = filteredFields(page.query.filter ?? "").slice(0, FIELDS_MAX);
+  const rows = messages.map((message) => ({
+    message,
+    values: fields.map((field) => [visible(field.title), visible(fieldText(field, message))]),
+  }));
   return h(
     "div",
     { class: "panes" },
     h(
       "div",
-      {},
-      heads(),
+      { "--columns": columnWidths(rows, fields) },
+      heads(fields),
       // A link can name a message that is not in the list any more.
       !two && !isListed && details,
       h(
         "ul",
         { class: "messages", "aria-label": "Messages", onkeydown: stepWithArrows },
-        messages.map((message) => line(page, message, idOf(message) === id, !two && details)),
+        rows.map((row) => line(page, row, idOf(row.message) === id, !two && details)),
       ),
     ),
     two && details && h("section", { class: "pane", "aria-label": "Selected message", tabindex: "0", key: id }, details),
   );
 }
 
-const heads = () =>
+/** Each column is as wide as its longest text, within limits. The value gets the rest. */
+function columnWidths(rows, fields) {
+  const longest = (textOf, min, max) => Math.min(Math.max(min, ...rows.map((row) => String(textOf(row)).length)), max);
+  const monospace = (characters) => `minmax(0, ${characters * MONOSPACE_PX}px)`;
+  const keyOf = ({ message: { key } }) => (key?.format === "hex" ? "1 B of binary data" : (key?.text ?? ""));
+  return [
+    // The separators in a time are narrower than its digits.
+    `${longest(({ message }) => shortTime(message.time), 12, 19) - 1}ch`,
+    `${longest(({ message }) => message.partition, 4, 6)}ch`,
+    `${longest(({ message }) => message.offset, 5, 19) + 0.5}ch`,
+    monospace(longest(keyOf, 6, 36)),
+    ...fields.map(({ title }, i) => monospace(longest(({ values }) => values[i][1], title.length, 16))),
+    "minmax(120px, 1fr)",
+  ].join(" ");
+}
+
+const heads = (fields) =>
   h(
     "div",
     { class: "heads", "aria-hidden": "true" },
     h("span", {}, `Time, ${zone()}`),
-    h("span", { class: "position" }, "Partition"),
+    h("span", { class: "position", title: "Partition" }, "Part."),
     h("span", { class: "position" }, "Offset"),
     h("span", {}, "Key"),
+    fields.map(({ title }) => h("span", {}, visible(title))),
     h("span", {}, "Value"),
   );
 
 /** A message in the list. `details` is false if they are in the second pane. */
-function line(page, message, isSelected, details) {
+function line(page, { message, values }, isSelected, details) {
   const select = () => selectMessage(page, idOf(message));
   const toggle = () => selectMessage(page, isSelected ? null : idOf(message));
   const role = hasTwoPanes()
@@ -78,7 +106,10 @@ function line(page, message, isSelected, details) {
       h("span", { class: "position" }, h("span", { class: "unseen" }, "Partition "), message.partition),
       h("span", { class: "position" }, h("span", { class: "unseen" }, "Offset "), message.offset),
       h("span", { class: "key" }, contentSummary(message.key)),
-      h("span", { class: "value" }, contentSummary(message.value)),
+      values.map(([title, text]) =>
+        h("span", { class: "filtered" }, h("span", { class: "unseen" }, `${title} `), h("bdi", {}, text)),
+      ),
+      h("span", { class: "value" }, transactionLabel(message), contentSummary(message.value)),
     ),
     isSelected && details,
   );

@@ -4,7 +4,7 @@ import { path } from "./api.js";
 import { copyButton } from "./copy.js";
 import { bytes, time, zone } from "./format.js";
 import { formatField, selectedFormats } from "./format-field.js";
-import { failureNotice } from "./notice.js";
+import { failureNotice, notice } from "./notice.js";
 import { contentDetails, contentSummary, schemaOf } from "./payload.js";
 import { address } from "./route.js";
 import { session } from "./session.js";
@@ -13,6 +13,23 @@ import { h } from "./view.js";
 
 export const idOf = (message) => `${message.partition}:${message.offset}`;
 export const messagePath = (topic, partition, offset) => path`topics/${topic}/messages/${partition}/${offset}`;
+
+/** The label, level and explanation for each outcome of a transaction that consumers may not see. */
+const OUTCOMES = {
+  aborted: ["aborted", "bad", "The transaction of this message was aborted. Consumers with read_committed skip it."],
+  open: ["open transaction", "warn", "The transaction of this message is open. Consumers with read_committed wait."],
+  unknown: ["in a transaction", "quiet", "This message belongs to a transaction whose outcome is not known yet."],
+};
+
+export function transactionLabel({ transaction }) {
+  const [label, level] = OUTCOMES[transaction] ?? [];
+  return label && h("span", { class: `outcome ${level}` }, label);
+}
+
+export function transactionNotice({ transaction }) {
+  const [, level, explanation] = OUTCOMES[transaction] ?? [];
+  return explanation && notice(level === "quiet" ? "" : "warn", explanation);
+}
 
 export function messageDetails(page, topic, message) {
   if (message.error && message.size === null) return failureNotice(message.error, "This message cannot be shown");
@@ -46,6 +63,7 @@ export function messageDetails(page, topic, message) {
       ),
       messageLinks(page, topic, message),
     ),
+    transactionNotice(message),
     part("Value", "value", message.value),
     part("Key", "key", message.key),
     message.headers.length > 0 &&

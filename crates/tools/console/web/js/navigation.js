@@ -16,7 +16,7 @@ const SECTIONS = [
   { title: "Cluster", path: [], pages: ["brokers"] },
   { title: "Topics", path: ["topics"], pages: ["new-topic", "restore"] },
   { title: "Groups", path: ["groups"] },
-  { title: "Clients", path: ["clients"] },
+  { title: "Clients", path: ["clients"], pages: ["transactions"] },
   { title: "Schemas", path: ["schemas"], pages: ["new-schema"], isShown: knows("schemas") },
   { title: "Connect", path: ["connect"], pages: ["new-connector"], isShown: knows("connect") },
   { title: "Moves", path: ["moves"] },

@@ -56,7 +56,7 @@ export function part(page, name, view) {
   page.shownParts.add(name);
   const failure = page.failures[name];
   const value = page.data[name];
-  if (!failure) return value === undefined ? waiting() : view(value);
+  if (!failure) return value === undefined ? waiting() : [reportsAge(page, name) && slow(value.as_of), view(value)];
   const reports = reportingPart(page, failure) === name;
   if (value === undefined) return reports && failureNotice(failure);
   return [reports && outdated(failure, value.as_of), view(value)];
@@ -67,6 +67,13 @@ function reportingPart(page, failure) {
   const failed = [...page.shownParts].filter((name) => page.failures[name]?.message === failure.message);
   return failed.find((name) => page.data[name] !== undefined) ?? failed[0];
 }
+
+/** The first part with old data reports it, unless an error explains it already. */
+const reportsAge = (page, name) =>
+  [...page.shownParts].find((shown) => page.old.has(shown) || shown in page.failures) === name;
+
+const slow = (asOf) =>
+  notice("warn", h("strong", {}, "The cluster responds slowly."), ` The data below is from ${clock(asOf)}.`);
 
 const OUTDATED = {
   unreachable: "The cluster is unreachable.",

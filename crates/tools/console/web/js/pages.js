@@ -32,6 +32,7 @@ import { subjectPage } from "./pages/subject.js";
 import { topicGroupsPage } from "./pages/topic-groups.js";
 import { topicSettingsPage } from "./pages/topic-settings.js";
 import { topicsPage } from "./pages/topics.js";
+import { transactionsPage } from "./pages/transactions.js";
 import { usersPage } from "./pages/users.js";
 
 export const PAGES = [
@@ -55,6 +56,7 @@ export const PAGES = [
   ["groups/:group/reset", resetPage],
   ["groups/:group/redrive", redrivePage],
   ["clients", clientsPage],
+  ["transactions", transactionsPage],
   ["moves", movesPage],
   ["mirrors", mirrorsPage],
   ["mirrors/:mirror", mirrorsPage],

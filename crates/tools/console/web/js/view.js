@@ -71,7 +71,7 @@ function update(node, child) {
 function setAttribute(element, name, value) {
   if (name === "key" || name === "created") return;
   if (name.startsWith("on")) element[name] = value ?? null;
-  else if (name === "share") element.style.setProperty("--share", value ?? 0);
+  else if (name.startsWith("--")) element.style.setProperty(name, value ?? "");
   else if (value === undefined || value === null || value === false) element.removeAttribute(name);
   else element.setAttribute(name, value === true ? "" : value);
 }

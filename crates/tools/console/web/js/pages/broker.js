@@ -173,8 +173,9 @@ function moveSelected(page, selected) {
   if (!session.may_change) return null;
   if (selected.length === 0) return h("span", { class: "quiet" }, "Select replicas to move them to other brokers");
   const size = selected.reduce((sum, replica) => sum + (replica.bytes ?? 0), 0);
+  const hasSizes = selected.every((replica) => replica.bytes !== null);
   return actionLink(
-    `Move ${plural(selected.length, "replica")} (${bytes(size)}) …`,
+    `Move ${plural(selected.length, "replica")}${hasSizes ? ` (${bytes(size)})` : ""} …`,
     ["brokers", page.parameters.id, "move"],
     { query: { partitions: selected.map(keyOf).join(",") }, primary: true },
   );

@@ -9,12 +9,19 @@ import { listQuery, pager, table } from "../table.js";
 import { name, visible } from "../text.js";
 import { h } from "../view.js";
 
+const TABS = [
+  ["Connected clients", ["clients"]],
+  ["Open transactions", ["transactions"]],
+];
+
+export const clientsHeading = (page) => heading({ title: "Clients", tabs: TABS }, page);
+
 export const clientsPage = {
   title: () => "Clients",
   refreshEvery: 5000,
   load: (page, fetch) => ({ clients: fetch("clients", listQuery(page, { sort: "lag", order: "desc" })) }),
   view: (page) => [
-    heading({ title: "Connected clients" }, page),
+    clientsHeading(page),
     h("div", { class: "bar-above" }, searchField(page, "Find a client id")),
     part(page, "clients", (list) => [withoutMetrics(list), clients(page, list), pager(page, list)]),
   ],

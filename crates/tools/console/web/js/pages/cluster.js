@@ -2,7 +2,7 @@
 
 import { backupFact, loadBackup } from "../backup-state.js";
 import { balancerFact, balancerSection } from "../balancer-state.js";
-import { rateChart } from "../chart.js";
+import { periodButtons, rateChart } from "../chart.js";
 import { diskMeter, fullest } from "../disks.js";
 import { ago, byteRate, bytes, clock, count, duration, plural, rate } from "../format.js";
 import { fact, heading } from "../heading.js";
@@ -60,11 +60,12 @@ function overview(page, cluster) {
   );
   const behind = page.data.behind?.total ?? 0;
   const crossRack = page.data.traffic?.bytes_cross_rack;
+  const needsAttention = problems.some((problem) => problem.level === "bad");
   const title = page.late.has("cluster")
     ? `Waiting for the cluster, as of ${clock(cluster.as_of)}`
-    : page.failures.cluster
+    : page.failures.cluster || (page.old.has("cluster") && !needsAttention)
       ? `As of ${clock(cluster.as_of)}`
-      : problems.some((problem) => problem.level === "bad")
+      : needsAttention
         ? "The cluster needs attention"
         : problems.length > 0
           ? `The cluster is healthy, with ${plural(problems.length, "warning")}`
@@ -84,7 +85,7 @@ function overview(page, cluster) {
         `${cluster.brokers - cluster.brokers_down.length} of ${cluster.brokers}`,
         cluster.brokers_down.length > 0,
       ),
-      fact("Topics", h("a", { href: address(["topics"]) }, count(cluster.topics))),
+      fact("Topics", h("a", { href: address(["topics"]) }, count(cluster.topics - cluster.internal_topics))),
       fact("Partitions", count(cluster.partitions)),
       cluster.under_replicated > 0 && fact("Under-replicated", unwell(cluster.under_replicated), true),
       backupFact(page.data.backup, cluster.as_of),
@@ -101,7 +102,7 @@ function traffic(page, traffic) {
   const series = (name, part, cssClass) => ({ name, class: cssClass, ...(part ?? { now: null, points: [] }) });
   return h(
     "section",
-    { class: "charts", "aria-label": "Traffic of the last hour" },
+    { class: "charts", "aria-label": "Traffic" },
     rateChart(page, {
       title: "Records",
       since,
@@ -123,6 +124,7 @@ function traffic(page, traffic) {
         traffic?.bytes_out && series("read", traffic.bytes_out, "second"),
       ].filter(Boolean),
     }),
+    periodButtons(page),
   );
 }
 

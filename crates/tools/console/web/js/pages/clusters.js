@@ -77,7 +77,7 @@ const columns = [
     minor: true,
     cell: fact(({ brokers, brokers_down: down }) => `${count(brokers - down.length)} of ${count(brokers)}`),
   },
-  { title: "Topics", number: true, minor: true, cell: fact(({ topics }) => count(topics)) },
+  { title: "Topics", number: true, minor: true, cell: fact((one) => count(one.topics - one.internal_topics)) },
   {
     title: "Groups behind",
     number: true,

@@ -123,6 +123,8 @@ function nothing(page) {
       "No messages after this point",
       "Choose an earlier starting point, or turn on “Live” to wait for new messages.",
     );
+  if (page.query.isolation)
+    return empty("No committed messages", "Select read_uncommitted to see aborted and open transactions.");
   return empty("No messages yet", "Write one on the “Produce” tab, or turn on “Live” to wait for new messages.");
 }
 

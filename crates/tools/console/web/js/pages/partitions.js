@@ -2,7 +2,7 @@
 
 import { post } from "../api.js";
 import { failureOf, form, perform, submitButton, textField, valueOf } from "../form.js";
-import { bytes, count } from "../format.js";
+import { bytes, count, plural } from "../format.js";
 import { part } from "../notice.js";
 import { address } from "../route.js";
 import { allowed, session } from "../session.js";
@@ -19,7 +19,7 @@ export const partitionsPage = {
   }),
   view: (page) => [
     topicHeading(page),
-    part(page, "partitions", (list) => [partitions(page, list), pager(page, list)]),
+    part(page, "partitions", (list) => [partitions(page, list), pager(page, list), openTransactions(page, list)]),
     page.data.topic && more(page, page.data.topic),
   ],
 };
@@ -46,6 +46,7 @@ function partitions(page, list) {
     },
     { title: "Replicas", cell: replicas },
     { title: "Start offset", number: true, minor: true, cell: (partition) => partition.start ?? "–" },
+    { title: "Last stable offset", number: true, minor: true, cell: lastStable },
     { title: "End offset", number: true, minor: true, cell: (partition) => partition.end ?? "–" },
     { title: "Size", sort: "bytes", down: true, number: true, cell: (partition) => bytes(partition.bytes) },
   ];
@@ -57,6 +58,20 @@ function partitions(page, list) {
     page,
     sorted: ["partition", "asc"],
   });
+}
+
+const isHeldBack = (partition) => partition.last_stable !== null && partition.last_stable < partition.end;
+
+const lastStable = (partition) =>
+  h("span", { class: isHeldBack(partition) ? "warn" : "quiet" }, partition.last_stable ?? "–");
+
+function openTransactions(page, list) {
+  const heldBack = list.items.filter(isHeldBack).length;
+  const link = h("a", { href: address(["transactions"], { search: page.parameters.topic }) }, "open transaction");
+  return (
+    heldBack > 0 &&
+    h("p", {}, `In ${plural(heldBack, "partition")}, consumers with read_committed wait for an `, link, ".")
+  );
 }
 
 const broker = (id) => h("a", { href: address(["brokers", String(id)]) }, id);

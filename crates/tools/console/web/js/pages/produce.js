@@ -5,7 +5,7 @@ import { checkbox, failureOf, fieldError, form, perform, select, submitButton, t
 import { bytes } from "../format.js";
 import { selectedFormats } from "../format-field.js";
 import { FORMAT_NAMES, WRITABLE_FORMATS } from "../formats.js";
-import { messagePath } from "../message.js";
+import { messagePath, transactionNotice } from "../message.js";
 import { draftOf, headerLines, headersOf, jsonMistake, payloadOf } from "../new-message.js";
 import { notice, part } from "../notice.js";
 import { preview, showPreview } from "../preview.js";
@@ -55,12 +55,14 @@ function produceForm(page, source) {
       page.state.written = null;
       page.state.written = { ...(await post(messages, { ...body, execute: true })), topic: target };
     });
+  const keepsPartition = source && target === page.parameters.topic && body.key === (source.key && "original");
   const isFieldError = ["key", "value", "headers", "partition"].includes(error?.field);
   return form(
     { class: "narrow" },
     write,
     page.failures.subjects &&
       notice("warn", "The schemas are not available: ", visible(page.failures.subjects.message)),
+    source && transactionNotice(source),
     source && textField(page, "topic", "Topic", { initial: page.parameters.topic }),
     h(
       "div",
@@ -68,7 +70,7 @@ function produceForm(page, source) {
       partFields(page, "key", drafts.key, subjects, error),
       textField(page, "partition", "Partition", {
         inputmode: "numeric",
-        placeholder: "by key",
+        placeholder: keepsPartition ? `${source.partition}, as the original` : "by key",
         wrong: wrong ?? fieldError(error, "partition"),
       }),
     ),

@@ -113,7 +113,7 @@ function which(page, group) {
   const topics = group.topics.map(({ topic }) => [topic, visible(topic)]);
   const topic = valueOf(page, "topic", page.query.topic ?? "");
   return [
-    select(page, "topic", "Topic", [["", `All ${plural(topics.length, "topic")}`], ...topics], {
+    select(page, "topic", "Topic", [["", "All topics of the group"], ...topics], {
       initial: page.query.topic ?? "",
     }),
     topic !== "" &&

@@ -2,7 +2,7 @@
 
 import { path } from "../api.js";
 import { bytes, count, plural, rate } from "../format.js";
-import { actionLink, heading, NOT_LOADED } from "../heading.js";
+import { actionLink, actionMenu, heading, NOT_LOADED } from "../heading.js";
 import { allowed } from "../session.js";
 import { name } from "../text.js";
 import { topicServices } from "../topic-services.js";
@@ -23,12 +23,12 @@ const TABS = [
 export function topicHeading(page) {
   const { topic } = page.parameters;
   const known = page.data.topic;
-  const actions = [
+  const actions = actionMenu("Actions", [
     actionLink("Delete records …", ["topics", topic, "delete-records"], {
       permitted: allowed(known?.rights, "delete"),
     }),
     actionLink("Delete topic …", ["topics", topic, "delete"], { permitted: allowed(known?.rights, "delete") }),
-  ];
+  ]);
   const tabs = TABS.map(([text, more]) => [text, ["topics", topic, ...more]]);
   return heading(
     {

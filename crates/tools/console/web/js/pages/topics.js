@@ -5,6 +5,7 @@ import { ago, bytes, count } from "../format.js";
 import { actionLink, heading } from "../heading.js";
 import { empty, part } from "../notice.js";
 import { address } from "../route.js";
+import { session } from "../session.js";
 import { listQuery, pager, table } from "../table.js";
 import { name, visible } from "../text.js";
 import { trendColumn, writtenColumn } from "../trend.js";
@@ -94,9 +95,15 @@ function topicState(topic) {
 }
 
 function nothingFound(page) {
-  const { search, unwell } = page.query;
+  const { search, unwell, internal } = page.query;
   if (search)
-    return empty(`No topic matches “${visible(search)}”`, "Your user may not have permission to see all topics.");
+    return empty(
+      `No topic matches “${visible(search)}”`,
+      "Enter parts of the name, separated by spaces.",
+      unwell && " Only topics with problems are listed.",
+      !internal && " Internal topics are hidden.",
+      session.user !== null && " You only see topics that your user may describe.",
+    );
   if (unwell) return empty("No topic has problems", h("a", { href: address(["topics"]) }, "Show all topics"));
   return empty("No topics yet", "Create one with “New topic”, or write to one with a client.");
 }
