@@ -20,6 +20,7 @@ use uuid::Uuid;
 pub(crate) struct ReportedEvents {
     pub written: Vec<(TopicIdPartition, Offset)>,
     pub flushed: Vec<(TopicIdPartition, Offset)>,
+    pub syncs: usize,
     pub stalled: Vec<TopicIdPartition>,
     pub mutated: Vec<CompletedMutation>,
     pub failures: Vec<String>,
@@ -35,6 +36,10 @@ impl LogListener for TestListener {
 
     fn flushed(&self, logs: &[(TopicIdPartition, Offset)]) {
         self.0.lock().flushed.extend_from_slice(logs);
+    }
+
+    fn synced(&self, _: std::time::Duration) {
+        self.0.lock().syncs += 1;
     }
 
     fn stalled(&self, logs: &[TopicIdPartition]) {

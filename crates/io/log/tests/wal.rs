@@ -358,3 +358,15 @@ fn bytes_written_for_a_new_log_start_are_flushed() {
     write_and_flush(&dir);
     assert_eq!(log.durable_offset(), 3);
 }
+
+#[test]
+fn the_sync_of_an_entry_is_measured() {
+    let (dir, listener) = on(&FaultStorage::default(), with_wal());
+    let log = dir.log(id(0), "orders", LogConfig::default()).unwrap();
+    append(&log, 1, 10).unwrap();
+    write_and_flush(&dir);
+    let before = listener.0.lock().syncs;
+    append(&log, 1, 10).unwrap();
+    dir.write_round();
+    assert_eq!(listener.0.lock().syncs, before + 1);
+}

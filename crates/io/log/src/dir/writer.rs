@@ -114,10 +114,12 @@ impl Writer {
             .map(|(log, turn, end)| (log, log.record_wal_entry(&turn, end, entry.seq)))
             .collect();
         self.take_room(parts.iter().map(|part| u64::from(part.location.len)).sum());
+        let started = Instant::now();
         if let Err(error) = self.dir.wal.finish(&entry) {
             self.dir.fail(&error);
             return for_segments;
         }
+        self.dir.listener.synced(started.elapsed());
         let flushed: Vec<_> = entered
             .iter()
             .filter_map(|(log, entered)| Some((log.id(), log.wal_synced(entered)?)))

@@ -140,8 +140,9 @@ impl Storage for DiskStorage {
         match std::fs::create_dir(path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                path.parent()
-                    .map_or(Err(error), |parent| self.create_dir(parent))?;
+                // A root that has vanished is a failed volume. A new one would be on another disk.
+                let parent = path.parent().filter(|parent| *parent != self.path);
+                parent.map_or(Err(error), |parent| self.create_dir(parent))?;
                 std::fs::create_dir(path)?;
             }
             made => made?,
@@ -229,6 +230,17 @@ mod tests {
     use std::io::IoSlice;
 
     use super::*;
+
+    #[test]
+    fn a_root_that_has_vanished_is_not_created_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().join("volume/logs");
+        let storage = DiskStorage::open(&root).unwrap();
+        storage.create_dir(&root.join("a/b")).unwrap();
+        std::fs::rename(dir.path().join("volume"), dir.path().join("away")).unwrap();
+        storage.create_dir(&root.join("c/d")).unwrap_err();
+        assert!(!dir.path().join("volume").exists());
+    }
 
     #[test]
     fn files_are_synced_one_by_one_if_syncfs_is_unreliable() {
