@@ -157,7 +157,7 @@ pub fn schema_text(data: &[u8]) -> Vec<SchemaKind> {
             _ = parse(descriptor);
         }
         // The end of the input serves as an arbitrary message.
-        _ = schema.validate(Some(&[0]), data.rchunks(16).next().unwrap_or_default());
+        _ = schema.validate(Some(&[0]), data.rchunks(16).next().unwrap_or_default(), &|| false);
         true
     };
     [SchemaKind::Avro, SchemaKind::Protobuf, SchemaKind::Json]

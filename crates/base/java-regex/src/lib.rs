@@ -10,7 +10,7 @@ mod translation;
 
 use std::sync::Arc;
 
-use fancy_regex::{Regex, RegexBuilder};
+use fancy_regex::{Expr, Regex, RegexBuilder};
 use thiserror::Error;
 
 pub use crate::name_filter::NameFilter;
@@ -19,6 +19,8 @@ use crate::translation::translated;
 const BACKTRACKS_MAX: usize = 1_000_000;
 /// The default of the crate `regex`.
 const COMPILED_BYTES_MAX: usize = 10 << 20;
+/// The library's default for the states that searches keep.
+const SEARCH_CACHE_BYTES_MAX: usize = 2 << 20;
 
 /// A compiled expression. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -45,7 +47,8 @@ impl JavaRegex {
         Self::with_size_limit(pattern, COMPILED_BYTES_MAX)
     }
 
-    /// `bytes_max` limits the memory of each piece of the expression that needs no backtracking.
+    /// `bytes_max` limits the memory of each piece of the expression that needs no backtracking, and again that of its
+    /// searches.
     pub fn with_size_limit(pattern: &str, bytes_max: usize) -> Result<Self, InvalidRegex> {
         Self::with_limits(pattern, bytes_max, BACKTRACKS_MAX)
     }
@@ -56,7 +59,8 @@ impl JavaRegex {
             let mut builder = RegexBuilder::new(text);
             builder
                 .backtrack_limit(backtracks_max)
-                .delegate_size_limit(bytes_max);
+                .delegate_size_limit(bytes_max)
+                .delegate_dfa_size_limit(bytes_max.min(SEARCH_CACHE_BYTES_MAX));
             builder.build().map(Arc::new).map_err(|error| InvalidRegex {
                 pattern: pattern.to_owned(),
                 problem: match pattern.contains("{In") {
@@ -68,6 +72,14 @@ impl JavaRegex {
             })
         };
         let text = translated(pattern);
+        // Java has none, and the library would expand recursive ones to millions of copies.
+        let is_call = |expression: &Expr| matches!(expression, Expr::SubroutineCall(_));
+        if Expr::parse_tree(&text).is_ok_and(|tree| tree.expr.has_descendant_or_self(is_call)) {
+            return Err(InvalidRegex {
+                pattern: pattern.to_owned(),
+                problem: "subroutine calls are not supported".to_owned(),
+            });
+        }
         Ok(JavaRegex {
             occurrences: compile(&text)?,
             whole: compile(&format!(r"\A(?:{text})\z"))?,
@@ -170,6 +182,19 @@ mod tests {
             let regex = JavaRegex::new(pattern).unwrap();
             assert_eq!(regex.matches(matching), Ok(true), "{pattern}");
             assert_eq!(regex.matches(other), Ok(false), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn subroutine_calls_are_refused() {
+        for pattern in [
+            r"(a\g<1>?)",
+            r"(?<x>a)\g<x>",
+            r"(?P<x>a)(?P>x)",
+            r"a\g<0>?",
+            r"(?x)(a) \g<1> # call",
+        ] {
+            assert!(JavaRegex::new(pattern).is_err(), "{pattern}");
         }
     }
 

@@ -28,6 +28,7 @@ pub struct Violation {
 /// Validates the records of one batch.
 pub struct Validator<'a> {
     settings: &'a SchemaValidation,
+    is_late: &'a dyn Fn() -> bool,
     subjects: TopicSubjects<'a>,
     schemas: BatchSchemas<'a>,
     searches: BTreeMap<(MessagePart, SchemaId), IdSearch<'a>>,
@@ -49,10 +50,17 @@ impl<'a> Validator<'a> {
     ) -> Self {
         Validator {
             settings,
+            is_late: &|| false,
             subjects: TopicSubjects::new(registry, topic, settings.context.as_deref()),
             schemas: BatchSchemas::new(&registry.versions, cache),
             searches: BTreeMap::new(),
         }
+    }
+
+    /// A record is invalid if `is_late` returns true during its check.
+    #[must_use]
+    pub fn until(self, is_late: &'a dyn Fn() -> bool) -> Self {
+        Validator { is_late, ..self }
     }
 
     /// The number of different ids that have been searched for.
@@ -131,8 +139,8 @@ impl<'a> Validator<'a> {
         }
         let checked = match (self.settings.checks_payload, header) {
             (false, _) => Ok(()),
-            (true, Some(_)) => schema.validate(Some(rest), bytes),
-            (true, None) => schema.validate(None, rest),
+            (true, Some(_)) => schema.validate(Some(rest), bytes, self.is_late),
+            (true, None) => schema.validate(None, rest, self.is_late),
         };
         checked.map_err(|error| Violation {
             // The topic's own subject may just have got the same id.

@@ -95,20 +95,27 @@ impl ValidSchema {
         }
     }
 
-    /// See [`ValidJsonSchema::pattern_bytes`].
-    pub fn pattern_bytes(&self) -> usize {
+    /// The memory that is not proportional to the text: compiled patterns, and the full names of types.
+    pub fn expansion_bytes(&self) -> usize {
         match self {
             Self::Json(schema) => schema.pattern_bytes(),
-            Self::Avro(_) | Self::Protobuf(_) => 0,
+            Self::Protobuf(schema) => schema.name_bytes(),
+            Self::Avro(_) => 0,
         }
     }
 
     /// Checks a message without its schema id. If that is in a header of the record, `indexes` are the bytes after it.
-    pub fn validate(&self, indexes: Option<&[u8]>, payload: &[u8]) -> Result<(), EncodeError> {
+    /// Only JSON Schema asks `is_late`, because the other checks read each byte once.
+    pub fn validate(
+        &self,
+        indexes: Option<&[u8]>,
+        payload: &[u8],
+        is_late: &dyn Fn() -> bool,
+    ) -> Result<(), EncodeError> {
         match self {
             Self::Avro(schema) => schema.validate(payload),
             Self::Protobuf(schema) => schema.validate(indexes, payload),
-            Self::Json(schema) => schema.validate(payload),
+            Self::Json(schema) => schema.validate_until(payload, is_late),
         }
     }
 }

@@ -136,10 +136,14 @@ impl Comparison<'_> {
                 alterations.push((ConfigChange::Set, key.clone(), Some(wanted.clone())));
             }
         }
+        // The controllers would set it again on the topic of the schema registry.
+        let is_enforced = |key: &str| {
+            key == "unclean.leader.election.enable" && present.configs.contains_key(SCHEMA_REGISTRY)
+        };
         let others = present
             .configs
             .iter()
-            .filter(|(key, _)| !UNPRUNED_CONFIGS.contains(&key.as_str()));
+            .filter(|(key, _)| !UNPRUNED_CONFIGS.contains(&key.as_str()) && !is_enforced(key));
         for (key, has) in others.filter(|(key, _)| !topic.value.configs.contains_key(*key)) {
             if self.prunes(PruneKind::Configs) {
                 fields.push(field(key, Some(has.clone()), None));

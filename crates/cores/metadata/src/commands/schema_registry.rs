@@ -6,7 +6,7 @@ use strom_types::ErrorCode;
 use super::{CommandError, refuse};
 use crate::features::SCHEMA_REGISTRY_LEVEL;
 use crate::image::{ConfigResource, Image, TopicImage, is_true};
-use crate::topic_settings::{BACKUP_DISABLE, CLEANUP_POLICY, UNCLEAN_ELECTION};
+use crate::topic_settings::{BACKUP_DISABLE, CLEANUP_POLICY, MIN_ISR, UNCLEAN_ELECTION};
 
 /// Checks the own configs of a topic that has [`SCHEMA_REGISTRY`], and disables unclean leader election in them. No
 /// default of a broker or of the cluster can then endanger the topic.
@@ -38,7 +38,14 @@ fn is_only_compacted(own: &ConfigMap) -> bool {
 
 /// Whether a config survives a request that replaces all configs. Tools send one to change a single config.
 pub(super) fn is_kept(own: &ConfigMap, key: &str) -> bool {
-    is_true(own.get(SCHEMA_REGISTRY)) && [SCHEMA_REGISTRY, CLEANUP_POLICY].contains(&key)
+    let kept = [
+        SCHEMA_REGISTRY,
+        CLEANUP_POLICY,
+        MIN_ISR,
+        "max.message.bytes",
+        "delete.retention.ms",
+    ];
+    is_true(own.get(SCHEMA_REGISTRY)) && kept.contains(&key)
 }
 
 /// The change that takes a topic from the registry must not also let its records expire.

@@ -12,8 +12,8 @@ use crate::versions::{ContextId, Versions};
 
 /// The parsed schemas that one batch keeps in memory, whatever the cache drops.
 const PARSED_MAX: usize = 8;
-/// A batch drops its schemas when their patterns take more memory than this.
-const PATTERN_BYTES_MAX: usize = 16 << 20;
+/// A batch drops its schemas when their patterns and names take more memory than this.
+const EXPANSION_BYTES_MAX: usize = 16 << 20;
 /// The memory of a parsed schema for each byte of its text, as an estimate.
 const MEMORY_PER_TEXT_BYTE: usize = 10;
 
@@ -49,7 +49,7 @@ impl<'a> BatchSchemas<'a> {
     pub(super) fn parsed(&mut self, version: &'a SchemaVersion) -> &Result<ValidSchema, String> {
         let key = (version.id, &version.subject.context);
         if !self.parsed.contains_key(&key) {
-            if self.parsed.values().map(pattern_bytes).sum::<usize>() > PATTERN_BYTES_MAX {
+            if self.parsed.values().map(expansion_bytes).sum::<usize>() > EXPANSION_BYTES_MAX {
                 self.parsed.clear();
             } else if self.parsed.len() == PARSED_MAX {
                 self.parsed.pop_first();
@@ -69,12 +69,12 @@ fn load(versions: &Versions, cache: &dyn SchemaCache, version: &SchemaVersion) -
         let text_bytes: usize = sources.map(|source| source.text.len()).sum();
         let definition = definition.map_err(|error| error.to_string());
         let parsed = Arc::new(definition.and_then(|definition| ValidSchema::parse(&definition)));
-        let memory_bytes = MEMORY_PER_TEXT_BYTE * text_bytes + pattern_bytes(&parsed);
+        let memory_bytes = MEMORY_PER_TEXT_BYTE * text_bytes + expansion_bytes(&parsed);
         cache.insert(key, parsed.clone(), memory_bytes);
         parsed
     })
 }
 
-fn pattern_bytes(parsed: &ParsedSchema) -> usize {
-    parsed.as_ref().as_ref().map_or(0, ValidSchema::pattern_bytes)
+fn expansion_bytes(parsed: &ParsedSchema) -> usize {
+    parsed.as_ref().as_ref().map_or(0, ValidSchema::expansion_bytes)
 }

@@ -76,6 +76,11 @@ impl ValidJsonSchema {
 
     /// Checks the part of a record after the schema id. It also fails if the check takes too much work.
     pub fn validate(&self, payload: &[u8]) -> Result<(), EncodeError> {
+        self.validate_until(payload, &|| false)
+    }
+
+    /// Also fails soon after `is_late` returns true.
+    pub fn validate_until(&self, payload: &[u8], is_late: &dyn Fn() -> bool) -> Result<(), EncodeError> {
         let text = str::from_utf8(payload).map_err(|error| error.to_string());
         if text
             .as_ref()
@@ -87,6 +92,6 @@ impl ValidJsonSchema {
         }
         let json = text.and_then(|text| ExactJson::parse(text).map_err(|error| error.to_string()));
         let json = json.map_err(|error| EncodeError::new(format!("this is not valid JSON: {error}")))?;
-        validation::validate(&self.graph, &json, payload.len())
+        validation::validate(&self.graph, &json, payload.len(), is_late)
     }
 }

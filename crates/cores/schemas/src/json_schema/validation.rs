@@ -23,6 +23,10 @@ const BASE_UNITS: usize = 16 << 20;
 const UNITS_PER_BYTE: usize = 512;
 /// The time for visiting a node, a property or an item.
 const STEP_UNITS: usize = 32;
+/// A search cannot be interrupted. This is a text of about 4 MiB, or less for a large pattern.
+const SEARCH_UNITS_MAX: usize = 32 << 20;
+/// The deadline is checked whenever this many units were spent.
+const UNITS_PER_DEADLINE_CHECK: usize = 64 << 10;
 /// Limits the nodes that are open at once. One level of a record usually takes one to four.
 const DEPTH_MAX: usize = 400;
 
@@ -45,18 +49,25 @@ struct Checkpoint(usize);
 struct Validator<'a> {
     graph: &'a Graph,
     units_left: usize,
+    is_late: &'a dyn Fn() -> bool,
     depth: usize,
     doubts: usize,
     /// The indexes of the properties or items that have matched a schema, if the graph has a keyword that needs them.
     evaluated: Vec<usize>,
 }
 
-pub(super) fn validate(graph: &Graph, json: &ExactJson, payload_len: usize) -> Result<(), EncodeError> {
+pub(super) fn validate(
+    graph: &Graph,
+    json: &ExactJson,
+    payload_len: usize,
+    is_late: &dyn Fn() -> bool,
+) -> Result<(), EncodeError> {
     // Compiling needs stack, so it must not happen deep in a record.
     graph.patterns.compiled();
     let mut validator = Validator {
         graph,
         units_left: BASE_UNITS.saturating_add(payload_len.saturating_mul(UNITS_PER_BYTE)),
+        is_late,
         depth: 0,
         doubts: 0,
         evaluated: Vec::new(),
@@ -68,10 +79,11 @@ pub(super) fn validate(graph: &Graph, json: &ExactJson, payload_len: usize) -> R
 
 impl<'a> Validator<'a> {
     fn spend(&mut self, units: usize) -> CheckResult<'a> {
-        self.units_left = self
-            .units_left
-            .checked_sub(units)
-            .ok_or_else(|| Reason::TooMuchWork.failure())?;
+        let is_in_time = |left: &usize| {
+            left / UNITS_PER_DEADLINE_CHECK == self.units_left / UNITS_PER_DEADLINE_CHECK || !(self.is_late)()
+        };
+        let left = self.units_left.checked_sub(units).filter(is_in_time);
+        self.units_left = left.ok_or_else(|| Reason::TooMuchWork.failure())?;
         Ok(())
     }
 
@@ -291,7 +303,11 @@ impl<'a> Validator<'a> {
         let Some(pattern) = self.graph.patterns.get(pattern) else {
             return Ok(None);
         };
-        self.spend(pattern.search_units(text))?;
+        let units = pattern.search_units(text);
+        if units > SEARCH_UNITS_MAX {
+            return Err(Reason::TooMuchWork.failure());
+        }
+        self.spend(units)?;
         pattern
             .is_found_in(text)
             .map(Some)

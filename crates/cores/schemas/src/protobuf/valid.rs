@@ -49,6 +49,7 @@ pub struct ValidProtobuf {
     /// The outer messages of another file, if the schema consists of one `import public`. Message indexes then select these.
     reexported: Option<Vec<String>>,
     fingerprint: Fingerprint,
+    name_bytes: usize,
 }
 
 impl ValidProtobuf {
@@ -82,7 +83,14 @@ impl ValidProtobuf {
             reexported: reexported(&file, &imports).map(outer_messages),
             canonical: file,
             fingerprint: fingerprint.build(),
+            // A name that is built once is kept in the file and in the table of types.
+            name_bytes: 2 * budget.used(),
         })
+    }
+
+    /// An estimate of the memory for full names.
+    pub fn name_bytes(&self) -> usize {
+        self.name_bytes
     }
 
     /// Ignores the form of the source, comments, the spelling of names and values, and the order of options. It does not

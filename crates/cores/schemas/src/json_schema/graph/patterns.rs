@@ -72,14 +72,15 @@ impl Patterns {
 impl CompiledPattern {
     fn new(text: &str, bytes_left: &mut usize) -> Option<Self> {
         let backtracks = BACKTRACKING_SYNTAX.iter().any(|syntax| text.contains(syntax));
-        // With backtracking, the limit applies to each piece. Only a piece with braces can be much larger than its text.
+        // With backtracking, the limit applies to each piece. Each of these characters can begin one.
         let pieces = if backtracks {
-            text.matches('{').count().max(1)
+            text.matches(['{', '(', '|', '\\']).count().max(1)
         } else {
             1
         };
         SIZES.into_iter().find_map(|bytes_max| {
-            let memory_bytes = bytes_max * pieces + BYTES_PER_LETTER * text.len();
+            // Once for the program, and once for the states that searches keep.
+            let memory_bytes = 2 * bytes_max * pieces + BYTES_PER_LETTER * text.len();
             *bytes_left = bytes_left.checked_sub(memory_bytes)?;
             Some(CompiledPattern {
                 regex: JavaRegex::with_limits(text, bytes_max, BACKTRACKS_MAX).ok()?,

@@ -169,7 +169,7 @@ fn threads_can_share_a_schema() {
 #[test]
 fn the_memory_of_patterns_is_reported() {
     assert_eq!(schema("{}").pattern_bytes(), 0);
-    assert!((1..64 << 10).contains(&schema(r#"{"pattern": "^[a-z]+$"}"#).pattern_bytes()));
+    assert!((1..128 << 10).contains(&schema(r#"{"pattern": "^[a-z]+$"}"#).pattern_bytes()));
     assert!(schema(r#"{"pattern": "^\\p{L}{1,20}$"}"#).pattern_bytes() > 256 << 10);
 }
 
@@ -180,4 +180,12 @@ fn a_record_with_too_many_tokens_is_refused() {
     any.validate(zeros(RECORD_TOKENS_MAX / 2 - 1).as_bytes()).unwrap();
     let error = any.validate(zeros(RECORD_TOKENS_MAX / 2).as_bytes()).unwrap_err();
     assert!(error.to_string().contains("too many to check"), "{error}");
+}
+
+#[test]
+fn the_check_of_one_record_ends_at_the_deadline() {
+    let texts = schema(r#"{"items": {"pattern": "^a+$"}}"#);
+    let record = format!("[{}\"a\"]", "\"a\",".repeat(10_000));
+    texts.validate_until(record.as_bytes(), &|| false).unwrap();
+    texts.validate_until(record.as_bytes(), &|| true).unwrap_err();
 }

@@ -104,8 +104,14 @@ pub(super) struct EnumType {
 pub(super) struct NameBudget(usize);
 
 impl NameBudget {
+    const BYTES: usize = 32 << 20;
+
     pub(super) fn new() -> Self {
-        NameBudget(32 << 20)
+        NameBudget(Self::BYTES)
+    }
+
+    pub(super) fn used(&self) -> usize {
+        Self::BYTES - self.0
     }
 
     pub(super) fn take(&mut self, len: usize) -> Result<(), String> {

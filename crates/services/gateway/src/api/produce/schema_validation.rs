@@ -179,12 +179,14 @@ impl TopicRules {
     }
 
     fn violations(&self, snapshot: &Snapshot, batch: &Batch) -> Result<Violations, ErrorCode> {
+        let is_late = || self.gateway.clock().mono() > self.deadline;
         let mut validator = Validator::new(
             &snapshot.registry,
             self.gateway.parsed_schemas(),
             &self.name,
             &self.settings,
-        );
+        )
+        .until(&is_late);
         let unreadable = |_| {
             batch
                 .verify_crc()
@@ -193,12 +195,13 @@ impl TopicRules {
         let (mut found, mut searches) = (Violations::default(), None);
         for (index, record) in (0..).zip(batch.records(self.decompressed_bytes_max).map_err(unreadable)?) {
             let has_searched = searches.replace(validator.searches()) != Some(validator.searches());
-            if (has_searched || self.settings.needs_parsed_schemas())
-                && self.gateway.clock().mono() > self.deadline
-            {
+            if (has_searched || self.settings.needs_parsed_schemas()) && is_late() {
                 return Err(ErrorCode::RequestTimedOut);
             }
             if let Err(violation) = validator.validate(&record.map_err(unreadable)?) {
+                if is_late() {
+                    return Err(ErrorCode::RequestTimedOut);
+                }
                 found.count += 1;
                 found.lacks_schema |= violation.lacks_schema;
                 found.first.push((index, violation));
