@@ -19,6 +19,7 @@ const BANNED: &[(&str, &str, &[&str])] = &[
             "io/grpc-client",
             "io/kafka-client",
             "io/log",
+            "io/object-store",
             "io/raft-node",
             "services",
             "tools/cli",

@@ -19,6 +19,7 @@ mod requests;
 mod settings;
 mod store;
 mod upload;
+mod write_failures;
 
 pub use cache::{CacheConfig, CacheMetrics, CacheReader, CachedObject, DiskCache};
 pub use error::{Error, ErrorKind};

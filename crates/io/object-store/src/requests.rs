@@ -14,7 +14,8 @@ use crate::failure::Failure;
 #[cfg(feature = "fault-store")]
 use crate::faults::Faults;
 use crate::metrics::StoreMetrics;
-use crate::request::Request;
+use crate::request::{Request, RequestKind};
+use crate::write_failures::WriteFailures;
 
 pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
 /// An attempt may take this share of the deadline, so that a connection that hangs is replaced.
@@ -35,6 +36,7 @@ pub(crate) struct Requests {
     /// Whether the store lists in the order of names, and can start after any name without reading the earlier ones.
     pub(crate) can_seek: bool,
     pub(crate) metrics: Arc<StoreMetrics>,
+    pub(crate) write_failures: Arc<WriteFailures>,
     pub(crate) deadline: Duration,
     #[cfg(feature = "fault-store")]
     pub(crate) faults: Option<Faults>,
@@ -58,7 +60,12 @@ impl Requests {
             loop {
                 attempt += 1;
                 let failure = match self.attempt(request, &send).await {
-                    Ok(answer) => return Ok(answer),
+                    Ok(answer) => {
+                        if request.kind == RequestKind::Put {
+                            self.write_failures.succeeded();
+                        }
+                        return Ok(answer);
+                    }
                     Err(failure) => failure,
                 };
                 let may_recover =
@@ -134,6 +141,9 @@ impl Requests {
             cause.push_str(&self.credentials_hint);
         }
         self.metrics.count_error(request.kind, error.kind());
+        if request.kind == RequestKind::Put {
+            self.write_failures.failed(&error);
+        }
         tracing::debug!(kind = request.kind.name(), name = request.name, %error, "object store request failed");
         error
     }

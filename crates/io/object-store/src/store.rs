@@ -59,6 +59,11 @@ impl ObjectStore {
         Self::connect(url, options, environment, CheckedConnector::over_network())
     }
 
+    /// Why writes currently fail, also while they are being repeated.
+    pub fn write_failure(&self) -> Option<Error> {
+        self.requests.write_failures.current()
+    }
+
     pub(crate) fn connect(
         url: &str,
         options: &[String],
@@ -103,6 +108,7 @@ impl ObjectStore {
                 bucket: bucket.into(),
                 credentials_hint: "".into(),
                 metrics: Arc::new(StoreMetrics::default()),
+                write_failures: Arc::default(),
                 deadline: DEADLINE,
                 #[cfg(feature = "fault-store")]
                 faults: None,

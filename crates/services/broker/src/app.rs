@@ -196,10 +196,7 @@ impl App {
         // Each loop is a separate task, so that heartbeats do not wait for the disk operations of another one.
         let failure = Shutdown::new();
         let tasks = TaskGroup::detached(COMPONENT, failure.clone());
-        {
-            let _entered = control.enter();
-            tasks.spawn("metadata watch", OnFailure::Shutdown, |stop| watcher.run(stop));
-        }
+        spawn_watcher(&control, &tasks, watcher);
         spawn_on(&control, &tasks, "metadata changes", |stop| {
             apply_metadata(broker.clone(), changes, stop)
         });
@@ -231,6 +228,11 @@ impl App {
         closing::close(&broker).await?;
         outcome
     }
+}
+
+fn spawn_watcher(control: &Handle, tasks: &TaskGroup, watcher: MetadataWatcher) {
+    let _entered = control.enter();
+    tasks.spawn("metadata watch", OnFailure::Shutdown, |stop| watcher.run(stop));
 }
 
 /// Spawns a loop that ends only with the broker.

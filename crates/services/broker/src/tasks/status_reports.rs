@@ -13,7 +13,9 @@ use strom_runtime::admin::CertificateExpiries;
 
 /// The limit of the alert StromFsyncSlow.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
+/// Fewer syncs count only if there are several, and they have taken `FEW_SYNCS_MIN` together.
 const SYNCS_MIN: u32 = 5;
+const FEW_SYNCS_MIN: Duration = Duration::from_secs(5);
 /// The time of syncs is averaged over this number of reports.
 const REPORTS_AVERAGED: usize = 6;
 const STALL_MIN: Duration = Duration::from_secs(3);
@@ -25,10 +27,11 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
     let status = || {
         let slow = syncs.slow_average(broker.metrics().sync_totals());
         let slow = slow.map(|average| format!("a sync takes {} ms on average", average.as_millis()));
-        let store = broker
-            .context()
-            .remote_storage()
-            .and_then(|storage| storage.failure());
+        let store = broker.context().remote_storage().and_then(|storage| {
+            storage
+                .failure()
+                .or_else(|| Some(storage.store.write_failure()?.to_string()))
+        });
         let others = [(Kind::SlowDisk, slow), (Kind::ObjectStore, store)].into_iter();
         let others = others.filter_map(|(kind, detail)| Some(problem(kind, Path::new(""), detail?)));
         NodeStatus {
@@ -80,10 +83,11 @@ impl RecentSyncs {
         self.0.truncate(REPORTS_AVERAGED);
         self.0.push_front((count, time));
         let (earlier_count, earlier_time) = self.0.back()?;
+        let time = time - *earlier_time;
         let count = u32::try_from(count - earlier_count)
             .ok()
-            .filter(|count| *count >= SYNCS_MIN)?;
-        Some((time - *earlier_time) / count).filter(|average| *average >= SLOW_SYNC)
+            .filter(|count| *count >= SYNCS_MIN || *count > 1 && time >= FEW_SYNCS_MIN)?;
+        Some(time / count).filter(|average| *average >= SLOW_SYNC)
     }
 }
 
@@ -96,6 +100,7 @@ mod tests {
         let (mut syncs, second) = (RecentSyncs::default(), Duration::from_secs(1));
         assert_eq!(syncs.slow_average((1_000_000, second)), None);
         assert_eq!(syncs.slow_average((1_000_001, second * 2)), None);
+        assert_eq!(syncs.slow_average((1_000_002, second * 6)), Some(second * 5 / 2));
         assert_eq!(syncs.slow_average((1_000_005, second * 6)), Some(second));
         let later = (0..REPORTS_AVERAGED).map(|_| syncs.slow_average((1_000_005, second * 6)));
         assert_eq!(later.last(), Some(None));
