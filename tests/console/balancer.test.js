@@ -31,7 +31,7 @@ test("only obstacles that need a person are warnings", async (t) => {
   ];
   server.cluster.balancer = { ...IDLE, obstacles };
   await waitForText(page, "Balancing waits another 3 min.");
-  const problems = await page.locator(".problems").innerText();
+  const problems = await page.locator(".findings").innerText();
   assert.ok(problems.includes("such as <b>t</b>-0") && !problems.includes("Balancing waits"), problems);
   assertNoErrors();
 });

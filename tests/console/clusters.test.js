@@ -13,7 +13,7 @@ const heading = (name) => page.getByRole("heading", { name }).waitFor();
 test("the first page lists all clusters, and the head switches between them", async (t) => {
   const server = await open(t, page, "clusters");
   await heading("1 cluster needs attention");
-  await waitForText(page, "broker 2 is down");
+  await waitForText(page, "Broker 2 is down");
   server.reach(false, "eu.archive");
   await waitForText(page, /^No response since \d\d:\d\d:\d\d$/);
   await page.getByRole("link", { name: "test" }).click();

@@ -31,14 +31,13 @@ test("the next step follows the states of the topics and groups", () => {
 
 test("the first page leads to a failed mirror and its reason", async (t) => {
   await open(t, page, "mirrors");
-  await waitForText(page, "1 topic can no longer be copied");
+  await waitForText(page, "Mirror old can no longer copy some topics");
   assert.equal(await page.getByText("Mirror standby").count(), 0);
-  await page.getByRole("link", { name: "Mirror old" }).click();
+  await page.getByRole("link", { name: "Show the mirror" }).first().click();
   const first = page.getByRole("table", { name: "Topics" }).locator("tbody tr").first();
   assert.match(await first.innerText(), /customers\s+the source has lost records\s+Failed/);
-  await waitForText(page, "The copy is 22 min behind");
   await page.getByRole("row", { name: "share Waits for the end of its 2 members at the source" }).waitFor();
-  await waitForText(page, "1 group has members in both clusters");
+  await waitForText(page, "has groups with members in both clusters");
   await page.getByRole("row", { name: "consumer Has members in both clusters" }).waitFor();
   await waitForText(page, "MkU3OEVBNTcwNTJENDM2Qg");
   assertNoErrors();

@@ -9,7 +9,7 @@ before(async () => (page = await launch()));
 after(() => page.context().browser().close());
 
 test("finds a lagging group by keyboard and shows the cause", async (t) => {
-  const server = await open(t, page, "healthy");
+  await open(t, page, "healthy");
   await waitForText(page, "Brokers up");
   // The second key of a shortcut must follow within 1.5 s, so the clock of this document is stopped.
   await page.evaluate(() => {
@@ -27,16 +27,15 @@ test("finds a lagging group by keyboard and shows the cause", async (t) => {
   await page.keyboard.press("j");
   await page.keyboard.press("Enter");
   await waitForText(page, "records behind");
-  server.cluster.ahead += 20_000;
-  await waitForText(page, "makes no progress in");
-  await page.getByText("Show this record").first().click();
+  await waitForText(page, "is stuck in partition 2");
+  await page.getByText("Show the next record").first().click();
   await waitForText(page, "Partition 2, offset");
   assertNoErrors();
 });
 
 test("moves replicas off a full broker", async (t) => {
   const server = await open(t, page, "healthy");
-  await page.getByText("Move replicas off broker 3").click();
+  await page.getByText("Show broker 3").click();
   await page.getByRole("heading", { name: "Broker 3" }).waitFor();
   await waitUntilLoaded(page);
   await page

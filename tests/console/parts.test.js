@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
-import { addSample, diagnose, stalledPartitions, trendOf } from "../../crates/tools/console/web/js/diagnosis.js";
 import { bytes, duration, fieldTime, shortTime, time, zone } from "../../crates/tools/console/web/js/format.js";
 import { formatJson } from "../../crates/tools/console/web/js/json.js";
 import {
@@ -20,7 +19,6 @@ import { part } from "../../crates/tools/console/web/js/notice.js";
 import { partitionNumbers } from "../../crates/tools/console/web/js/numbers.js";
 import { fieldText, filteredFields } from "../../crates/tools/console/web/js/filtered-fields.js";
 import { Page } from "../../crates/tools/console/web/js/page.js";
-import { problemsOf } from "../../crates/tools/console/web/js/problems.js";
 import { address, find, parse } from "../../crates/tools/console/web/js/route.js";
 import { csv, json, visible } from "../../crates/tools/console/web/js/text.js";
 import { settingValue } from "../../crates/tools/console/web/js/units.js";
@@ -155,115 +153,8 @@ test("settings accept units", () => {
   assert.deepEqual(read("cleanup.policy", "7d"), ["7d"]);
 });
 
-const partition = (partition, committed, end, more = {}) => ({
-  topic: "orders",
-  partition,
-  committed_offset: committed,
-  end_offset: end,
-  lag: end - committed,
-  member_id: "m1",
-  client_id: "app",
-  host: "h",
-  ...more,
-});
 const textOf = (part) =>
   Array.isArray(part) ? part.map(textOf).join("") : part?.tag ? textOf(part.children) : String(part);
-const causes = (group, samples) =>
-  diagnose(
-    group,
-    samples.at(-1),
-    samples.reduce((kept, rows, i) => addSample(kept, i * 20_000, rows), []),
-  ).map(({ cause }) => textOf(cause));
-const reading = { state: "Stable", members: [{}, {}] };
-
-test("why a group lags", () => {
-  assert.deepEqual(causes({ state: "Empty", members: [], lag: 5 }, [[partition(0, 0, 5)]]), [
-    "The group has no members.",
-  ]);
-  assert.match(
-    causes({ ...reading, lag: 100 }, [[partition(0, 10, 100)], [partition(0, 10, 110)]])[0],
-    /^app on h makes no progress in 1 partition/,
-  );
-  assert.match(
-    causes({ ...reading, lag: 900 }, [[partition(0, 0, 500)], [partition(0, 100, 1000)]]).at(-1),
-    /^The group is falling behind: 25\/s written, 5\/s read/,
-  );
-  assert.match(
-    causes({ ...reading, lag: 100 }, [[partition(0, 0, 500)], [partition(0, 400, 500)]]).at(-1),
-    /^The group is catching up/,
-  );
-  assert.match(
-    causes({ ...reading, lag: 5 }, [[partition(0, 5, null, { lag: null }), partition(1, 0, 5)]])[0],
-    /cannot be read/,
-  );
-  assert.deepEqual(causes({ ...reading, lag: 0 }, [[partition(0, 5, 5)]]), []);
-});
-
-test("samples are kept for a minute", () => {
-  let samples = [];
-  for (let at = 0; at <= 200_000; at += 10_000)
-    samples = addSample(addSample(samples, at, [partition(0, 1, 2)]), at, []);
-  assert.equal(samples.length, 7);
-  assert.equal(stalledPartitions(samples).length, 1);
-  assert.deepEqual(trendOf(samples), { written: 0, read: 0, seconds: 60 });
-});
-
-/**
- * The causes shown for a group that reads 100 records per second times `speed`, commits every 5 s, and is sampled every
- * 3 s.
- */
-function causesOverTime({ behind = 0, speed = 1 }) {
-  const shown = new Set();
-  let samples = [];
-  for (let second = 0; second <= 120; second += 3) {
-    const committed = Math.round(100_000 + 100 * speed * (second - (second % 5))) - behind;
-    const rows = [partition(0, committed, 100_000 + 100 * second)];
-    samples = addSample(samples, second * 1000, rows);
-    const found = diagnose({ ...reading, lag: rows[0].lag }, rows, samples);
-    for (const { cause } of found) shown.add(textOf(cause).split(/[.:]/)[0]);
-  }
-  return [...shown];
-}
-
-test("a group is not judged by a single commit", () => {
-  assert.deepEqual(causesOverTime({}), ["The group keeps up"]);
-  assert.deepEqual(causesOverTime({ behind: 50_000 }), [], "the lag is stable");
-  assert.deepEqual(causesOverTime({ behind: 50_000, speed: 0.6 }), ["The group is falling behind"]);
-  assert.deepEqual(causesOverTime({ behind: 50_000, speed: 2 }), ["The group is catching up"]);
-});
-
-test("each problem of the cluster is shown once, with advice", () => {
-  const now = Date.now();
-  const healthy = {
-    quorum_problems: [],
-    controller: 1,
-    failures: [],
-    offline: 0,
-    under_min_isr: 0,
-    lagging: 0,
-    as_of: now,
-  };
-  const problems = (changes, brokers = []) =>
-    problemsOf({ ...healthy, ...changes }, brokers).map(({ level, cause, next }) => {
-      assert.ok(textOf(next).length > 20);
-      return `${level}: ${textOf(cause)}`;
-    });
-  assert.deepEqual(problems({}), []);
-  const failure = { broker: 2, since: now - 12 * 60_000 };
-  const [failed, ...others] = problems({ failures: [failure], offline: 3, under_min_isr: 3 });
-  assert.match(failed, /^bad: Broker 2 is down since \d\d:\d\d \(12 min\)$/);
-  assert.deepEqual(others, ["bad: 3 partitions cannot be written or read, because there is no leader"]);
-  const many = Array.from({ length: 12 }, (_, broker) => ({ broker, since: null }));
-  assert.match(problems({ failures: many })[0], /^bad: 12 brokers are down: broker 0, .*, broker 9 and 2 more$/);
-  assert.deepEqual(problems({ controller: null, quorum_problems: ["the controller quorum has no leader"] }), [
-    "bad: The controller quorum has no leader",
-  ]);
-  const disk = { total_bytes: 100, usable_bytes: 5 };
-  assert.deepEqual(problems({ lagging: 1 }, [{ id: 3, disks: [disk] }]), [
-    "warn: 1 partition with replicas that are catching up",
-    "warn: Nearly full disks: broker 3 (5 B free)",
-  ]);
-});
 
 /** The notices of a page that shows the parts `cluster` and `brokers`, after requests have failed in this order. */
 function noticesAfter(failed, data) {

@@ -52,7 +52,7 @@ test("a mirror without its file is a problem on the first page", async () => {
   await waitForText(page, "Brokers up");
   assert.equal(await page.getByRole("link", { name: "Mirrors" }).count(), 0);
   await target.strom("mirror create old");
-  await page.locator(".problems", { hasText: /Mirror old: .*old\.properties/ }).waitFor();
+  await page.locator(".findings", { hasText: /Mirror old .*old\.properties/ }).waitFor();
   await page.getByRole("link", { name: "Mirrors" }).click();
   await followStep("describe");
   assertNoErrors();

@@ -39,6 +39,7 @@ test("the mock server has the same response fields as the real one", async (t) =
   const routes = [
     "session",
     "summary",
+    "findings",
     "cluster",
     "traffic",
     "brokers",
@@ -150,7 +151,7 @@ test("reports a failed broker, while the other pages still work", async () => {
   await cluster.cluster("kill", "broker", "2");
   await show(page, url);
   await waitForText(page, "The cluster needs attention");
-  await waitForText(page, "broker 2 is down");
+  await waitForText(page, "Broker 2 is down");
   await go(page, "brokers/2");
   await page.getByRole("table", { name: "Replicas" }).waitFor();
   await go(page, "topics/orders");

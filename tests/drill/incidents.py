@@ -108,7 +108,9 @@ def full_disk(bed):
 def slow_disk(bed):
     def restart(delay_us):
         bed.nodes.sync_delays_us[node] = delay_us
-        bed.nodes.restart(node)
+        bed.nodes.stop(node, sign=signal.SIGTERM if delay_us else signal.SIGKILL)
+        # With the slow disk, it may never be ready.
+        bed.nodes.launch(node)
 
     node = ("broker", 0)
     with repaired_by(restart, 0):
@@ -120,8 +122,10 @@ def slow_disk(bed):
 def failed_log_directory(bed):
     disk, away = bed.dir / "second-disk", bed.dir / "unplugged"
     disk.rename(away)
-    with repaired_by(lambda: (bed.nodes.stop(BROKER), away.rename(disk), bed.nodes.start(BROKER))):
-        yield Expected("failed-directory", "second-disk.* of broker 1 has failed")
+    with repaired_by(lambda: (bed.nodes.stop(BROKER), away.rename(disk), bed.nodes.start(BROKER))), topic(bed, "audit", "--partitions 12"):
+        # Open files stay usable, so the broker notices it with the first new log.
+        with bed.clients.producer("audit"):
+            yield Expected("failed-directory", "second-disk.* of broker 1 has failed")
 
 
 @incident

@@ -12,10 +12,9 @@ import time
 
 import servers
 from authority import Authority
-from clients import Clients
-
 from chaos.cluster import wait_for
 from chaos.everything.nodes import Nodes
+from clients import Clients
 
 CONSOLE_TESTS = pathlib.Path(__file__).resolve().parents[1] / "console"
 SETTINGS = {
@@ -83,6 +82,9 @@ class Testbed:
         (self.dir / "old.properties").write_text(f"bootstrap.servers={self.source_address}\n")
 
     def _own_settings(self, node):
+        if self.nodes.sync_delays_us.get(node):
+            # The delay applies to syncs, but not to the direct writes of the write-ahead log.
+            return {"strom.log.wal.bytes": 0}
         if node == ("broker", 1):
             return {"log.dirs": f"{self.nodes.data_dir(node)},{self.dir / 'second-disk'}"}
         ports = {name: self.base_port + 100 * node[1] + 10 * n for n, name in enumerate(["PLAINTEXT", "SASL_PLAINTEXT", "SSL"])}

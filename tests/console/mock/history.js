@@ -1,5 +1,6 @@
 // The traffic of the last hour, derived from the rates of the partitions.
 
+import { paceOf } from "./findings.js";
 import { fraction } from "./cluster.js";
 
 const POINT_MS = 30_000;
@@ -50,7 +51,8 @@ export function groupProgress(cluster, group, lag) {
   return {
     read_per_second: rounded(read),
     lag_per_second: rounded(change),
-    falls_behind: change > 0 && read < written * 0.95 && lag > written * 10,
+    falls_behind: ["stalled", "falls_behind"].includes(paceOf(group).type),
+    pace: paceOf(group),
     trend: Array.from({ length: POINTS }, (_, i) =>
       Math.round(Math.max(lag - (change * (POINTS - 1 - i) * POINT_MS) / 1000, 0)),
     ),

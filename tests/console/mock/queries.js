@@ -1,6 +1,7 @@
 // GET requests of the mock server.
 
 import { connectorAnswer } from "./connectors.js";
+import { findings } from "./findings.js";
 import { brokerTraffic, clusterTraffic, groupProgress, slowRequests, topicActivity } from "./history.js";
 import { message, messages } from "./messages.js";
 import { mirrorList } from "./mirrors.js";
@@ -193,6 +194,7 @@ function transactions(cluster) {
 const summary = (cluster) => ({
   ...overview(cluster),
   records_in: clusterTraffic(cluster).records_in,
+  causes: cluster.down.map((id) => `Broker ${id} is down`),
   groups_behind: [...cluster.groups.values()].filter((group) => groupSummary(cluster, group).falls_behind).length,
 });
 
@@ -202,6 +204,7 @@ export function answer(cluster, path, query) {
   const ofService = schemaAnswer(cluster, path, query) ?? connectorAnswer(cluster, path, query);
   if (ofService !== undefined) return ofService;
   if (what === "cluster") return overview(cluster);
+  if (what === "findings") return findings(cluster, query);
   if (what === "summary") return summary(cluster);
   if (what === "traffic") return clusterTraffic(cluster);
   if (what === "slow-requests")

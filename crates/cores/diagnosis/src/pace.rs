@@ -63,7 +63,13 @@ pub(crate) fn rates<'a>(partitions: impl IntoIterator<Item = &'a PartitionProgre
 impl GroupFacts {
     pub fn pace(&self) -> Pace {
         let late = self.late_partitions();
-        let (written, read) = rates(late.iter().copied());
+        let (written, read) = match (rates(late.iter().copied()), rates(self.partitions())) {
+            // After a pause, a consumer catches up in one partition after the other.
+            ((written, read), (all_written, all_read)) if read < written && all_read >= all_written => {
+                (all_written, all_read)
+            }
+            (of_late, _) => of_late,
+        };
         let records_per_second = (written - read).abs();
         if self.is_stopped() {
             Pace::Stopped

@@ -12,6 +12,8 @@ mod restarts;
 mod services;
 mod transactions;
 
+use std::collections::BTreeSet;
+
 use crate::facts::Facts;
 use crate::finding::{Finding, FindingKind, Severity, Subject};
 use crate::text::sentence;
@@ -52,6 +54,8 @@ fn gaps(facts: &Facts) -> Option<Finding> {
 }
 
 fn limit_symptoms(finding: &mut Finding) {
+    let mut seen = BTreeSet::new();
+    finding.symptoms.retain(|symptom| seen.insert(symptom.clone()));
     const SYMPTOMS_MAX: usize = 8;
     if let more @ 2.. = finding.symptoms.len().saturating_sub(SYMPTOMS_MAX) {
         finding.symptoms.truncate(SYMPTOMS_MAX);

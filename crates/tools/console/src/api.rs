@@ -10,6 +10,7 @@ mod configs;
 mod connector_changes;
 mod connectors;
 mod delete_records;
+mod findings;
 mod groups;
 mod login;
 mod messages;
@@ -57,6 +58,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         .route("/api/logout", post(login::log_out))
         .route("/api/summary", get(summary::summary))
         .route("/api/cluster", get(cluster::cluster))
+        .route("/api/findings", get(findings::list))
         .route("/api/traffic", get(traffic::cluster))
         .route("/api/slow-requests", get(slow_requests::list))
         .route("/api/backup", get(backup::times))
@@ -70,6 +72,30 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         .route("/api/clients", get(clients::list))
         .route("/api/transactions", get(transactions::list))
         .route("/api/mirrors", get(mirrors::list))
+        .route("/api/uploaded-schemas", post(uploaded_schemas::upload))
+        .route("/api/groups", get(groups::list))
+        .route("/api/group", get(groups::describe))
+        .route("/api/group/partitions", get(groups::partitions))
+        .route("/api/group/reset", post(groups::reset))
+        .route("/api/group/redrive", post(redrive::redrive))
+        .route("/api/group/delete", post(groups::delete))
+        .route(
+            "/api/reassignments",
+            get(reassignments::list).post(reassignments::begin),
+        )
+        .route("/api/reassignments/cancel", post(reassignments::cancel))
+        .route("/api/users", get(users::list).post(users::set))
+        .route("/api/users/delete", post(users::delete))
+        .route("/api/acls", get(acls::list).post(acls::create))
+        .route("/api/acls/delete", post(acls::delete))
+        .route("/api/quotas", get(quotas::list).post(quotas::alter))
+        .merge(topic_routes())
+        .merge(subjects::routes())
+        .merge(connectors::routes())
+}
+
+fn topic_routes() -> Router<Arc<App>> {
+    Router::new()
         .route("/api/topics", get(topics::list).post(topics::create))
         .route("/api/topics/{topic}", get(topics::describe))
         .route(
@@ -99,23 +125,4 @@ pub(crate) fn routes() -> Router<Arc<App>> {
             get(messages::download),
         )
         .route("/api/topics/{topic}/tail", get(messages::follow))
-        .route("/api/uploaded-schemas", post(uploaded_schemas::upload))
-        .route("/api/groups", get(groups::list))
-        .route("/api/group", get(groups::describe))
-        .route("/api/group/partitions", get(groups::partitions))
-        .route("/api/group/reset", post(groups::reset))
-        .route("/api/group/redrive", post(redrive::redrive))
-        .route("/api/group/delete", post(groups::delete))
-        .route(
-            "/api/reassignments",
-            get(reassignments::list).post(reassignments::begin),
-        )
-        .route("/api/reassignments/cancel", post(reassignments::cancel))
-        .route("/api/users", get(users::list).post(users::set))
-        .route("/api/users/delete", post(users::delete))
-        .route("/api/acls", get(acls::list).post(acls::create))
-        .route("/api/acls/delete", post(acls::delete))
-        .route("/api/quotas", get(quotas::list).post(quotas::alter))
-        .merge(subjects::routes())
-        .merge(connectors::routes())
 }

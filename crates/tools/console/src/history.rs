@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_diagnosis::Pace;
 use strom_types::Mono;
 
 pub(crate) use self::contents::Contents;
@@ -282,13 +283,16 @@ impl History {
                 change.unwrap_or(0.0),
                 read.unwrap_or(0.0),
             ),
+            ..Progress::default()
         }
     }
 
     /// Number of groups that read slower than records are written.
-    pub(crate) fn groups_behind(&self) -> usize {
+    pub(crate) fn groups_behind(&self, paces: &BTreeMap<String, Pace>) -> usize {
         let groups = self.last.iter().flat_map(|last| last.groups.keys());
-        groups.filter(|name| self.group(name).falls_behind).count()
+        groups
+            .filter(|name| self.group(name).with_pace(paces.get(&***name)).falls_behind)
+            .count()
     }
 
     /// How fast a value changes. `None` if it has not been measured for long enough.

@@ -3,7 +3,6 @@
 mod browse;
 mod content;
 mod deserializer;
-mod filter;
 mod fixed_size;
 mod format;
 mod masks;
@@ -13,11 +12,9 @@ mod partition_reader;
 mod read_one;
 mod search;
 mod tail;
-mod text_pattern;
 
 pub(crate) use browse::{BrowseRequest, MessagePage, Start, TimeRange, browse, cursor_of};
 pub(crate) use deserializer::Deserializer;
-pub(crate) use filter::Filter;
 pub(crate) use fixed_size::encode as encode_fixed_size;
 pub(crate) use format::{Format, SelectedFormat, SelectedFormats};
 pub(crate) use masks::Masks;

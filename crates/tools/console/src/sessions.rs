@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use strom_examiner::{Examination, Examiner};
 use strom_kafka_client::cluster::QUORUM_TIMEOUT;
 use strom_kafka_client::{Client, ClientSecurity, Options};
 use strom_runtime::{Clock, Shutdown};
@@ -57,6 +58,8 @@ pub(crate) struct Session {
     pub(crate) sampling_client: Arc<Client>,
     /// Whether the user may describe the cluster. False until the first overview.
     may_describe: AtomicBool,
+    examiner: Examiner,
+    examination: Cached<Examination>,
     overview: Cached<Overview>,
     groups: Cached<Groups>,
     mirrors: Cached<Mirrors>,
@@ -101,6 +104,8 @@ impl Session {
             backup_client: client.with_own_connections(TIMEOUT),
             sampling_client: Arc::new(client.with_own_connections(TIMEOUT)),
             may_describe: AtomicBool::new(false),
+            examiner: Examiner::new(&client),
+            examination: Cached::new(clock.clone()),
             client,
             overview: Cached::new(clock.clone()),
             groups: Cached::new(clock.clone()),
@@ -154,6 +159,17 @@ impl Session {
         get_or_last(get, self.overview.last().filter(|_| !fresh)).await
     }
 
+    /// Returns the last one while the cluster is slow, unless `fresh` is set. Works also if the cluster is unreachable.
+    pub(crate) async fn examination(self: &Arc<Self>, fresh: bool) -> Result<Arc<Examination>, ApiError> {
+        self.check_login()?;
+        let session = Arc::clone(self);
+        let get = async move {
+            let examine = async { Ok(session.examiner.examine().await) };
+            session.examination.get(fresh, Box::pin(examine)).await
+        };
+        get_or_last(get, self.examination.last().filter(|_| !fresh)).await
+    }
+
     /// The last overview, if it took at least this long to fetch.
     pub(crate) fn last_slow_overview(&self, cost_min: Duration) -> Option<Arc<Overview>> {
         self.overview.last_if_slow(cost_min)
@@ -176,6 +192,7 @@ impl Session {
     }
 
     pub(crate) fn drop_old_caches(&self) {
+        self.examination.drop_older_than(CACHE_AGE_MAX);
         self.overview.drop_older_than(CACHE_AGE_MAX);
         self.groups.drop_older_than(CACHE_AGE_MAX);
         self.mirrors.drop_older_than(CACHE_AGE_MAX);

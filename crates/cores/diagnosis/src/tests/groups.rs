@@ -209,3 +209,13 @@ fn no_record_is_blamed_if_all_partitions_stall() {
         ["Warning: The consumers of group billing have stopped committing"]
     );
 }
+
+#[test]
+fn a_group_that_catches_up_in_other_partitions_first_is_not_slow() {
+    let facts = reading(|group, first| {
+        fall_behind(first);
+        group.progress.partitions[0].read_rate = 40.0;
+    });
+    assert_eq!(causes(&facts), [""; 0]);
+    assert!(matches!(facts.groups[0].pace(), Pace::CatchesUp { .. }));
+}

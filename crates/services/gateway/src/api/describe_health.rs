@@ -25,7 +25,9 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
 
 async fn handle(call: Call, _: DescribeHealthRequest) -> DescribeHealthResponse {
     let sees_nodes = call.may_on_cluster(Operation::Describe);
-    let sees_groups = call.may_with_any(Operation::Describe, ResourceType::Group);
+    let sees_groups = [ResourceType::Group, ResourceType::Topic]
+        .into_iter()
+        .all(|resource| call.may_with_any(Operation::Describe, resource));
     if call.gateway.metadata().peek().feature_level() < HEALTH_LEVEL {
         return DescribeHealthResponse {
             error_code: kafka(ErrorCode::UnsupportedVersion),

@@ -216,6 +216,25 @@ async fn lines_are_encoded_and_decoded() {
 }
 
 #[tokio::test]
+async fn a_filter_selects_records_by_their_decoded_fields() {
+    let gateway = Gateway::start("PLAINTEXT").await;
+    gateway
+        .produce("-E -K |", "A|{\"id\": 7}\nB|{\"id\": 8}\nC|{\"id\": 9}\n")
+        .await;
+    for (options, keys) in [
+        ("-d --filter id>7", "BC"),
+        ("-d --filter id>7 -n 1", "B"),
+        ("--filter key=C", "C"),
+        ("--filter id>7", ""),
+    ] {
+        let ran = gateway
+            .strom(&format!("consume orders -e -f %k {options}"), "")
+            .await;
+        assert_eq!((ran.out.as_str(), ran.err.as_str()), (keys, ""), "{options}");
+    }
+}
+
+#[tokio::test]
 async fn keys_and_chosen_versions_survive_a_copy() {
     let gateway = Gateway::start("PLAINTEXT").await;
     gateway.register("orders-value", "\"string\"");

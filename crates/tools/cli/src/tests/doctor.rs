@@ -3,6 +3,7 @@
 use std::fs;
 
 use strom_kafka_codec::ApiKey;
+use strom_kafka_codec::messages::describe_cluster_response::DescribeClusterBroker;
 use strom_kafka_codec::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
 };
@@ -167,7 +168,7 @@ async fn each_problem_of_a_cluster_is_found() {
             "disks",
             Box::new(|shown| shown.disk = (56, -1, -1)),
             &[
-                "failed broker 1: /data is offline",
+                "failed broker 1: The log directory /data of broker 1 has failed",
                 "failed broker 2",
                 "failed broker 3",
             ],
@@ -181,7 +182,7 @@ async fn each_problem_of_a_cluster_is_found() {
                     .push(("strom.disk.reserve.bytes", "2147483648"));
             }),
             &[
-                "failed broker 1: /data: 1.0 GiB of 100.0 GiB free, which is below strom.disk.reserve.bytes",
+                "failed broker 1: The disk of broker 1 is full. /data has 1.0 GiB of 100.0 GiB free",
                 "broker 2",
                 "broker 3",
             ],
@@ -189,30 +190,35 @@ async fn each_problem_of_a_cluster_is_found() {
         (
             "disks",
             Box::new(move |shown| shown.disk = (0, 100 * gib, 9 * gib)),
-            &["warning broker 1: /data is nearly full", "broker 2", "broker 3"],
+            &[
+                "warning broker 1: The disk of broker 1 is nearly full",
+                "broker 2",
+                "broker 3",
+            ],
         ),
         (
             "quorum",
-            Box::new(move |shown| shown.voters = vec![ago(0), ago(0), ago(60)]),
-            &["failed controllers: down: 9002; 0 more of 3 voters may fail"],
+            Box::new(move |shown| shown.voters = vec![ago(0), ago(0), ago(600)]),
+            &["failed controllers: Controller 9002 is down"],
         ),
         (
             "quorum",
             Box::new(|shown| shown.leader = -1),
-            &["failed controllers: the quorum has no leader"],
+            &["failed controllers: The controllers have lost their quorum"],
         ),
         (
             "partitions",
             Box::new(|shown| shown.topics = vec![("orders", 1, vec![1, 2, 3], vec![1])]),
-            &[
-                "min.insync.replicas; missing: broker 2 (1), broker 3 (1)",
-                "not in sync; missing",
-            ],
+            &["broker 2", "broker 3"],
         ),
         (
-            "partitions",
+            "address",
             Box::new(|shown| shown.topics = vec![("orders", -1, vec![4], vec![4])]),
-            &["1 partition without a leader; missing: broker 4 (1)"],
+            &[
+                "1 partition has no leader",
+                "ok brokers 1, 2, 3",
+                "warning brokers 1, 2, 3",
+            ],
         ),
         (
             "replication",
@@ -269,6 +275,7 @@ async fn groups_that_lost_records_and_hanging_transactions_are_found() {
         ApiKey::ListGroups => call.reply(&ListGroupsResponse {
             groups: vec![ListedGroup {
                 group_id: "slow".into(),
+                group_state: "Empty".into(),
                 ..Default::default()
             }],
             ..Default::default()
@@ -287,7 +294,7 @@ async fn groups_that_lost_records_and_hanging_transactions_are_found() {
             topics: vec![ListOffsetsTopicResponse {
                 name: "orders".into(),
                 partitions: vec![ListOffsetsPartitionResponse {
-                    offset: 8,
+                    offset: 20,
                     ..Default::default()
                 }],
             }],
@@ -312,7 +319,7 @@ async fn groups_that_lost_records_and_hanging_transactions_are_found() {
     })
     .await;
     let ran = strom(&broker.address, "cluster doctor -o json", "").await;
-    let lost = "warning slow: records were deleted before the group read them, in orders-0";
+    let lost = "warning slow: Records were deleted before group slow read them. The logs of orders-0";
     assert_found(&ran, "groups", &[lost]);
     assert_found(
         &ran,
@@ -361,6 +368,14 @@ async fn missing_permissions_and_logins_are_not_reported_as_a_failed_server() {
     let without_rights = FakeBroker::start(|call| match call.key {
         ApiKey::DescribeCluster => call.reply(&DescribeClusterResponse {
             cluster_authorized_operations: 0,
+            controller_id: 1,
+            cluster_id: "fake".into(),
+            brokers: vec![DescribeClusterBroker {
+                broker_id: 1,
+                host: "127.0.0.1".into(),
+                port: call.port.into(),
+                ..Default::default()
+            }],
             ..Default::default()
         }),
         ApiKey::DescribeQuorum => call.reply(&DescribeQuorumResponse {

@@ -10,8 +10,8 @@ use strom_kafka_codec::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use strom_kafka_codec::messages::{
-    ApiVersionsResponse, DescribeBalancerResponse, DescribeSchemaRegistryResponse, FindCoordinatorResponse,
-    MetadataRequest, MetadataResponse,
+    ApiVersionsResponse, DescribeBalancerResponse, DescribeHealthResponse, DescribeSchemaRegistryResponse,
+    FindCoordinatorResponse, MetadataRequest, MetadataResponse,
 };
 use strom_kafka_codec::{
     ApiKey, Decoder, FrameReader, Request, RequestFrame, Response, encode_response_frame,
@@ -84,6 +84,7 @@ impl Call {
                 ..Default::default()
             })),
             ApiKey::DescribeBalancer => Some(self.reply(&DescribeBalancerResponse::default())),
+            ApiKey::DescribeHealth => Some(self.reply(&DescribeHealthResponse::default())),
             _ => None,
         }
     }

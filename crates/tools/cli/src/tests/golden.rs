@@ -219,6 +219,7 @@ pub(super) fn answer(call: &Call) -> Answer {
             super::security::answer(call)
         }
         ApiKey::DescribeQuorum => call.reply(&quorum()),
+        ApiKey::ListPartitionReassignments => call.reply(&ListPartitionReassignmentsResponse::default()),
         ApiKey::DescribeLogDirs => call.reply(&log_dirs()),
         _ => call.basics(&[("orders", 2), ("__consumer_offsets", 3)]),
     }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use strom_record_filter::Filter;
 use strom_records::{MAX_DECOMPRESSED_BYTES, Record};
 use strom_types::{ErrorCode, Offset};
 use tokio::time::Instant;
@@ -73,6 +74,10 @@ pub struct ConsumeArgs {
     /// Maximum number of records to print
     #[arg(long, short = 'n', visible_alias = "count", value_name = "N")]
     max_messages: Option<u64>,
+    /// Condition for the records to print, such as 'total > 490 and address.city = "Oslo"'. Fields of the key and
+    /// headers begin with key. and header. With --group, the offsets of the other records are committed, too
+    #[arg(long, value_name = "CONDITION", value_parser = parse_filter)]
+    filter: Option<Filter>,
     /// Consumer group to join, in which offsets are committed
     #[arg(long, short, value_name = "GROUP")]
     group: Option<String>,
@@ -110,6 +115,10 @@ enum Isolation {
     ReadUncommitted,
     #[value(name = "read_committed", alias = "read-committed")]
     ReadCommitted,
+}
+
+fn parse_filter(text: &str) -> Result<Filter, String> {
+    Filter::parse(text).map_err(|error| format!("at character {}: {}", error.position + 1, error.message))
 }
 
 impl ConsumeArgs {
@@ -156,7 +165,7 @@ struct Printer<'a> {
     has_suggested_decode: bool,
     /// The offset after the last printed record, or the position at which the partition was started.
     printed: Offsets,
-    printed_at: Instant,
+    read_at: Instant,
     /// The offsets to stop at, without partitions that have reached them.
     ends: Option<Offsets>,
     count: u64,
@@ -169,7 +178,7 @@ impl<'a> Printer<'a> {
             decoder,
             has_suggested_decode: false,
             printed: Offsets::new(),
-            printed_at: Instant::now(),
+            read_at: Instant::now(),
             ends: None,
             count: 0,
         }
@@ -180,10 +189,10 @@ impl<'a> Printer<'a> {
         enough || self.ends.as_ref().is_some_and(Offsets::is_empty)
     }
 
-    /// Returns when no record was printed for `--idle-timeout`.
+    /// Returns when no record was read for `--idle-timeout`.
     async fn idle(&self) {
         match self.args.idle_timeout {
-            Some(limit) => tokio::time::sleep_until(self.printed_at + limit.0).await,
+            Some(limit) => tokio::time::sleep_until(self.read_at + limit.0).await,
             None => std::future::pending().await,
         }
     }
@@ -206,8 +215,7 @@ impl<'a> Printer<'a> {
                 }
                 let next = record.offset.saturating_add(1);
                 self.print_record(&fetched.key, record, output).await?;
-                self.count += 1;
-                self.printed_at = Instant::now();
+                self.read_at = Instant::now();
                 self.printed.insert(fetched.key.clone(), next);
             }
         }
@@ -227,6 +235,12 @@ impl<'a> Printer<'a> {
                 DecodedRecord::default()
             }
         };
+        if let Some(filter) = &self.args.filter
+            && !decoded.passes(filter, &record)
+        {
+            return Ok(());
+        }
+        self.count += 1;
         if output.format.is_data() {
             return write_item(output, at, &record, &decoded);
         }
@@ -300,7 +314,7 @@ async fn without_group(mut printer: Printer<'_>, client: &Client, output: &mut O
     let args = printer.args;
     let keys = chosen(args, client).await?;
     let positions = args.begin().resolve(&keys, args.read_committed(), client).await?;
-    printer.printed_at = Instant::now();
+    printer.read_at = Instant::now();
     printer.ends = ends_of(args, &keys, client).await?;
     let mut fetcher = fetcher(args, client);
     fetcher.assign(positions);

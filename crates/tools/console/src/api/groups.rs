@@ -52,17 +52,22 @@ pub(super) async fn list(
         ("lag", |(a, _), (b, _)| a.lag.cmp(&b.lag)),
         ("state", |(a, _), (b, _)| a.state.cmp(&b.state)),
     ])?;
-    let found = user
-        .session
-        .groups(app.clock.wall().0, query.is_true("fresh"))
-        .await?;
+    let groups = user.session.groups(app.clock.wall().0, query.is_true("fresh"));
+    let (found, examination) = tokio::try_join!(groups, user.session.examination(false))?;
     let (state, behind) = (query.get("state"), query.is_true("behind"));
     let is_wanted = |group: &&Group| {
         state.is_none_or(|state| group.state.eq_ignore_ascii_case(state)) && listing.matches(&group.group)
     };
     let history = app.history();
     let wanted = found.groups.iter().filter(is_wanted);
-    let wanted = wanted.map(|group| (group, history.group(&group.group)));
+    let wanted = wanted.map(|group| {
+        (
+            group,
+            history
+                .group(&group.group)
+                .with_pace(examination.paces.get(&group.group)),
+        )
+    });
     let wanted = wanted.filter(|(_, progress)| progress.falls_behind || !behind);
     let page = listing.page(wanted.collect(), order, found.as_of);
     Ok(Json(page.map(|(group, progress)| ListedGroup {
@@ -167,8 +172,11 @@ pub(super) async fn describe(
     let partitions = partition_lags(client, &group).await?;
     let coordinator = client.coordinator(&group.group).await.ok();
     let mut details = GroupDetails::of(group, coordinator, &partitions);
+    let examination = user.session.examination(false).await?;
     let history = app.history();
-    details.progress = history.group(&details.group);
+    details.progress = history
+        .group(&details.group)
+        .with_pace(examination.paces.get(&details.group));
     details.trend = history.lag_trend(&details.group);
     Ok(Json(details))
 }

@@ -10,6 +10,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use strom_kafka_client::TopicPartition;
+use strom_record_filter::Filter;
 use strom_runtime::Shutdown;
 use strom_types::Offset;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -19,7 +20,7 @@ use super::selected_format::selected_format;
 use crate::app::App;
 use crate::error::{ApiError, ErrorKind, Json};
 use crate::messages::{
-    BrowseRequest, DETAIL_LIMITS, Deserializer, Filter, Message, MessagePage, Order, Search, SearchScope,
+    BrowseRequest, DETAIL_LIMITS, Deserializer, Message, MessagePage, Order, Search, SearchScope,
     SelectedFormats, Start, Tail, TailEvent, TimeRange, browse, cursor_of, find_outcomes, read_one, tail,
 };
 use crate::query::Query;

@@ -1,11 +1,13 @@
 //! `api/summary`: the state of a cluster, for the overview of several clusters.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::HeaderMap;
 use serde::Serialize;
+use strom_diagnosis::Severity;
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
@@ -23,6 +25,8 @@ pub(super) struct Summary {
     /// Records that all clients write. `None` for users who may not describe the cluster.
     records_in: Option<Series>,
     groups_behind: Option<usize>,
+    /// Why the cluster is not healthy. `None` if the cluster has not been examined yet.
+    causes: Option<Vec<String>>,
 }
 
 /// Waits for [`WAIT_MAX`] at most. If the cluster usually needs longer, its last state is returned.
@@ -37,17 +41,38 @@ pub(super) async fn summary(
         fetching.check().await?;
         fetching.overview(now, false).await
     });
-    let found = match timeout(WAIT_MAX, fetch).await {
+    let (fetched, examination) = tokio::join!(
+        timeout(WAIT_MAX, fetch),
+        timeout(WAIT_MAX, session.examination(false))
+    );
+    let examination = examination.ok().and_then(Result::ok);
+    let found = match fetched {
         Ok(Ok(found)) => found?,
         _ => session
             .last_slow_overview(WAIT_MAX)
             .ok_or_else(|| ApiError::new(ErrorKind::Timeout, "the cluster does not respond"))?,
     };
     let history = app.history();
+    let no_paces = BTreeMap::new();
+    let paces = examination
+        .as_ref()
+        .map_or(&no_paces, |examination| &examination.paces);
     let is_operator = found.may_describe();
     Ok(Json(Summary {
         cluster: Cluster::of(&found, &history),
         records_in: is_operator.then(|| history.cluster().records_in),
-        groups_behind: is_operator.then(|| history.groups_behind()),
+        groups_behind: is_operator.then(|| history.groups_behind(paces)),
+        causes: examination.as_ref().map(|examination| {
+            let failures = examination
+                .findings
+                .iter()
+                .filter(|finding| finding.severity == Severity::Failure);
+            let causes = Vec::from_iter(failures.map(|finding| finding.cause.clone()));
+            if causes.is_empty() {
+                examination.health.reasons.clone()
+            } else {
+                causes
+            }
+        }),
     }))
 }

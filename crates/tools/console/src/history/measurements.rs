@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use serde::Serialize;
+use strom_diagnosis::Pace;
 
 use super::line::rounded;
 use super::rates::Rate;
@@ -32,6 +33,24 @@ pub(crate) struct Progress {
     /// Negative while the group catches up.
     pub(crate) lag_per_second: Option<f64>,
     pub(crate) falls_behind: bool,
+    pub(crate) pace: Pace,
+}
+
+impl Progress {
+    /// The diagnosis decides whether the group falls behind, once it has observed the group.
+    pub(crate) fn with_pace(self, pace: Option<&Pace>) -> Self {
+        let pace = pace.copied().unwrap_or_default();
+        let falls_behind = match pace {
+            Pace::Unknown => self.falls_behind,
+            Pace::Stalled | Pace::FallsBehind { .. } => true,
+            Pace::KeepsUp | Pace::Stopped | Pace::Constant | Pace::CatchesUp { .. } => false,
+        };
+        Progress {
+            falls_behind,
+            pace,
+            ..self
+        }
+    }
 }
 
 /// A line of the chart on the first page.

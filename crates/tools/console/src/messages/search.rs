@@ -2,11 +2,10 @@
 
 use bytes::Bytes;
 use strom_http_clients::registry::MessagePart;
+use strom_record_filter::{Content, Filter, TextPattern};
 use strom_records::{Headers, Record};
 
 use super::deserializer::Deserializer;
-use super::filter::Filter;
-use super::text_pattern::TextPattern;
 
 /// The part of a message to search.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +50,7 @@ impl Search {
             return false;
         }
         match &self.filter {
-            Some(filter) => filter.matches(record, deserializer).await,
+            Some(filter) => passes(filter, record, deserializer).await,
             None => true,
         }
     }
@@ -87,6 +86,31 @@ impl Search {
             }
         }
     }
+}
+
+/// The filter does not see masked fields, so users cannot guess their values.
+async fn passes(filter: &Filter, record: &Record, deserializer: &Deserializer) -> bool {
+    let mut payloads = [None, None];
+    let parts = [
+        (
+            MessagePart::Key,
+            record.key.as_ref().filter(|_| filter.reads_key()),
+        ),
+        (
+            MessagePart::Value,
+            record.value.as_ref().filter(|_| filter.reads_value()),
+        ),
+    ];
+    for (payload, (part, bytes)) in payloads.iter_mut().zip(parts) {
+        if let Some(bytes) = bytes {
+            *payload = Some(deserializer.read(part, bytes, &record.headers).await);
+        }
+    }
+    let [key, value] = payloads.each_ref().map(|payload| {
+        let shown = payload.as_ref()?.shown.as_deref();
+        Some(shown.map_or(Content::Hidden, Content::Shown))
+    });
+    filter.matches(key, value, &record.headers)
 }
 
 #[cfg(test)]
@@ -156,5 +180,9 @@ mod tests {
                 .await
         };
         assert!(finds("köln").await && !finds("a@b").await);
+        let kept = async |filter| passes(&Filter::parse(filter).unwrap(), &record(), &masked).await;
+        assert!(kept("town = \"Köln\"").await);
+        assert!(!kept("email contains \"a@b\"").await && !kept("value contains \"a@b\"").await);
+        assert!(!kept("key = \"Alice\"").await, "the key is hidden");
     }
 }

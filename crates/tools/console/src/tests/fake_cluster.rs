@@ -48,6 +48,8 @@ pub(super) fn answer(records: &Records, call: &Call) -> Answer {
     match call.key {
         ApiKey::DescribeCluster => call.reply(&cluster(call.port)),
         ApiKey::DescribeQuorum => call.reply(&quorum()),
+        ApiKey::ListPartitionReassignments => call.reply(&ListPartitionReassignmentsResponse::default()),
+        ApiKey::ListTransactions => call.reply(&ListTransactionsResponse::default()),
         ApiKey::DescribeConfigs => call.reply(&DescribeConfigsResponse::default()),
         ApiKey::DescribeLogDirs => call.reply(&log_dirs()),
         ApiKey::ListOffsets => call.reply(&offsets(records, &call.read())),

@@ -58,9 +58,10 @@ impl View for HealthReport {
 
     /// The findings contain the reasons. A reassignment is a reason, but no finding.
     fn terminal_blocks(&self) -> Vec<Block> {
-        let reasons = self.health.reasons.iter().filter(|_| self.findings.is_empty());
+        let reasons = self.health.reasons.iter();
         let reasons = reasons.map(|reason| vec![String::new(), reason.clone()]);
-        self.with_reasons([Block::table(&["", ""], reasons.collect())])
+        let table = Block::table(&["", ""], reasons.collect());
+        self.with_reasons(self.findings.is_empty().then_some(table))
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 use strom_http_clients::registry::{MessagePart, SchemaError, SchemaMessage, SchemaRegistry};
+use strom_record_filter::{Content, Filter};
 use strom_records::Record;
 use strom_schemas::{DecodeError, Schema, SchemaId, json_tokens};
 use strom_types::quantity;
@@ -32,6 +33,14 @@ pub(super) struct DecodedRecord {
 }
 
 impl DecodedRecord {
+    pub(super) fn passes(&self, filter: &Filter, record: &Record) -> bool {
+        let [key, value] = [(&self.key, &record.key), (&self.value, &record.value)].map(|(json, bytes)| {
+            let shown = json.as_deref().map(str::as_bytes).or(bytes.as_deref());
+            shown.map(Content::Shown)
+        });
+        filter.matches(key, value, &record.headers)
+    }
+
     /// The record with JSON text in place of its decoded parts.
     pub(super) fn replace_in(self, record: Record) -> Record {
         Record {

@@ -1,33 +1,30 @@
-// The start page: health of the cluster, brokers and controllers.
+// The start page: findings, traffic, brokers, gateways and controllers.
 
 import { backupFact, loadBackup } from "../backup-state.js";
 import { balancerFact, balancerSection } from "../balancer-state.js";
 import { periodButtons, rateChart } from "../chart.js";
 import { diskMeter, fullest } from "../disks.js";
+import { connectFindings, findingList, isOfClients } from "../findings.js";
 import { ago, byteRate, bytes, clock, count, duration, plural, rate } from "../format.js";
 import { fact, heading } from "../heading.js";
 import { loadMirrors } from "../mirror-state.js";
-import { empty, part } from "../notice.js";
-import { problemList, problemsOf } from "../problems.js";
+import { empty, part, waiting } from "../notice.js";
 import { address } from "../route.js";
 import { session } from "../session.js";
 import { listQuery, pager, table } from "../table.js";
 import { name, visible } from "../text.js";
 import { trendColumn, writtenColumn } from "../trend.js";
 import { h } from "../view.js";
-import { groupTable } from "./groups.js";
 
-/** Number of lagging groups that are listed. */
-const GROUPS_SHOWN = 5;
 const REQUESTS_SHOWN = 5;
 
 export const clusterPage = {
   title: () => "Cluster",
   refreshEvery: 2000,
   load: (page, fetch) => ({
+    findings: fetch("findings"),
     cluster: fetch("cluster"),
     traffic: fetch("traffic"),
-    behind: fetch("groups", { behind: "true", sort: "lag", order: "desc", per_page: GROUPS_SHOWN }),
     slow: fetch("slow-requests", { sort: "took_ms", order: "desc", per_page: REQUESTS_SHOWN }),
     brokers: fetch("brokers", listQuery(page, { sort: "id" })),
     backup: loadBackup(page, fetch),
@@ -35,13 +32,13 @@ export const clusterPage = {
     ...(session.services.includes("connect") && { connect: fetch("connect") }),
   }),
   view: (page) => [
-    !(page.data.cluster && isLoaded(page)) && heading({ title: "Cluster" }, page),
-    part(page, "cluster", (cluster) => isLoaded(page) && overview(page, cluster)),
+    summary(page),
+    isLoaded(page) ? part(page, "cluster", (cluster) => facts(page, cluster)) : waiting(),
     isLoaded(page) && [
-      balancerSection(page.data.cluster?.balancer),
+      balancerSection(page.data.cluster?.balancer, page.data.findings?.items ?? []),
       page.data.cluster && traffic(page, page.data.traffic),
-      page.data.behind?.total > 0 && behind(page.data.behind),
       part(page, "brokers", (list) => brokers(page, list)),
+      gateways(page.data.findings?.gateways ?? []),
       page.data.slow?.total > 0 && slowRequests(page.data.slow),
       page.data.cluster && controllers(page.data.cluster.controllers),
     ],
@@ -49,49 +46,53 @@ export const clusterPage = {
 };
 
 /** The page appears when these parts have arrived, so that nothing moves afterwards. */
-const isLoaded = (page) => ["cluster", "brokers", "behind"].every((part) => part in page.data || part in page.failures);
+const isLoaded = (page) => ["findings", "cluster", "brokers"].every((part) => part in page.data || part in page.failures);
 
-function overview(page, cluster) {
-  const problems = problemsOf(
-    cluster,
-    page.data.brokers?.items ?? [],
-    page.data.connect?.clusters,
-    page.data.mirrors?.mirrors,
-  );
-  const behind = page.data.behind?.total ?? 0;
-  const crossRack = page.data.traffic?.bytes_cross_rack;
-  const needsAttention = problems.some((problem) => problem.level === "bad");
-  const title = page.late.has("cluster")
-    ? `Waiting for the cluster, as of ${clock(cluster.as_of)}`
-    : page.failures.cluster || (page.old.has("cluster") && !needsAttention)
-      ? `As of ${clock(cluster.as_of)}`
-      : needsAttention
-        ? "The cluster needs attention"
-        : problems.length > 0
-          ? `The cluster is healthy, with ${plural(problems.length, "warning")}`
-          : behind > 0
-            ? `${plural(behind, "consumer group falls", "consumer groups fall")} behind`
-            : "The cluster is healthy";
+/** The findings do not wait for the other parts, which may hang during an incident. */
+function summary(page) {
+  const examined = page.data.findings;
+  if (!examined) return heading({ title: "Cluster" }, page);
+  const ofConnect = connectFindings(page.data.connect?.clusters ?? []);
+  const all = [...examined.items, ...ofConnect].filter(({ kind }) => kind !== "unreachable" || !page.failures.cluster);
+  const [problems, notices] = [false, true].map((is) => all.filter(({ severity }) => (severity === "notice") === is));
+  const ofClients = problems.filter(isOfClients).length;
+  const others = ofClients > 0 && `${plural(ofClients, "problem concerns", "problems concern")} clients or consumer groups.`;
   return h(
     "header",
     { class: "overview" },
-    h("h1", { tabindex: "-1" }, title),
-    problemList(problems),
-    h(
-      "dl",
-      { class: "facts" },
-      fact(
-        "Brokers up",
-        `${cluster.brokers - cluster.brokers_down.length} of ${cluster.brokers}`,
-        cluster.brokers_down.length > 0,
-      ),
-      fact("Topics", h("a", { href: address(["topics"]) }, count(cluster.topics - cluster.internal_topics))),
-      fact("Partitions", count(cluster.partitions)),
-      cluster.under_replicated > 0 && fact("Under-replicated", unwell(cluster.under_replicated), true),
-      backupFact(page.data.backup, cluster.as_of),
-      balancerFact(cluster.balancer),
-      crossRack && fact("Traffic between racks", byteRate(crossRack.now)),
+    h("h1", { tabindex: "-1" }, titleOf(page, examined, problems)),
+    others && h("p", { class: "warn" }, others),
+    findingList(page, [...problems, ...notices], all.length + examined.total - examined.items.length),
+  );
+}
+
+function titleOf(page, { as_of: asOf, healthy }, problems) {
+  const needsAttention = problems.some(({ severity }) => severity === "failure");
+  const warnings = problems.filter((finding) => !isOfClients(finding)).length;
+  if (page.late.has("findings")) return `Waiting for the cluster, as of ${clock(asOf)}`;
+  if (page.failures.findings) return `As of ${clock(asOf)}`;
+  if (needsAttention) return "The cluster needs attention";
+  if (page.failures.cluster || page.old.has("findings")) return `As of ${clock(page.data.cluster?.as_of ?? asOf)}`;
+  if (!healthy) return "The cluster works, with less redundancy";
+  return warnings > 0 ? `The cluster is healthy, with ${plural(warnings, "warning")}` : "The cluster is healthy";
+}
+
+function facts(page, cluster) {
+  const crossRack = page.data.traffic?.bytes_cross_rack;
+  return h(
+    "dl",
+    { class: "facts" },
+    fact(
+      "Brokers up",
+      `${cluster.brokers - cluster.brokers_down.length} of ${cluster.brokers}`,
+      cluster.brokers_down.length > 0,
     ),
+    fact("Topics", h("a", { href: address(["topics"]) }, count(cluster.topics - cluster.internal_topics))),
+    fact("Partitions", count(cluster.partitions)),
+    cluster.under_replicated > 0 && fact("Under-replicated", unwell(cluster.under_replicated), true),
+    backupFact(page.data.backup, cluster.as_of),
+    balancerFact(cluster.balancer),
+    crossRack && fact("Traffic between racks", byteRate(crossRack.now)),
   );
 }
 
@@ -125,21 +126,6 @@ function traffic(page, traffic) {
       ].filter(Boolean),
     }),
     periodButtons(page),
-  );
-}
-
-function behind(list) {
-  return h(
-    "section",
-    {},
-    h("h2", {}, "Groups that fall behind"),
-    groupTable(list.items),
-    list.total > list.items.length &&
-      h(
-        "p",
-        {},
-        h("a", { href: address(["groups"], { behind: "true" }) }, `All ${count(list.total)} groups that fall behind`),
-      ),
   );
 }
 
@@ -236,6 +222,26 @@ function brokers(page, list) {
 function brokerState(broker) {
   const more = broker.cordoned ? ", cordoned" : "";
   return h("span", { class: `state ${broker.state}` }, (STATES[broker.state] ?? broker.state) + more);
+}
+
+const GATEWAY_STATES = {
+  up: ["up", "Up"],
+  silent: ["failed", "No response"],
+  crashed: ["failed", "Down"],
+  stopped: ["stopped", "Stopped"],
+};
+
+function gateways(gateways) {
+  if (gateways.length === 0) return null;
+  const state = ([cssClass, text]) => h("span", { class: `state ${cssClass}` }, text);
+  const columns = [
+    { title: "Gateway", class: "main", cell: (gateway) => name(gateway.name) },
+    { title: "State", cell: (gateway) => state(GATEWAY_STATES[gateway.state]) },
+    { title: "Machine", minor: true, cell: (gateway) => name(gateway.machine) },
+    { title: "Uptime", number: true, cell: (gateway) => (gateway.state === "up" ? duration(gateway.uptime_ms) : "–") },
+  ];
+  const key = ({ machine, addresses }) => JSON.stringify([machine, addresses]);
+  return h("section", {}, h("h2", {}, "Gateways"), table({ label: "Gateways", columns, rows: gateways, key }));
 }
 
 const ROLES = { leader: "Leader", voter: "Voter", observer: "Observer" };

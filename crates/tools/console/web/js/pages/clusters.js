@@ -46,7 +46,7 @@ function stateOf(page, name) {
     return { level: "bad", state: isSilent ? `No response${since}` : visible(failure.message), summary };
   }
   if (!summary) return { level: "unknown", state: "…" };
-  const [first, ...others] = summary.problems;
+  const [first, ...others] = summary.causes ?? summary.problems;
   if (first === undefined) return { level: "good", state: "Healthy", summary };
   const more = others.length > 0 ? `, and ${plural(others.length, "more problem")}` : "";
   return { level: "bad", state: visible(first) + more, summary };

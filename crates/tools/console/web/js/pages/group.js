@@ -1,9 +1,9 @@
 // Shows a consumer group, share group or Streams group with its lag, the causes of the lag, partitions and members.
 
 import { post } from "../api.js";
-import { addSample, diagnose, groupTrend } from "../diagnosis.js";
+import { findingList } from "../findings.js";
 import { confirmButton, failureOf } from "../form.js";
-import { count, plural, rate } from "../format.js";
+import { count, plural } from "../format.js";
 import { actionLink, heading, NOT_LOADED } from "../heading.js";
 import { notice, part } from "../notice.js";
 import { address } from "../route.js";
@@ -11,7 +11,7 @@ import { allowed, session } from "../session.js";
 import { listQuery, pager, table } from "../table.js";
 import { name, visible } from "../text.js";
 import { h } from "../view.js";
-import { lagLine } from "./groups.js";
+import { lagLine, progress } from "./groups.js";
 
 export const groupPage = {
   title: (page) => `Group ${visible(page.parameters.group)}`,
@@ -20,6 +20,7 @@ export const groupPage = {
     const id = page.parameters.group;
     return {
       group: fetch("group", { id }),
+      findings: fetch("findings", { group: id }),
       partitions: fetch("group/partitions", { id, ...listQuery(page, { sort: "lag", order: "desc" }), per_page: 200 }),
     };
   },
@@ -36,8 +37,7 @@ export const groupPage = {
         page,
       ),
       failureOf(page),
-      group && deadLetterFailures(group),
-      part(page, "group", (group) => page.data.partitions && why(page, group, page.data.partitions)),
+      part(page, "group", (group) => why(page, group)),
       part(page, "partitions", (list) => partitions(page, list, group)),
       group && members(group),
       group && topology(group),
@@ -82,29 +82,15 @@ function actions(page, group) {
   ];
 }
 
-const deadLetterFailures = ({ dead_letter_failures: failures }) =>
-  failures.length > 0 &&
-  notice(
-    "bad",
-    h("strong", {}, "The group cannot write its dead letters"),
-    failures.map((failure) => h("p", {}, visible(failure))),
-    h("p", { class: "quiet" }, "Brokers retry automatically. A partition stops when too many of its records wait."),
-  );
-
-/** Minimum length of the measurement before a lag counts as stable. */
-const STABLE_S = 15;
-
-function why(page, group, list) {
-  page.state.samples = addSample(page.state.samples ?? [], list.as_of, list.items);
-  if (!(group.lag > 0)) {
+function why(page, group) {
+  const findings = page.data.findings?.items ?? [];
+  if (!(group.lag > 0) && findings.length === 0) {
     const title =
       group.uncommitted.partitions > 0
         ? "The group is up to date in all partitions with a committed offset."
         : "The group is up to date.";
     return notice("good", title, uncommitted(group.uncommitted));
   }
-  const causes = diagnose(group, list.items, page.state.samples);
-  const trend = groupTrend(group, page.state.samples);
   return h(
     "section",
     { class: "why" },
@@ -113,17 +99,10 @@ function why(page, group, list) {
       { class: "figure" },
       h("p", {}, h("strong", {}, count(group.lag)), ` ${group.lag === 1 ? "record" : "records"} behind`),
       lagLine(group, { large: true }),
+      h("p", {}, progress(group)),
     ),
     uncommitted(group.uncommitted),
-    causes.map(({ cause, next }) => h("div", { class: "cause" }, h("strong", {}, cause), h("p", {}, next))),
-    causes.length === 0 &&
-      h(
-        "p",
-        { class: "quiet" },
-        trend?.seconds >= STABLE_S
-          ? `The lag is stable: ${rate(trend.written)} written, ${rate(trend.read)} read.`
-          : "Measuring whether the group is catching up …",
-      ),
+    findingList(page, findings),
   );
 }
 

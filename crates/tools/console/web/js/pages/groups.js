@@ -45,8 +45,8 @@ function groups(page, list) {
   return groupTable(list.items, { page, sorted: ["lag", "desc"] });
 }
 
-/** A table of groups with their lag. `sorting` contains the page and the order if the user can change the order. */
-export function groupTable(groups, sorting = {}) {
+/** A table of groups with their lag. `sorting` contains the page and the order. */
+function groupTable(groups, sorting) {
   const columns = [
     {
       title: "Group",
@@ -76,11 +76,15 @@ export const lagLine = (group, more = {}) =>
 /** Estimates of more than a day are too inaccurate to show. */
 const ESTIMATE_S_MAX = 86_400;
 
-function progress({ lag, lag_per_second: change, read_per_second: read, falls_behind }) {
-  if (falls_behind) return h("span", { class: "warn" }, `Falls behind by ${rate(change)}`);
-  if (!(lag > 0) || lag <= (read ?? 0) * KEEPS_UP_S) return h("span", { class: "quiet" }, "Keeps up");
-  if (change === null) return h("span", { class: "quiet" }, "–");
-  const seconds = change < 0 ? lag / -change : Infinity;
+/** Whether the group keeps up, according to the server's diagnosis. */
+export function progress({ lag, pace: { type, records_per_second: change } }) {
+  const text = (cssClass, words) => h("span", { class: cssClass }, words);
+  if (type === "stopped") return text("quiet", "No consumers");
+  if (type === "stalled") return text("warn", "Does not commit");
+  if (type === "falls_behind") return text("warn", `Falls behind by ${rate(change)}`);
+  if (type === "keeps_up" || !(lag > 0)) return text("quiet", "Keeps up");
+  if (type === "unknown") return text("quiet", "Measuring …");
+  const seconds = type === "catches_up" ? lag / change : Infinity;
   return seconds <= ESTIMATE_S_MAX ? `Catches up in ${duration(seconds * 1000)}` : "Does not change";
 }
 

@@ -3,11 +3,11 @@
 import { copyButton } from "../copy.js";
 import { bar } from "../disks.js";
 import { searchField } from "../filter.js";
+import { findingList } from "../findings.js";
 import { count, duration, plural } from "../format.js";
 import { fact, heading } from "../heading.js";
-import { isBroken, loadMirrors, mirrorProblems, mirrorState, nextStep, stateWords } from "../mirror-state.js";
+import { isBroken, loadMirrors, mirrorState, nextStep, stateWords } from "../mirror-state.js";
 import { empty, part } from "../notice.js";
-import { problemList } from "../problems.js";
 import { address } from "../route.js";
 import { session } from "../session.js";
 import { listQuery, pager, table } from "../table.js";
@@ -17,7 +17,10 @@ import { h } from "../view.js";
 export const mirrorsPage = {
   title: () => "Mirrors",
   refreshEvery: 2000,
-  load: (page, fetch) => ({ list: loadMirrors(fetch, listQuery(page, { sort: "state", order: "desc" })) }),
+  load: (page, fetch) => ({
+    list: loadMirrors(fetch, listQuery(page, { sort: "state", order: "desc" })),
+    findings: fetch("findings", { mirror: page.parameters.mirror ?? page.data.list?.mirrors[0]?.name }),
+  }),
   view: (page) => {
     const mirrors = page.data.list?.mirrors ?? [];
     const wanted = page.parameters.mirror ?? mirrors[0]?.name;
@@ -45,12 +48,11 @@ const missing = (wanted) =>
   );
 
 function details(page, mirror) {
-  const unlisted = mirror.problems_total - mirror.problems.length;
+  const isOwn = ({ subject }) => subject.type === "mirror" && subject.name === mirror.name;
   return [
     facts(mirror),
     mirror.source_cluster_id && h("p", { class: "quiet" }, "Source cluster ", name(mirror.source_cluster_id)),
-    problemList(mirrorProblems(mirror)),
-    unlisted > 0 && h("p", { class: "quiet" }, `And ${plural(unlisted, "more problem")}.`),
+    findingList(page, page.data.findings?.items.filter(isOwn) ?? []),
     step(page, mirror),
     h("div", { class: "bar-above", key: "search" }, searchField(page, "Find a topic or group")),
     topics(page, mirror.topics),

@@ -49,18 +49,22 @@ impl Findings {
         });
         let is_complete =
             health.cluster_id.is_some() && findings.iter().all(|finding| finding.kind != Kind::NotChecked);
-        let is_complete = is_complete && self.0.iter().all(|own| own.check != "rights");
+        let has_rights = self.0.iter().all(|own| own.check != "rights");
         let has_failure = findings
             .iter()
             .any(|finding| finding.severity == Severity::Failure);
         // Scripts wait with the doctor until a restart has ended.
-        if !health.healthy && !has_failure && health.cluster_id.is_some() {
+        if !health.healthy && !has_failure && has_rights && health.cluster_id.is_some() {
             self.add(Verdict::Failed, "partitions", "all", health.reasons.join("; "));
             self.advise("wait until all nodes are up and all replicas are in sync");
         }
         self.0.splice(..0, findings.into_iter().map(result_of));
         for (check, subject, detail) in PASSED {
-            if is_complete && health.healthy && self.0.iter().all(|result| result.check != check) {
+            if is_complete
+                && has_rights
+                && health.healthy
+                && self.0.iter().all(|result| result.check != check)
+            {
                 self.add(Verdict::Ok, check, subject, detail);
             }
         }

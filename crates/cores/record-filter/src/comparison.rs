@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::super::text_pattern::TextPattern;
+use super::text_pattern::TextPattern;
 
 /// Where a field is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

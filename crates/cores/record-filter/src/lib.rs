@@ -1,21 +1,29 @@
-//! Filters messages by their fields: `total > 490 and address.city = "Oslo"`.
+//! Filters records by their fields: `total > 490 and address.city = "Oslo"`.
 
 mod comparison;
 mod fields;
 mod parser;
 #[cfg(test)]
 mod tests;
+mod text_pattern;
 
 use serde::de::DeserializeSeed;
-use strom_http_clients::registry::MessagePart;
-use strom_records::Record;
+use strom_records::Headers;
 
 use self::comparison::{Comparison, FieldSource, FieldValue};
 use self::fields::{ComparisonSet, FieldReader};
-use super::deserializer::Deserializer;
+pub use self::text_pattern::TextPattern;
+
+/// A key or a value that is not null.
+#[derive(Clone, Copy, Debug)]
+pub enum Content<'a> {
+    Shown(&'a [u8]),
+    /// It exists, but the user may not see it.
+    Hidden,
+}
 
 #[derive(Clone, Debug)]
-pub(crate) struct Filter {
+pub struct Filter {
     comparisons: Vec<Comparison>,
     condition: Condition,
 }
@@ -31,10 +39,10 @@ enum Condition {
 
 /// A mistake in a filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FilterError {
+pub struct FilterError {
     /// Index of the first wrong character.
-    pub(crate) position: usize,
-    pub(crate) message: String,
+    pub position: usize,
+    pub message: String,
 }
 
 impl Condition {
@@ -49,7 +57,7 @@ impl Condition {
 }
 
 impl Filter {
-    pub(crate) fn parse(text: &str) -> Result<Self, FilterError> {
+    pub fn parse(text: &str) -> Result<Self, FilterError> {
         let (comparisons, condition) = parser::parse(text)?;
         Ok(Filter {
             comparisons,
@@ -57,22 +65,29 @@ impl Filter {
         })
     }
 
-    pub(crate) async fn matches(&self, record: &Record, deserializer: &Deserializer) -> bool {
+    /// Whether the result depends on the key. If not, the key need not be decoded.
+    pub fn reads_key(&self) -> bool {
+        !self.comparisons_of(FieldSource::Key).is_empty()
+    }
+
+    pub fn reads_value(&self) -> bool {
+        !self.comparisons_of(FieldSource::Value).is_empty()
+    }
+
+    pub fn matches(&self, key: Option<Content<'_>>, value: Option<Content<'_>>, headers: &Headers) -> bool {
         let mut holding = ComparisonSet::default();
-        for (source, part, bytes) in [
-            (FieldSource::Key, MessagePart::Key, &record.key),
-            (FieldSource::Value, MessagePart::Value, &record.value),
-        ] {
+        for (source, content) in [(FieldSource::Key, key), (FieldSource::Value, value)] {
             let open = self.comparisons_of(source);
-            if let Some(bytes) = bytes.as_ref().filter(|_| !open.is_empty()) {
-                // Masked fields are not visible here, so users cannot guess their values.
-                let shown = deserializer.read(part, bytes, &record.headers).await.shown;
-                self.test_fields(shown.as_deref(), open, &mut holding);
-                self.test_whole(shown.as_deref(), open, &mut holding);
-            }
+            let shown = match content.filter(|_| !open.is_empty()) {
+                Some(Content::Shown(bytes)) => Some(bytes),
+                Some(Content::Hidden) => None,
+                None => continue,
+            };
+            self.test_fields(shown, open, &mut holding);
+            self.test_whole(shown, open, &mut holding);
         }
         if !self.comparisons_of(FieldSource::Header).is_empty() {
-            self.test_headers(record, &mut holding);
+            self.test_headers(headers, &mut holding);
         }
         self.condition.holds(holding)
     }
@@ -111,8 +126,8 @@ impl Filter {
         }
     }
 
-    fn test_headers(&self, record: &Record, holding: &mut ComparisonSet) {
-        for header in record.headers.iter() {
+    fn test_headers(&self, headers: &Headers, holding: &mut ComparisonSet) {
+        for header in headers.iter() {
             let Some(value) = &header.value else { continue };
             for (index, comparison) in self.comparisons.iter().enumerate() {
                 let is_named = comparison.source == FieldSource::Header

@@ -1,8 +1,7 @@
-//! Tests which messages a filter matches, and how it reports mistakes.
+//! Tests which records a filter matches, and how it reports mistakes.
 
 use strom_records::{Batch, BatchBuilder, MAX_DECOMPRESSED_BYTES, NewRecord, Record};
 
-use super::super::masks::{MaskedFields, Masks};
 use super::*;
 
 const ORDER: &str = r#"{"id": 9007199254740993, "total": 490.5, "customer": "frank", "paid": true, "note": null,
@@ -28,14 +27,14 @@ fn record(key: &[u8], value: &[u8]) -> Record {
     records.next().unwrap().unwrap()
 }
 
-async fn matches(filter: &str, record: &Record) -> bool {
-    let deserializer = Deserializer::new(MaskedFields::default(), None);
+fn matches(filter: &str, record: &Record) -> bool {
     let filter = Filter::parse(filter).unwrap_or_else(|error| panic!("{filter}: {error:?}"));
-    filter.matches(record, &deserializer).await
+    let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_deref().map(Content::Shown));
+    filter.matches(key, value, &record.headers)
 }
 
-#[tokio::test]
-async fn fields_are_compared() {
+#[test]
+fn fields_are_compared() {
     let order = record(b"alice", ORDER.as_bytes());
     for filter in [
         "total > 490",
@@ -62,11 +61,8 @@ async fn fields_are_compared() {
         "header.trace-id = 4711 and header.__connect.errors.topic = \"orders\"",
         "header.raw != null and header.other = null",
     ] {
-        assert!(matches(filter, &order).await, "{filter}");
-        assert!(
-            !matches(&format!("not ({filter})"), &order).await,
-            "not ({filter})"
-        );
+        assert!(matches(filter, &order), "{filter}");
+        assert!(!matches(&format!("not ({filter})"), &order), "not ({filter})");
     }
     for filter in [
         "total > 490.5",
@@ -79,31 +75,25 @@ async fn fields_are_compared() {
         "address.zip = \"150\"",
         "header.raw = \"x\"",
     ] {
-        assert!(!matches(filter, &order).await, "{filter}");
+        assert!(!matches(filter, &order), "{filter}");
     }
 }
 
-#[tokio::test]
-async fn keys_and_values_in_other_formats_are_compared() {
-    // Java's Long 4999, and a value that is not JSON.
-    let number = record(&4999_i64.to_be_bytes(), b"refund {broken");
-    assert!(matches("key = 4999 and key < 5000 and value contains \"refund\"", &number).await);
-    assert!(matches("refund = null", &number).await);
+#[test]
+fn keys_and_values_in_other_formats_are_compared() {
+    let number = record(b"4999", b"refund {broken");
+    assert!(matches(
+        "key = 4999 and key < 5000 and value contains \"refund\"",
+        &number
+    ));
+    assert!(matches("refund = null", &number));
     let ids = record(br#"{"id": 7}"#, br#""text""#);
-    assert!(matches("key.id = 7 and value = \"text\"", &ids).await);
+    assert!(matches("key.id = 7 and value = \"text\"", &ids));
     let binary = record(b"\xff\xfe\xfd", b"\x00\x01");
-    assert!(matches("key != null and value != null and not key = \"x\"", &binary).await);
-}
-
-#[tokio::test]
-async fn masked_fields_cannot_be_guessed() {
-    let masks = Masks::new(vec!["*:customer".parse().unwrap()]).of_topic("orders");
-    let masked = Deserializer::new(masks, None);
-    let order = record(b"alice", ORDER.as_bytes());
-    let finds = async |filter| Filter::parse(filter).unwrap().matches(&order, &masked).await;
-    assert!(finds("total > 490").await);
-    assert!(!finds("customer = \"frank\"").await && !finds("value contains \"frank\"").await);
-    assert!(!finds("key = \"alice\"").await, "the key is hidden");
+    assert!(matches(
+        "key != null and value != null and not key = \"x\"",
+        &binary
+    ));
 }
 
 #[test]

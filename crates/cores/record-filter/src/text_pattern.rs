@@ -1,25 +1,25 @@
 //! Finds text in bytes, ignoring case.
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct TextPattern {
+pub struct TextPattern {
     /// In lower case.
     text: String,
 }
 
 impl TextPattern {
-    pub(super) fn new(text: &str) -> Self {
+    pub fn new(text: &str) -> Self {
         TextPattern {
             text: text.to_lowercase(),
         }
     }
 
     /// An empty pattern is in every text.
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.text.is_empty()
     }
 
     /// Also searches binary data, because Avro and Protobuf contain text in plain UTF-8.
-    pub(super) fn is_in(&self, bytes: &[u8]) -> bool {
+    pub fn is_in(&self, bytes: &[u8]) -> bool {
         if self.text.is_empty() {
             return true;
         }
