@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,6 +55,15 @@ impl DiskStorage {
             changes: Arc::new(changes),
             stalls,
         })
+    }
+
+    /// Fails if the path no longer leads to the directory that was opened. New logs would be on another disk.
+    fn check_root(&self) -> io::Result<()> {
+        let (opened, now) = (self.root.metadata()?, std::fs::metadata(&self.path)?);
+        match (opened.dev(), opened.ino()) == (now.dev(), now.ino()) {
+            true => Ok(()),
+            false => Err(io::Error::other("the log directory was unmounted or replaced")),
+        }
     }
 
     /// Also syncs what an earlier process has left unsynced.
@@ -137,12 +147,12 @@ impl Storage for DiskStorage {
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
+        self.check_root()?;
         match std::fs::create_dir(path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                // A root that has vanished is a failed volume. A new one would be on another disk.
-                let parent = path.parent().filter(|parent| *parent != self.path);
-                parent.map_or(Err(error), |parent| self.create_dir(parent))?;
+                path.parent()
+                    .map_or(Err(error), |parent| self.create_dir(parent))?;
                 std::fs::create_dir(path)?;
             }
             made => made?,
@@ -232,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_root_that_has_vanished_is_not_created_again() {
+    fn nothing_is_created_after_the_root_has_vanished() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("volume/logs");
         let storage = DiskStorage::open(&root).unwrap();
@@ -240,6 +250,8 @@ mod tests {
         std::fs::rename(dir.path().join("volume"), dir.path().join("away")).unwrap();
         storage.create_dir(&root.join("c/d")).unwrap_err();
         assert!(!dir.path().join("volume").exists());
+        std::fs::create_dir_all(&root).unwrap();
+        storage.create_dir(&root.join("c")).unwrap_err();
     }
 
     #[test]
