@@ -69,7 +69,7 @@ impl ValidJsonSchema {
         compatibility::incompatibilities(&self.graph, &writer.graph)
     }
 
-    /// Compiles the patterns, and returns an upper bound of their memory. It can be far larger than their text.
+    /// Compiles the patterns, and returns an estimate of their memory. It can be far larger than their text.
     pub fn pattern_bytes(&self) -> usize {
         self.graph.patterns.compiled_bytes()
     }

@@ -55,7 +55,7 @@ impl Patterns {
         })
     }
 
-    /// An upper bound of the memory for the compiled patterns.
+    /// An estimate of the memory for the compiled patterns.
     pub(crate) fn compiled_bytes(&self) -> usize {
         self.compiled()
             .iter()
@@ -71,19 +71,30 @@ impl Patterns {
 
 impl CompiledPattern {
     fn new(text: &str, bytes_left: &mut usize) -> Option<Self> {
-        let backtracks = BACKTRACKING_SYNTAX.iter().any(|syntax| text.contains(syntax));
-        // With backtracking, the limit applies to each piece. Each of these characters can begin one.
-        let pieces = if backtracks {
-            text.matches(['{', '(', '|', '\\']).count().max(1)
-        } else {
-            1
+        let syntax = without_property_names(text);
+        let backtracks = BACKTRACKING_SYNTAX.iter().any(|part| syntax.contains(part));
+        let count = |letters: &[char]| {
+            if backtracks {
+                syntax.matches(letters).count().max(1)
+            } else {
+                1
+            }
         };
+        // With backtracking, the limit applies to each piece. Each of these characters can begin one, but only a piece with
+        // braces takes long to compile.
+        let (pieces, large_pieces) = (count(&['{', '(', '|', '\\']), count(&['{']));
+        let text_bytes = BYTES_PER_LETTER * text.len();
         SIZES.into_iter().find_map(|bytes_max| {
             // Once for the program, and once for the states that searches keep.
-            let memory_bytes = 2 * bytes_max * pieces + BYTES_PER_LETTER * text.len();
-            *bytes_left = bytes_left.checked_sub(memory_bytes)?;
+            let memory_bytes = 2 * bytes_max * pieces + text_bytes;
+            let after_success = bytes_left.checked_sub(memory_bytes)?;
+            let Ok(regex) = JavaRegex::with_limits(text, bytes_max, BACKTRACKS_MAX) else {
+                *bytes_left = bytes_left.saturating_sub(bytes_max * large_pieces + text_bytes);
+                return None;
+            };
+            *bytes_left = after_success;
             Some(CompiledPattern {
-                regex: JavaRegex::with_limits(text, bytes_max, BACKTRACKS_MAX).ok()?,
+                regex,
                 bytes_max,
                 memory_bytes,
                 backtracks,
@@ -105,4 +116,23 @@ impl CompiledPattern {
     pub(crate) fn is_found_in(&self, text: &str) -> Result<bool, BacktrackLimit> {
         self.regex.is_found_in(text)
     }
+}
+
+/// Turns `\p{L}+` into `\p+`, which does not look like a possessive quantifier.
+fn without_property_names(pattern: &str) -> String {
+    let mut parts = pattern.split(r"\p{");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        // After an escaped backslash, the braces are a quantifier, which begins with a digit.
+        match part
+            .split_once('}')
+            .filter(|_| part.starts_with(char::is_alphabetic))
+        {
+            Some((name, rest)) if name.chars().all(|c| c.is_alphanumeric() || "_= ".contains(c)) => {
+                text.extend([r"\p", rest]);
+            }
+            _ => text.extend([r"\p{", part]),
+        }
+    }
+    text
 }

@@ -189,3 +189,21 @@ fn the_check_of_one_record_ends_at_the_deadline() {
     texts.validate_until(record.as_bytes(), &|| false).unwrap();
     texts.validate_until(record.as_bytes(), &|| true).unwrap_err();
 }
+
+#[test]
+fn a_pattern_that_cannot_be_compiled_leaves_room_for_the_others() {
+    let unknown = format!(r"(?=a){}\\y(", "(a)".repeat(11));
+    let both = schema(&format!(
+        r#"{{"allOf": [{{"pattern": "{unknown}"}}, {{"pattern": "^\\p{{L}}{{1,20}}$"}}]}}"#
+    ));
+    both.validate(br#""word""#).unwrap();
+    both.validate(br#""123""#).unwrap_err();
+}
+
+#[test]
+fn a_unicode_property_needs_no_backtracking() {
+    let letters = schema(r#"{"pattern": "^\\p{L}+$"}"#);
+    letters
+        .validate(format!("\"{}\"", "a".repeat(200_000)).as_bytes())
+        .unwrap();
+}
