@@ -65,7 +65,7 @@ test("the first page shows the traffic of the last hour", async (t) => {
   await chart.locator(".plot").hover();
   await waitForText(page, /^at \d\d:\d\d:\d\d$/);
   await page.locator(".facts div", { hasText: /^Traffic between racks.*B\/s$/ }).waitFor();
-  await page.getByRole("link", { name: "warehouse" }).waitFor();
+  await waitForText(page, "Group warehouse has no consumers");
   await waitForText(page, "790 ms waiting for follower 2");
   assertNoErrors();
 });

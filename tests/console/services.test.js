@@ -65,7 +65,7 @@ test("deletes a subject, then permanently", async (t) => {
 test("restarts a failed connector, starting at the first page", async (t) => {
   const server = await open(t, page, "healthy");
   await waitForText(page, "SerializationException: Unknown magic byte!");
-  await page.getByRole("link", { name: "orders-to-files" }).click();
+  await page.getByRole("link", { name: "Show its state" }).click();
   await waitForText(page, "Task 1 has failed");
   await page.getByText("Stack trace").click();
   await waitForText(page, /WorkerSinkTask\.poll/);

@@ -91,5 +91,5 @@ export function findings(cluster, query) {
     uptime_ms: 9 * 86_400_000,
   }));
   const healthy = cluster.down.length === 0;
-  return { as_of: cluster.now(), healthy, total: items.length, items: items.slice(0, 100), gateways };
+  return { as_of: cluster.now() - cluster.cacheAge, healthy, total: items.length, items: items.slice(0, 100), gateways };
 }

@@ -29,6 +29,7 @@ impl WriteFailures {
 
     pub(crate) fn failed(&self, error: &Error) {
         let mut last = self.0.lock();
+        last.take_if(|last| last.at.elapsed() >= AGE_MAX);
         *last = Some(LastFailure {
             error: error.clone(),
             at: Instant::now(),

@@ -102,7 +102,7 @@ function why(page, group) {
       h("p", {}, progress(group)),
     ),
     uncommitted(group.uncommitted),
-    findingList(page, findings),
+    findingList(page, findings) ?? (group.state === "Empty" && h("p", {}, "The group has no members.")),
   );
 }
 
