@@ -10,6 +10,7 @@ use strom_kafka_codec::messages::{DescribeBalancerRequest, DescribeBalancerRespo
 use strom_testkit::{Cluster, ClusterBuilder, Member, Wiring};
 
 const PARTITIONS: i32 = 12;
+const RECORD_BYTES: usize = 60_000;
 const MODE: &str = "strom.balancer.mode";
 const RATE: &str = "strom.reassignment.rate";
 
@@ -119,7 +120,7 @@ async fn with_a_large_partition(builder: ClusterBuilder) -> (Cluster, Vec<i32>, 
     create_topic(&mut raw, "t", 1, &[]).await;
     // More data than can be copied before the limit takes effect.
     for n in 0..170 {
-        produce_values(&mut raw, "t", 0, &[&format!("{n:060000}")]).await;
+        produce_values(&mut raw, "t", 0, &[&format!("{n:0RECORD_BYTES$}")]).await;
     }
     let replicas = describe_topic(&mut raw, "t", false)
         .await
@@ -155,15 +156,16 @@ async fn the_rate_limits_a_reassignment_until_the_partition_is_below_its_minimum
 
 #[tokio::test]
 async fn a_partition_moves_although_it_is_busier_than_the_rate() {
-    let (cluster, replicas, other) = with_a_large_partition(four_brokers().setting(RATE, "1000000")).await;
+    let (cluster, replicas, other) = with_a_large_partition(four_brokers().setting(RATE, "2000000")).await;
     assert_eq!(
         reassign(&cluster, "t", 0, Some(&[replicas[0], replicas[1], other])).await,
         NONE
     );
-    let value = "x".repeat(300_000);
+    // The lag is counted in records. Larger ones than those of the backlog would multiply the time that the copy takes.
+    let value = "x".repeat(RECORD_BYTES);
     until("the copy is complete", || async {
         let mut raw = RawClient::connect(&cluster.bootstrap()).await;
-        produce(&mut raw, "t", 0, batch(&[&value])).await;
+        produce(&mut raw, "t", 0, batch(&[value.as_str(); 5])).await;
         reassigning(&cluster).await.is_empty().then_some(())
     })
     .await;
