@@ -61,9 +61,7 @@ impl Requests {
                 attempt += 1;
                 let failure = match self.attempt(request, &send).await {
                     Ok(answer) => {
-                        if request.kind == RequestKind::Put {
-                            self.write_failures.succeeded();
-                        }
+                        self.count_success(request);
                         return Ok(answer);
                     }
                     Err(failure) => failure,
@@ -97,6 +95,7 @@ impl Requests {
         self.metrics.count_request(request.kind);
         let answer = sent.await.map_err(Failure::Store);
         let answer = self.backend.check_answer().await.and(answer);
+        let answer = answer.inspect(|_| self.count_success(request));
         answer.map_err(|failure| self.count_failure(request, failure))
     }
 
@@ -132,6 +131,12 @@ impl Requests {
             Err(_elapsed) => Err(Failure::Known(Error::Unavailable {
                 cause: format!("no answer within {limit:?}"),
             })),
+        }
+    }
+
+    fn count_success(&self, request: Request<'_>) {
+        if request.kind == RequestKind::Put {
+            self.write_failures.succeeded();
         }
     }
 

@@ -42,7 +42,10 @@ impl CacheFolder {
 
     /// Creates the folder, or deletes all pieces in it. They are not synced, so after a crash they may be damaged.
     pub(super) fn empty(&self) -> io::Result<()> {
-        fs::create_dir_all(&self.path)?;
+        // A missing parent is a disk that has vanished. Creating it would fill the disk below.
+        if !self.path.is_dir() {
+            fs::create_dir(&self.path)?;
+        }
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             if entry.file_name().to_string_lossy().starts_with(FILE_PREFIX) {
