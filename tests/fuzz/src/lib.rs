@@ -176,7 +176,7 @@ pub fn registry_records(data: &[u8]) -> usize {
     let versions = registry.version_count();
     let origin = Origin {
         id: String::new(),
-        is_restored: false,
+        is_recovered: false,
     };
     let caller = Caller {
         may: &|_, _, _| true,

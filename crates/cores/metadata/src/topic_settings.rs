@@ -145,6 +145,10 @@ pub(crate) fn check_topic_level(image: &Image, own: &ConfigMap) -> Result<(), Co
     }
 }
 
+pub(crate) fn is_only_compacted(own: &ConfigMap) -> bool {
+    own.get(CLEANUP_POLICY).map(|policy| policy.trim()) == Some("compact")
+}
+
 impl Image {
     /// Whether the topic has `strom.balancer.pinned` set.
     pub(crate) fn is_pinned(&self, id: TopicId) -> bool {
@@ -162,6 +166,11 @@ impl Image {
     pub fn is_schema_registry(&self, topic: TopicId) -> bool {
         let own = self.config(&ConfigResource::Topic(topic));
         is_true(own.and_then(|own| own.get(SCHEMA_REGISTRY)))
+    }
+
+    /// Whether the topic's own config keeps retention from deleting its records.
+    pub fn is_only_compacted(&self, topic: TopicId) -> bool {
+        is_only_compacted(&self.config_map(&ConfigResource::Topic(topic)))
     }
 
     /// `None` if neither the topic's keys nor its values are validated.

@@ -9,14 +9,28 @@ use crate::subject::Context;
 
 /// The original of a copy may have given this many more ids to clients, which cache them.
 const SKIPPED_IDS: i32 = 10_000;
+/// The number of ranges of that size from which a recovered copy chooses one.
+const RANGES: i32 = 1_000;
 
 /// Distinguishes a topic from its copies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// Differs in every restored or mirrored copy of the topic.
+    /// Differs in every restored or mirrored copy of the topic, and changes with a failover.
     pub id: String,
-    /// The cluster comes from a backup. Its original may have had schemas, even if this topic is empty.
-    pub is_restored: bool,
+    /// The topic comes from a backup or a failover. Its original may have gone on, even if this copy is empty.
+    pub is_recovered: bool,
+}
+
+impl Origin {
+    /// The original of a recovered copy may have made a skip from the same state, and so may other copies. The first range
+    /// is therefore left to a takeover, and each copy chooses another one by its id.
+    fn skipped_ids(&self) -> i32 {
+        let range = self
+            .id
+            .bytes()
+            .fold(0, |hash, byte| (hash * 31 + i32::from(byte)) % RANGES);
+        SKIPPED_IDS * if self.is_recovered { 2 + range } else { 1 }
+    }
 }
 
 /// The value of the NOOP record that ends each batch. It outlasts the records of deleted schemas.
@@ -78,11 +92,12 @@ impl IdCounter {
     /// The counter for the next batch. It skips ids if the last record was written elsewhere.
     pub(crate) fn continued(&self, origin: &Origin) -> IdCounter {
         let is_own = match &self.last_writer {
-            LastWriter::None => !origin.is_restored,
+            LastWriter::None => !origin.is_recovered,
             LastWriter::OtherRegistry => false,
             LastWriter::Strom { origin: last } => *last == origin.id,
         };
-        let skip = |id: i32| id.saturating_add(if is_own { 0 } else { SKIPPED_IDS });
+        let skipped = if is_own { 0 } else { origin.skipped_ids() };
+        let skip = |id: i32| id.saturating_add(skipped);
         let contexts = self.highest.keys();
         IdCounter {
             highest: contexts
@@ -99,5 +114,29 @@ impl IdCounter {
             highest_ids: self.highest.clone().into_iter().collect(),
             floor: self.floor,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_takeover_and_restores_of_the_same_state_continue_in_different_ranges() {
+        let mut counter = IdCounter::default();
+        counter.replay_any();
+        let ranges =
+            [("original", false), ("restored", true), ("restored again", true)].map(|(id, is_recovered)| {
+                let origin = Origin {
+                    id: id.to_owned(),
+                    is_recovered,
+                };
+                counter.continued(&origin).highest(&Context::default()) / SKIPPED_IDS
+            });
+        let [takeover, first, second] = ranges;
+        assert!(
+            takeover == 1 && first > 1 && second > 1 && first != second,
+            "{ranges:?}"
+        );
     }
 }

@@ -15,59 +15,43 @@ pub(crate) type ContextId = (Context, i32);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Versions {
     by_key: OrdMap<VersionKey, IndexedVersion>,
-    /// The versions of an id in each context, in the order of their arrival.
-    by_id: OrdMap<(i32, Context, u64), VersionKey>,
-    by_guid: OrdMap<(Uuid, u64), VersionKey>,
+    /// Not in the order of their arrival, which compaction changes.
+    by_id: OrdSet<(i32, VersionKey)>,
+    by_guid: OrdSet<(Uuid, VersionKey)>,
     /// A version, and one that refers to it.
     referrers: OrdSet<(VersionKey, VersionKey)>,
-    arrivals: u64,
 }
 
 #[derive(Clone, Debug)]
 struct IndexedVersion {
     version: Arc<SchemaVersion>,
     guid: Uuid,
-    arrival: u64,
 }
 
 impl Versions {
     pub(crate) fn insert(&mut self, version: SchemaVersion) {
         let key = version.key();
-        self.arrivals += 1;
-        let replaced = self.remove(&key).filter(|old| old.version.id == version.id);
-        let arrival = replaced.map_or(self.arrivals, |old| old.arrival);
+        self.delete(&key);
         let guid = version.schema.guid();
-        self.by_id
-            .insert((version.id, key.0.context.clone(), arrival), key.clone());
-        self.by_guid.insert((guid, arrival), key.clone());
+        self.by_id.insert((version.id, key.clone()));
+        self.by_guid.insert((guid, key.clone()));
         for reference in &version.schema.references {
             self.referrers
                 .insert((reference.target(&version.subject), key.clone()));
         }
         let version = Arc::new(version);
-        self.by_key.insert(
-            key,
-            IndexedVersion {
-                version,
-                guid,
-                arrival,
-            },
-        );
+        self.by_key.insert(key, IndexedVersion { version, guid });
     }
 
     pub(crate) fn delete(&mut self, key: &VersionKey) {
-        self.remove(key);
-    }
-
-    fn remove(&mut self, key: &VersionKey) -> Option<IndexedVersion> {
-        let old = self.by_key.remove(key)?;
-        self.by_id
-            .remove(&(old.version.id, key.0.context.clone(), old.arrival));
-        self.by_guid.remove(&(old.guid, old.arrival));
+        let Some(old) = self.by_key.remove(key) else {
+            return;
+        };
+        self.by_id.remove(&(old.version.id, key.clone()));
+        self.by_guid.remove(&(old.guid, key.clone()));
         for reference in &old.version.schema.references {
             self.referrers.remove(&(reference.target(&key.0), key.clone()));
         }
-        Some(old)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -120,14 +104,15 @@ impl Versions {
     }
 
     pub(crate) fn of_id(&self, (context, id): &ContextId) -> impl Iterator<Item = &SchemaVersion> + use<'_> {
-        let keys = self
-            .by_id
-            .range((*id, context.clone(), 0)..=(*id, context.clone(), u64::MAX));
+        let (id, context) = (*id, context.clone());
+        let following = self.by_id.range((id, (context.subject(""), i32::MIN))..);
+        let keys = following.take_while(move |(of, (subject, _))| *of == id && subject.context == context);
         keys.filter_map(|(_, key)| self.get(key))
     }
 
     pub(crate) fn of_guid(&self, guid: Uuid) -> impl Iterator<Item = &SchemaVersion> {
-        let keys = self.by_guid.range((guid, 0)..=(guid, u64::MAX));
+        let following = self.by_guid.range((guid, (Subject::default(), i32::MIN))..);
+        let keys = following.take_while(move |(of, _)| *of == guid);
         keys.filter_map(|(_, key)| self.get(key))
     }
 

@@ -16,6 +16,7 @@ use strom_schema_registry::{Origin, Registry};
 use strom_types::{Offset, TopicId, TopicIdPartition};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{sleep, timeout};
+use uuid::Uuid;
 
 use self::reader::Reader;
 pub(crate) use self::writer::AppendError;
@@ -42,10 +43,17 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     pub(crate) fn origin(&self, image: &Image) -> Origin {
-        let topic = self.topic.map(|id| id.0).unwrap_or_default();
+        let topic = self.topic.unwrap_or(TopicId(Uuid::nil()));
+        let is_failed_over = image
+            .mirrors()
+            .topic(topic)
+            .is_some_and(|mirrored| mirrored.is_failed_over);
+        let is_restored = image.restored_cluster().is_some() || image.topic_restore(topic).is_some();
+        // After a revert, the last counter can be from this topic, although the source has gone on.
+        let suffix = if is_failed_over { "/failover" } else { "" };
         Origin {
-            id: format!("{}/{topic}", image.cluster_id()),
-            is_restored: image.restored_cluster().is_some(),
+            id: format!("{}/{}{suffix}", image.cluster_id(), topic.0),
+            is_recovered: is_restored || is_failed_over,
         }
     }
 }

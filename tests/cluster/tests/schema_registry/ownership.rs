@@ -6,12 +6,14 @@ use strom_cluster::codes::*;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::*;
 use strom_cluster::until;
+use strom_kafka_codec::messages::AlterMirrorRequest;
 use strom_records::{BatchBuilder, NewRecord};
 use strom_testkit::Member;
 
 use super::{RegistryClient, TOPIC, schema, with_registry};
 
 const MARK: &str = "strom.schema.registry";
+const CREATE_MIRROR: i8 = 1;
 
 /// What another registry writes for a new subject.
 fn foreign_schema(subject: &str, id: i32, field: &str) -> Bytes {
@@ -85,6 +87,44 @@ async fn a_topic_is_read_only_until_it_is_taken_over_and_can_be_handed_back() {
     })
     .await;
     assert_eq!(client.field_of(10_009).await, "d");
+}
+
+#[tokio::test]
+async fn no_ids_are_given_out_while_a_mirror_may_bring_the_topic() {
+    let folder = tempfile::tempdir().unwrap();
+    // Nothing is copied, because this source never answers.
+    let source = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let properties = format!("bootstrap.servers={}", source.local_addr().unwrap());
+    std::fs::write(folder.path().join("old.properties"), properties).unwrap();
+    let cluster = with_registry()
+        .setting("strom.mirror.config.dir", &folder.path().display().to_string())
+        .allow_log("mirror")
+        .start()
+        .await;
+    let client = RegistryClient::of(&cluster, 0);
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let create = AlterMirrorRequest {
+        mirror: "old".into(),
+        action: CREATE_MIRROR,
+        topics: vec![".*".into()],
+        timeout_ms: 10_000,
+        ..Default::default()
+    };
+    assert_eq!(raw.call(0, &create).await.error_code, NONE);
+    let (status, body) = client.try_register("new", "a").await;
+    assert!(
+        status == 422 && body["message"].as_str().unwrap().contains("the mirror old"),
+        "{body}"
+    );
+
+    create_topic(
+        &mut raw,
+        TOPIC,
+        1,
+        &[("cleanup.policy", "compact"), (MARK, "true")],
+    )
+    .await;
+    assert_eq!(client.register("new", "a").await, 1);
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use strom_types::ErrorCode;
 use super::{CommandError, refuse};
 use crate::features::SCHEMA_REGISTRY_LEVEL;
 use crate::image::{ConfigResource, Image, TopicImage, is_true};
-use crate::topic_settings::{BACKUP_DISABLE, CLEANUP_POLICY, MIN_ISR, UNCLEAN_ELECTION};
+use crate::topic_settings::{BACKUP_DISABLE, CLEANUP_POLICY, MIN_ISR, UNCLEAN_ELECTION, is_only_compacted};
 
 /// Checks the own configs of a topic that has [`SCHEMA_REGISTRY`], and disables unclean leader election in them. No
 /// default of a broker or of the cluster can then endanger the topic.
@@ -30,10 +30,6 @@ pub(super) fn secure_configs(own: &mut ConfigMap, partitions: usize) -> Result<(
     Err(ConfigError::Conflict(format!(
         "A topic with {SCHEMA_REGISTRY}=true {requirement}."
     )))
-}
-
-fn is_only_compacted(own: &ConfigMap) -> bool {
-    own.get(CLEANUP_POLICY).map(|policy| policy.trim()) == Some("compact")
 }
 
 /// Whether a config survives a request that replaces all configs. Tools send one to change a single config.

@@ -262,6 +262,14 @@ impl Mirrors {
         self.topics.values().filter(move |topic| &*topic.mirror == mirror)
     }
 
+    /// A mirror that would copy a topic with this name, if its source has one.
+    pub fn selecting(&self, topic: &str) -> Option<&Arc<MirrorImage>> {
+        self.iter().find(|mirror| {
+            let has_copied = self.topics_of(&mirror.name).any(|copy| *copy.name == *topic);
+            !has_copied && mirror.topic_filter().is_ok_and(|filter| filter.selects(topic))
+        })
+    }
+
     /// Topics whose states differ from those in `before`, which is usually an earlier version.
     pub fn changed_topics(&self, before: &Mirrors) -> Vec<TopicId> {
         let changes = before.topics.diff(&self.topics).map(|item| match item {

@@ -55,7 +55,7 @@ impl History {
         if let Some(backup) = self.backup.take() {
             let id = format!("{}+", self.topic.origin.id);
             self.topic = backup;
-            (self.topic.origin.id, self.topic.origin.is_restored) = (id, true);
+            (self.topic.origin.id, self.topic.origin.is_recovered) = (id, true);
             // Until its first change, a restored cluster has the same state as the backup.
             self.topic
                 .call("PUT", "/config", r#"{"compatibility":"NONE"}"#)

@@ -74,12 +74,13 @@ impl ValidJsonSchema {
         self.graph.patterns.compiled_bytes()
     }
 
-    /// Checks the part of a record after the schema id. It also fails if the check takes too much work.
-    pub fn validate(&self, payload: &[u8]) -> Result<(), EncodeError> {
+    #[cfg(test)]
+    pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), EncodeError> {
         self.validate_until(payload, &|| false)
     }
 
-    /// Also fails soon after `is_late` returns true.
+    /// Checks the part of a record after the schema id. It also fails if the check takes too much work, and soon after
+    /// `is_late` returns true.
     pub fn validate_until(&self, payload: &[u8], is_late: &dyn Fn() -> bool) -> Result<(), EncodeError> {
         let text = str::from_utf8(payload).map_err(|error| error.to_string());
         if text

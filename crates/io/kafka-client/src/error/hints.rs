@@ -49,7 +49,9 @@ fn topic_hint(code: E) -> Option<&'static str> {
         E::MessageTooLarge | E::RecordListTooLarge => {
             "raise the topic's max.message.bytes, compress with -z zstd, or send smaller batches with --batch-size"
         }
-        E::InvalidRecord => "compacted topics only accept records with a key; see --key-separator",
+        E::InvalidRecord => {
+            "a compacted topic needs keys (--key-separator), and one that validates schemas needs --encode"
+        }
         E::ReassignmentInProgress => {
             "wait until its reassignment is complete; `strom topic describe` shows the replicas"
         }

@@ -52,6 +52,7 @@ async fn health(gateway: &GatewayState) -> DescribeSchemaRegistryResponse {
         read_error: snapshot.err().map(ByteStr::from),
         read_only_reason: gateway.schema_topic().check_writable().err().map(ByteStr::from),
         is_mirror: mirrored.is_some_and(|mirrored| !mirrored.is_promoted(1)),
+        has_retention: topic.is_some_and(|topic| !image.is_only_compacted(topic.id)),
         versions: i64::try_from(versions).unwrap_or(i64::MAX),
         unreadable_records: i64::try_from(unreadable_records).unwrap_or(i64::MAX),
         topic: ByteStr::from(name),

@@ -90,6 +90,12 @@ impl SchemaTopic {
                      {SCHEMA_REGISTRY}=true on the topic"
                 )
             }
+            // A new topic would begin with the ids of the source's schemas.
+            None if let Some(mirror) = image.mirrors().selecting(name) => format!(
+                "the mirror {} may copy the topic {name}. If its source has none, create it with one partition, \
+                 cleanup.policy=compact and {SCHEMA_REGISTRY}=true",
+                mirror.name
+            ),
             _ => return Ok(()),
         };
         Err(format!("The registry is read-only, because {problem}."))

@@ -89,7 +89,7 @@ class Mirror(Workload):
 
     def start(self) -> None:
         mode = ["--forward-writes"] * self.forwards + ["--standby"] * self.is_standby
-        self.command("create", "--groups", GROUP, *mode)
+        self.command("create", "--groups", GROUP, "--exclude-topics", "_schemas", *mode)
         for topic in self.all_topics():
             wait_for(f"{topic.name} is copied", lambda: self.run.nodes.leader(topic.name, 0), DEADLINE_S)
             topic.exists = Period()

@@ -34,6 +34,14 @@ impl Findings {
                 format!("it cannot read its topic: {reason}"),
             );
             self.advise(NO_TOPIC);
+        } else if health.has_retention && health.versions > 0 {
+            self.add(
+                Verdict::Warning,
+                CHECK,
+                SUBJECT,
+                format!("retention can delete the schemas in {topic}"),
+            );
+            self.advise("set cleanup.policy=compact on the topic");
         } else if health.unreadable_records > 0 {
             let records = quantity(health.unreadable_records, "unreadable record");
             self.add(
@@ -82,6 +90,10 @@ mod tests {
         assert_eq!(
             verdicts(|health| health.read_only_reason = Some("foreign".into())),
             [Verdict::Ok, Verdict::Info]
+        );
+        assert_eq!(
+            verdicts(|health| (health.versions, health.has_retention) = (3, true)),
+            [Verdict::Warning]
         );
         let mirror =
             verdicts(|health| (health.read_only_reason, health.is_mirror) = (Some("mirror".into()), true));
