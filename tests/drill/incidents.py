@@ -224,6 +224,12 @@ def invalid_records(bed):
 
 
 @incident
+def mistyped_topic(bed):
+    with bed.clients.producer("ordres", 2, settings={"allow.auto.create.topics": False}):
+        yield Expected("unknown-topic", "ordres does not exist")
+
+
+@incident
 def refusing_object_store(bed):
     away = bed.dir / "bucket-away"
     bed.bucket.rename(away)

@@ -1,4 +1,4 @@
-"""A cluster with healthy traffic, a backup, a mirror, logins and ACLs, and a console that is open in a browser."""
+"""A cluster with healthy traffic, a backup, a tiered topic, schemas, a mirror, logins and ACLs, and a console that is open in a browser."""
 
 import contextlib
 import json
@@ -91,6 +91,7 @@ class Testbed:
         listeners = {
             "listeners": ",".join(f"{name}://127.0.0.1:{port}" for name, port in ports.items()),
             "strom.kafka.broker.ports": ",".join(f"{name}:{port + 1}" for name, port in ports.items()),
+            "strom.schema.registry.listener": f"PLAINTEXT://127.0.0.1:{self.base_port + 100 * node[1] + 9}",
         }
         return listeners if node[0] == "gateway" else {}
 
@@ -101,7 +102,10 @@ class Testbed:
         wait_for("the mirror's source", lambda: self.strom("topic create legacy --if-not-exists", self.source_address) is not None, 60)
 
     def _start_traffic(self):
+        (self.dir / "order.json").write_text('{"type": "object"}')
         for command in [
+            f"schema register orders-value {self.dir / 'order.json'} --type json",
+            "topic create archive --config remote.storage.enable=true --config local.retention.ms=1000 --config segment.ms=5000",
             "topic create orders --partitions 6", "topic create payments --partitions 3", "topic create jobs", "topic create idle",
             "topic create prices --config cleanup.policy=compact", "topic create imports", "mirror create old",
             "user add shop --password secret --mechanism SCRAM-SHA-256", "acl add --allow-principal User:shop --producer --topic prices",
@@ -115,7 +119,7 @@ class Testbed:
             self.clients.producer("orders"), self.clients.consumer("orders", "billing", self.billing),
             self.clients.consumer("orders", "audit", settings={"group.protocol": "consumer"}),
             self.clients.producer("payments", 10, settings={"transactional.id": "cashier"}), self.clients.consumer("payments", "ledger"),
-            self.clients.producer("jobs", 10), self.clients.share_consumer("jobs", "workers"),
+            self.clients.producer("jobs", 10), self.clients.share_consumer("jobs", "workers"), self.clients.producer("archive", 2),
             self.clients.producer("prices", 4, settings=self.login("secret")), Clients(self.source_address).producer("legacy", 4),
         ]:
             self.closers.callback(thread.stopped.set)

@@ -58,7 +58,7 @@ async fn serve(
     let is_console_wanted = console != Some("none");
     let console = console::listen_in_node(console, &config.settings).await?;
     let node = Node::bind(config, environment.clone()).await?;
-    let (kafka, admin) = (node.kafka_addresses(), node.admin_address()?);
+    let (kafka, admin) = (node.kafka_addresses(), node.admin_address());
     let schema_registry = node.schema_registry_url();
     let running = Box::pin(node.run());
     if !prints_startup_message {

@@ -188,6 +188,12 @@ fn the_follower_that_a_produce_waited_for_is_named() {
     let stderr = strom(&slow).stderr;
     assert!(String::from_utf8_lossy(&stderr).starts_with(&format!("asked: {admin}\n")));
 
+    let bootstrap = cluster.address(0);
+    until("the cluster names the admin server of its gateway", || {
+        let found = strom(&["trace", "slow", "-b", &bootstrap]);
+        String::from_utf8_lossy(&found.stderr).starts_with(&format!("asked: {admin}\n"))
+    });
+
     let controller = cluster.address(50);
     let refused = strom(&["trace", "slow", "--admin", &controller]);
     let stderr = String::from_utf8_lossy(&refused.stderr);

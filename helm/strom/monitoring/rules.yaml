@@ -26,7 +26,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          manual: docs/operating/controllers.md
+          manual: docs/operating/findings.md#no-quorum
           summary: "There are {{ $value }} active controllers."
           description: "The scraped controllers belong to different clusters, or one of them hangs."
       - alert: StromQuorumWithoutMargin
@@ -44,7 +44,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          manual: docs/operating/controllers.md
+          manual: docs/operating/findings.md#controller-down
           summary: "Controller {{ $labels.voter }} is {{ $value }} entries behind in the metadata log."
           description: "It cannot become the active controller. It is down, or its disk or network is too slow."
       - alert: StromUncleanElection

@@ -28,6 +28,7 @@ mod disk;
 mod failover;
 mod fetching;
 mod groups;
+mod health;
 mod log_dirs;
 mod members;
 mod metrics;

@@ -48,6 +48,7 @@ const groupSummary = (cluster, group, lag = lagOf(cluster, group)) => ({
   state: group.members.length > 0 ? "Stable" : "Empty",
   type: "classic",
   lag,
+  uncommitted_partitions: cluster.positions(group).filter((position) => position.uncommitted_records > 0).length,
   ...groupProgress(cluster, group, lag),
   topics: new Set(group.positions.map((position) => position.topic)).size,
   coordinator: 1,

@@ -53,6 +53,7 @@ pub enum FindingKind {
     Balancer,
     NearlyFullDisk,
     Restarting,
+    UnknownTopic,
     StoppedGroup,
     NotChecked,
 }

@@ -31,6 +31,8 @@ pub enum Pace {
     #[default]
     Unknown,
     KeepsUp,
+    /// It has no committed offsets, so its progress cannot be known.
+    NoCommits,
     /// It has no members, and commits nothing.
     Stopped,
     /// It commits nothing in some partitions.
@@ -73,6 +75,8 @@ impl GroupFacts {
         let records_per_second = (written - read).abs();
         if self.is_stopped() {
             Pace::Stopped
+        } else if self.progress.lacks_commits {
+            Pace::NoCommits
         } else if !self.stuck_partitions().is_empty() {
             Pace::Stalled
         } else if self.progress.observed_ms < OBSERVED_MS_MIN {

@@ -16,6 +16,8 @@ use self::partition::PartitionHistory;
 
 /// Rates and rebalances are those of this time.
 const WINDOW_MS: u64 = 30_000;
+/// Commits that are further apart show how rare the records are, and not how often the consumers commit.
+const COMMIT_INTERVAL_MS_MAX: u64 = 60_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct GroupSample {
@@ -90,17 +92,17 @@ impl GroupRecord {
         let has_started = self.members == 0 && sample.members > 0;
         (self.is_share_group, self.members, self.epoch) =
             (sample.is_share_group, sample.members, sample.epoch);
-        if sample.members > 0 {
-            self.last_with_members = Some(now);
-        }
         let mut earlier = std::mem::take(&mut self.partitions);
         for PartitionSample { key, committed, end } in sample.partitions {
             let mut partition = earlier.remove(&key).unwrap_or_default();
             if has_started {
-                partition.restart_stall(now);
+                partition.restart(now, self.last_with_members);
             }
             partition.record(now, committed, end);
             self.partitions.insert(key, partition);
+        }
+        if sample.members > 0 {
+            self.last_with_members = Some(now);
         }
     }
 
@@ -109,6 +111,11 @@ impl GroupRecord {
             .rebalances
             .front()
             .map_or(self.members, |(_, members)| *members);
+        let intervals = self
+            .partitions
+            .values()
+            .filter_map(|partition| partition.commit_interval_ms);
+        let interval_ms = intervals.min().unwrap_or(0).min(COMMIT_INTERVAL_MS_MAX);
         let partitions = self.partitions.iter();
         GroupProgress {
             group_id: id.to_owned(),
@@ -122,8 +129,9 @@ impl GroupRecord {
             rebalances: u32::try_from(self.rebalances.len()).unwrap_or(u32::MAX),
             member_change: self.members.abs_diff(members_before),
             partitions: partitions
-                .map(|(key, partition)| partition.progress(key, now))
+                .map(|(key, partition)| partition.progress(key, now, interval_ms))
                 .collect(),
+            lacks_commits: self.partitions.is_empty(),
         }
     }
 }

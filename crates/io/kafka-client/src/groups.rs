@@ -95,7 +95,7 @@ impl GroupView {
 }
 
 /// A group in a coordinator's list.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct ListedGroup {
     pub group: String,
     pub state: String,

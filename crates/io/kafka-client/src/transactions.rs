@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::try_join_all;
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::describe_producers_request::TopicRequest;
 use strom_kafka_codec::messages::describe_producers_response::ProducerState;
@@ -18,6 +19,9 @@ use super::{Client, Deadline, KafkaError, Target, TopicPartition};
 
 /// Number of partitions in one DescribeProducers request, as in Kafka's tool.
 const PARTITIONS_PER_REQUEST: usize = 500;
+
+/// The states of a transaction that has begun, and whose markers are not all written.
+pub const OPEN_STATES: [&str; 4] = ["Ongoing", "PrepareAbort", "PrepareCommit", "PrepareEpochFence"];
 
 /// A transactional id in its coordinator's list.
 #[derive(Clone, Debug)]
@@ -146,6 +150,49 @@ impl Client {
             .await?;
         Ok(())
     }
+}
+
+/// The open transactions that these brokers coordinate, by id. With `open_ms_min`, newer ones are left out.
+pub async fn open_transactions(
+    client: &Client,
+    brokers: &[i32],
+    open_ms_min: Option<i64>,
+) -> Result<Vec<TransactionState>, KafkaError> {
+    let filter = ListTransactionsRequest {
+        state_filters: OPEN_STATES.map(ByteStr::from_static).into(),
+        duration_filter: open_ms_min.unwrap_or(-1),
+        ..Default::default()
+    };
+    let states = try_join_all(brokers.iter().map(|&id| describe_listed(client, id, &filter))).await?;
+    let mut open = Vec::from_iter(states.into_iter().flatten());
+    // Transactions may have ended since they were listed, or moved to another coordinator.
+    open.retain(|state| state.error_code == 0 && OPEN_STATES.contains(&state.transaction_state.as_str()));
+    // A gateway that answers for several brokers lists the transactions of all.
+    open.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+    open.dedup_by(|a, b| a.transactional_id == b.transactional_id);
+    Ok(open)
+}
+
+async fn describe_listed(
+    client: &Client,
+    broker: i32,
+    filter: &ListTransactionsRequest,
+) -> Result<Vec<TransactionState>, KafkaError> {
+    let listed = client.list_transactions(broker, filter).await?;
+    if listed.is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = DescribeTransactionsRequest {
+        transactional_ids: listed
+            .into_iter()
+            .map(|one| one.transactional_id.into())
+            .collect(),
+    };
+    let subject = format!("describing the transactions of broker {broker}");
+    let response: DescribeTransactionsResponse = client
+        .request(Target::Broker(broker), &subject, |_, _| request.clone(), |_| None)
+        .await?;
+    Ok(response.transaction_states)
 }
 
 /// A request that writes a marker for each producer, in this order.

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::pending;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -38,6 +39,8 @@ pub struct Environment {
     pub metrics: strom_runtime::Metrics,
     /// Receives the gateway's reports.
     pub reports: GatewayReports,
+    /// Where the admin server offers them.
+    pub admin_address: SocketAddr,
     pub past_traces: PastTraces,
     /// Receives the metrics that clients push.
     pub metrics_exporter: MetricsExporter,
@@ -49,6 +52,7 @@ pub struct Environment {
 pub struct App {
     gateway: Arc<GatewayState>,
     watcher: MetadataWatcher,
+    admin_address: SocketAddr,
     certificates: CertificateExpiries,
     health: Health,
     listeners: Vec<BoundListener>,
@@ -69,6 +73,7 @@ impl App {
             health,
             metrics,
             reports,
+            admin_address,
             past_traces,
             metrics_exporter,
             peers,
@@ -114,6 +119,7 @@ impl App {
         Ok(App {
             gateway,
             watcher,
+            admin_address,
             certificates: metrics.certificates().clone(),
             health,
             listeners,
@@ -129,6 +135,7 @@ impl App {
         let App {
             gateway,
             watcher,
+            admin_address,
             certificates,
             health,
             listeners,
@@ -157,7 +164,14 @@ impl App {
         let watch = watcher.run(Shutdown::new());
         let serve = serve(&gateway, listeners, &health, &prepared, &shutdown);
         let statuses = async {
-            status_reports::report(&gateway, &addresses, certificates, shutdown.clone()).await;
+            status_reports::report(
+                &gateway,
+                &addresses,
+                admin_address,
+                certificates,
+                shutdown.clone(),
+            )
+            .await;
             Ok(())
         };
         tokio::select! {

@@ -5,9 +5,13 @@ use strom_locks::Mutex;
 use strom_proto::v1::ClientProblem;
 use strom_proto::v1::client_problem::Kind;
 use strom_runtime::Clock;
+use strom_security::acl::Operation;
 
 use crate::login::LoginFailure;
 use crate::net::ConnectionInfo;
+
+/// The client ids of the command line and the console.
+const TOOLS: [&str; 2] = ["strom-cli", "strom-console"];
 
 pub(crate) struct ClientProblemLog {
     clock: Clock,
@@ -24,6 +28,11 @@ impl ClientProblemLog {
 
     /// Adds the user and the host of the connection to the event.
     pub(crate) fn record(&self, connection: &ConnectionInfo, event: ClientEvent<'_>) {
+        // Tools try everything that they could show.
+        let is_lookup = event.kind == Kind::UnknownTopic || event.operation == Operation::Describe.name();
+        if is_lookup && TOOLS.contains(&event.client_id) {
+            return;
+        }
         let user = connection.login.client().principal.to_string();
         self.record_for(connection, ClientEvent { user: &user, ..event });
     }

@@ -1,5 +1,7 @@
 //! Reports the gateway's addresses and the problems of its clients to the active controller.
 
+use std::net::SocketAddr;
+
 use strom_grpc_client::StatusReporter;
 use strom_proto::v1;
 use strom_runtime::Shutdown;
@@ -10,6 +12,7 @@ use crate::gateway_state::GatewayState;
 pub(crate) async fn report(
     gateway: &GatewayState,
     listeners: &[v1::GatewayListener],
+    admin_address: SocketAddr,
     certificates: CertificateExpiries,
     shutdown: Shutdown,
 ) {
@@ -19,6 +22,7 @@ pub(crate) async fn report(
     };
     let status = || v1::NodeStatus {
         addresses: listeners.iter().map(address).collect(),
+        admin_address: admin_address.to_string(),
         client_problems: gateway.client_problems().report(),
         ..v1::NodeStatus::default()
     };

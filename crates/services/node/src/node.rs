@@ -29,6 +29,7 @@ pub struct Node {
     schema_registry: Option<SchemaRegistryListener>,
     grpc: Option<GrpcListener>,
     admin: TcpListener,
+    admin_address: SocketAddr,
 }
 
 impl Node {
@@ -49,6 +50,10 @@ impl Node {
         }
         let is_default = config.settings.setting(ADMIN_LISTENER).is_none();
         let admin = bind_or_move(&config.admin, is_default, "probes and metrics", ADMIN_LISTENER).await?;
+        let admin_address = admin.local_addr().map_err(|source| NodeError::Bind {
+            address: config.admin.to_string(),
+            source,
+        })?;
         let schema_registry = bind_schema_registry(&config).await?;
         let grpc = match &config.grpc {
             Some(endpoint) => {
@@ -67,6 +72,7 @@ impl Node {
             schema_registry,
             grpc,
             admin,
+            admin_address,
         })
     }
 
@@ -79,8 +85,8 @@ impl Node {
         self.kafka.iter().filter_map(address).collect()
     }
 
-    pub fn admin_address(&self) -> io::Result<SocketAddr> {
-        self.admin.local_addr()
+    pub fn admin_address(&self) -> SocketAddr {
+        self.admin_address
     }
 
     /// The base URL of the schema registry, for clients on this machine.
@@ -107,6 +113,7 @@ impl Node {
             schema_registry,
             grpc,
             admin,
+            admin_address,
         } = self;
         let (shutdown, health) = (environment.shutdown.clone(), environment.health.clone());
         let deadline = config.settings.millis("strom.shutdown.timeout.ms");
@@ -117,7 +124,7 @@ impl Node {
         let token = config.settings.text("strom.admin.token");
         serve_admin(&admin_stage, admin, &environment, token);
         health.watch_runtime(&admin_stage);
-        let start = RoleStarter::new(config, environment);
+        let start = RoleStarter::new(config, environment, admin_address);
         let _local_services = start.local_services();
         let started = tokio::select! {
             // After this only the running roles hold references, so that a stopped role releases everything.

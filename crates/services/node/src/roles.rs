@@ -1,6 +1,7 @@
 //! Starts the roles in the order of their dependencies, and connects them with each other.
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +38,7 @@ pub(crate) struct Stages {
 pub(crate) struct RoleStarter {
     config: NodeConfig,
     environment: Environment,
+    admin_address: SocketAddr,
     peers: Peers,
     services: Services,
     broker_id: Option<BrokerId>,
@@ -53,12 +55,13 @@ impl Drop for LocalServices {
 }
 
 impl RoleStarter {
-    pub(crate) fn new(config: NodeConfig, environment: Environment) -> Self {
+    pub(crate) fn new(config: NodeConfig, environment: Environment, admin_address: SocketAddr) -> Self {
         RoleStarter {
             peers: Peers::of_node(config.tls.clone(), environment.control.clone()),
             broker_id: config.broker.as_ref().map(|broker| broker.broker_id),
             config,
             environment,
+            admin_address,
             services: Services::default(),
         }
     }
@@ -201,6 +204,7 @@ impl RoleStarter {
             health: self.environment.health.clone(),
             metrics: self.environment.metrics.clone(),
             reports: self.environment.gateway_reports.clone(),
+            admin_address: self.admin_address,
             past_traces: self.environment.past_traces.clone(),
             metrics_exporter: self.environment.metrics_exporter.clone(),
             peers: self.peers.clone(),

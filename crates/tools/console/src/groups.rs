@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use strom_kafka_client::Client;
-use strom_kafka_client::cluster::{GroupOffsets, active_brokers, describe_cluster, groups_with_offsets};
-use strom_kafka_client::group_lag::end_offsets;
+use strom_kafka_client::cluster::{
+    GroupOffsets, active_brokers, describe_cluster, ends_of_groups, groups_with_offsets,
+};
 use strom_kafka_client::offsets::Offsets;
 
 use crate::error::ApiError;
@@ -26,6 +27,8 @@ pub(crate) struct Group {
     kind: String,
     /// `None` if its committed offsets are unknown.
     pub(crate) lag: Option<i64>,
+    /// They have had records, and are not part of the lag.
+    uncommitted_partitions: usize,
     topics: usize,
     coordinator: i32,
     #[serde(skip)]
@@ -36,9 +39,7 @@ impl Groups {
     pub(crate) async fn fetch(client: &Client, now_ms: i64) -> Result<Self, ApiError> {
         let cluster = describe_cluster(client).await?;
         let groups = groups_with_offsets(client, &active_brokers(&cluster)).await?;
-        let committed = groups.values().filter_map(|group| group.committed.as_ref());
-        let ends = end_offsets(client, committed.flat_map(Offsets::keys)).await;
-        let ends = ends.unwrap_or_default();
+        let ends = ends_of_groups(client, &groups).await.unwrap_or_default();
         Ok(Groups {
             as_of: now_ms,
             groups: groups
@@ -51,16 +52,15 @@ impl Groups {
 
 impl Group {
     fn of(offsets: GroupOffsets, ends: &Offsets) -> Self {
-        let lags = offsets.lag_by_topic(ends);
-        let lag = lags
-            .as_ref()
-            .map(|lags| lags.values().fold(0, |sum, lag| lag.saturating_add(sum)));
-        let (listed, lag_by_topic) = (offsets.group, lags.unwrap_or_default());
+        let (lag, uncommitted_partitions) = (offsets.lag(ends), offsets.uncommitted_partitions(ends));
+        let lag_by_topic = offsets.lag_by_topic(ends).unwrap_or_default();
+        let listed = offsets.group;
         Group {
             group: listed.group,
             state: listed.state,
             kind: listed.kind,
             lag,
+            uncommitted_partitions,
             topics: lag_by_topic.len(),
             coordinator: listed.coordinator,
             lag_by_topic,

@@ -187,9 +187,12 @@ impl Examiner {
         let min_isr = or_gap(min_isr, &mut health.reasons);
         health.add_partitions(&topics, &min_isr);
         facts.quorum = replicas::quorum(&quorum, &report, &mut facts.gaps);
-        facts.nodes = or_gap(report, &mut facts.gaps)
-            .and_then(|report| report.nodes)
-            .unwrap_or_default();
+        let report = or_gap(report, &mut facts.gaps).unwrap_or_default();
+        let silent = report.silent_brokers.iter();
+        facts
+            .gaps
+            .extend(silent.map(|id| format!("broker {id} did not report the progress of its groups")));
+        facts.nodes = report.nodes.unwrap_or_default();
         facts.address_faults.extend(faults);
         facts.brokers = replicas::brokers(&health.brokers_down, directories, &mut facts.gaps);
         let moves = health.controller.map(|_| controllers);

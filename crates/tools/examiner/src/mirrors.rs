@@ -21,6 +21,8 @@ fn facts(mirror: &DescribedMirror) -> MirrorFacts {
         .iter()
         .filter_map(|topic| u64::try_from(topic.lag_seconds?).ok())
         .max();
+    // A broker that does not answer says nothing about the mirror, and has findings of its own.
+    let reported = mirror.problems.iter().filter(|problem| !problem.is_unanswered);
     MirrorFacts {
         name: mirror.name.to_string(),
         failed_topics: in_state(CopyState::Failed),
@@ -35,10 +37,32 @@ fn facts(mirror: &DescribedMirror) -> MirrorFacts {
             .map(|topic| topic.missed_records)
             .fold(0, i64::saturating_add),
         lag_ms: lag_seconds.unwrap_or(0).saturating_mul(1000),
-        problems: mirror
-            .problems
-            .iter()
+        problems: reported
             .map(|problem| (problem.subject.to_string(), problem.message.to_string()))
             .collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_kafka_codec::messages::describe_mirrors_response::MirrorProblem;
+
+    use super::*;
+
+    #[test]
+    fn a_broker_that_does_not_answer_is_no_problem_of_the_mirror() {
+        let problem = |message: &'static str, is_unanswered| MirrorProblem {
+            message: message.into(),
+            is_unanswered,
+            ..Default::default()
+        };
+        let mirror = DescribedMirror {
+            problems: vec![problem("no reply", true), problem("refused", false)],
+            ..Default::default()
+        };
+        assert_eq!(
+            facts(&mirror).problems,
+            [(String::new(), "refused".to_owned())].into()
+        );
     }
 }

@@ -1,13 +1,12 @@
 //! The transactions that have been open for longer than usual.
 
-use futures::future::{join_all, try_join_all};
 use strom_diagnosis::OpenTransaction;
+use strom_kafka_client::transactions::open_transactions;
 use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
-use strom_kafka_codec::messages::ListTransactionsRequest;
 use strom_types::TRANSACTION_STATE_TOPIC;
 
 const OPEN_MS_MIN: i64 = 15_000;
-const DESCRIBED_MAX: usize = 50;
+const REPORTED_MAX: usize = 50;
 const ONGOING: &str = "Ongoing";
 
 pub(crate) async fn open_for_long(
@@ -19,20 +18,11 @@ pub(crate) async fn open_for_long(
     if topics.iter().all(|topic| topic.name != TRANSACTION_STATE_TOPIC) {
         return Ok(Vec::new());
     }
-    let filter = ListTransactionsRequest {
-        state_filters: vec![ONGOING.into()],
-        duration_filter: OPEN_MS_MIN,
-        ..Default::default()
-    };
-    let listed = try_join_all(brokers.iter().map(|&id| client.list_transactions(id, &filter))).await?;
-    let listed = listed.iter().flatten().take(DESCRIBED_MAX);
-    let states = join_all(listed.map(|one| client.describe_transaction(&one.transactional_id))).await;
-    // The others have ended in the meantime.
-    let open = states
-        .into_iter()
-        .flatten()
-        .filter(|state| &*state.transaction_state == ONGOING);
-    let open = open.map(|state| {
+    let mut open = open_transactions(client, brokers, Some(OPEN_MS_MIN)).await?;
+    // The others no longer wait for their producer.
+    open.retain(|state| &*state.transaction_state == ONGOING);
+    open.sort_by_key(|state| state.transaction_start_time_ms);
+    let open = open.into_iter().take(REPORTED_MAX).map(|state| {
         let partitions = state.topics.iter().flat_map(|topic| {
             topic
                 .partitions

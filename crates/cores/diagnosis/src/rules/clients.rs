@@ -8,13 +8,17 @@ use strom_proto::v1::node_description::State;
 use strom_types::quantity;
 
 use crate::facts::Facts;
-use crate::finding::FindingKind::{FailedLogin, InvalidRecord, MissingAcl, Quota, RecordTooLarge};
+use crate::finding::FindingKind::{
+    FailedLogin, InvalidRecord, MissingAcl, Quota, RecordTooLarge, UnknownTopic,
+};
 use crate::finding::Severity::{Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::text::{duration, last_argument, quoted, sentence};
 
 /// Fewer failed logins or refusals may be a person's mistake.
 const REPEATS_MIN: u64 = 3;
+/// Applications ask for their topics while they create them.
+const UNKNOWN_TOPIC_MS_MIN: u64 = 10_000;
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     let running = facts
@@ -47,6 +51,7 @@ fn finding_of(problem: &ClientProblem) -> Option<Finding> {
         Kind::Unknown => return None,
         Kind::FailedLogin => (failed_login(problem), "failed login"),
         Kind::MissingAcl => (missing_acl(problem), "refused request"),
+        Kind::UnknownTopic => (unknown_topic(problem)?, "request"),
         Kind::Quota => (quota(problem), "throttled request"),
         Kind::RecordTooLarge | Kind::InvalidRecord => (refused_records(problem), "refused request"),
     };
@@ -102,6 +107,16 @@ fn missing_acl(problem: &ClientProblem) -> Finding {
         "DELEGATION_TOKEN" => (Subject::User { name: user.clone() }, "token", "delegation-token"),
         _ => (Subject::User { name: user.clone() }, "user", "user-principal"),
     };
+    // Clients choose these names, and an ACL would take them for wildcards.
+    let command = match resource == "*" || user.ends_with(":*") {
+        true => "strom acl list".to_owned(),
+        false => format!(
+            "strom acl add --allow-principal={} --operation={} --{option}={}",
+            quoted(user),
+            quoted(operation),
+            quoted(resource)
+        ),
+    };
     Finding::new(
         Warning,
         MissingAcl,
@@ -114,12 +129,21 @@ fn missing_acl(problem: &ClientProblem) -> Finding {
         problem.detail
     ))
     .advice("If the user should have this access, add the ACL. An ACL that denies it takes precedence.")
-    .command(format!(
-        "strom acl add --allow-principal={} --operation={} --{option}={}",
-        quoted(user),
-        quoted(operation),
-        quoted(resource)
-    ))
+    .command(command)
+}
+
+/// A notice, because consumers may wait for a topic on purpose.
+fn unknown_topic(problem: &ClientProblem) -> Option<Finding> {
+    let cause = format!(
+        "The topic {} does not exist, but a client keeps asking for it",
+        problem.resource
+    );
+    let finding = Finding::new(Notice, UnknownTopic, Subject::Cluster, cause)
+        .symptom(format!("{} cannot write or read it.", client(problem)))
+        .advice("Correct the name in the client, or create or restore the topic.")
+        .command("strom topic list");
+    let lasted_ms = problem.first_ms_ago.saturating_sub(problem.last_ms_ago);
+    (problem.count >= REPEATS_MIN && lasted_ms >= UNKNOWN_TOPIC_MS_MIN).then_some(finding)
 }
 
 fn quota(problem: &ClientProblem) -> Finding {

@@ -57,7 +57,7 @@ fn silent_voter(id: i32, silent_ms: Option<u64>) -> Finding {
     finding
         .evidence(format!("The active controller has not heard from it {since}."))
         .advice(format!(
-            "Start it. If its disk was lost, start it with an empty one, and run `strom quorum replace {id}`."
+            "Start it, or restart it if it hangs. If its disk was lost, start it with an empty one, and run `strom quorum replace {id}`."
         ))
         .command("strom quorum status")
 }

@@ -7,7 +7,7 @@ use strom_types::quantity;
 
 use super::add_effect;
 use super::partitions::explains_replicas;
-use super::transactions::add_blocked_group;
+use super::transactions::{add_blocked_group, is_at_stable_offset};
 use crate::facts::{Facts, GroupFacts};
 use crate::finding::FindingKind::{
     self, DeadLetters, ExpiredRecords, HangingGateway, HotPartition, MissingAcl, NoQuorum, Rebalancing,
@@ -32,11 +32,11 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
         let pace = group.pace();
         let is_blocked = pace != Pace::Stopped && add_blocked_group(facts, group, findings);
         let reading = match pace {
-            _ if is_blocked => None,
             Pace::Stopped => stopped(group),
-            Pace::Stalled => stuck(group),
+            Pace::Stalled => stuck(facts, group),
+            _ if is_blocked => None,
             Pace::FallsBehind { .. } => Some(hot_partition(group).unwrap_or_else(|| slow(group))),
-            Pace::Unknown | Pace::KeepsUp | Pace::Constant | Pace::CatchesUp { .. } => None,
+            Pace::Unknown | Pace::NoCommits | Pace::KeepsUp | Pace::Constant | Pace::CatchesUp { .. } => None,
         };
         let mut own = [
             dead_letters(group),
@@ -81,7 +81,10 @@ fn disturbs(facts: &Facts, cause: &Finding, group: &GroupFacts, age_ms: Option<u
     let leaderless = group
         .partitions()
         .filter_map(|one| facts.partitions.get(&key_of(one)).filter(|one| !one.has_leader));
-    [NoQuorum, HangingGateway].contains(&cause.kind)
+    let is_older = age_ms
+        .zip(cause.age_ms)
+        .is_some_and(|(own, of_cause)| own.saturating_sub(of_cause) >= COINCIDENCE_MS);
+    [NoQuorum, HangingGateway].contains(&cause.kind) && !is_older
         || is_node && cause.age_ms.is_some_and(coincides)
         || leaderless
             .flat_map(|partition| &partition.missing)
@@ -180,8 +183,9 @@ fn stopped(group: &GroupFacts) -> Option<Finding> {
     (written > 0.0 && group.lag() > 0).then_some(finding)
 }
 
-fn stuck(group: &GroupFacts) -> Option<Finding> {
-    let (name, stuck) = (&group.progress.group_id, group.stuck_partitions());
+fn stuck(facts: &Facts, group: &GroupFacts) -> Option<Finding> {
+    let (name, mut stuck) = (&group.progress.group_id, group.stuck_partitions());
+    stuck.retain(|partition| !is_at_stable_offset(facts, partition));
     let first = stuck.iter().max_by_key(|partition| partition.stalled_ms)?;
     let waited = format!(
         "Records have waited for {} without a commit in {}.",

@@ -98,7 +98,7 @@ pub(super) fn add_blocked_group(facts: &Facts, group: &GroupFacts, findings: &mu
 }
 
 /// The committed offset can be before the marker of an earlier transaction.
-fn is_at_stable_offset(facts: &Facts, partition: &PartitionProgress) -> bool {
+pub(super) fn is_at_stable_offset(facts: &Facts, partition: &PartitionProgress) -> bool {
     facts
         .stable_offsets
         .get(&key_of(partition))

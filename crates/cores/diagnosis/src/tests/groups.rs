@@ -219,3 +219,32 @@ fn a_group_that_catches_up_in_other_partitions_first_is_not_slow() {
     assert_eq!(causes(&facts), [""; 0]);
     assert!(matches!(facts.groups[0].pace(), Pace::CatchesUp { .. }));
 }
+
+#[test]
+fn a_transaction_does_not_hide_a_stall_in_another_partition() {
+    let mut facts = reading(|group, first| {
+        stall(first);
+        stall(&mut group.progress.partitions[0]);
+    });
+    facts.stable_offsets.insert(key(1), 100);
+    assert_eq!(
+        causes(&facts),
+        ["Warning: An open transaction blocks group billing", STUCK]
+    );
+}
+
+#[test]
+fn a_hanging_gateway_does_not_explain_an_older_stall() {
+    for (stalled_ms, findings) in [(20_000, 1), (120_000, 2)] {
+        let mut facts = reading(|_, first| first.stalled_ms = stalled_ms);
+        let gateway = &mut facts.nodes.nodes[3];
+        (gateway.state, gateway.reported_ms_ago) = (State::Silent.into(), 20_000);
+        assert_eq!(causes(&facts).len(), findings, "{stalled_ms}");
+    }
+}
+
+#[test]
+fn a_group_without_commits_is_not_said_to_keep_up() {
+    let facts = reading(|group, _| group.progress.lacks_commits = true);
+    assert_eq!(facts.groups[0].pace(), Pace::NoCommits);
+}

@@ -15,8 +15,12 @@ pub(super) struct PartitionHistory {
     first_end: Option<Offset>,
     /// Since when records have been waiting without a commit.
     stalled_since: Option<Mono>,
-    /// The first stall that ends may have begun before the first sample.
-    has_seen_commit: bool,
+    /// Consumers have replaced others since the last commit.
+    has_restarted: bool,
+    /// `None` before the first one that was observed. The stall that it ends may have begun before the first sample.
+    last_commit: Option<Mono>,
+    /// The shortest time between two commits.
+    pub(super) commit_interval_ms: Option<u64>,
     usual_stall_ms: Option<u64>,
     delay_ms: u64,
 }
@@ -26,8 +30,14 @@ pub(super) struct PartitionHistory {
 struct OffsetHistory(VecDeque<(Mono, Offset)>);
 
 impl PartitionHistory {
-    pub(super) fn restart_stall(&mut self, now: Mono) {
-        self.stalled_since = self.stalled_since.map(|_| now);
+    /// The group has members again. Their stall begins now, unless their predecessors did not commit either.
+    pub(super) fn restart(&mut self, now: Mono, last_with_members: Option<Mono>) {
+        let is_repeated = std::mem::replace(&mut self.has_restarted, last_with_members.is_some());
+        let earlier = last_with_members.filter(|_| is_repeated);
+        let stalled = |since: Mono| earlier.map_or(0, |until| until.0.saturating_sub(since.0));
+        self.stalled_since = self
+            .stalled_since
+            .map(|since| Mono(now.0.saturating_sub(stalled(since))));
     }
 
     pub(super) fn record(&mut self, now: Mono, committed: Option<Offset>, end: Option<Offset>) {
@@ -42,21 +52,28 @@ impl PartitionHistory {
             let stall_ms = self.stalled_since.map_or(0, |since| now.ms_since(since));
             // A long stall is forgotten within some commits.
             let usual_ms = stall_ms.max(self.usual_stall_ms.unwrap_or(0) * 3 / 4);
-            self.usual_stall_ms = std::mem::replace(&mut self.has_seen_commit, true).then_some(usual_ms);
+            let interval_ms = self.last_commit.replace(now).map(|last| now.ms_since(last));
+            self.usual_stall_ms = interval_ms.map(|_| usual_ms);
+            self.commit_interval_ms = interval_ms.into_iter().chain(self.commit_interval_ms).min();
             self.delay_ms = waiting_since.map_or(0, |since| now.ms_since(since));
-            self.stalled_since = None;
+            (self.stalled_since, self.has_restarted) = (None, false);
         }
         self.stalled_since = waiting_since.map(|_| self.stalled_since.unwrap_or(now));
     }
 
-    pub(super) fn progress(&self, key: &TopicPartition, now: Mono) -> PartitionProgress {
+    pub(super) fn progress(
+        &self,
+        key: &TopicPartition,
+        now: Mono,
+        commit_interval_ms: u64,
+    ) -> PartitionProgress {
         PartitionProgress {
             topic: key.topic.to_string(),
             partition: key.partition,
             committed: self.committed.last(),
             end: self.ends.last(),
             stalled_ms: self.stalled_since.map_or(0, |since| now.ms_since(since)),
-            usual_stall_ms: self.usual_stall_ms,
+            usual_stall_ms: self.usual_stall_ms.map(|usual| usual.max(commit_interval_ms)),
             delay_ms: self.delay_ms,
             write_rate: self.ends.rate(now),
             read_rate: self.committed.rate(now),

@@ -63,7 +63,7 @@ fn a_stall_begins_with_the_first_record_that_waits() {
     let stuck = reading(100, |second| Some(100 * second.min(20)));
     assert_eq!(
         (stuck.stalled_ms, stuck.usual_stall_ms, stuck.read_rate),
-        (78_000, Some(0), 0.0)
+        (78_000, Some(2_000), 0.0)
     );
     let idle = after(100, |second| {
         sample(1, 1, Some(5), if second < 96 { 5 } else { 6 })
@@ -102,6 +102,19 @@ fn a_commit_just_after_the_first_sample_does_not_show_the_interval() {
     let committed = |second| Some(100 * (second - (second + 58) % 60));
     assert_eq!(
         [30, 70].map(|seconds| reading(seconds, committed).usual_stall_ms),
-        [None, Some(58_000)]
+        [None, Some(60_000)]
     );
+}
+
+#[test]
+fn the_stalls_of_consumers_that_keep_crashing_add_up() {
+    // They run for 10 s, and are away for 4 s.
+    let crashing = |second| sample(u32::from(second % 14 < 10), 1, Some(0), second);
+    assert_eq!(after(44, crashing).partitions[0].stalled_ms, 18_000);
+}
+
+#[test]
+fn records_that_arrive_just_before_the_commits_do_not_shorten_the_usual_stall() {
+    let quiet = |second| sample(1, 1, Some(second / 30), (second + 4) / 30);
+    assert_eq!(after(100, quiet).partitions[0].usual_stall_ms, Some(30_000));
 }

@@ -10,7 +10,7 @@ use crate::group_lag::{lag_between, topic_names};
 use crate::groups::{ListedGroup, list_groups_at};
 use crate::offsets::Offsets;
 use crate::share_groups::stored_offsets;
-use crate::{Client, KafkaError};
+use crate::{Client, KafkaError, TopicPartition};
 
 /// How many groups' offsets are fetched at the same time.
 const CONCURRENT_FETCHES: usize = 16;
@@ -58,22 +58,17 @@ pub async fn fetch_offsets(
     fetches.buffer_unordered(CONCURRENT_FETCHES).collect().await
 }
 
-/// These groups with their lag, or `None` if it is unknown. Partitions without a leader count as 0.
-pub async fn groups_with_lag(
+/// The end offsets of all partitions of the topics that these groups have committed offsets for, as far as their leaders
+/// answer.
+pub async fn ends_of_groups(
     client: &Client,
-    groups: Vec<ListedGroup>,
-) -> Result<Vec<(ListedGroup, Option<i64>)>, KafkaError> {
-    let groups = fetch_offsets(client, groups.into_iter()).await;
+    groups: &BTreeMap<String, GroupOffsets>,
+) -> Result<Offsets, KafkaError> {
     let offsets = groups.values().filter_map(|group| group.committed.as_ref());
     let topics = client
         .existing_topics(&topic_names(offsets.flat_map(BTreeMap::keys)))
         .await?;
-    let ends = client.available_end_offsets(&topics).await;
-    let with_lag = |group: GroupOffsets| {
-        let lag = group.lag(&ends);
-        (group.group, lag)
-    };
-    Ok(groups.into_values().map(with_lag).collect())
+    Ok(client.available_end_offsets(&topics).await)
 }
 
 impl GroupOffsets {
@@ -81,6 +76,21 @@ impl GroupOffsets {
     pub fn lag(&self, ends: &Offsets) -> Option<i64> {
         let lags = self.lag_by_topic(ends)?;
         Some(lags.into_values().fold(0, i64::saturating_add))
+    }
+
+    /// The number of partitions of the group's topics that have had records, and have no committed offset. The lag leaves
+    /// them out.
+    pub fn uncommitted_partitions(&self, ends: &Offsets) -> usize {
+        let Some(committed) = &self.committed else {
+            return 0;
+        };
+        let of_topic = |topic: String| {
+            ends.range(TopicPartition::new(&topic, 0)..=TopicPartition::new(&topic, i32::MAX))
+        };
+        let partitions = topic_names(committed.keys()).into_iter().flat_map(of_topic);
+        partitions
+            .filter(|(key, end)| **end > 0 && !committed.contains_key(key))
+            .count()
     }
 
     /// The lag in each topic that the group has committed offsets for, or `None` if its offsets are unknown. Partitions
@@ -93,5 +103,27 @@ impl GroupOffsets {
             *sum = sum.saturating_add(lag);
         }
         Some(lags)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_with_records_and_without_a_commit_are_counted() {
+        let offsets = |offsets: &[(&str, i32, i64)]| -> Offsets {
+            let entry = |&(topic, index, offset)| (TopicPartition::new(topic, index), offset);
+            offsets.iter().map(entry).collect()
+        };
+        let group = GroupOffsets {
+            group: ListedGroup::default(),
+            committed: Some(offsets(&[("a", 1, 4)])),
+        };
+        let ends = offsets(&[("a", 0, 7), ("a", 1, 9), ("a", 2, 0), ("b", 0, 7)]);
+        assert_eq!(
+            (group.lag(&ends), group.uncommitted_partitions(&ends)),
+            (Some(5), 1)
+        );
     }
 }

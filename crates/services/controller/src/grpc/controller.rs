@@ -133,7 +133,11 @@ impl Controller for Service {
 
     async fn report_status(&self, request: Request<Streaming<v1::NodeStatus>>) -> Answer<v1::ChangeReply> {
         let caller = Caller::of(request.extensions());
-        self.receive_statuses(&caller, request.into_inner()).await?;
+        let peer = caller
+            .address()
+            .or(request.remote_addr())
+            .map(|address| address.ip());
+        self.receive_statuses(&caller, peer, request.into_inner()).await?;
         Ok(Response::new(v1::ChangeReply::default()))
     }
 

@@ -1,5 +1,7 @@
 //! ReportStatus and DescribeNodes: the active controller keeps the reports of brokers and gateways in memory.
 
+use std::net::{IpAddr, SocketAddr};
+
 use strom_health::{NodeHistory, NodeName};
 use strom_proto::v1;
 use strom_runtime::Caller;
@@ -52,6 +54,7 @@ impl Service {
     pub(super) async fn receive_statuses(
         &self,
         caller: &Caller,
+        peer: Option<IpAddr>,
         mut statuses: Streaming<v1::NodeStatus>,
     ) -> Result<(), Status> {
         let mut raft = self.inner.raft.status();
@@ -71,9 +74,12 @@ impl Service {
                 status = statuses.message() => status?,
                 _ = leadership_lost(&mut raft, term) => return Err(self.not_controller()),
             };
-            let Some(status) = status else { return Ok(()) };
+            let Some(mut status) = status else { return Ok(()) };
             if let Some(id) = status.broker_id {
                 caller.check_broker(BrokerId(id), "ReportStatus")?;
+            }
+            if let Some(address) = peer.and_then(|peer| at_peer(&status.admin_address, peer)) {
+                status.admin_address = address.to_string();
             }
             stream.node = Some(NodeName::of(&status));
             let now = self.inner.clock.mono();
@@ -99,5 +105,30 @@ impl Service {
             restore_point_obstacle: restore_points.obstacle,
             restore_point_age_ms: restore_points.age.and_then(|age| age.as_millis().try_into().ok()),
         })
+    }
+}
+
+/// Where others reach a server of the peer. `None` unless it listens on all interfaces.
+fn at_peer(bound: &str, peer: IpAddr) -> Option<SocketAddr> {
+    let bound: SocketAddr = bound.parse().ok()?;
+    bound
+        .ip()
+        .is_unspecified()
+        .then(|| SocketAddr::new(peer.to_canonical(), bound.port()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_wildcard_is_replaced_by_the_address_of_the_peer() {
+        let peer = "::ffff:10.0.0.7".parse().unwrap();
+        for bound in ["0.0.0.0:9644", "[::]:9644"] {
+            assert_eq!(at_peer(bound, peer), "10.0.0.7:9644".parse().ok());
+        }
+        for bound in ["127.0.0.1:9644", ""] {
+            assert_eq!(at_peer(bound, peer), None);
+        }
     }
 }

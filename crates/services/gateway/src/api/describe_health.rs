@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use prost::Message;
 use strom_grpc_client::RetrySafety;
 use strom_kafka_codec::Decoder;
@@ -25,6 +25,7 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
 
 async fn handle(call: Call, _: DescribeHealthRequest) -> DescribeHealthResponse {
     let sees_nodes = call.may_on_cluster(Operation::Describe);
+    // As for OffsetFetch. Clients that could see no offsets cause no work for the brokers.
     let sees_groups = [ResourceType::Group, ResourceType::Topic]
         .into_iter()
         .all(|resource| call.may_with_any(Operation::Describe, resource));
@@ -34,23 +35,16 @@ async fn handle(call: Call, _: DescribeHealthRequest) -> DescribeHealthResponse 
             ..Default::default()
         };
     }
-    let nodes = async { if sees_nodes { nodes(&call).await } else { None } };
-    let groups = async {
-        if sees_groups {
-            groups(&call).await
-        } else {
-            Vec::new()
-        }
+    let (nodes, of_groups) = tokio::join!(
+        OptionFuture::from(sees_nodes.then(|| nodes(&call))),
+        OptionFuture::from(sees_groups.then(|| groups(&call))),
+    );
+    let report = v1::HealthReport {
+        nodes: nodes.flatten(),
+        ..of_groups.unwrap_or_default()
     };
-    let (nodes, mut groups) = tokio::join!(nodes, groups);
-    // OffsetFetch needs the same permissions.
-    groups.retain(|group| call.may(Operation::Describe, ResourceType::Group, &group.group_id));
-    for group in &mut groups {
-        let may_see = |topic: &str| call.may(Operation::Describe, ResourceType::Topic, topic);
-        group.partitions.retain(|partition| may_see(&partition.topic));
-    }
     DescribeHealthResponse {
-        report: v1::HealthReport { nodes, groups }.encode_to_vec().into(),
+        report: report.encode_to_vec().into(),
         ..Default::default()
     }
 }
@@ -62,19 +56,40 @@ async fn nodes(call: &Call) -> Option<v1::DescribeNodesReply> {
         v1::DescribeNodesRequest {},
         |mut stub, request| async move { stub.describe_nodes(request).await },
     );
-    reply.await.ok()
+    let mut reply = reply.await.ok()?;
+    let is_visible = |problem: &v1::ClientProblem| match problem.resource_type.parse() {
+        Ok(resource @ (ResourceType::Topic | ResourceType::Group)) => {
+            call.may(Operation::Describe, resource, &problem.resource)
+        }
+        _ => true,
+    };
+    for status in reply.nodes.iter_mut().filter_map(|node| node.status.as_mut()) {
+        status.client_problems.retain(is_visible);
+    }
+    Some(reply)
 }
 
-async fn groups(call: &Call) -> Vec<v1::GroupProgress> {
+async fn groups(call: &Call) -> v1::HealthReport {
+    let mut report = v1::HealthReport::default();
     let image = call.gateway.metadata().image();
     let brokers = image
         .live_brokers()
         .filter_map(|broker| call.gateway.brokers().get(&image, broker.id));
-    let brokers = Vec::from_iter(brokers);
-    let replies = join_all(brokers.iter().map(|broker| broker.group_progress(ANSWER_MAX))).await;
-    replies
-        .into_iter()
-        .flatten()
-        .flat_map(|reply| reply.groups)
-        .collect()
+    let replies = brokers.map(|broker| async move { (broker.id, broker.group_progress(ANSWER_MAX).await) });
+    for (id, reply) in join_all(replies).await {
+        match reply {
+            Ok(reply) => report.groups.extend(reply.groups),
+            Err(_) => report.silent_brokers.push(id.get()),
+        }
+    }
+    let sees = |resource, name: &str| call.may(Operation::Describe, resource, name);
+    report
+        .groups
+        .retain(|group| sees(ResourceType::Group, &group.group_id));
+    for group in &mut report.groups {
+        group
+            .partitions
+            .retain(|partition| sees(ResourceType::Topic, &partition.topic));
+    }
+    report
 }

@@ -110,10 +110,12 @@ async fn request(broker: &Broker, mirror: &str) -> Result<v1::DescribeMirrorRepl
 
 impl BrokerReports {
     fn add(&mut self, broker: BrokerId, reply: Result<v1::DescribeMirrorReply, CallError>) {
+        let is_unanswered = reply.is_err();
         let problem = |subject: &str, message: &str| MirrorProblem {
             broker_id: broker.get(),
             subject: text(subject),
             message: text(message),
+            is_unanswered,
         };
         let reply = match reply {
             Ok(reply) => reply,

@@ -7,23 +7,22 @@ use serde::de::DeserializeOwned;
 use strom_http_clients::admin::AdminReply;
 
 use super::servers::{AdminArgs, NodeReply, default_admin};
-use crate::args::{ProfileArgs, TimeSpan};
+use crate::args::LazyConnectionArgs;
 use crate::exit::{Error, ExitCode};
 use crate::kafka::Address;
-use crate::output::Output;
+use crate::kafka::cluster::admin_addresses;
+use crate::output::{Output, joined};
 
 /// A gateway describes a few thousand requests, or tens of thousands of clients.
 const REPLY_BYTES_MAX: usize = 32 * 1024 * 1024;
+const DISCOVERY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct GatewayArgs {
     #[command(flatten)]
     servers: AdminArgs,
     #[command(flatten)]
-    profile: ProfileArgs,
-    /// Time limit for the reply of each gateway
-    #[arg(long, value_name = "TIME", default_value = "5s")]
-    timeout: TimeSpan,
+    connect: LazyConnectionArgs,
 }
 
 /// The reports of the gateways that replied, and why there is none from the others.
@@ -39,15 +38,18 @@ impl GatewayArgs {
         path: &'static str,
         output: &mut Output,
     ) -> Result<GatewayReports<T>, Error> {
-        let chosen = self.profile.of_user()?;
-        let mut servers = self.servers.servers(chosen.as_ref())?;
-        let is_default = servers.addresses.is_empty();
-        if is_default {
-            servers.addresses.push(default_admin());
+        self.connect.apply(output);
+        let mut servers = self.servers.servers(self.connect.profile()?.as_ref())?;
+        let mut remark = String::new();
+        if servers.addresses.is_empty() {
+            servers.addresses = self.discover().await.unwrap_or_else(|reason| {
+                remark = format!(", the default, because {reason}");
+                vec![default_admin()]
+            });
         }
-        output.note(&asked(&servers.addresses, is_default));
-        let limit: Duration = self.timeout.0;
-        let answers = servers.fetch(path, REPLY_BYTES_MAX, limit);
+        // Another cluster may use the default address.
+        output.note(&format!("asked: {}{remark}", joined(&servers.addresses)));
+        let answers = servers.fetch(path, REPLY_BYTES_MAX, self.connect.timeout());
         let mut found = GatewayReports {
             reports: Vec::new(),
             silent: Vec::new(),
@@ -69,6 +71,18 @@ impl GatewayArgs {
         }
         Ok(found)
     }
+
+    /// The admin servers of the cluster's gateways, or why they are unknown.
+    async fn discover(&self) -> Result<Vec<Address>, String> {
+        let connect = self.connect.connection().map_err(|error| error.to_string())?;
+        let client = connect.client_within(DISCOVERY_MAX);
+        let found = admin_addresses(&client).await;
+        let found = found.map_err(|error| format!("the gateways cannot be listed: {error}"))?;
+        match found.is_empty() {
+            true => Err("listing the gateways needs feature level 9 and Describe on the cluster".to_owned()),
+            false => Ok(found),
+        }
+    }
 }
 
 impl<T> GatewayReports<T> {
@@ -84,17 +98,6 @@ impl<T> GatewayReports<T> {
             code: ExitCode::Failed,
         })
     }
-}
-
-/// The addresses that were asked, since another cluster may use the default address.
-fn asked(servers: &[Address], is_default: bool) -> String {
-    let servers: Vec<String> = servers.iter().map(Address::to_string).collect();
-    let why = if is_default {
-        ", the default; --admin names the gateways of a cluster"
-    } else {
-        ""
-    };
-    format!("asked: {}{why}", servers.join(", "))
 }
 
 /// Parses a reply. The error is the reason why there is no report.

@@ -51,6 +51,19 @@ pub(crate) struct ConnectionFlags {
     quiet: bool,
 }
 
+impl ConnectionFlags {
+    fn chosen_profile(&self, profiles: Option<&Profiles>) -> Result<Option<ChosenProfile>, ProfileError> {
+        let has_servers = self
+            .bootstrap_server
+            .as_ref()
+            .is_some_and(|servers| !servers.0.is_empty());
+        match !has_servers || self.profile.has("profile") {
+            true => self.profile.choose(profiles),
+            false => Ok(None),
+        }
+    }
+}
+
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ProfileFlag {
     /// Cluster that was saved with `strom profile add` [default: the one of `strom profile use`]
@@ -127,16 +140,33 @@ pub(crate) type LazyConnectionArgs = CommandLineOptions<ConnectionFlags>;
 impl LazyConnectionArgs {
     /// The properties of the file or the profile.
     pub(crate) fn properties(&self, output: &mut Output) -> Result<Properties, Error> {
+        self.apply(output);
         let flags = &self.options;
-        output.format = flags.output;
-        output.quiet = flags.quiet;
         flags
             .profile
             .service_properties(flags.command_config.as_ref(), output)
     }
 
+    /// The profile, unless other bootstrap servers replace it.
+    pub(crate) fn profile(&self) -> Result<Option<ChosenProfile>, ProfileError> {
+        self.options.chosen_profile(Profiles::of_user().as_ref())
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.options.timeout.0
+    }
+
+    pub(crate) fn apply(&self, output: &mut Output) {
+        output.format = self.options.output;
+        output.quiet = self.options.quiet;
+    }
+
+    pub(crate) fn connection(&self) -> Result<ConnectionArgs, Error> {
+        ConnectionArgs::resolve(self.clone(), Profiles::of_user().as_ref()).map_err(Error::Usage)
+    }
+
     pub(crate) fn client(self, output: &mut Output) -> Result<Client, Error> {
-        let connect = ConnectionArgs::resolve(self, Profiles::of_user().as_ref()).map_err(Error::Usage)?;
+        let connect = self.connection()?;
         connect.apply(output);
         Ok(connect.client())
     }
@@ -164,17 +194,13 @@ impl ConnectionArgs {
         let has_servers = flags.has("bootstrap_server");
         let has_config = flags.has("command_config");
         let flags = flags.options;
-        let servers = flags.bootstrap_server.unwrap_or_default().0;
+        let servers = flags.bootstrap_server.clone().unwrap_or_default().0;
         if has_servers && servers.is_empty() {
             return Err("--bootstrap-server has no address".to_owned());
         }
-        let profile = match servers.is_empty() || flags.profile.has("profile") {
-            true => flags
-                .profile
-                .choose(profiles)
-                .map_err(|error| error.to_string())?,
-            false => None,
-        };
+        let profile = flags
+            .chosen_profile(profiles)
+            .map_err(|error| error.to_string())?;
         let of_profile = profile.as_ref().map(|chosen| &chosen.profile);
         let servers = match of_profile {
             Some(profile) if !has_servers => profile.servers().map_err(|error| error.to_string())?,

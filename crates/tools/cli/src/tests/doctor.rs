@@ -209,7 +209,12 @@ async fn each_problem_of_a_cluster_is_found() {
         (
             "partitions",
             Box::new(|shown| shown.topics = vec![("orders", 1, vec![1, 2, 3], vec![1])]),
-            &["broker 2", "broker 3"],
+            &[
+                "failed broker 2: The replicas of broker 2 are not in sync",
+                "broker 3",
+                "failed orders-0: 1 partition with fewer replicas in sync than min.insync.replicas",
+                "failed orders-0: 1 partition with replicas that are not in sync",
+            ],
         ),
         (
             "address",

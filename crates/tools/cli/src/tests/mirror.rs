@@ -89,6 +89,7 @@ fn mirror(state: i8, written_ms: i64) -> DescribedMirror {
             broker_id: 2,
             subject: "payments".into(),
             message: "a topic with this name exists here".into(),
+            is_unanswered: false,
         }],
         ..Default::default()
     }

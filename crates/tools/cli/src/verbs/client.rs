@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use crate::admin_port::gateway_reports::GatewayArgs;
 use crate::exit::Error;
 use crate::kafka::connected_clients::{ClientInstance, ConnectedClient, ConnectedClients};
-use crate::output::{Block, Format, Output, Table, View, joined, or_dash};
+use crate::output::{Block, Output, Table, View, joined, or_dash};
 
 const PATH: &str = "/clients";
 const SUBSCRIBE: &str = "no client sends metrics; subscribe to them to see their lag and speed: strom config alter \
@@ -28,25 +28,22 @@ enum ClientVerb {
 /// List connected clients with their software, consumer lag, errors and throttling
 ///
 /// Lag, errors, throttling and the state come from metrics that clients send if a client metrics subscription selects
-/// them. Each gateway knows its own clients, so name the admin servers of all gateways. The default is 127.0.0.1:9644.
+/// them. The command asks the admin servers of all gateways. If they have other addresses from here, name them with
+/// --admin.
 #[derive(Args, Clone, Debug)]
 struct ListArgs {
-    #[command(flatten)]
-    gateways: GatewayArgs,
     /// Text that the client id must contain
     #[arg(long, value_name = "TEXT")]
     client_id: Option<String>,
     /// Only list clients that use request versions that Kafka 4 removed
     #[arg(long)]
     outdated: bool,
-    /// Output format
-    #[arg(long, short, value_enum, default_value_t)]
-    output: Format,
+    #[command(flatten)]
+    gateways: GatewayArgs,
 }
 
 pub(crate) async fn run(args: &ClientArgs, output: &mut Output) -> Result<(), Error> {
     let ClientVerb::List(args) = &args.verb;
-    output.format = args.output;
     let gateways = args.gateways.fetch::<ConnectedClients>(PATH, output).await?;
     let reports = gateways.reports.iter().map(|(_, report)| report.clone());
     let mut found = ConnectedClients::merge(reports);

@@ -7,7 +7,7 @@ use crate::admin_port::gateway_reports::GatewayArgs;
 use crate::datetime::rfc3339;
 use crate::exit::Error;
 use crate::kafka::slow_requests::{SlowRequest, SlowRequests, human_ms};
-use crate::output::{Block, Format, Output, Table, View, human_bytes, joined};
+use crate::output::{Block, Output, Table, View, human_bytes, joined};
 
 const PATH: &str = "/slow-requests";
 
@@ -25,12 +25,9 @@ enum TraceVerb {
 
 /// List the slowest requests of the last hour and where their time went
 ///
-/// Each gateway records the slowest requests of its own clients, so name the admin servers of all gateways. The
-/// default is 127.0.0.1:9644.
+/// The command asks the admin servers of all gateways. If they have other addresses from here, name them with --admin.
 #[derive(Args, Clone, Debug)]
 struct SlowArgs {
-    #[command(flatten)]
-    gateways: GatewayArgs,
     /// Type of requests to list, such as Produce
     #[arg(long)]
     api: Option<String>,
@@ -43,9 +40,8 @@ struct SlowArgs {
     /// Maximum number of requests to list
     #[arg(long, value_name = "N", default_value_t = 20)]
     limit: usize,
-    /// Output format
-    #[arg(long, short, value_enum, default_value_t)]
-    output: Format,
+    #[command(flatten)]
+    gateways: GatewayArgs,
 }
 
 #[derive(Serialize)]
@@ -55,7 +51,6 @@ struct Slowest {
 
 pub(crate) async fn run(args: &TraceArgs, output: &mut Output) -> Result<(), Error> {
     let TraceVerb::Slow(args) = &args.verb;
-    output.format = args.output;
     let gateways = args.gateways.fetch::<SlowRequests>(PATH, output).await?;
     let requests = gateways.reports.iter().flat_map(|(address, reply)| {
         reply.requests.iter().map(move |request| SlowRequest {
@@ -129,6 +124,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::output::Format;
     use crate::tests::CapturedOutput;
 
     fn slow(api: &str, took_ms: f64, client_id: &str, parts: &Value) -> Value {

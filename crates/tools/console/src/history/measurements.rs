@@ -43,7 +43,9 @@ impl Progress {
         let falls_behind = match pace {
             Pace::Unknown => self.falls_behind,
             Pace::Stalled | Pace::FallsBehind { .. } => true,
-            Pace::KeepsUp | Pace::Stopped | Pace::Constant | Pace::CatchesUp { .. } => false,
+            Pace::KeepsUp | Pace::NoCommits | Pace::Stopped | Pace::Constant | Pace::CatchesUp { .. } => {
+                false
+            }
         };
         Progress {
             falls_behind,

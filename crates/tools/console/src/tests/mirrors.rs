@@ -38,6 +38,7 @@ fn mirror() -> DescribedMirror {
         broker_id,
         subject: "payments".into(),
         message: "a topic with this name exists here".into(),
+        is_unanswered: false,
     };
     let failed = partition(CopyState::Failed, 50, 95_000, "the source has lost records");
     let waiting = partition(CopyState::Copying, 100, 0, "no answer");

@@ -117,8 +117,8 @@ async fn the_replies_of_all_brokers_are_combined() {
     let problems = described.mirrors[0]
         .problems
         .iter()
-        .map(|problem| problem.broker_id);
-    assert_eq!(Vec::from_iter(problems), [1, 2]);
+        .map(|problem| (problem.broker_id, problem.is_unanswered));
+    assert_eq!(Vec::from_iter(problems), [(1, true), (2, true)]);
 }
 
 #[tokio::test]

@@ -84,6 +84,9 @@ struct CheckResult {
     /// If the result comes from the diagnosis that all tools share.
     #[serde(skip_serializing_if = "Option::is_none")]
     finding: Option<Finding>,
+    /// A finding already shows it to people.
+    #[serde(skip)]
+    is_symptom: bool,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -130,7 +133,7 @@ impl View for Findings {
     fn terminal_blocks(&self) -> Vec<Block> {
         let mut rows = Vec::new();
         for verdict in [Verdict::Failed, Verdict::Warning, Verdict::Info, Verdict::Skipped] {
-            let mut findings = self.of(verdict).peekable();
+            let mut findings = self.of(verdict).filter(|result| !result.is_symptom).peekable();
             while let Some(finding) = findings.next() {
                 if let Some(finding) = &finding.finding {
                     rows.push((verdict.label(), finding.cause.clone()));
@@ -170,6 +173,7 @@ impl Findings {
             detail: detail.into(),
             advice: None,
             finding: None,
+            is_symptom: false,
         });
     }
 

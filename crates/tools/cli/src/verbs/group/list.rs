@@ -7,8 +7,9 @@ use serde::Serialize;
 
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::cluster::groups_with_lag;
+use crate::kafka::cluster::{GroupOffsets, ends_of_groups, fetch_offsets};
 use crate::kafka::groups::{ListedGroup, list_groups};
+use crate::kafka::offsets::Offsets;
 use crate::output::{Block, Output, Table, Tone, View, or_dash};
 
 /// Kafka's `GroupState`, for all types of groups.
@@ -24,6 +25,7 @@ const STATES: [&str; 8] = [
 ];
 
 const TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
+const UNCOMMITTED: &str = "+ without partitions that have no committed offset; see strom group describe";
 
 /// List groups with their lag, state and coordinator
 #[derive(Args, Clone, Debug)]
@@ -45,6 +47,8 @@ struct GroupRow {
     group: ListedGroup,
     /// Number of records after the committed offsets; null if the offsets are unknown.
     lag: Option<i64>,
+    /// Number of partitions that have had records and have no committed offset. They are not part of the lag.
+    uncommitted_partitions: usize,
 }
 
 #[derive(Serialize)]
@@ -56,6 +60,14 @@ struct GroupList {
 }
 
 impl GroupRow {
+    fn of(offsets: GroupOffsets, ends: &Offsets) -> Self {
+        GroupRow {
+            lag: offsets.lag(ends),
+            uncommitted_partitions: offsets.uncommitted_partitions(ends),
+            group: offsets.group,
+        }
+    }
+
     fn cells(&self) -> [String; 6] {
         let dash = |text: &str| or_dash(Some(text).filter(|text| !text.is_empty()));
         [
@@ -104,16 +116,21 @@ impl View for GroupList {
         groups.sort_by_key(|row| Reverse(row.lag));
         let rows = groups.iter().map(|row| {
             let [group, state, kind, protocol, coordinator, lag] = row.cells();
-            vec![group, lag, state, kind, protocol, coordinator]
+            let mark = if row.uncommitted_partitions > 0 { "+" } else { "" };
+            vec![group, lag + mark, state, kind, protocol, coordinator]
         });
         let table = Table::new(
             &["GROUP", "LAG", "STATE", "TYPE", "PROTOCOL", "COORDINATOR"],
             rows.collect(),
         );
         let tones = groups.iter().map(|row| row.tone()).collect();
-        vec![Block::Table(
+        let mut blocks = vec![Block::Table(
             table.toned(1, tones).optional(&["PROTOCOL", "COORDINATOR"]),
-        )]
+        )];
+        if groups.iter().any(|row| row.uncommitted_partitions > 0) {
+            blocks.push(Block::Line(UNCOMMITTED.to_owned()));
+        }
+        blocks
     }
 }
 
@@ -124,13 +141,25 @@ pub(super) async fn run(args: &ListArgs, client: &Client, output: &mut Output) -
         |asked: &[String], of: &str| asked.is_empty() || asked.iter().any(|one| of.eq_ignore_ascii_case(one));
     groups.retain(|group| fits(&args.state, &group.state) && fits(&args.kind, &group.kind));
     let groups = match args.names {
-        true => groups.into_iter().map(|group| (group, None)).collect(),
-        false => groups_with_lag(client, groups).await?,
+        true => {
+            let without_offsets = |group: ListedGroup| {
+                (
+                    group.group.clone(),
+                    GroupOffsets {
+                        group,
+                        committed: None,
+                    },
+                )
+            };
+            groups.into_iter().map(without_offsets).collect()
+        }
+        false => fetch_offsets(client, groups.into_iter()).await,
     };
+    let ends = ends_of_groups(client, &groups).await?;
     output.show(&GroupList {
         groups: groups
-            .into_iter()
-            .map(|(group, lag)| GroupRow { group, lag })
+            .into_values()
+            .map(|group| GroupRow::of(group, &ends))
             .collect(),
         names: args.names,
     })

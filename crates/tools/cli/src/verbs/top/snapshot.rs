@@ -215,14 +215,15 @@ impl TopicRow {
 impl GroupRow {
     fn of(name: &str, before: Option<&Group>, now: &Group, interval: Duration, pace: Pace) -> Self {
         let more = before.and_then(|before| Some(now.lag?.saturating_sub(before.lag?)));
+        let measured = more.and_then(|more| per_second(more as f64, interval));
         // Between two samples, the lag of a group that keeps up depends on whether it has just committed.
         let change = match pace {
             Pace::KeepsUp | Pace::Constant => Some(0.0),
             Pace::FallsBehind { records_per_second } => Some(records_per_second),
             Pace::CatchesUp { records_per_second } => Some(-records_per_second),
-            Pace::Unknown | Pace::Stopped | Pace::Stalled => {
-                more.and_then(|more| per_second(more as f64, interval))
-            }
+            Pace::Unknown | Pace::Stopped => measured,
+            Pace::Stalled => measured.filter(|change| *change >= 0.0),
+            Pace::NoCommits => None,
         };
         let shrinks = change.filter(|change| *change < 0.0);
         GroupRow {
@@ -238,11 +239,13 @@ impl GroupRow {
     fn caught_up_in(&self) -> Cell {
         let never = |text: &str| Cell::Number(f64::INFINITY, text.to_owned());
         match (self.lag, self.lag_change_per_second, self.caught_up_in_seconds) {
+            _ if self.pace == Pace::NoCommits => Cell::Number(-1.0, "no commits".to_owned()),
             (Some(0), ..) => Cell::Number(0.0, "-".to_owned()),
             _ if self.pace == Pace::KeepsUp => Cell::Number(0.0, "keeps up".to_owned()),
             _ if self.pace == Pace::Stopped => never("no consumers"),
             _ if self.pace == Pace::Stalled => never("stuck"),
             (_, _, Some(seconds)) => Cell::Number(seconds as f64, span(seconds)),
+            (_, Some(_), None) if self.pace == Pace::Unknown => Cell::Number(-1.0, "measuring".to_owned()),
             (_, Some(change), None) if change > 0.0 => never("growing"),
             (_, Some(_), None) => never("constant"),
             (_, None, None) => Cell::Number(-1.0, "-".to_owned()),
@@ -398,7 +401,7 @@ mod tests {
         };
         assert_eq!(estimate(100, 0), "-");
         assert_eq!(estimate(1_000_100, 1_000_000), "1d 3h");
-        assert_eq!(estimate(100, 300), "growing");
-        assert_eq!(estimate(300, 300), "constant");
+        // The consumers may not have committed between the two samples.
+        assert_eq!(estimate(100, 300), "measuring");
     }
 }

@@ -8,7 +8,7 @@ use strom_kafka_codec::messages::ListTransactionsRequest;
 
 use crate::datetime::Timestamp;
 use crate::exit::Error;
-use crate::kafka::transactions::ListedTransaction;
+use crate::kafka::transactions::{ListedTransaction, OPEN_STATES};
 use crate::kafka::units::milliseconds;
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View, human_duration, or_dash};
@@ -24,8 +24,6 @@ const STATES: [&str; 6] = [
     "CompleteAbort",
 ];
 
-/// The states of a transaction that has begun and is not complete.
-const OPEN_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
 /// Transactions that are described at the same time.
 const CONCURRENT_REQUESTS: usize = 16;
 

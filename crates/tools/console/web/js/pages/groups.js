@@ -1,7 +1,7 @@
 // Lists all consumer groups, sorted by lag.
 
 import { searchField, switchField } from "../filter.js";
-import { count, duration, rate } from "../format.js";
+import { count, duration, plural, rate } from "../format.js";
 import { heading } from "../heading.js";
 import { empty, part } from "../notice.js";
 import { address } from "../route.js";
@@ -59,7 +59,7 @@ function groupTable(groups, sorting) {
       sort: "lag",
       down: true,
       number: true,
-      cell: (group) => h("span", { class: group.lag > 0 ? null : "quiet" }, count(group.lag)),
+      cell: lagCell,
     },
     { title: "Trend", class: "trend-cell", minor: true, cell: lagLine },
     { title: "Progress", class: "wraps", cell: progress },
@@ -67,6 +67,12 @@ function groupTable(groups, sorting) {
     { title: "Topics", number: true, minor: true, cell: (group) => count(group.topics) },
   ];
   return table({ label: "Consumer groups", columns, rows: groups, key: (group) => group.group, ...sorting });
+}
+
+/** A plus sign marks a lag that leaves out partitions. */
+function lagCell({ lag, uncommitted_partitions: missing }) {
+  const title = missing > 0 ? `Without ${plural(missing, "partition")} with no committed offset` : null;
+  return h("span", { class: lag > 0 ? null : "quiet", title }, count(lag) + (title ? "+" : ""));
 }
 
 /** The lag in the last hour. A group that keeps up has a low line. */
@@ -80,6 +86,7 @@ const ESTIMATE_S_MAX = 86_400;
 export function progress({ lag, pace: { type, records_per_second: change } }) {
   const text = (cssClass, words) => h("span", { class: cssClass }, words);
   if (type === "stopped") return text("quiet", "No consumers");
+  if (type === "no_commits") return text("quiet", "No commits");
   if (type === "stalled") return text("warn", "Does not commit");
   if (type === "falls_behind") return text("warn", `Falls behind by ${rate(change)}`);
   if (type === "keeps_up" || !(lag > 0)) return text("quiet", "Keeps up");

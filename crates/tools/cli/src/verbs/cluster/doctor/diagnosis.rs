@@ -2,28 +2,19 @@
 
 use strom_diagnosis::{Finding, FindingKind as Kind, Severity, Subject};
 use strom_examiner::Examination;
+use strom_types::quantity;
 
 use super::{CheckResult, Findings, Verdict};
-
-/// The checks that only the diagnosis makes, with their subject and their result if it finds nothing.
-const PASSED: [(&str, &str, &str); 3] = [
-    (
-        "partitions",
-        "all",
-        "all partitions have a leader and all replicas in sync",
-    ),
-    (
-        "disks",
-        "brokers",
-        "all log directories are online and have free space",
-    ),
-    ("groups", "consumer groups", "no problem was found"),
-];
+use crate::kafka::cluster::Health;
+use crate::kafka::partition_names::{counted, named};
 
 impl Findings {
     pub(super) fn add_diagnosis(&mut self, examination: Examination) {
         let Examination {
-            mut findings, health, ..
+            mut findings,
+            health,
+            paces,
+            ..
         } = examination;
         // The doctor knows more about why it cannot connect.
         let cannot_connect = self
@@ -50,16 +41,28 @@ impl Findings {
         let is_complete =
             health.cluster_id.is_some() && findings.iter().all(|finding| finding.kind != Kind::NotChecked);
         let has_rights = self.0.iter().all(|own| own.check != "rights");
-        let has_failure = findings
-            .iter()
-            .any(|finding| finding.severity == Severity::Failure);
-        // Scripts wait with the doctor until a restart has ended.
-        if !health.healthy && !has_failure && has_rights && health.cluster_id.is_some() {
-            self.add(Verdict::Failed, "partitions", "all", health.reasons.join("; "));
-            self.advise("wait until all nodes are up and all replicas are in sync");
+        if has_rights && health.cluster_id.is_some() {
+            self.add_health(&health, &findings);
         }
         self.0.splice(..0, findings.into_iter().map(result_of));
-        for (check, subject, detail) in PASSED {
+        let groups = format!(
+            "no problem in the {} that this user may describe",
+            quantity(paces.len(), "group")
+        );
+        // Only the diagnosis makes these checks.
+        for (check, subject, detail) in [
+            (
+                "partitions",
+                "all",
+                "all partitions have a leader and all replicas in sync",
+            ),
+            (
+                "disks",
+                "brokers",
+                "all log directories are online and have free space",
+            ),
+            ("groups", "consumer groups", &groups),
+        ] {
             if is_complete
                 && has_rights
                 && health.healthy
@@ -68,6 +71,34 @@ impl Findings {
                 self.add(Verdict::Ok, check, subject, detail);
             }
         }
+    }
+
+    /// Scripts read the check `partitions`, and wait with the doctor until a restart has ended.
+    fn add_health(&mut self, health: &Health, findings: &[Finding]) {
+        let has_failure = findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Failure);
+        let failed = |check, subject, detail| CheckResult {
+            verdict: Verdict::Failed,
+            check,
+            subject,
+            detail,
+            advice: Some("start the nodes that are down, and wait until all replicas are in sync".to_owned()),
+            finding: None,
+            is_symptom: has_failure,
+        };
+        let problems = health.unhealthy.by_problem();
+        let mut results = Vec::from_iter(problems.map(|(list, what)| {
+            failed(
+                "partitions",
+                named(list),
+                format!("{} {what}", counted(list.len())),
+            )
+        }));
+        if results.is_empty() && !health.healthy && !has_failure {
+            results.push(failed("nodes", "all".to_owned(), health.reasons.join("; ")));
+        }
+        self.0.extend(results);
     }
 
     /// Keeps only the kinds of the shared findings. They contain names that no other request returns.
@@ -96,6 +127,7 @@ fn result_of(finding: Finding) -> CheckResult {
         }),
         advice: Some(finding.advice.clone()),
         finding: Some(finding),
+        is_symptom: false,
     }
 }
 
@@ -110,9 +142,12 @@ fn check_of(kind: Kind) -> &'static str {
         Kind::Balancer => "balance",
         Kind::WaitingForBackup | Kind::ObjectStore | Kind::NoRestorePoints => "backup",
         Kind::ExpiringCertificate => "certificate",
-        Kind::FailedLogin | Kind::MissingAcl | Kind::RecordTooLarge | Kind::InvalidRecord | Kind::Quota => {
-            "clients"
-        }
+        Kind::FailedLogin
+        | Kind::MissingAcl
+        | Kind::RecordTooLarge
+        | Kind::InvalidRecord
+        | Kind::Quota
+        | Kind::UnknownTopic => "clients",
         Kind::OpenTransaction => "transactions",
         Kind::DeadLetters
         | Kind::ExpiredRecords

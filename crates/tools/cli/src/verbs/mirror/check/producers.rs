@@ -8,12 +8,11 @@ use strom_types::ProducerId;
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
 use crate::datetime::Timestamp;
 use crate::kafka::mirror_status::written_directly;
+use crate::kafka::transactions::OPEN_STATES;
 use crate::kafka::{KafkaError, TopicPartition};
 
 /// Producers that wrote this recently are probably still running.
 const ACTIVE_WITHIN_MS: u64 = 60_000;
-/// The states of a transaction that has begun, and whose markers are not all written.
-const OPEN_STATES: [&str; 4] = ["Ongoing", "PrepareAbort", "PrepareCommit", "PrepareEpochFence"];
 
 pub(super) async fn check(scope: &CheckScope<'_>, obstacles: &mut Obstacles) -> Result<(), KafkaError> {
     for topic in written_directly(&scope.mirror.mirror_topics) {

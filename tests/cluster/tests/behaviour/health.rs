@@ -1,0 +1,100 @@
+//! DescribeHealth: clients see only the nodes, groups and topics that their ACLs allow.
+
+use prost::Message;
+use strom_cluster::codes::NONE;
+use strom_cluster::group::{self, wait_coordinator};
+use strom_cluster::raw::RawClient;
+use strom_cluster::requests::{create_topic, describe_topic, produce_values};
+use strom_cluster::until;
+use strom_kafka_codec::messages::create_acls_request::AclCreation;
+use strom_kafka_codec::messages::{CreateAclsRequest, DescribeHealthRequest};
+use strom_proto::v1::HealthReport;
+use strom_testkit::Cluster;
+
+const TOPIC: i8 = 2;
+const GROUP: i8 = 3;
+const CLUSTER: i8 = 4;
+
+async fn report(cluster: &Cluster) -> HealthReport {
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let reply = raw.call(0, &DescribeHealthRequest::default()).await;
+    HealthReport::decode(reply.report).unwrap()
+}
+
+/// Each group with each of its topics.
+fn pairs(report: &HealthReport) -> Vec<(&str, &str)> {
+    let pairs = report.groups.iter().flat_map(|group| {
+        let topics = group.partitions.iter();
+        topics.map(|partition| (group.group_id.as_str(), partition.topic.as_str()))
+    });
+    let mut pairs = Vec::from_iter(pairs);
+    pairs.sort_unstable();
+    pairs
+}
+
+fn names_in_problems(report: &HealthReport) -> Vec<&str> {
+    let nodes = report.nodes.iter().flat_map(|reply| &reply.nodes);
+    let problems = nodes
+        .flat_map(|node| &node.status)
+        .flat_map(|status| &status.client_problems);
+    problems.map(|problem| problem.resource.as_str()).collect()
+}
+
+/// Reserves a resource for another user.
+async fn reserve(raw: &mut RawClient, resource_type: i8, name: &'static str) {
+    let creations = vec![AclCreation {
+        resource_type,
+        resource_name: name.into(),
+        resource_pattern_type: 3,
+        principal: "User:owner".into(),
+        host: "*".into(),
+        operation: 2,
+        permission_type: 3,
+    }];
+    let created = raw.call(2, &CreateAclsRequest { creations }).await;
+    assert_eq!(created.results[0].error_code, NONE);
+}
+
+#[tokio::test]
+async fn the_report_leaves_out_what_the_client_may_not_describe() {
+    let cluster = Cluster::builder()
+        .setting(
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        )
+        .setting("allow.everyone.if.no.acl.found", "true")
+        .allow_log("the cluster has no ACLs")
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    for topic in ["orders", "salaries"] {
+        create_topic(&mut raw, topic, 1, &[]).await;
+        produce_values(&mut raw, topic, 0, &["a", "b", "c", "d"]).await;
+        for name in ["payroll", "shop"] {
+            wait_coordinator(&mut raw, name).await;
+            let reader = group::Member::new(name);
+            assert_eq!(reader.commit_of(&mut raw, (topic, 0), 1, "").await, NONE);
+        }
+    }
+    until("the report has everything", || async {
+        let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+        describe_topic(&mut raw, "merger", false).await;
+        let all = report(&cluster).await;
+        (names_in_problems(&all) == ["merger"] && pairs(&all).len() == 4).then_some(())
+    })
+    .await;
+
+    reserve(&mut raw, TOPIC, "merger").await;
+    let partial = report(&cluster).await;
+    assert!(partial.nodes.is_some() && names_in_problems(&partial).is_empty());
+
+    reserve(&mut raw, TOPIC, "salaries").await;
+    reserve(&mut raw, GROUP, "payroll").await;
+    reserve(&mut raw, CLUSTER, "kafka-cluster").await;
+    let visible = until("the nodes are hidden", || async {
+        Some(report(&cluster).await).filter(|report| report.nodes.is_none())
+    })
+    .await;
+    assert_eq!(visible.groups.len(), 1);
+    assert_eq!(pairs(&visible), [("shop", "orders")]);
+}
