@@ -21,6 +21,7 @@ SETTINGS = {
     "default.replication.factor": 3, "min.insync.replicas": 2, "offsets.topic.num.partitions": 6,
     "transaction.state.log.num.partitions": 6, "log.retention.check.interval.ms": 2000, "strom.backup.enable": "true",
     "authorizer.class.name": "StandardAuthorizer", "super.users": "User:ANONYMOUS", "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+    "remote.log.storage.system.enable": "true",
 }
 SMALL_DISK = ("broker", 2)
 

@@ -114,7 +114,7 @@ impl GroupRecord {
         let intervals = self
             .partitions
             .values()
-            .filter_map(|partition| partition.commit_interval_ms);
+            .filter_map(PartitionHistory::commit_interval_ms);
         let interval_ms = intervals.min().unwrap_or(0).min(COMMIT_INTERVAL_MS_MAX);
         let partitions = self.partitions.iter();
         GroupProgress {

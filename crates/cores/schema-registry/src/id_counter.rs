@@ -17,7 +17,7 @@ const RANGES: i32 = 1_000;
 pub struct Origin {
     /// Differs in every restored or mirrored copy of the topic, and changes with a failover.
     pub id: String,
-    /// The topic comes from a backup or a failover. Its original may have gone on, even if this copy is empty.
+    /// The topic comes from a backup or a failover. Its original may have more schemas, even if this copy is empty.
     pub is_recovered: bool,
 }
 

@@ -49,7 +49,7 @@ impl Snapshot {
             .topic(topic)
             .is_some_and(|mirrored| mirrored.is_failed_over);
         let is_restored = image.restored_cluster().is_some() || image.topic_restore(topic).is_some();
-        // After a revert, the last counter can be from this topic, although the source has gone on.
+        // After a revert, the last counter can be from this topic, although the source has registered more schemas.
         let suffix = if is_failed_over { "/failover" } else { "" };
         Origin {
             id: format!("{}/{}{suffix}", image.cluster_id(), topic.0),

@@ -53,7 +53,8 @@ pub(crate) async fn sample(
         .flat_map(|group| group.committed.iter().flat_map(BTreeMap::keys));
     let read = with_leaders(topics, committed.cloned().collect(), LATEST);
     let ends = client.list_offsets(&read, false).await?;
-    let samples = groups.into_iter().map(|(id, group)| {
+    let known = groups.into_iter().filter(|(_, group)| group.committed.is_some());
+    let samples = known.map(|(id, group)| {
         let partitions = group
             .committed
             .into_iter()

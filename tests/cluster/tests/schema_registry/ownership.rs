@@ -1,5 +1,8 @@
 //! The takeover of another registry's topic, and the protection of Strom's own.
 
+use std::fs;
+use std::net::TcpListener;
+
 use bytes::Bytes;
 use serde_json::json;
 use strom_cluster::codes::*;
@@ -8,12 +11,14 @@ use strom_cluster::requests::*;
 use strom_cluster::until;
 use strom_kafka_codec::messages::AlterMirrorRequest;
 use strom_records::{BatchBuilder, NewRecord};
-use strom_testkit::Member;
+use strom_testkit::{Cluster, Member};
+use tempfile::TempDir;
 
 use super::{RegistryClient, TOPIC, schema, with_registry};
 
 const MARK: &str = "strom.schema.registry";
 const CREATE_MIRROR: i8 = 1;
+const FAIL_OVER: i8 = 4;
 
 /// What another registry writes for a new subject.
 fn foreign_schema(subject: &str, id: i32, field: &str) -> Bytes {
@@ -89,28 +94,59 @@ async fn a_topic_is_read_only_until_it_is_taken_over_and_can_be_handed_back() {
     assert_eq!(client.field_of(10_009).await, "d");
 }
 
-#[tokio::test]
-async fn no_ids_are_given_out_while_a_mirror_may_bring_the_topic() {
-    let folder = tempfile::tempdir().unwrap();
-    // Nothing is copied, because this source never answers.
-    let source = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let properties = format!("bootstrap.servers={}", source.local_addr().unwrap());
-    std::fs::write(folder.path().join("old.properties"), properties).unwrap();
+/// A cluster with a mirror of all topics of the source.
+async fn mirror_of(source: &str, folder: &TempDir) -> Cluster {
+    fs::write(
+        folder.path().join("old.properties"),
+        format!("bootstrap.servers={source}"),
+    )
+    .unwrap();
     let cluster = with_registry()
         .setting("strom.mirror.config.dir", &folder.path().display().to_string())
         .allow_log("mirror")
         .start()
         .await;
-    let client = RegistryClient::of(&cluster, 0);
-    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
-    let create = AlterMirrorRequest {
+    alter_mirror(&cluster, CREATE_MIRROR, ".*").await;
+    cluster
+}
+
+async fn alter_mirror(cluster: &Cluster, action: i8, topics: &'static str) {
+    let request = AlterMirrorRequest {
         mirror: "old".into(),
-        action: CREATE_MIRROR,
-        topics: vec![".*".into()],
+        action,
+        topics: vec![topics.into()],
         timeout_ms: 10_000,
         ..Default::default()
     };
-    assert_eq!(raw.call(0, &create).await.error_code, NONE);
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    assert_eq!(raw.call(0, &request).await.error_code, NONE);
+}
+
+#[tokio::test]
+async fn a_copy_that_has_failed_over_leaves_the_next_ranges_of_ids_to_its_source() {
+    let (source, folder) = (with_registry().start().await, TempDir::new().unwrap());
+    let first = RegistryClient::of(&source, 0).register("old", "a").await;
+    let cluster = mirror_of(&source.bootstrap(), &folder).await;
+    let client = RegistryClient::of(&cluster, 0);
+    until("the schema is copied", || async {
+        (client.get(&format!("/schemas/ids/{first}")).await.0 == 200).then_some(())
+    })
+    .await;
+    alter_mirror(&cluster, FAIL_OVER, TOPIC).await;
+    let next = until("the registry accepts changes", || async {
+        client.try_register("new", "b").await.1["id"].as_i64()
+    })
+    .await;
+    assert!(next > first + 20_000, "{next}");
+}
+
+#[tokio::test]
+async fn no_ids_are_given_out_while_a_mirror_may_bring_the_topic() {
+    // Nothing is copied, because this source never answers.
+    let (source, folder) = (TcpListener::bind("127.0.0.1:0").unwrap(), TempDir::new().unwrap());
+    let cluster = mirror_of(&source.local_addr().unwrap().to_string(), &folder).await;
+    let client = RegistryClient::of(&cluster, 0);
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     let (status, body) = client.try_register("new", "a").await;
     assert!(
         status == 422 && body["message"].as_str().unwrap().contains("the mirror old"),

@@ -16,7 +16,7 @@ use crate::finding::FindingKind::{
 use crate::finding::Severity::{self, Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::pace::{Pace, key_of, lag_of, rates};
-use crate::text::{duration, last_argument, listed, rate, sentence};
+use crate::text::{duration, last_argument, listed, rate, sentence, verb};
 
 /// In the last 30 s. Most of them must not be explained by a change of the number of members.
 const REBALANCES_MIN: u32 = 5;
@@ -216,9 +216,11 @@ fn stuck(facts: &Facts, group: &GroupFacts) -> Option<Finding> {
         let owners = owners
             .iter()
             .map(|owner| format!("{} on {}", owner.client_id, owner.host.trim_start_matches('/')));
-        finding
-            .evidence
-            .push(format!("They are assigned to {}.", listed(owners)));
+        finding.evidence.push(format!(
+            "The group has assigned {} to {}.",
+            verb(stuck.len(), "it", "them"),
+            listed(owners)
+        ));
     }
     if let Some(offset) = first.committed {
         let (topic, partition) = (first.topic.clone(), first.partition);

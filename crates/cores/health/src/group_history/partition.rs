@@ -17,10 +17,10 @@ pub(super) struct PartitionHistory {
     stalled_since: Option<Mono>,
     /// Consumers have replaced others since the last commit.
     has_restarted: bool,
-    /// `None` before the first one that was observed. The stall that it ends may have begun before the first sample.
+    /// The time of the last observed commit. The stall that the first one ends may have begun before the first sample.
     last_commit: Option<Mono>,
-    /// The shortest time between two commits.
-    pub(super) commit_interval_ms: Option<u64>,
+    /// The last three times between two commits, the latest first.
+    intervals_ms: [Option<u64>; 3],
     usual_stall_ms: Option<u64>,
     delay_ms: u64,
 }
@@ -54,11 +54,20 @@ impl PartitionHistory {
             let usual_ms = stall_ms.max(self.usual_stall_ms.unwrap_or(0) * 3 / 4);
             let interval_ms = self.last_commit.replace(now).map(|last| now.ms_since(last));
             self.usual_stall_ms = interval_ms.map(|_| usual_ms);
-            self.commit_interval_ms = interval_ms.into_iter().chain(self.commit_interval_ms).min();
+            let [last, earlier, _] = self.intervals_ms;
+            self.intervals_ms = [interval_ms, last, earlier];
             self.delay_ms = waiting_since.map_or(0, |since| now.ms_since(since));
             (self.stalled_since, self.has_restarted) = (None, false);
         }
         self.stalled_since = waiting_since.map(|_| self.stalled_since.unwrap_or(now));
+    }
+
+    /// The median, because consumers also commit at a rebalance.
+    pub(super) fn commit_interval_ms(&self) -> Option<u64> {
+        let mut intervals = self.intervals_ms;
+        intervals.sort_unstable();
+        let [shortest, median, longest] = intervals;
+        shortest.and(median).or(longest)
     }
 
     pub(super) fn progress(

@@ -117,4 +117,10 @@ fn the_stalls_of_consumers_that_keep_crashing_add_up() {
 fn records_that_arrive_just_before_the_commits_do_not_shorten_the_usual_stall() {
     let quiet = |second| sample(1, 1, Some(second / 30), (second + 4) / 30);
     assert_eq!(after(100, quiet).partitions[0].usual_stall_ms, Some(30_000));
+    // A rebalance causes an additional commit.
+    let rebalanced = |second| {
+        let more = i64::from(second >= 62);
+        sample(1, 1, Some(second / 30 + more), (second + 4) / 30 + more)
+    };
+    assert_eq!(after(130, rebalanced).partitions[0].usual_stall_ms, Some(28_000));
 }

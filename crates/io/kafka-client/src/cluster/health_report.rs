@@ -1,12 +1,12 @@
 //! The status of the nodes and the progress of the groups. Only Strom has this request.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::iter::once;
+use std::net::{IpAddr, SocketAddr};
 
 use prost::Message;
 use strom_kafka_codec::messages::{DescribeHealthRequest, DescribeHealthResponse};
-use strom_proto::v1::HealthReport;
 use strom_proto::v1::node_description::State;
+use strom_proto::v1::{HealthReport, NodeStatus};
 use strom_types::ErrorCode;
 
 use crate::supported_level::supports_level;
@@ -40,17 +40,47 @@ pub async fn admin_addresses(client: &Client) -> Result<Vec<Address>, KafkaError
     let nodes = health_report(client).await?.and_then(|report| report.nodes);
     let nodes = nodes.unwrap_or_default().nodes.into_iter();
     let alive = nodes.filter(|node| matches!(node.state(), State::Running | State::Silent));
-    let addresses = alive.filter_map(|node| {
-        let bound: SocketAddr = node.status?.admin_address.parse().ok()?;
-        // A gateway in the controller's process has no address for the controller to fill in.
-        let host = match bound.ip().is_unspecified() {
-            true => client.options().bootstrap.0.first()?.host.clone(),
-            false => bound.ip().to_string(),
-        };
-        Some(Address {
-            host,
-            port: bound.port(),
-        })
-    });
-    Ok(Vec::from_iter(BTreeSet::from_iter(addresses)))
+    let bootstrap = &client.options().bootstrap.0;
+    Ok(alive
+        .filter_map(|node| admin_address(&node.status?, bootstrap))
+        .collect())
+}
+
+fn admin_address(status: &NodeStatus, bootstrap: &[Address]) -> Option<Address> {
+    let bound: SocketAddr = status.admin_address.parse().ok()?;
+    // The controller cannot fill in the address of a gateway in its own process.
+    let listeners = status.addresses.iter().filter_map(|address| address.parse().ok());
+    let hosts = listeners
+        .chain(bootstrap.iter().cloned())
+        .map(|address: Address| address.host);
+    let mut hosts = once(bound.ip().to_string()).chain(hosts);
+    let host = hosts.find(|host| !host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()))?;
+    Some(Address {
+        host,
+        port: bound.port(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_is_replaced_by_the_host_of_a_listener_or_of_the_bootstrap_server() {
+        for (admin, listener, expected) in [
+            ("10.0.0.7:9644", "kafka-1:9092", "10.0.0.7:9644"),
+            ("0.0.0.0:9644", "kafka-1:9092", "kafka-1:9644"),
+            ("[::]:9644", "0.0.0.0:9092", "kafka-0:9644"),
+        ] {
+            let status = NodeStatus {
+                admin_address: admin.to_owned(),
+                addresses: vec![listener.to_owned()],
+                ..NodeStatus::default()
+            };
+            assert_eq!(
+                admin_address(&status, &["kafka-0:9092".parse().unwrap()]),
+                expected.parse().ok()
+            );
+        }
+    }
 }

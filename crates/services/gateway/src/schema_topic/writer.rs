@@ -91,18 +91,24 @@ impl SchemaTopic {
                 )
             }
             // A new topic would begin with the ids of the source's schemas.
-            None if let Some(mirror) = image.mirrors().selecting(name) => format!(
-                "the mirror {} may copy the topic {name}. If its source has none, create it with one partition, \
-                 cleanup.policy=compact and {SCHEMA_REGISTRY}=true",
-                mirror.name
-            ),
+            None if let Some(mirror) = image.mirrors().selecting(name) => {
+                let configs = self
+                    .configs()
+                    .map(|(key, value)| format!("-c {key}={value}"))
+                    .join(" ");
+                format!(
+                    "the mirror {} may copy the topic {name}. If its source has none, run `strom topic create {name} -p 1 \
+                     -r {} {configs}`",
+                    mirror.name, self.replication_factor
+                )
+            }
             _ => return Ok(()),
         };
         Err(format!("The registry is read-only, because {problem}."))
     }
 
-    async fn create(&self) -> Result<(), AppendError> {
-        let configs = [
+    fn configs(&self) -> [(&'static str, String); 7] {
+        [
             (SCHEMA_REGISTRY, "true".to_owned()),
             ("cleanup.policy", "compact".to_owned()),
             ("delete.retention.ms", "86400000".to_owned()),
@@ -110,10 +116,14 @@ impl SchemaTopic {
             ("min.insync.replicas", self.replication_factor.min(2).to_string()),
             ("strom.durability", "durable".to_owned()),
             ("unclean.leader.election.enable", "false".to_owned()),
-        ];
+        ]
+    }
+
+    async fn create(&self) -> Result<(), AppendError> {
         let topic = v1::NewTopic {
             replication_factor: self.replication_factor,
-            configs: configs
+            configs: self
+                .configs()
                 .into_iter()
                 .map(|(key, value)| (key.to_owned(), value))
                 .collect(),

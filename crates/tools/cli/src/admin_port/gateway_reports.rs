@@ -1,12 +1,13 @@
 //! Reports that gateways provide on their admin servers, because Kafka's protocol has no requests for them.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use clap::Args;
 use serde::de::DeserializeOwned;
 use strom_http_clients::admin::AdminReply;
 
-use super::servers::{AdminArgs, NodeReply, default_admin};
+use super::servers::{AdminArgs, AdminServers, NodeReply, default_admin};
 use crate::args::LazyConnectionArgs;
 use crate::exit::{Error, ExitCode};
 use crate::kafka::Address;
@@ -15,7 +16,8 @@ use crate::output::{Output, joined};
 
 /// A gateway describes a few thousand requests, or tens of thousands of clients.
 const REPLY_BYTES_MAX: usize = 32 * 1024 * 1024;
-const DISCOVERY_MAX: Duration = Duration::from_secs(5);
+/// Unless `--timeout` is given.
+const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct GatewayArgs {
@@ -39,53 +41,85 @@ impl GatewayArgs {
         output: &mut Output,
     ) -> Result<GatewayReports<T>, Error> {
         self.connect.apply(output);
-        let mut servers = self.servers.servers(self.connect.profile()?.as_ref())?;
-        let mut remark = String::new();
-        if servers.addresses.is_empty() {
-            servers.addresses = self.discover().await.unwrap_or_else(|reason| {
-                remark = format!(", the default, because {reason}");
-                vec![default_admin()]
-            });
-        }
-        // Another cluster may use the default address.
-        output.note(&format!("asked: {}{remark}", joined(&servers.addresses)));
-        let answers = servers.fetch(path, REPLY_BYTES_MAX, self.connect.timeout());
-        let mut found = GatewayReports {
-            reports: Vec::new(),
-            silent: Vec::new(),
+        let named = self.servers.servers(self.connect.profile()?.as_ref())?;
+        let ask = async |addresses: Vec<Address>, remark: &str, output: &mut Output| {
+            output.note(&format!("asked: {}{remark}", joined(&addresses)));
+            let servers = AdminServers {
+                addresses,
+                ..named.clone()
+            };
+            GatewayReports::of(
+                servers
+                    .fetch(path, REPLY_BYTES_MAX, self.connect.timeout_or(ANSWER_MAX))
+                    .await,
+            )
         };
-        for NodeReply { address, reply, .. } in answers.await {
-            match reply
-                .map_err(|error| format!("does not reply on its admin port: {error}"))
-                .and_then(|reply| read(&reply))
-            {
-                Ok(report) => found.reports.push((address, report)),
-                Err(reason) => found.silent.push(format!("{address} {reason}")),
+        let found = if named.addresses.is_empty() {
+            let discovered = match self.discover().await {
+                Ok(addresses) => ask(addresses, "", output).await,
+                Err(reason) => Err(reason),
+            };
+            match discovered {
+                Ok(found) => Ok(found),
+                // It may be forwarded to a gateway, or belong to another cluster.
+                Err(reason) => {
+                    ask(
+                        vec![default_admin()],
+                        &format!(", the default, because {reason}"),
+                        output,
+                    )
+                    .await
+                }
             }
-        }
-        if found.reports.is_empty() {
-            return Err(Error::failed(
-                found.silent.join("; "),
+        } else {
+            ask(named.addresses.clone(), "", output).await
+        };
+        found.map_err(|reason| {
+            Error::failed(
+                reason,
                 "name the admin servers of the gateways with --admin HOST:PORT,…",
-            ));
-        }
-        Ok(found)
+            )
+        })
     }
 
     /// The admin servers of the cluster's gateways, or why they are unknown.
     async fn discover(&self) -> Result<Vec<Address>, String> {
         let connect = self.connect.connection().map_err(|error| error.to_string())?;
-        let client = connect.client_within(DISCOVERY_MAX);
-        let found = admin_addresses(&client).await;
+        let found = admin_addresses(&connect.client_within(ANSWER_MAX)).await;
         let found = found.map_err(|error| format!("the gateways cannot be listed: {error}"))?;
-        match found.is_empty() {
-            true => Err("listing the gateways needs feature level 9 and Describe on the cluster".to_owned()),
-            false => Ok(found),
+        if found.is_empty() {
+            Err("listing the gateways needs feature level 9 and Describe on the cluster".to_owned())
+        } else if found.iter().any(is_local) && !connect.bootstrap().0.iter().any(is_local) {
+            Err("the admin servers of the gateways only listen on their own machines".to_owned())
+        } else {
+            Ok(found)
         }
     }
 }
 
-impl<T> GatewayReports<T> {
+fn is_local(Address { host, .. }: &Address) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
+impl<T: DeserializeOwned> GatewayReports<T> {
+    /// Fails if no reply has a report.
+    fn of(replies: Vec<NodeReply>) -> Result<Self, String> {
+        let (mut reports, mut silent) = (Vec::new(), Vec::new());
+        for NodeReply { address, reply, .. } in replies {
+            match reply
+                .map_err(|error| format!("does not reply on its admin port: {error}"))
+                .and_then(|reply| read(&reply))
+            {
+                Ok(report) => reports.push((address, report)),
+                Err(reason) => silent.push(format!("{address} {reason}")),
+            }
+        }
+        match reports.is_empty() {
+            true => Err(silent.join("; ")),
+            false => Ok(GatewayReports { reports, silent }),
+        }
+    }
+
     /// Reports the gateways that did not reply, after the output.
     pub(crate) fn conclude(self, output: &mut Output) -> Result<(), Error> {
         if self.silent.is_empty() {

@@ -152,8 +152,12 @@ impl LazyConnectionArgs {
         self.options.chosen_profile(Profiles::of_user().as_ref())
     }
 
-    pub(crate) fn timeout(&self) -> Duration {
-        self.options.timeout.0
+    pub(crate) fn timeout_or(&self, default: Duration) -> Duration {
+        if self.has("timeout") {
+            self.options.timeout.0
+        } else {
+            default
+        }
     }
 
     pub(crate) fn apply(&self, output: &mut Output) {

@@ -202,5 +202,5 @@ async fn the_doctor_accepts_share_groups_and_groups_that_were_just_deleted() {
     .await;
     let ran = strom(&broker.address, "cluster doctor -o json", "").await;
     assert_eq!(ran.code, ExitCode::Ok, "{}", ran.out);
-    assert_found(&ran, "groups", &["no problem in the 2 groups"]);
+    assert_found(&ran, "groups", &["no problem in 1 group"]);
 }

@@ -28,7 +28,7 @@ enum ClientVerb {
 /// List connected clients with their software, consumer lag, errors and throttling
 ///
 /// Lag, errors, throttling and the state come from metrics that clients send if a client metrics subscription selects
-/// them. The command asks the admin servers of all gateways. If they have other addresses from here, name them with
+/// them. The command asks the admin servers of all gateways. If you reach them at other addresses, name them with
 /// --admin.
 #[derive(Args, Clone, Debug)]
 struct ListArgs {

@@ -25,7 +25,7 @@ enum TraceVerb {
 
 /// List the slowest requests of the last hour and where their time went
 ///
-/// The command asks the admin servers of all gateways. If they have other addresses from here, name them with --admin.
+/// The command asks the admin servers of all gateways. If you reach them at other addresses, name them with --admin.
 #[derive(Args, Clone, Debug)]
 struct SlowArgs {
     /// Type of requests to list, such as Produce

@@ -25,7 +25,7 @@ const STATES: [&str; 8] = [
 ];
 
 const TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
-const UNCOMMITTED: &str = "+ without partitions that have no committed offset; see strom group describe";
+const UNCOMMITTED: &str = "+ The lag omits partitions without a committed offset.";
 
 /// List groups with their lag, state and coordinator
 #[derive(Args, Clone, Debug)]

@@ -71,7 +71,7 @@ function groupTable(groups, sorting) {
 
 /** A plus sign marks a lag that leaves out partitions. */
 function lagCell({ lag, uncommitted_partitions: missing }) {
-  const title = missing > 0 ? `Without ${plural(missing, "partition")} with no committed offset` : null;
+  const title = missing > 0 ? `Omits ${plural(missing, "partition")} without a committed offset` : null;
   return h("span", { class: lag > 0 ? null : "quiet", title }, count(lag) + (title ? "+" : ""));
 }
 

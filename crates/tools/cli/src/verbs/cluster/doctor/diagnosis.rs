@@ -45,10 +45,10 @@ impl Findings {
             self.add_health(&health, &findings);
         }
         self.0.splice(..0, findings.into_iter().map(result_of));
-        let groups = format!(
-            "no problem in the {} that this user may describe",
-            quantity(paces.len(), "group")
-        );
+        let groups = match paces.len() {
+            0 => "there are no groups that this user may describe".to_owned(),
+            count => format!("no problem in {}", quantity(count, "group")),
+        };
         // Only the diagnosis makes these checks.
         for (check, subject, detail) in [
             (
@@ -78,12 +78,16 @@ impl Findings {
         let has_failure = findings
             .iter()
             .any(|finding| finding.severity == Severity::Failure);
+        let advice = match findings.is_empty() {
+            true => "wait until all nodes are up and all replicas are in sync",
+            false => "see the finding that names the cause",
+        };
         let failed = |check, subject, detail| CheckResult {
             verdict: Verdict::Failed,
             check,
             subject,
             detail,
-            advice: Some("start the nodes that are down, and wait until all replicas are in sync".to_owned()),
+            advice: Some(advice.to_owned()),
             finding: None,
             is_symptom: has_failure,
         };
