@@ -117,3 +117,18 @@ impl CacheFolder {
         timeout(OPERATION_TIMEOUT, run).await?
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_directory_that_has_vanished_is_not_created_again() {
+        let disk = tempfile::tempdir().unwrap();
+        let log_dir = disk.path().join("logs");
+        let folder = CacheFolder::new(log_dir.join("cache"), 0);
+        assert!(folder.empty().is_err() && !log_dir.exists());
+        fs::create_dir(&log_dir).unwrap();
+        folder.empty().unwrap();
+    }
+}

@@ -30,6 +30,8 @@ enum ClientVerb {
 /// Lag, errors, throttling and the state come from metrics that clients send if a client metrics subscription selects
 /// them. The command asks the admin servers of all gateways. If you reach them at other addresses, name them with
 /// --admin.
+///
+/// Each gateway has 5 s to reply, unless --timeout is given.
 #[derive(Args, Clone, Debug)]
 struct ListArgs {
     /// Text that the client id must contain

@@ -26,6 +26,8 @@ enum TraceVerb {
 /// List the slowest requests of the last hour and where their time went
 ///
 /// The command asks the admin servers of all gateways. If you reach them at other addresses, name them with --admin.
+///
+/// Each gateway has 5 s to reply, unless --timeout is given.
 #[derive(Args, Clone, Debug)]
 struct SlowArgs {
     /// Type of requests to list, such as Produce
