@@ -48,7 +48,6 @@ const groupSummary = (cluster, group, lag = lagOf(cluster, group)) => ({
   state: group.members.length > 0 ? "Stable" : "Empty",
   type: "classic",
   lag,
-  uncommitted_partitions: cluster.positions(group).filter((position) => position.uncommitted_records > 0).length,
   ...groupProgress(cluster, group, lag),
   topics: new Set(group.positions.map((position) => position.topic)).size,
   coordinator: 1,
@@ -244,7 +243,10 @@ export function answer(cluster, path, query) {
     return list(
       cluster,
       [...cluster.groups.values()]
-        .map((group) => groupSummary(cluster, group))
+        .map((group) => ({
+          ...groupSummary(cluster, group),
+          uncommitted_partitions: cluster.positions(group).filter((row) => row.uncommitted_records > 0).length,
+        }))
         .filter((group) => !query.behind || group.falls_behind),
       query,
       (group) => group.group,
