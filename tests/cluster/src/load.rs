@@ -155,10 +155,10 @@ impl History {
         let by_number: BTreeMap<u64, i64> = numbers.into_iter().zip(offsets).collect();
         for (number, offset) in self.acknowledged.get(&partition).into_iter().flatten() {
             let found = by_number.get(number);
-            assert_eq!(
-                found,
-                Some(offset),
-                "partition {partition}: record {number} was acknowledged"
+            // librdkafka reports no offset for some batches that it has retried.
+            assert!(
+                found.is_some_and(|found| found == offset || *offset < 0),
+                "partition {partition}: record {number} was acknowledged at {offset}, and found at {found:?}"
             );
         }
     }
