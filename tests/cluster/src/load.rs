@@ -15,6 +15,8 @@ use crate::librdkafka::{self, ConsumedRecord};
 /// The maximum number of records in flight.
 const WINDOW: usize = 200;
 const ENQUEUE_MAX: Duration = Duration::from_secs(20);
+/// librdkafka's `RD_KAFKA_OFFSET_INVALID`.
+const NO_OFFSET: i64 = -1001;
 
 /// A producer that writes to the partitions of one topic in the background.
 pub struct Load {
@@ -153,11 +155,15 @@ impl History {
             }
         }
         let by_number: BTreeMap<u64, i64> = numbers.into_iter().zip(offsets).collect();
-        for (number, offset) in self.acknowledged.get(&partition).into_iter().flatten() {
+        let acknowledged = self.acknowledged.get(&partition).map_or(&[][..], Vec::as_slice);
+        let last_with_offset = acknowledged.iter().rposition(|(_, offset)| *offset != NO_OFFSET);
+        for (at, (number, offset)) in acknowledged.iter().enumerate() {
             let found = by_number.get(number);
-            // librdkafka reports no offset for some batches that it has retried.
+            // If a batch fails and the next one succeeds, the sequence numbers prove that the log has both. librdkafka then
+            // acknowledges the first one without a retry. This happens when the leader changes behind a gateway.
+            let is_implicit = *offset == NO_OFFSET && Some(at) < last_with_offset;
             assert!(
-                found.is_some_and(|found| found == offset || *offset < 0),
+                found.is_some_and(|found| found == offset || is_implicit),
                 "partition {partition}: record {number} was acknowledged at {offset}, and found at {found:?}"
             );
         }
