@@ -404,4 +404,22 @@ mod tests {
         // The consumers may not have committed between the two samples.
         assert_eq!(estimate(100, 300), "measuring");
     }
+
+    #[test]
+    fn a_known_pace_outweighs_two_samples() {
+        let estimate = |pace| {
+            let mut now = sample(10, &[], 0, 300);
+            now.paces.insert("billing".to_owned(), pace);
+            let snapshot = Snapshot::between(&sample(0, &[], 0, 400), &now);
+            snapshot.groups[0].caught_up_in().text().to_owned()
+        };
+        let records_per_second = 100.0;
+        assert_eq!(estimate(Pace::FallsBehind { records_per_second }), "growing");
+        assert_eq!(estimate(Pace::CatchesUp { records_per_second }), "3s");
+        assert_eq!(estimate(Pace::Constant), "constant");
+        assert_eq!(estimate(Pace::KeepsUp), "keeps up");
+        assert_eq!(estimate(Pace::Stalled), "stuck");
+        assert_eq!(estimate(Pace::Stopped), "no consumers");
+        assert_eq!(estimate(Pace::NoCommits), "no commits");
+    }
 }
