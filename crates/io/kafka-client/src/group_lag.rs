@@ -138,7 +138,7 @@ pub(crate) fn topic_names<'a>(keys: impl Iterator<Item = &'a TopicPartition>) ->
 }
 
 /// The end offsets of the partitions that exist and have a leader.
-pub async fn end_offsets(
+async fn end_offsets(
     client: &Client,
     keys: impl Iterator<Item = &TopicPartition>,
 ) -> Result<Offsets, KafkaError> {
