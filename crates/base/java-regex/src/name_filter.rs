@@ -35,6 +35,11 @@ impl NameFilter {
         self.included.matches(name) == Ok(true) && self.excluded.matches(name) == Ok(false)
     }
 
+    /// Like [`selects`](Self::selects), but never for an internal topic. Each cluster has its own.
+    pub fn selects_topic(&self, name: &str) -> bool {
+        !name.starts_with("__") && self.selects(name)
+    }
+
     /// Whether an expression has syntax that only Java knows, such as look-around.
     pub fn has_java_syntax(&self) -> bool {
         !(self.included.java.is_empty() && self.excluded.java.is_empty())

@@ -78,18 +78,16 @@ impl MirrorState {
         unchanged == *self.settings
     }
 
-    /// Each cluster has its own internal topics.
     pub(crate) fn copies_topic(&self, name: &str) -> bool {
-        !name.starts_with("__") && self.topic_filter.selects(name)
+        self.topic_filter.selects_topic(name)
     }
 
     /// Whether a topic of the source still has to be created here. One that was deleted after its promotion is not
     /// copied again.
     pub(crate) fn lacks_topic(&self, image: &Image, name: &str) -> bool {
-        let mut known = image.mirrors().topics_of(&self.settings.name);
         self.copies_topic(name)
             && image.topic_by_name(name).is_none()
-            && !known.any(|topic| *topic.name == *name)
+            && !image.mirrors().has_copied(&self.settings.name, name)
     }
 
     /// Replaces the statuses of all partitions, and counts their new records.

@@ -265,9 +265,16 @@ impl Mirrors {
     /// A mirror that would copy a topic with this name, if its source has one.
     pub fn selecting(&self, topic: &str) -> Option<&Arc<MirrorImage>> {
         self.iter().find(|mirror| {
-            let has_copied = self.topics_of(&mirror.name).any(|copy| *copy.name == *topic);
-            !has_copied && mirror.topic_filter().is_ok_and(|filter| filter.selects(topic))
+            !self.has_copied(&mirror.name, topic)
+                && mirror
+                    .topic_filter()
+                    .is_ok_and(|filter| filter.selects_topic(topic))
         })
+    }
+
+    /// Whether the mirror copies the topic, or did so before its promotion.
+    pub fn has_copied(&self, mirror: &str, topic: &str) -> bool {
+        self.topics_of(mirror).any(|copy| *copy.name == *topic)
     }
 
     /// Topics whose states differ from those in `before`, which is usually an earlier version.
