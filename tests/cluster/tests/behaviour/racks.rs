@@ -7,7 +7,7 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::*;
 use strom_cluster::requests::*;
 use strom_cluster::until;
-use strom_kafka_codec::messages::ProduceResponse;
+use strom_kafka_codec::messages::{MetadataRequest, ProduceResponse};
 use strom_testkit::{Cluster, ClusterBuilder, Member, Wiring};
 
 const TOPIC: &str = "zoned";
@@ -141,14 +141,24 @@ async fn during_an_outage(builder: ClusterBuilder) -> Cluster {
         .tune_gateway(|config| config.load_balancer_delay = Duration::from_millis(1))
         .start()
         .await;
+    // A gateway is ready before it has registered. A late registration would end the outage.
+    until("the gateway has registered", || async {
+        let mut raw = RawClient::connect(&cluster.gateway(0)).await;
+        let brokers = raw.call(METADATA, &MetadataRequest::default()).await.brokers;
+        (brokers.len() == 2 && !lacks_a_gateway(&cluster)).then_some(())
+    })
+    .await;
     cluster.stop(Member::Gateway(1)).await;
     until("the outage is noticed", || async {
-        let labels = [("rack", "rack-1")];
-        let missing = cluster.metric(Member::Gateway(0), "strom_gateway_rack_without_gateway", &labels);
-        (missing == 1.0).then_some(())
+        lacks_a_gateway(&cluster).then_some(())
     })
     .await;
     cluster
+}
+
+fn lacks_a_gateway(cluster: &Cluster) -> bool {
+    let labels = [("rack", "rack-1")];
+    cluster.metric(Member::Gateway(0), "strom_gateway_rack_without_gateway", &labels) == 1.0
 }
 
 #[tokio::test]
