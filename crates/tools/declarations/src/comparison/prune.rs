@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use strom_config::SCHEMA_REGISTRY;
 use strom_kafka_client::quotas::{USER, entity_name};
 use strom_kafka_client::users::mechanism_name;
 
 use super::{Comparison, change, rule, same_entity};
-use crate::cluster_state::{ClusterState, ExportedKind};
+use crate::cluster_state::{ClusterState, ExportedKind, TopicState};
 use crate::declarations::Declarations;
 use crate::error::Error;
 use crate::plan::{Action, Call, Change, Plan, Step};
@@ -68,11 +69,10 @@ impl Comparison<'_> {
             }
         }
         if self.prunes(PruneKind::Topics) {
-            // Tools store their state in topics whose names start with two underscores.
             let topics = current
                 .topics
                 .iter()
-                .filter(|(name, topic)| !topic.is_internal && !name.starts_with("__"));
+                .filter(|(name, topic)| !belongs_to_a_service(name, topic));
             let is_named = |name: &str| declared.has_topic(name) || declared.skipped_topics.contains(name);
             for (name, _) in topics.filter(|(name, _)| !is_named(name)) {
                 plan.changes
@@ -80,6 +80,14 @@ impl Comparison<'_> {
             }
         }
     }
+}
+
+/// Tools store their state in topics whose names start with two underscores, and schema registries in `_schemas`.
+fn belongs_to_a_service(name: &str, topic: &TopicState) -> bool {
+    topic.is_internal
+        || name.starts_with("__")
+        || name == "_schemas"
+        || topic.configs.contains_key(SCHEMA_REGISTRY)
 }
 
 impl Declarations {

@@ -213,6 +213,24 @@ fn prune_removes_undeclared_resources() {
 }
 
 #[test]
+fn prune_keeps_the_topics_of_schema_registries() {
+    let mut current = cluster();
+    let marked = TopicState {
+        configs: BTreeMap::from([(SCHEMA_REGISTRY.to_owned(), "true".to_owned())]),
+        ..Default::default()
+    };
+    current.topics.insert("own-schemas".to_owned(), marked);
+    current
+        .topics
+        .insert("_schemas".to_owned(), TopicState::default());
+    let lines = shown(&plan(FILES, &current, &[PruneKind::Topics])).join("\n");
+    assert!(
+        lines.contains("topic old") && !lines.contains("schemas"),
+        "{lines}"
+    );
+}
+
+#[test]
 fn impossible_changes_are_rejected_with_their_line() {
     let text = "
 kind: KafkaTopic
