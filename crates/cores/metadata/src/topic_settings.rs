@@ -129,15 +129,20 @@ pub(crate) fn is_page_cache(own: Option<&DynamicConfigs>) -> bool {
         .is_some_and(|mode| mode == PAGE_CACHE)
 }
 
-/// Fails if a topic's own configs need a higher feature level.
-pub(crate) fn check_topic_level(image: &Image, own: &ConfigMap) -> Result<(), ConfigError> {
+/// The first of a topic's own configs that needs a higher feature level than `level`, with the level that it needs.
+pub(crate) fn config_above_level(own: &ConfigMap, level: i32) -> Option<(&str, i32)> {
     let level_of = |key: &str| match key {
         FROM_OWN_RACK => Some(OWN_RACK_TOPICS_LEVEL),
         PINNED => Some(BALANCER_LEVEL),
         _ => is_schema_config(key).then_some(SCHEMA_REGISTRY_LEVEL),
     };
-    let mut levels = own.keys().filter_map(|key| Some((key, level_of(key)?)));
-    match levels.find(|(_, level)| image.feature_level() < *level) {
+    let mut levels = own.keys().filter_map(|key| Some((key.as_str(), level_of(key)?)));
+    levels.find(|(_, needed)| level < *needed)
+}
+
+/// Fails if a topic's own configs need a higher feature level.
+pub(crate) fn check_topic_level(image: &Image, own: &ConfigMap) -> Result<(), ConfigError> {
+    match config_above_level(own, image.feature_level()) {
         Some((key, level)) => Err(ConfigError::Conflict(format!(
             "{key} needs {STROM_VERSION} {level} as a topic config. Raise the level: strom features upgrade"
         ))),

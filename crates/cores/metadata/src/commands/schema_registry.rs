@@ -1,11 +1,10 @@
 //! Protects the topic of the schema registry from changes that would lose schemas.
 
-use strom_config::{ConfigError, ConfigMap, SCHEMA_REGISTRY, is_schema_config};
+use strom_config::{ConfigError, ConfigMap, SCHEMA_REGISTRY};
 use strom_types::ErrorCode;
 
 use super::{CommandError, refuse};
-use crate::features::SCHEMA_REGISTRY_LEVEL;
-use crate::image::{ConfigResource, Image, TopicImage, is_true};
+use crate::image::{Image, TopicImage, is_true};
 use crate::topic_settings::{BACKUP_DISABLE, CLEANUP_POLICY, MIN_ISR, UNCLEAN_ELECTION, is_only_compacted};
 
 /// Checks the own configs of a topic that has [`SCHEMA_REGISTRY`], and disables unclean leader election in them. No
@@ -76,22 +75,5 @@ pub(super) fn check_deletion(image: &Image, topic: &TopicImage) -> Result<(), Co
     match image.mirrors().topic(topic.id) {
         Some(mirrored) if mirrored.partition(0).promoted_offset().is_none() => Ok(()),
         _ => check_not_owned(image, topic, "be deleted"),
-    }
-}
-
-/// Refuses a feature level whose processes would ignore a topic's configs for schemas.
-pub(super) fn check_downgrade(image: &Image, level: i32) -> Result<(), String> {
-    if level >= SCHEMA_REGISTRY_LEVEL {
-        return Ok(());
-    }
-    let in_use = image.topics().find_map(|topic| {
-        let own = image.config(&ConfigResource::Topic(topic.id))?;
-        Some((&topic.name, own.keys().find(|key| is_schema_config(key))?))
-    });
-    match in_use {
-        Some((topic, key)) => Err(format!(
-            "the topic {topic} has the config {key}. Remove it first."
-        )),
-        None => Ok(()),
     }
 }

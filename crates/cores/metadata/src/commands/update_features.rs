@@ -8,13 +8,14 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, NodeId};
 
 use super::mirrors::forget_source_clusters;
-use super::{CommandError, Reply, broken, refuse, schema_registry};
+use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{
     FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, PENDING_DELETIONS_LEVEL, STANDBY_MIRRORS_LEVEL,
     STROM_VERSION, SUPPORTED,
 };
-use crate::image::{GatewayImage, Image};
+use crate::image::{ConfigResource, GatewayImage, Image};
+use crate::topic_settings::config_above_level;
 
 /// Limit of processes that an error lists.
 const NAMED_MAX: usize = 10;
@@ -123,7 +124,7 @@ fn check(
         ));
     }
     check_mirrors(image, level)?;
-    schema_registry::check_downgrade(image, level)?;
+    check_topic_configs(image, level)?;
     let unfit = without_support(image, controllers, level);
     if level == now || unfit.is_empty() {
         return Ok(());
@@ -160,6 +161,23 @@ fn check_mirrors(image: &Image, level: i32) -> Result<(), String> {
             "the mirror {} has a pattern with look-around or other syntax of Java.",
             mirror.name
         ));
+    }
+    Ok(())
+}
+
+/// Refuses to go down to a level whose processes would ignore a topic's config.
+fn check_topic_configs(image: &Image, level: i32) -> Result<(), String> {
+    if level >= image.feature_level() {
+        return Ok(());
+    }
+    for topic in image.topics() {
+        let own = image.config_map(&ConfigResource::Topic(topic.id));
+        if let Some((key, _)) = config_above_level(&own, level) {
+            return Err(format!(
+                "the topic {} has the config {key}. Remove it first.",
+                topic.name
+            ));
+        }
     }
     Ok(())
 }

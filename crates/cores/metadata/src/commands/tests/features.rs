@@ -264,3 +264,16 @@ fn an_error_for_metadata_of_a_later_version_suggests_the_upgrade() {
         );
     }
 }
+
+#[test]
+fn the_level_cannot_be_lowered_while_a_topic_has_a_config_that_needs_it() {
+    for key in ["strom.balancer.pinned", "strom.fetch.from.own.rack"] {
+        let mut world = World::with_active(&[1]).at_level(9);
+        world.create("t", &[&[1]], &[(key, "true")]);
+        let refusal = set(&mut world, &[], 8, UpgradeType::SafeDowngrade).expect("a refusal");
+        assert!(
+            refusal.contains(&format!("the topic t has the config {key}")),
+            "{refusal}"
+        );
+    }
+}
