@@ -53,6 +53,7 @@ async fn serve(
     };
     shutdown::listen_for_signals(environment.shutdown.clone())?;
     let prints_startup_message = config.alone && config.gateway.is_some();
+    let node_id = config.settings.node_id();
     let data_dir = config.data_dir.clone();
     let needs_credentials = console::needs_credentials(&config.settings);
     let is_console_wanted = console != Some("none");
@@ -61,11 +62,12 @@ async fn serve(
     let (kafka, admin) = (node.kafka_addresses(), node.admin_address());
     let schema_registry = node.schema_registry_url();
     let running = Box::pin(node.run());
-    if !prints_startup_message {
-        return Ok(running.await?);
-    }
     let startup = async {
         if !environment.ready().await {
+            return;
+        }
+        startup_message::log_ready(node_id);
+        if !prints_startup_message {
             return;
         }
         let address = console.as_ref().and_then(|listener| listener.local_addr().ok());

@@ -67,6 +67,15 @@ impl StartupMessage<'_> {
     }
 }
 
+/// Programs that start Kafka, such as Testcontainers, wait until its log contains one of these texts.
+pub(crate) fn log_ready(node_id: Option<i32>) {
+    let id = node_id.unwrap_or_default();
+    let as_in_kafka = format!(
+        "Transitioning from RECOVERY to RUNNING, [KafkaServer id={id}] started, Kafka Server started"
+    );
+    tracing::info!(as_in_kafka, "node is ready");
+}
+
 /// The address for a client on this machine. Prefers a listener that advertises the local host or no host.
 pub(crate) fn local_address(kafka: &[Address]) -> Option<SocketAddr> {
     let is_local = |(_, host): &&Address| {

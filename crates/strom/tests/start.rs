@@ -158,6 +158,39 @@ fn a_missing_console_is_explained() {
 }
 
 #[test]
+fn the_log_has_the_texts_that_testcontainers_waits_for() {
+    let node = Node::start(
+        &["server"],
+        "broker.id=3\nlisteners=PLAINTEXT://127.0.0.1:0\n",
+        &[],
+    );
+    let log = node.log();
+    for text in [
+        "Transitioning from RECOVERY to RUNNING",
+        "[KafkaServer id=3] started",
+        "Kafka Server started",
+    ] {
+        assert_eq!(log.matches(text).count(), 1, "{log}");
+    }
+}
+
+#[test]
+fn missing_ca_certificates_are_named_as_the_cause() {
+    let properties = "listeners=PLAINTEXT://127.0.0.1:0\nstrom.backup.enable=true\nstrom.object.store.url=s3://logs\n\
+                      strom.object.store.options=aws_endpoint=https://127.0.0.1:0\n";
+    let variables = [
+        ("SSL_CERT_FILE", "/dev/null"),
+        ("SSL_CERT_DIR", ""),
+        ("AWS_ACCESS_KEY_ID", "key"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+    ];
+    let log = Node::try_start(&["server"], properties, &variables)
+        .err()
+        .expect("a failure");
+    assert!(log.contains("No CA certificates"), "{log}");
+}
+
+#[test]
 fn a_full_disk_is_reported_and_the_node_stays_ready() {
     // More than the free space of any disk.
     let full = format!(

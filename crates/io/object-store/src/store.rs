@@ -11,6 +11,7 @@ use futures::{StreamExt, stream};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStoreExt};
 use strom_config::ObjectStoreUrl;
+use strom_types::root_cause;
 
 use crate::answers::CheckedConnector;
 use crate::backend::Backend;
@@ -41,6 +42,18 @@ pub struct ObjectStore {
 impl fmt::Display for ObjectStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.url)
+    }
+}
+
+/// The HTTP client reports only "builder error", and keeps the reason in its source.
+fn cause_of(error: object_store::Error) -> String {
+    let object_store::Error::Generic { source, .. } = error else {
+        return error.to_string();
+    };
+    let (text, root) = (source.to_string(), root_cause(&*source).to_string());
+    match text.contains(&root) {
+        true => text,
+        false => format!("{text}: {root}"),
     }
 }
 
@@ -88,10 +101,7 @@ impl ObjectStore {
         let backend = Backend::service(service, bucket, &settings, connector).map_err(|error| {
             SettingsError::Client {
                 url: url.to_string(),
-                cause: match error {
-                    object_store::Error::Generic { source, .. } => source.to_string(),
-                    error => error.to_string(),
-                },
+                cause: cause_of(error),
             }
         })?;
         let mut store = Self::new(backend, &url.to_string(), bucket, prefix);
