@@ -10,8 +10,14 @@ nameOverride: ""
 fullnameOverride: ""
 clusterDomain: cluster.local
 
+# Whether OpenShift assigns the pods' user and group ids, as its policy restricted-v2 requires. Otherwise they are 10001.
+# auto: true if the cluster has the API security.openshift.io/v1, unless the release's pods already run as user 10001.
+openShift: auto
+# Fields that override those of the securityContext of all pods, such as runAsUser, runAsGroup and fsGroup.
+podSecurityContext: {}
+
 # Id of the cluster, with 22 characters (16 bytes in base64url). If it is empty, the first install generates an id and stores it
-# in a Secret. Set it if the chart is rendered without access to the cluster (helm template, Argo CD).
+# in a Secret.
 clusterId: ""
 
 # Configuration of all nodes, with Kafka's keys.
@@ -159,9 +165,24 @@ gateway:
   # - Cluster: all nodes accept connections, but gateways see the nodes' addresses.
   # Empty: for new installations Local with a LoadBalancer and Cluster with a NodePort, otherwise unchanged.
   externalTrafficPolicy: ""
-  # Service for clients outside the cluster: NodePort or LoadBalancer. Clients bootstrap at `port`, and reach broker N at port + 1
-  # + N. `host` is the advertised host name. If it is empty with NodePort, the nodes' addresses are advertised.
-  external: { type: "", host: "", port: 30092, annotations: {} }
+  # A second listener, for clients outside the cluster.
+  external:
+    # - NodePort, LoadBalancer: clients bootstrap at `port` of such a Service, and reach broker N at port + 1 + N.
+    # - TLSRoute: clients connect to a Gateway of the Gateway API, with a host name for each broker. Needs tls.enabled.
+    type: ""
+    # Advertised host name. If it is empty with NodePort, the nodes' addresses are advertised.
+    host: ""
+    # Port of the Service. With TLSRoute, only the Gateway connects to it.
+    port: 30092
+    # Annotations of the Service.
+    annotations: {}
+    tlsRoute:
+      # Gateways with a listener for TLS passthrough, such as [{ name: my-gateway, namespace: infra, sectionName: kafka }]
+      parentRefs: []
+      # Port of the Gateway to which clients connect.
+      port: 443
+      # Host name of each broker, with {id} in the first label, such as kafka-{id}.example.com. Empty: broker-{id}.HOST
+      brokerHost: ""
   autoscaling: { enabled: false, minReplicas: 2, maxReplicas: 10, targetCPUUtilizationPercentage: 70 }
   # Advertised host name. Empty: the Service's name in the cluster.
   advertisedHost: ""

@@ -54,15 +54,10 @@ exec strom server --roles broker,gateway --set node.id=$id \
 {{ include "strom.fullname" . }}-broker-direct
 {{- end -}}
 
-{{/* Annotations of the objects through which clients reach such brokers. A running broker advertises its Service until its pod is replaced,
-so the upgrade or rollback that disables the value or removes the broker must not delete them. */}}
-{{- define "strom.direct.annotations" -}}
-helm.sh/resource-policy: keep
-argocd.argoproj.io/sync-options: Prune=false
-{{- end -}}
-
-{{/* "true" if such an object is no longer wanted, but stays in the release without these annotations. The next upgrade that finds all
-broker pods replaced then deletes it. Arguments: (dict "object" RESULT-OF-LOOKUP "live" STATEFULSET). */}}
+{{/* A running broker advertises its Service until its pod is replaced, so the upgrade or rollback that disables the value or removes the
+broker must not delete the Service or the policy. "true" if such an object is no longer wanted, but stays in the release without
+"strom.keep". The next upgrade that finds all broker pods replaced then deletes it.
+Arguments: (dict "object" RESULT-OF-LOOKUP "live" STATEFULSET). */}}
 {{- define "strom.direct.retiring" -}}
 {{- if .object -}}
 {{- $status := .live.status | default dict -}}
@@ -97,19 +92,12 @@ cluster. */}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- $tls := .Values.tls | default dict -}}
-{{- if and $tls.enabled $tls.existingSecret -}}
-{{- $pem := dig "data" "tls.crt" "" (lookup "v1" "Secret" .Release.Namespace $tls.existingSecret) | b64dec -}}
-{{- with regexFind "BEGIN CERTIFICATE-----[^-]+" $pem -}}
-{{- /* Helm cannot parse certificates, but their DNS names are plain text in the decoded bytes. */ -}}
-{{- $bytes := trimPrefix "BEGIN CERTIFICATE-----" . | nospace | b64dec -}}
-{{- $domain := include "strom.domain" $ -}}
+{{- $domain := include "strom.domain" . -}}
+{{- $hosts := list -}}
 {{- range $i := until (include "strom.replicas" $tier | int) -}}
-{{- $host := printf "%s-%d.%s" (include "strom.direct.name" $) (add (int $.Values.broker.nodeIdBase) $i) $domain -}}
-{{- if not (or (contains $host $bytes) (contains (printf "*.%s" $domain) $bytes)) -}}
-{{- fail (printf "the certificate in the Secret %s is not valid for %s, to which clients connect with broker.gateway.enabled. Add this name or *.%s, or set broker.gateway.enabled=false" $tls.existingSecret $host $domain) -}}
+{{- $hosts = append $hosts (printf "%s-%d.%s" (include "strom.direct.name" $) (add (int $.Values.broker.nodeIdBase) $i) $domain) -}}
 {{- end -}}
-{{- end -}}
-{{- end -}}
+{{- with include "strom.tls.missing.host" (dict "root" . "hosts" $hosts) -}}
+{{- fail (printf "the certificate in the Secret %s is not valid for %s, to which clients connect with broker.gateway.enabled. Add this name or *.%s, or set broker.gateway.enabled=false" $.Values.tls.existingSecret . $domain) -}}
 {{- end -}}
 {{- end -}}

@@ -31,7 +31,7 @@ is only the listener for clients in the cluster. */}}
 {{- $protocol := include "strom.protocol" .root -}}
 {{- $secured := ne $protocol "PLAINTEXT" -}}
 {{- $listener := include "strom.gateway.listener" .root -}}
-{{- include "strom.login.env" .root }}
+{{- include "strom.login.env" . }}
 {{- if $secured }}
 - name: STROM_BOOTSTRAP_SERVERS
   value: "{{ $service }}:9092"
@@ -42,16 +42,21 @@ is only the listener for clients in the cluster. */}}
 {{- end }}
 {{- if $external.type }}
 {{- $port := int $external.port }}
+{{- $route := include "strom.tls.route" .root | fromJson }}
 - name: NODE_IP
   valueFrom: { fieldRef: { fieldPath: status.hostIP } }
 - name: STROM_LISTENERS
   value: "{{ $listener }}://:9092,EXTERNAL://:{{ $port }}"
 - name: STROM_ADVERTISED_LISTENERS
-  value: "{{ $listener }}://{{ $host }}:9092,EXTERNAL://{{ $external.host | default "$(NODE_IP)" }}:{{ $port }}"
+  value: "{{ $listener }}://{{ $host }}:9092,EXTERNAL://{{ $external.host | default "$(NODE_IP)" }}:{{ $route.port | default $port | int }}"
 - name: STROM_LISTENER_SECURITY_PROTOCOL_MAP
   value: {{ $listener }}:{{ $protocol }},EXTERNAL:{{ $protocol }}
 - name: STROM_KAFKA_BROKER_PORTS
-  value: {{ $listener }}:{{ $base }},EXTERNAL:{{ add1 $port }}
+  value: {{ $listener }}:{{ $base }}{{ if not $route }},EXTERNAL:{{ add1 $port }}{{ end }}
+{{- with $route }}
+- name: STROM_KAFKA_BROKER_HOSTS
+  value: "EXTERNAL:{{ .brokerHost }}"
+{{- end }}
 {{- if not $external.host }}
 - name: STROM_KAFKA_SHARED_LISTENERS
   value: EXTERNAL

@@ -52,7 +52,11 @@ broker-{{ if include "strom.broker.gateway" $ }}gateway-{{ end }}{{ add (int $.v
 - name: tls
   emptyDir: { medium: Memory, sizeLimit: 1Mi }
 - name: authority
-  secret: { secretName: {{ $full }}-internal-ca, defaultMode: 0440 }
+  secret:
+    secretName: {{ $full }}-internal-ca
+    defaultMode: 0440
+    # With these, the pod waits until the Secret has them.
+    items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
 {{- end }}
 {{- end -}}
 

@@ -1,16 +1,18 @@
 {{/* The pod spec of a job that runs the CLI. Arguments: (dict "root" $ "name" "drain" "script" "strom …"). "passwords" true mounts the
-passwords of all users. "offline" true is for scripts that do not connect to the cluster. */}}
+passwords of all users. "offline" true is for scripts that do not connect to the cluster. "beforeSync" true adds the variables of the last
+sync, and lets the pod start without the Secrets that the sync may create. "account" is a service account for an offline script that calls
+Kubernetes, and gives it the folder /run/strom. */}}
 {{- define "strom.cli.spec" -}}
 restartPolicy: Never
 # The next upgrade or rollback deletes this job. It must then stop quickly.
 terminationGracePeriodSeconds: 5
-automountServiceAccountToken: false
+{{- with .account }}
+serviceAccountName: {{ . }}
+{{- end }}
+automountServiceAccountToken: {{ not (empty .account) }}
 enableServiceLinks: false
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  fsGroup: 10001
-  seccompProfile: { type: RuntimeDefault }
+  {{- include "strom.pod.security" .root | nindent 2 }}
 {{- with .root.Values.imagePullSecrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
@@ -34,18 +36,30 @@ containers:
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
       capabilities: { drop: [ALL] }
-    {{- if not .offline }}
+    {{- if .beforeSync }}
+    envFrom:
+      - configMapRef: { name: {{ include "strom.fullname" .root }}-last-sync, optional: true }
+    {{- end }}
+    {{- if or .beforeSync (not .offline) }}
     env:
+    {{- end }}
+      {{- if .beforeSync }}{{ include "strom.sync.env" .root | trim | nindent 6 }}{{ end }}
+    {{- if not .offline }}
       - name: STROM_BOOTSTRAP_SERVERS
         value: {{ printf "%s.%s:9092" (include "strom.fullname" .root) (include "strom.domain" .root) | quote }}
-      {{- with include "strom.login.env" .root | trim }}{{ . | nindent 6 }}{{ end }}
+      {{- with include "strom.login.env" . | trim }}{{ . | nindent 6 }}{{ end }}
     {{- end }}
     command: ["/bin/sh", "-ec"]
     args:
       - |
         {{- if not .offline }}{{ with include "strom.login.script" .root }}{{ . | nindent 8 }}{{ end }}{{ end }}
         {{- .script | nindent 8 }}
-{{- if not .offline }}
+{{- if .account }}
+    volumeMounts:
+      - { name: run, mountPath: /run/strom }
+volumes:
+  - { name: run, emptyDir: { medium: Memory, sizeLimit: 16Mi } }
+{{- else if not .offline }}
     {{- $login := merge (dict "keys" (list "tls.crt")) . }}
     {{- with include "strom.login.mounts" $login | trim }}
     volumeMounts:
@@ -59,7 +73,7 @@ volumes:
 {{- end -}}
 
 {{/* A job that runs as a Helm hook. Arguments: (dict "root" $ "hook" "pre-upgrade" "script" "strom …" "retries" 0). "name" defaults to the
-name of the hook. */}}
+name of the hook. Hooks with a lower "weight" run first. */}}
 {{- define "strom.hook" -}}
 {{- $name := .name | default .hook -}}
 apiVersion: batch/v1
@@ -71,11 +85,18 @@ metadata:
     app.kubernetes.io/component: {{ $name }}
   annotations:
     helm.sh/hook: {{ .hook }}
+    {{- with .weight }}
+    helm.sh/hook-weight: {{ quote . }}
+    {{- end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     # Supported since Helm 3.18. With older versions, kubectl logs shows the error.
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: {{ .retries }}
+  {{- /* Argo CD starts no other sync while a hook runs, and has no timeout by default. Only a drain may take long. */}}
+  {{- if and (ne $name "before-scaling") (include "strom.without.lookup" .root) }}
+  activeDeadlineSeconds: 900
+  {{- end }}
   template:
     metadata:
       labels:

@@ -149,6 +149,11 @@ spec:
         name: data
         labels:
           {{- $selector | nindent 10 }}
+      {{- /* The API server adds these fields. With server-side apply, Argo CD reports them as a difference. */}}
+      {{- if include "strom.without.lookup" .root }}
+      apiVersion: v1
+      kind: PersistentVolumeClaim
+      {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .values.persistence.storageClass }}

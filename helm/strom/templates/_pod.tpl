@@ -34,6 +34,25 @@ checksum/gateway-config: {{ include "strom.config" (dict "root" .root "tier" "ga
 {{- end }}
 {{- end -}}
 
+{{/* "true" if OpenShift assigns the pods' user and group ids, or empty. If pods already run with the chart's ids, an administrator has
+allowed that, and they keep the ids that own their files. The argument is the root. */}}
+{{- define "strom.openshift" -}}
+{{- if kindIs "bool" .Values.openShift -}}
+{{- if .Values.openShift }}true{{ end -}}
+{{- else if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+{{- $live := include "strom.live" (dict "root" . "tier" "controller") | fromJson -}}
+{{- $user := dig "spec" "template" "spec" "securityContext" "runAsUser" 0 $live -}}
+{{- if not (and (eq (int $user) 10001) (dig "status" "replicas" 0 $live)) }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The security context of all pods, including those of jobs. The argument is the root. */}}
+{{- define "strom.pod.security" -}}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- $ids := include "strom.openshift" . | empty | ternary (dict "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001) dict -}}
+{{- include "strom.config.merge" (list $context $ids .Values.podSecurityContext) | fromJson | toYaml -}}
+{{- end -}}
+
 {{- define "strom.pod.spec" -}}
 serviceAccountName: {{ include "strom.fullname" .root }}-{{ .tier }}
 automountServiceAccountToken: false
@@ -41,12 +60,7 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 terminationGracePeriodSeconds: {{ .values.terminationGracePeriodSeconds }}
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+  {{- include "strom.pod.security" .root | nindent 2 }}
 {{- with .root.Values.imagePullSecrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}

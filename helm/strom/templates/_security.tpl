@@ -11,6 +11,49 @@ because clients already trust their CA. */}}
 {{- .Values.tls.existingSecret | default (printf "%s-tls" (include "strom.fullname" .)) -}}
 {{- end -}}
 
+{{/* The "names" and "addresses" in the gateways' certificate, as JSON. */}}
+{{- define "strom.tls.subjects" -}}
+{{- $full := include "strom.fullname" . -}}
+{{- $domain := include "strom.domain" . -}}
+{{- /* The wildcard matches the Services for single brokers. */ -}}
+{{- $names := list $full (printf "%s.%s" $full .Release.Namespace) (printf "%s.%s.svc" $full .Release.Namespace) -}}
+{{- $names = concat $names (list (printf "%s.%s" $full $domain) (printf "*.%s" $domain)) -}}
+{{- $more := concat (list .Values.gateway.advertisedHost (dig "host" "" (.Values.gateway.external | default dict))) .Values.tls.extraNames -}}
+{{- /* With a wildcard, clients can reach a new broker before the gateways have loaded a new certificate. */ -}}
+{{- with include "strom.tls.route" . | fromJson -}}
+{{- $more = append $more (regexReplaceAll "^[^.]+" .brokerHost "*") -}}
+{{- end -}}
+{{- $addresses := list -}}
+{{- range compact $more | uniq -}}
+{{- if regexMatch "^[0-9.]+$|:" . -}}
+{{- $addresses = append $addresses . -}}
+{{- else -}}
+{{- $names = append $names . -}}
+{{- end -}}
+{{- end -}}
+{{- dict "names" $names "addresses" $addresses | toJson -}}
+{{- end -}}
+
+{{/* The first host for which the certificate in tls.existingSecret is not valid. Empty if there is none, or if the Secret cannot be read.
+Arguments: (dict "root" $ "hosts" (list "kafka.example.com")). */}}
+{{- define "strom.tls.missing.host" -}}
+{{- $tls := .root.Values.tls | default dict -}}
+{{- if and $tls.enabled $tls.existingSecret -}}
+{{- $pem := dig "data" "tls.crt" "" (lookup "v1" "Secret" .root.Release.Namespace $tls.existingSecret) | b64dec -}}
+{{- with regexFind "BEGIN CERTIFICATE-----[^-]+" $pem -}}
+{{- /* Helm cannot parse certificates, but their DNS names are plain text in the decoded bytes. */ -}}
+{{- $bytes := trimPrefix "BEGIN CERTIFICATE-----" . | nospace | b64dec -}}
+{{- $missing := list -}}
+{{- range $.hosts -}}
+{{- if not (or (contains . $bytes) (contains (regexReplaceAll "^[^.]+" . "*") $bytes)) -}}
+{{- $missing = append $missing . -}}
+{{- end -}}
+{{- end -}}
+{{- first $missing | default "" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The Secret with the users' passwords. */}}
 {{- define "strom.passwords.secret" -}}
 {{- .Values.sasl.existingSecret | default (printf "%s-passwords" (include "strom.fullname" .)) -}}
@@ -100,15 +143,16 @@ test -e /etc/strom-clients/ca.crt || sed -i '/^ssl\.truststore\./d' /run/strom/c
 {{- end -}}
 {{- end -}}
 
+{{/* Arguments: (dict "root" $). "beforeSync" true makes the Secrets optional, here and in the volumes. */}}
 {{- define "strom.login.env" -}}
-{{- $protocol := include "strom.protocol" . -}}
+{{- $protocol := include "strom.protocol" .root -}}
 {{- if ne $protocol "PLAINTEXT" }}
 - name: STROM_COMMAND_CONFIG
   value: /run/strom/client.properties
 {{- end }}
 {{- if hasPrefix "SASL" $protocol }}
 - name: ADMIN_PASSWORD
-  valueFrom: { secretKeyRef: { name: {{ include "strom.passwords.secret" . }}, key: admin } }
+  valueFrom: { secretKeyRef: { name: {{ include "strom.passwords.secret" .root }}, key: admin{{ if .beforeSync }}, optional: true{{ end }} } }
 {{- end }}
 {{- end -}}
 
@@ -140,6 +184,9 @@ passwords of all users. */}}
     sources:
       - secret:
           name: {{ include "strom.tls.secret" .root }}
+          {{- if .beforeSync }}
+          optional: true
+          {{- end }}
           items:
             {{- range .keys }}
             - { key: {{ . }}, path: {{ . }} }
@@ -163,6 +210,11 @@ passwords of all users. */}}
 {{- end -}}
 {{- end -}}
 
+{{/* The type of a Secret cannot change, and is Opaque if a job has filled it. Arguments: (dict "root" $ "name" "strom-ca"). */}}
+{{- define "strom.tls.secret.type" -}}
+{{- dig "type" "kubernetes.io/tls" (lookup "v1" "Secret" .root.Release.Namespace .name) -}}
+{{- end -}}
+
 {{/* The Secret of such a CA. Arguments: (dict "root" $ "name" "strom-ca" "authority" (dict …)). */}}
 {{- define "strom.authority.secret" -}}
 apiVersion: v1
@@ -172,8 +224,8 @@ metadata:
   labels:
     {{- include "strom.labels" .root | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
-type: kubernetes.io/tls
+    {{- include "strom.keep" . | nindent 4 }}
+type: {{ include "strom.tls.secret.type" (dict "root" .root "name" .name) }}
 data:
   {{- toYaml .authority | nindent 2 }}
 {{- end -}}

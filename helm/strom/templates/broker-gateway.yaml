@@ -17,7 +17,7 @@ metadata:
     app.kubernetes.io/component: broker
   {{- if lt $i $wanted }}
   annotations:
-    {{- include "strom.direct.annotations" $ | nindent 4 }}
+    {{- include "strom.keep" $ | nindent 4 }}
   {{- end }}
 spec:
   # A broker leads partitions before its pod is ready, and while it stops.
@@ -45,7 +45,7 @@ metadata:
     app.kubernetes.io/component: broker
   {{- if $isWanted }}
   annotations:
-    {{- include "strom.direct.annotations" . | nindent 4 }}
+    {{- include "strom.keep" . | nindent 4 }}
   {{- end }}
 spec:
   podSelector:

@@ -6,10 +6,12 @@ metadata:
   labels:
     {{- include "strom.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "strom.keep" . | nindent 4 }}
 type: Opaque
 data:
+  {{- if or .Values.clusterId (not (include "strom.without.lookup" .)) }}
   cluster-id: {{ include "strom.clusterId" . | b64enc }}
+  {{- end }}
   controller-node-id-base: {{ int .Values.controller.nodeIdBase | toString | b64enc }}
   broker-node-id-base: {{ int .Values.broker.nodeIdBase | toString | b64enc }}
   controllers: {{ include "strom.founders" . | b64enc }}

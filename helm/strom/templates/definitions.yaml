@@ -13,8 +13,7 @@ metadata:
     {{- include "strom.labels" $ | nindent 4 }}
   annotations:
     # Deleting a definition deletes its resources in all namespaces.
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    {{- include "strom.keep" . | nindent 4 }}
 spec:
   group: kafka.strimzi.io
   scope: Namespaced

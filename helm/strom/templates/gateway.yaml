@@ -139,8 +139,9 @@ spec:
   ports:
     - { name: admin, port: 9644, targetPort: admin }
 {{- if $external.type }}
+{{- $isRouted := eq $external.type "TLSRoute" }}
 ---
-# Service for clients outside the cluster: bootstrap at external.port, broker N at external.port + 1 + N.
+# Service for clients outside the cluster: bootstrap at external.port, broker N at external.port + 1 + N. A TLSRoute needs only the first port.
 apiVersion: v1
 kind: Service
 metadata:
@@ -153,14 +154,16 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ $external.type }}
+  type: {{ ternary "ClusterIP" $external.type $isRouted }}
   {{- with $distribution }}{{ . | nindent 2 }}{{ end }}
+  {{- if not $isRouted }}
   externalTrafficPolicy: {{ include "strom.traffic.policy" (list . (printf "%s-external" $full) $external.type) }}
+  {{- end }}
   selector:
     {{- $selector | nindent 4 }}
   ports:
     {{- $ports := dict "kafka" (int $external.port) }}
-    {{- range $i := until $brokers }}
+    {{- range $i := until (ternary 0 $brokers $isRouted) }}
     {{- $id := add (int $.Values.broker.nodeIdBase) $i }}
     {{- $_ := set $ports (printf "broker-%d" $id) (add (int $external.port) 1 $id) }}
     {{- end }}

@@ -1,7 +1,7 @@
 {{- /* Mutual TLS between the pods: the chart's own CA, or Certificates of cert-manager. */ -}}
 {{- $source := include "strom.internal.source" . -}}
 {{- $full := include "strom.fullname" . -}}
-{{- if eq $source "chart" }}
+{{- if and (eq $source "chart") (not (include "strom.without.lookup" .)) }}
 {{- $name := printf "%s-internal-ca" $full -}}
 {{- $authority := include "strom.authority" (dict "root" . "name" $name) | fromJson }}
 {{ include "strom.authority.secret" (dict "root" . "name" $name "authority" $authority) }}

@@ -26,6 +26,7 @@ spec:
       relabelings:
         - sourceLabels: [__meta_kubernetes_pod_name]
           targetLabel: instance
+          action: replace
 {{- end }}
 {{- end }}
 {{- with $metrics.prometheusRule }}

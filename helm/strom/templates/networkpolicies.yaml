@@ -27,7 +27,9 @@ spec:
         {{- end }}
         - { port: {{ $first }}, endPort: {{ sub (add $first $brokers) 1 }}, protocol: TCP }
         {{- with $.Values.gateway.external }}
-        {{- if .type }}
+        {{- if eq (.type | default "") "TLSRoute" }}
+        - { port: {{ int .port }}, protocol: TCP }
+        {{- else if .type }}
         - { port: {{ int .port }}, endPort: {{ add (int .port) (int $.Values.broker.nodeIdBase) $brokers }}, protocol: TCP }
         {{- end }}
         {{- end }}

@@ -76,7 +76,7 @@ spec:
           env:
             - name: STROM_BOOTSTRAP_SERVERS
               value: "{{ include "strom.fullname" . }}.{{ include "strom.domain" . }}:9092"
-            {{- with include "strom.login.env" . | trim }}{{ . | nindent 12 }}{{ end }}
+            {{- with include "strom.login.env" $login | trim }}{{ . | nindent 12 }}{{ end }}
             {{- with $values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

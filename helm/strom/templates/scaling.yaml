@@ -20,6 +20,18 @@ upgrade or rollback did not finish. The jobs of upgrades and rollbacks have the 
 {{- /* Skips the job if the gateways are down, because this upgrade or rollback may repair them, or if the image's version lacks the command. */ -}}
 {{- $ifPossible := "{ strom broker list && strom cluster scale --help; } > /dev/null || exit 0" -}}
 {{- $retries := eq $scaleIn "drain" | ternary 20 0 -}}
+{{- if include "strom.without.lookup" . }}
+{{- /* Argo CD runs this job before every sync, including the first one, and has no rollback hooks. */ -}}
+{{- $script := list
+  `if [ -z "$LAST_BROKERS" ]; then # the first sync, which may take over a running cluster`
+  `  [ -n "$LAST_CLUSTER_ID" ] || exit 0`
+  (printf "  %s" $ifPossible)
+  (printf `elif [ "$LAST_BROKERS" -le %d ] && [ "$LAST_CONTROLLERS" -le %d ]; then` $brokers $controllers)
+  "  exit 0"
+  "fi"
+  $prepare }}
+{{ include "strom.hook" (dict "root" . "name" "before-scaling" "hook" "pre-upgrade" "script" (join "\n" $script) "retries" $retries "beforeSync" true) }}
+{{- else }}
 {{- if $liveBrokers }}
 {{- if or (lt $brokers $liveBrokers) (lt $controllers $liveControllers) }}
 {{- /* Jobs before an upgrade connect to the old gateways, so they need the old protocol. */ -}}
@@ -35,6 +47,7 @@ upgrade or rollback did not finish. The jobs of upgrades and rollbacks have the 
 ---
 {{- end }}
 {{ include "strom.hook" (dict "root" . "name" "before-scaling" "hook" "pre-rollback" "script" (printf "%s\n%s" $ifPossible $prepare) "retries" $retries) }}
+{{- end }}
 ---
 {{ include "strom.hook" (dict "root" . "name" "after-scaling" "hook" "post-upgrade,post-rollback" "script" (printf "%s\n%s" $ifPossible $finish)
   "retries" 5) }}

@@ -2,19 +2,7 @@
 {{- $tls := .Values.tls | default dict -}}
 {{- if and $tls.enabled (not $tls.existingSecret) }}
 {{- $full := include "strom.fullname" . -}}
-{{- $domain := include "strom.domain" . -}}
-{{- /* The wildcard matches the Services for single brokers. */ -}}
-{{- $names := list $full (printf "%s.%s" $full .Release.Namespace) (printf "%s.%s.svc" $full .Release.Namespace) -}}
-{{- $names = concat $names (list (printf "%s.%s" $full $domain) (printf "*.%s" $domain)) -}}
-{{- $more := concat (list .Values.gateway.advertisedHost (dig "host" "" (.Values.gateway.external | default dict))) $tls.extraNames -}}
-{{- $addresses := list -}}
-{{- range compact $more | uniq -}}
-{{- if regexMatch "^[0-9.]+$|:" . -}}
-{{- $addresses = append $addresses . -}}
-{{- else -}}
-{{- $names = append $names . -}}
-{{- end -}}
-{{- end -}}
+{{- $subjects := include "strom.tls.subjects" . | fromJson -}}
 {{- if $tls.issuerRef }}
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -29,16 +17,16 @@ spec:
   privateKey: { algorithm: ECDSA, encoding: PKCS8, rotationPolicy: Always }
   usages: [digital signature, server auth]
   dnsNames:
-    {{- toYaml $names | nindent 4 }}
-  {{- with $addresses }}
+    {{- toYaml $subjects.names | nindent 4 }}
+  {{- with $subjects.addresses }}
   ipAddresses:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-{{- else }}
+{{- else if not (include "strom.without.lookup" .) }}
 {{- $name := printf "%s-ca" $full -}}
 {{- $authority := include "strom.authority" (dict "root" . "name" $name) | fromJson -}}
 {{- $signer := buildCustomCert (get $authority "tls.crt") (get $authority "tls.key") -}}
-{{- $made := genSignedCertWithKey $full $addresses $names 3650 $signer (genPrivateKey "ecdsa") }}
+{{- $made := genSignedCertWithKey $full $subjects.addresses $subjects.names 3650 $signer (genPrivateKey "ecdsa") }}
 {{ include "strom.authority.secret" (dict "root" . "name" $name "authority" $authority) }}
 ---
 apiVersion: v1
@@ -49,8 +37,8 @@ metadata:
     {{- include "strom.labels" . | nindent 4 }}
   annotations:
     # Keep it, because the jobs of a later rollback read it.
-    helm.sh/resource-policy: keep
-type: kubernetes.io/tls
+    {{- include "strom.keep" . | nindent 4 }}
+type: {{ include "strom.tls.secret.type" (dict "root" . "name" (printf "%s-tls" $full)) }}
 data:
   ca.crt: {{ get $authority "tls.crt" }}
   tls.crt: {{ $made.Cert | b64enc }}

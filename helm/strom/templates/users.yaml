@@ -4,7 +4,7 @@
 {{- $name := include "strom.passwords.secret" . -}}
 {{- $known := dict -}}
 {{- $script := list "set -f # do not expand *" "until strom broker list > /dev/null; do sleep 2; done" -}}
-{{- if not $sasl.existingSecret }}
+{{- if not (or $sasl.existingSecret (include "strom.without.lookup" .)) }}
 {{- $known = dig "data" dict (lookup "v1" "Secret" .Release.Namespace $name) -}}
 apiVersion: v1
 kind: Secret
@@ -13,7 +13,7 @@ metadata:
   labels:
     {{- include "strom.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- include "strom.keep" . | nindent 4 }}
 type: Opaque
 data:
   {{- range prepend $sasl.users "admin" }}

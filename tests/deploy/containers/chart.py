@@ -142,7 +142,8 @@ def run_release(image, until, note, setting):
 
     tests = helm_tests()
     helm = tests.fetch_helm()
-    text = subprocess.run([helm, "template", RELEASE, str(tests.CHART), "--namespace", NAMESPACE, "--set", setting],
+    text = subprocess.run([helm, "template", RELEASE, str(tests.CHART), "--namespace", NAMESPACE, "--set", setting,
+                           "--set", "clusterId=c3Ryb20taGVsbS10ZXN0MA"],
                           check=True, text=True, capture_output=True).stdout
     with Pods([m for m in yaml.safe_load_all(text) if m], image) as pods:
         pods.start_all()

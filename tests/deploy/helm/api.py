@@ -36,6 +36,8 @@ class Api:
             known[base] = {"kind": "APIResourceList", "groupVersion": base.removeprefix("/apis/").removeprefix("/api/"),
                            "resources": [{"name": plural, "singularName": "", "namespaced": True, "kind": kind,
                                           "verbs": ["get", "list"]} for plural, kind in resources]}
+        secrets = [manifest for manifest in self.objects.values() if manifest["kind"] == "Secret"]
+        known["/api/v1/namespaces/log/secrets"] = {"apiVersion": "v1", "kind": "SecretList", "items": secrets}
         return known.get(path) or self.objects.get(path)
 
     def __enter__(self):
@@ -56,7 +58,7 @@ class Api:
                 pass
 
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        threading.Thread(target=self.server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True).start()
         address = f"http://127.0.0.1:{self.server.server_port}"
         self.kubeconfig.write_text(json.dumps({
             "apiVersion": "v1", "kind": "Config", "current-context": "test",

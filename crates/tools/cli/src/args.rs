@@ -2,6 +2,7 @@
 
 mod command_line_options;
 mod connection;
+pub(crate) mod kubernetes;
 pub(crate) mod node_ids;
 pub(crate) mod partition_selection;
 mod registry;

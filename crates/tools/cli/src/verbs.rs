@@ -12,6 +12,7 @@ pub(crate) mod config;
 pub(crate) mod connector;
 pub(crate) mod consume;
 pub(crate) mod features;
+pub(crate) mod fill_secret;
 pub(crate) mod group;
 pub(crate) mod healthcheck;
 pub(crate) mod log;

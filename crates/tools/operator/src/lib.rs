@@ -1,5 +1,6 @@
 //! Applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace to a Kafka cluster continuously. A
-//! separate loop in `volumes` grows and replaces the volumes of the brokers.
+//! separate loop in `volumes` grows and replaces the volumes of the brokers, and `generated_secret` stores what the Helm
+//! chart generates in the cluster.
 //!
 //! `watch` lists the resources of a kind whenever one changes. `task` decides what each one needs, `spec` translates it
 //! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. These four do no I/O.
@@ -8,6 +9,7 @@
 //! The resources are listed after each change instead of being cached, so that a topic is never deleted because of an
 //! outdated view. `tests/deploy/operator/run` tests the operator with a real API server.
 
+mod generated_secret;
 mod kind;
 mod kubernetes;
 mod reconcile;
@@ -30,6 +32,7 @@ use futures::future::join_all;
 use strom_kafka_client::Client;
 use strom_types::WallMs;
 
+pub use generated_secret::{ExistingKeys, fill_secret};
 pub use kind::ResourceKind;
 pub use task::Policy;
 pub use volumes::{InvalidQuantity, Quantity, VolumePolicy};
@@ -38,13 +41,26 @@ use kubernetes::{KubernetesClient, KubernetesError};
 use reconcile::Reconciler;
 use volumes::VolumeLoop;
 
-/// How the operator reaches Kubernetes, and what it looks after.
+/// How a pod reaches Kubernetes.
 #[derive(Debug)]
-pub struct Config {
-    pub kubernetes_host: String,
-    pub kubernetes_port: u16,
+pub struct ApiServer {
+    pub host: String,
+    pub port: u16,
     /// The directory with the files `token`, `ca.crt` and `namespace`.
     pub service_account: PathBuf,
+}
+
+impl ApiServer {
+    /// `None` selects the namespace of the service account.
+    fn client(&self, namespace: Option<String>) -> Result<KubernetesClient, KubernetesError> {
+        KubernetesClient::new(&self.host, self.port, &self.service_account, namespace)
+    }
+}
+
+/// What the operator looks after.
+#[derive(Debug)]
+pub struct Config {
+    pub api_server: ApiServer,
     pub resources: Option<ResourceConfig>,
     pub volumes: Option<VolumePolicy>,
 }
@@ -61,7 +77,7 @@ pub struct ResourceConfig {
     pub resync_interval: Duration,
 }
 
-/// The operator cannot start, usually because it cannot read its service account.
+/// The service account cannot be read, or a request to Kubernetes has failed.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct Error(KubernetesError);
@@ -76,9 +92,7 @@ pub async fn run(
     clock: fn() -> WallMs,
     log_line: impl Fn(&str),
 ) -> Result<(), Error> {
-    let (host, port) = (&config.kubernetes_host, config.kubernetes_port);
-    let client_for =
-        |namespace| KubernetesClient::new(host, port, &config.service_account, namespace).map_err(Error);
+    let client_for = |namespace| config.api_server.client(namespace).map_err(Error);
     // Each loop has its own connections to the cluster, so that one does not delay the others.
     let kubernetes;
     let mut loops = Vec::new();

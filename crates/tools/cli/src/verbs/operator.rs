@@ -2,12 +2,12 @@
 //! looks after the volumes of the brokers.
 
 use std::cell::RefCell;
-use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, ValueEnum};
 use strom_operator::{Config, Policy, Quantity, ResourceConfig, ResourceKind, VolumePolicy};
 use strom_types::WallMs;
 
+use crate::args::kubernetes::{KubernetesArgs, kubernetes_name};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
@@ -50,30 +50,8 @@ pub struct OperatorArgs {
     resync_interval: TimeSpan,
     #[command(flatten)]
     volumes: VolumeArgs,
-    /// Host of the API server
-    #[arg(
-        long,
-        value_name = "HOST",
-        env = "KUBERNETES_SERVICE_HOST",
-        hide_env_values = true
-    )]
-    kubernetes_host: String,
-    /// Port of the API server
-    #[arg(
-        long,
-        value_name = "PORT",
-        env = "KUBERNETES_SERVICE_PORT",
-        hide_env_values = true,
-        default_value_t = 443
-    )]
-    kubernetes_port: u16,
-    /// Directory with the files token, ca.crt and namespace
-    #[arg(
-        long,
-        value_name = "DIR",
-        default_value = "/var/run/secrets/kubernetes.io/serviceaccount"
-    )]
-    service_account: PathBuf,
+    #[command(flatten)]
+    kubernetes: KubernetesArgs,
     #[command(flatten)]
     connect: ConnectionArgs,
 }
@@ -126,18 +104,6 @@ impl KindChoice {
     }
 }
 
-/// Accepts the values of labels, which include all names of namespaces.
-fn kubernetes_name(text: &str) -> Result<String, &'static str> {
-    let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
-    let is_valid = text.len() <= 63
-        && text.starts_with(is_alphanumeric)
-        && text.ends_with(is_alphanumeric)
-        && text.chars().all(|c| is_alphanumeric(c) || "-_.".contains(c));
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or("expected up to 63 letters and digits, with -, _ or . between them")
-}
-
 fn namespaced_name(text: &str) -> Result<(String, String), &'static str> {
     let (namespace, name) = text.split_once('/').ok_or("expected NAMESPACE/NAME")?;
     Ok((kubernetes_name(namespace)?, kubernetes_name(name)?))
@@ -154,9 +120,7 @@ pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), E
             .map(|(user, _)| user.to_owned()),
     );
     let config = Config {
-        kubernetes_host: args.kubernetes_host,
-        kubernetes_port: args.kubernetes_port,
-        service_account: args.service_account,
+        api_server: args.kubernetes.api_server(),
         resources: args.cluster.map(|cluster| ResourceConfig {
             namespace: args.namespace,
             only: args.only.map(KindChoice::kind),
@@ -181,18 +145,5 @@ pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), E
             Error::failed(error.to_string(), "run this command in a pod, or set --service-account")
         }),
         () = interrupts.recv() => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_those_that_kubernetes_accepts() {
-        assert!(kubernetes_name("my-cluster.1").is_ok());
-        for bad in ["", "-a", "a/b", "a b", &"a".repeat(64)] {
-            assert!(kubernetes_name(bad).is_err(), "{bad}");
-        }
     }
 }

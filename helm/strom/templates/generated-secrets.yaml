@@ -1,0 +1,69 @@
+{{- /* Without access to the cluster, the manifests have the generated Secrets without their keys, and a job adds these once. Argo CD and
+`kubectl apply` neither compare nor remove keys that a manifest has never had. */ -}}
+{{- if include "strom.without.lookup" . }}
+{{- with $secrets := include "strom.generated.secrets" . | fromJson }}
+{{- $name := printf "%s-secrets" (include "strom.fullname" $) }}
+{{- /* The Secret of the cluster has other keys, too. */}}
+{{- range omit $secrets "cluster" | values | sortAlpha }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ . }}
+  labels:
+    {{- include "strom.labels" $ | nindent 4 }}
+  annotations:
+    {{- include "strom.keep" $ | nindent 4 }}
+---
+{{- end }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "strom.labels" $ | nindent 4 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "strom.labels" $ | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: {{ values $secrets | sortAlpha | toJson }}
+    verbs: [get, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "strom.labels" $ | nindent 4 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }} }
+subjects:
+  - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace }} }
+---
+{{- $pod := include "strom.cli.spec" (dict "root" $ "name" "secrets" "script" (include "strom.generated.script" $) "offline" true "account" $name) }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- /* A job cannot change, so a changed one needs another name. */}}
+  name: {{ trunc 54 $name | trimSuffix "-" }}-{{ sha256sum $pod | trunc 8 }}
+  labels:
+    {{- include "strom.labels" $ | nindent 4 }}
+    app.kubernetes.io/component: secrets
+  annotations:
+    # Without pruning, the jobs of earlier syncs stay.
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        {{- include "strom.selector" $ | nindent 8 }}
+        app.kubernetes.io/component: secrets
+    spec:
+      {{- $pod | nindent 6 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,69 @@
+"""Renders the chart for an installation, for an upgrade, or without access to a cluster."""
+
+import pathlib
+import subprocess
+import tempfile
+
+from api import Api
+
+CHART = pathlib.Path(__file__).resolve().parents[3] / "helm/strom"
+
+
+class Skip(Exception):
+    """A program that the tests need is missing and cannot be installed."""
+
+
+def output(*command):
+    return subprocess.run(command, check=True, text=True, capture_output=True).stdout
+
+
+def value_sets():
+    """Returns {name: values files}: the defaults, the examples, and the files in ci/."""
+    ready = sorted(CHART.glob("values-*.yaml")) + sorted(CHART.glob("ci/*.yaml"))
+    return {"defaults": []} | {file.stem: [file] for file in ready}
+
+
+def settings(given):
+    return [word for value in given for word in ((value,) if value.startswith("--") else ("--set", value))]
+
+
+def template(helm, files, *more, objects=None, chart=CHART):
+    """Runs `helm template`. The chart can look up `objects`. If they are None, it has no access to a cluster."""
+    given = [word for file in files for word in ("-f", str(file))]
+    command = [helm, "template", "test", str(chart), "--namespace", "log", *given, *more]
+    if objects is None:
+        return subprocess.run(command, text=True, capture_output=True)
+    with tempfile.TemporaryDirectory() as directory, Api(objects, pathlib.Path(directory)) as api:
+        return subprocess.run([*command, "--dry-run=server", "--kubeconfig", str(api.kubeconfig)], text=True, capture_output=True)
+
+
+def render(helm, files, *more, chart=CHART):
+    """Renders an installation in an empty cluster."""
+    ran = template(helm, files, *more, objects=[], chart=chart)
+    ran.check_returncode()
+    return ran.stdout
+
+
+def upgrade(helm, given, change=lambda installed: None, before=()):
+    """Renders an upgrade of a release that was installed with the settings `before`. `change` can modify the installed
+    manifests first."""
+    installed = list(named(render(helm, [], *settings(before))).values())
+    change(installed)
+    return template(helm, [], "--is-upgrade", *settings(given), objects=installed)
+
+
+def check_rejected(helm, given, reason):
+    ran = template(helm, [], *settings(given), objects=[])
+    assert ran.returncode != 0, "the chart accepted the invalid values"
+    assert reason in ran.stderr, ran.stderr
+
+
+def named(text):
+    """Returns {(kind, name): manifest}."""
+    import yaml
+
+    return {(manifest["kind"], manifest["metadata"]["name"]): manifest for manifest in yaml.safe_load_all(text) if manifest}
+
+
+def pod_spec(found, tier):
+    return found["Deployment" if tier == "gateway" else "StatefulSet", f"test-strom-{tier}"]["spec"]["template"]["spec"]
