@@ -2,8 +2,9 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help setup run cluster image package check lint fmt doc bench bench-kafka compat chaos upgrade containers sim clean
-.PHONY: test test-rust test-clients test-object-store test-monitoring test-console test-drill test-chaos
+.PHONY: help setup run cluster image package release check lint fmt doc docs bench bench-kafka clean
+.PHONY: compat chaos drill upgrade containers tutorial soak sim
+.PHONY: test test-rust test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'
@@ -21,14 +22,14 @@ cluster: setup ## Build and start controllers, brokers and gateways as separate 
 	@cargo build --profile quick --locked --bin strom
 	@STROM_BIN=target/quick/strom scripts/cluster up --dir data/cluster --schema-registry $(SCHEMA_REGISTRY_PORT)
 
-image: setup ## Build the container image strom:latest (BASE_IMAGE=… sets the base)
-	@cargo build --release --locked --bin strom
-	@mkdir -p target/image && cp target/release/strom deploy/entrypoint deploy/start-scripts target/image/
-	docker build -f deploy/Dockerfile -t strom:latest $(if $(BASE_IMAGE),--build-arg BASE_IMAGE=$(BASE_IMAGE)) target/image
+image: ## Build the container image strom:latest (BASE_IMAGE=… sets the base, ARCH=amd64|arm64 the architecture)
+	@scripts/image
 
-package: setup ## Build a Debian package and a tar archive in target/package
-	@cargo build --release --locked --bin strom
+package: ## Build a Debian package and a tar archive in target/package (ARCH=amd64|arm64)
 	@scripts/package
+
+release: ## Build and test the packages, the image and the chart for amd64 and arm64 in target/dist
+	@scripts/release
 
 check: setup ## Format and lint the code, and run the tests that belong to your change
 	@scripts/check
@@ -38,6 +39,9 @@ test: setup ## Run the Rust, client, object store, monitoring and console tests,
 
 test-rust: setup ## Run the unit and integration tests, and the examples in comments
 	@scripts/test rust doc
+
+test-manual: setup ## Run the commands of the README and the tutorial, and check the links of the manual's site
+	@scripts/test manual
 
 test-clients: setup ## Run the short tests with Kafka clients
 	@scripts/test clients
@@ -62,18 +66,22 @@ sim: setup ## Run the deterministic simulator with SEEDS seeds (default: 500)
 	@cargo build -q -p strom-sim --locked
 	@target/debug/strom-sim --seeds $(SEEDS)
 
-lint: setup ## Check formatting, clippy, dependencies, shell scripts and Python
+lint: setup ## Check formatting, clippy, dependencies, shell scripts, Python and workflows
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --locked -- -D warnings
+	cargo clippy --workspace --all-targets --features strom-containers/docker --locked -- -D warnings
 	@scripts/lint-dependencies
 	@scripts/lint-shell
 	@scripts/lint-python
+	@scripts/lint-workflows
 
 fmt: ## Format the code
 	cargo fmt --all
 
 doc: setup ## Build the API documentation, and fail on warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
+
+docs: ## Build the manual as a site in target/site
+	@scripts/docs
 
 bench: setup ## Benchmark Strom against a minimal version of its data path
 	@scripts/bench
@@ -92,12 +100,22 @@ chaos: setup ## Inject faults into a cluster under load (30 minutes)
 	@scripts/setup-clients --chaos
 	@tests/chaos/run
 
+drill: setup ## Cause 26 incidents, and check that the tools name their causes (22 minutes)
+	@cargo build --locked --bin strom
+	@scripts/setup-clients --drill
+	@STROM_BIN=$(CURDIR)/target/debug/strom tests/drill/run
+
 upgrade: setup ## Test a rolling upgrade from the last release, and the downgrade
 	@scripts/upgrade-test
 
-containers: setup ## Run the chaos tests in containers, and test the Helm chart and its operator
-	@cargo build --release --locked --bin strom
-	@scripts/setup-docker && tests/deploy/containers/run && tests/deploy/helm/run && STROM_BIN=target/release/strom tests/deploy/operator/run
+containers: setup ## Test the image with faults, compose files and Testcontainers, and the Helm chart and its operator
+	@scripts/container-test
+
+tutorial: ## Run the commands of the README and the tutorial in a copy of the checkout, including their builds
+	@tests/manual/run --build
+
+soak: ## Upgrade a release on Kubernetes, and delete pods for an hour (LOAD_IMAGE="kind load image-archive")
+	@scripts/soak-test
 
 clean: ## Remove build output and the data of `make run` and `make cluster`
 	cargo clean

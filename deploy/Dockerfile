@@ -1,12 +1,13 @@
 # `make image` builds the binary outside of the image, so that the image needs no toolchain. BASE_IMAGE needs glibc, libstdc++, a
-# shell, coreutils, grep, sed and setpriv. The Helm chart also needs openssl to generate certificates, and OAUTHBEARER needs
-# ca-certificates to fetch keys from https:// addresses.
+# shell, coreutils, grep, sed and setpriv. The Helm chart also needs openssl to generate certificates, OAUTHBEARER needs
+# ca-certificates to fetch keys from https:// addresses, and Testcontainers needs bash and hostname.
 ARG BASE_IMAGE=debian:bookworm-slim
 FROM ${BASE_IMAGE}
 RUN { command -v openssl && test -e /etc/ssl/certs/ca-certificates.crt; } \
     || { apt-get update && apt-get install -y --no-install-recommends openssl ca-certificates && rm -rf /var/lib/apt/lists/*; } \
     || echo "WARNING: openssl or ca-certificates is missing. Without openssl, the Helm chart's internalTls needs existing certificates. Without ca-certificates, set SSL_CERT_FILE to use https:// addresses"
 COPY strom entrypoint start-scripts /usr/local/bin/
+COPY LICENSE THIRD-PARTY-LICENSES /usr/share/doc/strom/
 # Add the volumes, commands and scripts of other Kafka images, so that their compose files work unchanged. All users can write to
 # the volumes.
 RUN volumes="/var/lib/strom /bitnami/kafka/data /var/lib/kafka/data /tmp/kraft-combined-logs" \
@@ -17,7 +18,7 @@ RUN volumes="/var/lib/strom /bitnami/kafka/data /var/lib/kafka/data /tmp/kraft-c
       features producer-perf-test consumer-perf-test run-class; do \
       ln -sf /usr/local/bin/strom /usr/bin/kafka-$tool && ln -sf /usr/local/bin/strom /usr/bin/kafka-$tool.sh || exit 1; done \
     && for tool in cub ub; do ln -sf /usr/local/bin/strom /usr/bin/$tool || exit 1; done \
-    && for script in /usr/bin/kafka-storage /usr/bin/kafka-server-start /usr/bin/kafka-server-stop; do \
+    && for script in /usr/bin/kafka-storage /usr/bin/kafka-server-start /usr/bin/kafka-server-stop /usr/bin/zookeeper-server-start; do \
       ln -sf /usr/local/bin/start-scripts $script && ln -sf /usr/local/bin/start-scripts $script.sh || exit 1; done \
     && for script in /etc/kafka/docker/run /etc/confluent/docker/run /etc/confluent/docker/launch /opt/bitnami/scripts/kafka/run.sh /run.sh; do \
       ln -sf /usr/local/bin/start-scripts $script || exit 1; done \
@@ -27,6 +28,7 @@ RUN volumes="/var/lib/strom /bitnami/kafka/data /var/lib/kafka/data /tmp/kraft-c
       echo '#!/bin/sh' > $script && chmod +x $script || exit 1; done \
     && ln -s /usr/bin /opt/kafka/bin && ln -s /usr/bin /opt/bitnami/kafka/bin \
     && { command -v nc || ln -sf /usr/local/bin/strom /usr/bin/nc; }
+LABEL org.opencontainers.image.title=Strom org.opencontainers.image.licenses=Apache-2.0
 VOLUME /var/lib/strom
 # Ports: Kafka clients, schema registry, internal gRPC, admin server.
 EXPOSE 9092 8081 9190 9644

@@ -50,13 +50,13 @@ def free_ports(count: int) -> list[int]:
 
 
 @contextlib.contextmanager
-def server(command: list[str], port: int, log: pathlib.Path, **variables: str) -> Iterator[None]:
+def server(command: list[str], port: int, log: pathlib.Path, host: str = "127.0.0.1", **variables: str) -> Iterator[None]:
     """Runs a server until the end of the block."""
     with log.open("w") as output:
         process = subprocess.Popen(command, stdout=output, stderr=output, env=environment(**variables), cwd=log.parent)
     try:
         deadline = time.monotonic() + READY_S
-        while not answers(port):
+        while not answers(host, port):
             if process.poll() is not None or time.monotonic() > deadline:
                 raise RuntimeError(f"{command[0]} did not start:\n{log.read_text()[-2000:]}")
             time.sleep(0.1)
@@ -67,10 +67,10 @@ def server(command: list[str], port: int, log: pathlib.Path, **variables: str) -
         process.wait()
 
 
-def answers(port: int) -> bool:
+def answers(host: str, port: int) -> bool:
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
-        direct.open(f"http://127.0.0.1:{port}/", timeout=5).close()
+        direct.open(f"http://{host}:{port}/", timeout=5).close()
     except urllib.error.HTTPError as error:
         return error.code < 500
     except OSError:
@@ -93,8 +93,8 @@ def export_keys() -> None:
 
 
 @contextlib.contextmanager
-def seaweedfs(scratch: pathlib.Path, volume_mb: int = 64, volumes: int = 50) -> Iterator[int]:
-    """Yields the port. The server is full once it has this number of volumes."""
+def seaweedfs(scratch: pathlib.Path, volume_mb: int = 64, volumes: int = 50, host: str = "127.0.0.1") -> Iterator[int]:
+    """Yields the port of S3, which listens on `host`. The server is full once it has this number of volumes."""
     ports = free_ports(8)
     access, secret = KEYS
     identity = {"name": "test", "credentials": [{"accessKey": access, "secretKey": secret}], "actions": ["Admin"]}
@@ -103,12 +103,12 @@ def seaweedfs(scratch: pathlib.Path, volume_mb: int = 64, volumes: int = 50) -> 
     names += ["filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"]
     command = [str(VENV / "bin/weed"), "server", f"-dir={scratch}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]
     command += [f"-{name}={port}" for name, port in zip(names, ports, strict=True)]
-    command += ["-s3", f"-s3.config={scratch / 's3.json'}", "-s3.autoCreateBucket=false"]
+    command += ["-s3", f"-s3.ip.bind={host}", f"-s3.config={scratch / 's3.json'}", "-s3.autoCreateBucket=false"]
     command += ["-s3.port.iceberg=0", "-s3.port.lance=0"]
     # By default, it reports statistics to its authors.
     command += ["-master.telemetry=false", f"-master.telemetry.url=http://127.0.0.1:{ports[0]}/"]
     command += [f"-master.volumeSizeLimitMB={volume_mb}", f"-volume.max={volumes}"]
-    with server(command, ports[-1], scratch / "weed.log"):
+    with server(command, ports[-1], scratch / "weed.log", host):
         yield ports[-1]
 
 
@@ -120,13 +120,13 @@ def moto(scratch: pathlib.Path) -> Iterator[int]:
         yield port
 
 
-def client(service: str, port: int) -> Any:
+def client(service: str, port: int, host: str = "127.0.0.1") -> Any:
     import boto3
 
     access, secret = KEYS
     return boto3.client(
         service,
-        endpoint_url=f"http://127.0.0.1:{port}",
+        endpoint_url=f"http://{host}:{port}",
         region_name="us-east-1",
         aws_access_key_id=access,
         aws_secret_access_key=secret,

@@ -3,6 +3,7 @@
 mod layers;
 mod links;
 mod modules;
+mod releases;
 mod sources;
 mod style;
 mod test_files;
