@@ -23,11 +23,7 @@ impl IgnoredConfigs {
             if let Some(key) = idle
                 && self.warned.lock().insert((scope, key))
             {
-                warn!(
-                    key,
-                    ?scope,
-                    "a configuration key was set that has no effect in this version"
-                );
+                warn!(key, ?scope, "a configuration key was set that has no effect");
             }
         }
     }

@@ -50,7 +50,7 @@ pub(crate) struct ListenerSecurity {
     tls: Option<Arc<ListenerTls>>,
     /// Maps the subjects of certificates to user names.
     rules: PrincipalRules,
-    /// A warning has been logged about a client that earlier releases named differently.
+    /// A warning has been logged about a client that Strom 0.2 named differently.
     has_warned: AtomicBool,
     sasl: Option<Arc<Sasl>>,
 }
@@ -183,7 +183,7 @@ impl ListenerSecurity {
             warn!(
                 name,
                 former = former.principal.name(),
-                "ssl.principal.mapping.rules now names a client as Kafka does, and earlier releases named it differently: \
+                "ssl.principal.mapping.rules now names a client as Kafka does, and Strom 0.2 named it differently: \
                  to keep the former name, start the pattern with ^ and end it with $"
             );
         }

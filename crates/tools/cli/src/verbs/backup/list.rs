@@ -107,7 +107,7 @@ pub(super) async fn of_cluster(client: &Client, output: &mut Output) -> Result<(
     match client.describe_backup(None).await? {
         Some(backup) => show(&backup, output),
         None => Err(Error::failed(
-            "this cluster cannot describe its backup: it runs an older release, or is not Strom",
+            "this cluster cannot describe its backup: it runs Strom 0.3 or older, or is not Strom",
             "use --from with the address of the object store, or --config with the configuration file of a node",
         )),
     }
