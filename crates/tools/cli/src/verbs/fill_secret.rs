@@ -1,13 +1,17 @@
 //! `strom fill-secret`: stores the ids, passwords and certificates that a job of the Helm chart generates.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File};
+use std::io::{self, Read};
 
 use clap::Args;
 use strom_operator::{ExistingKeys, fill_secret};
 
 use crate::args::kubernetes::KubernetesArgs;
 use crate::exit::Error;
+
+/// The most that Kubernetes stores in a Secret.
+const VALUE_BYTES_MAX: u64 = 1 << 20;
 
 /// Add files to a Secret in Kubernetes
 ///
@@ -31,12 +35,12 @@ pub(crate) async fn run(args: FillSecretArgs) -> Result<(), Error> {
     let unusable = |file: &str, error| {
         Error::failed(
             format!("cannot use {file}: {error}"),
-            "check the file's permissions",
+            "check the file's size and permissions",
         )
     };
     let mut values = BTreeMap::new();
     for file in args.files {
-        let value = fs::read(&file).map_err(|error| unusable(&file, error))?;
+        let value = read_value(&file).map_err(|error| unusable(&file, error))?;
         values.insert(file, value);
     }
     let existing = match args.replace {
@@ -55,4 +59,29 @@ pub(crate) async fn run(args: FillSecretArgs) -> Result<(), Error> {
         fs::write(&file, value).map_err(|error| unusable(&file, error))?;
     }
     Ok(())
+}
+
+fn read_value(file: &str) -> io::Result<Vec<u8>> {
+    let mut value = Vec::new();
+    let mut limited = File::open(file)?.take(VALUE_BYTES_MAX + 1);
+    limited.read_to_end(&mut value)?;
+    match limited.limit() {
+        0 => Err(io::Error::other("a Secret holds at most 1 MiB")),
+        _ => Ok(value),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_no_secret_can_hold_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = || read_value(file.path().to_str().unwrap());
+        file.as_file().set_len(VALUE_BYTES_MAX).unwrap();
+        assert_eq!(read().unwrap().len(), 1 << 20);
+        file.as_file().set_len(VALUE_BYTES_MAX + 1).unwrap();
+        assert_eq!(read().unwrap_err().to_string(), "a Secret holds at most 1 MiB");
+    }
 }
