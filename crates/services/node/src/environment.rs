@@ -6,8 +6,10 @@ use strom_runtime::admin::{BuildInfo, GatewayReports, Report};
 use strom_runtime::telemetry::{LogFilter, MetricsExporter, PastTraces};
 use strom_runtime::{Clock, Health, Metrics, Shutdown};
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
-const READY_POLL: Duration = Duration::from_millis(10);
+const READY_POLL_MIN: Duration = Duration::from_millis(10);
+const READY_POLL_MAX: Duration = Duration::from_millis(500);
 
 /// The components that a node shares with its process.
 #[derive(Clone, Debug)]
@@ -52,10 +54,13 @@ impl Environment {
 
     /// Waits until the node is ready. Returns `false` if it is to stop instead.
     pub async fn ready(&self) -> bool {
+        let started = Instant::now();
         while self.health.ready().is_err() {
+            // A quick start is noticed at once, and a long wait for a quorum costs little.
+            let pause = (started.elapsed() / 10).clamp(READY_POLL_MIN, READY_POLL_MAX);
             tokio::select! {
                 () = self.shutdown.cancelled() => return false,
-                () = tokio::time::sleep(READY_POLL) => {}
+                () = tokio::time::sleep(pause) => {}
             }
         }
         true
