@@ -55,7 +55,7 @@ pub use object_store::{ObjectStoreService, ObjectStoreUrl};
 pub use offset_reset::OffsetReset;
 pub use registry::{Registry, registry};
 pub use remote_limits::RemoteLimits;
-pub use schemas::{SCHEMA_REGISTRY, SchemaValidation, SubjectNameStrategy, is_schema_config};
+pub use schemas::{SCHEMA_REGISTRY, SCHEMAS_TOPIC, SchemaValidation, SubjectNameStrategy, is_schema_config};
 pub use scope::Scope;
 pub use suggest::{nearest, suggest};
 pub use table::TableError;

@@ -2,6 +2,8 @@
 
 use crate::value::is_true;
 
+/// The default topic of Confluent's registry, of Karapace and of Strom's registry.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// Topic config: the topic belongs to Strom's schema registry.
 pub const SCHEMA_REGISTRY: &str = "strom.schema.registry";
 const KEY_VALIDATION: &str = "confluent.key.schema.validation";

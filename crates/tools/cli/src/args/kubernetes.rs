@@ -42,28 +42,3 @@ impl KubernetesArgs {
         }
     }
 }
-
-/// Accepts the values of labels, which include all names of namespaces.
-pub(crate) fn kubernetes_name(text: &str) -> Result<String, &'static str> {
-    let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
-    let is_valid = text.len() <= 63
-        && text.starts_with(is_alphanumeric)
-        && text.ends_with(is_alphanumeric)
-        && text.chars().all(|c| is_alphanumeric(c) || "-_.".contains(c));
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or("expected up to 63 letters and digits, with -, _ or . between them")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_those_that_kubernetes_accepts() {
-        assert!(kubernetes_name("my-cluster.1").is_ok());
-        for bad in ["", "-a", "a/b", "a b", &"a".repeat(64)] {
-            assert!(kubernetes_name(bad).is_err(), "{bad}");
-        }
-    }
-}

@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use strom_operator::{Config, Policy, Quantity, ResourceConfig, ResourceKind, VolumePolicy};
 use strom_types::WallMs;
 
-use crate::args::kubernetes::{KubernetesArgs, kubernetes_name};
+use crate::args::kubernetes::KubernetesArgs;
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
@@ -104,6 +104,18 @@ impl KindChoice {
     }
 }
 
+/// Accepts the values of labels, which include all names of namespaces.
+fn kubernetes_name(text: &str) -> Result<String, &'static str> {
+    let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
+    let is_valid = text.len() <= 63
+        && text.starts_with(is_alphanumeric)
+        && text.ends_with(is_alphanumeric)
+        && text.chars().all(|c| is_alphanumeric(c) || "-_.".contains(c));
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected up to 63 letters and digits, with -, _ or . between them")
+}
+
 fn namespaced_name(text: &str) -> Result<(String, String), &'static str> {
     let (namespace, name) = text.split_once('/').ok_or("expected NAMESPACE/NAME")?;
     Ok((kubernetes_name(namespace)?, kubernetes_name(name)?))
@@ -145,5 +157,18 @@ pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), E
             Error::failed(error.to_string(), "run this command in a pod, or set --service-account")
         }),
         () = interrupts.recv() => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_those_that_kubernetes_accepts() {
+        assert!(kubernetes_name("my-cluster.1").is_ok());
+        for bad in ["", "-a", "a/b", "a b", &"a".repeat(64)] {
+            assert!(kubernetes_name(bad).is_err(), "{bad}");
+        }
     }
 }

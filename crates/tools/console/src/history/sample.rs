@@ -142,12 +142,11 @@ impl TopicSample {
 
 impl GroupSample {
     fn of(group: &GroupOffsets, ends: &Offsets) -> Self {
-        let lags = group.lag_by_topic(ends);
         let committed = group.committed.as_ref();
         let committed = || committed.into_iter().flat_map(BTreeMap::values);
         GroupSample {
             has_members: !["Empty", "Dead"].contains(&group.group.state.as_str()),
-            lag: lags.map(|lags| lags.into_values().fold(0, i64::saturating_add)),
+            lag: group.lag(ends),
             partitions: committed().count(),
             committed: committed().fold(0, |sum, &offset| offset.saturating_add(sum)),
         }

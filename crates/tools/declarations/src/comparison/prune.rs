@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strom_config::SCHEMA_REGISTRY;
+use strom_config::{SCHEMA_REGISTRY, SCHEMAS_TOPIC};
 use strom_kafka_client::quotas::{USER, entity_name};
 use strom_kafka_client::users::mechanism_name;
 
@@ -86,7 +86,7 @@ impl Comparison<'_> {
 fn belongs_to_a_service(name: &str, topic: &TopicState) -> bool {
     topic.is_internal
         || name.starts_with("__")
-        || name == "_schemas"
+        || name == SCHEMAS_TOPIC
         || topic.configs.contains_key(SCHEMA_REGISTRY)
 }
 

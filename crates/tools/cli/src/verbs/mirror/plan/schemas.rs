@@ -1,12 +1,9 @@
 //! The steps that move the source's schema registry to this cluster.
 
-use strom_config::SCHEMA_REGISTRY;
+use strom_config::{SCHEMA_REGISTRY, SCHEMAS_TOPIC};
 
 use super::advice::Advice;
 use crate::kafka::TopicView;
-
-/// The default topic of Confluent's registry, of Karapace and of Strom's registry.
-const SCHEMAS_TOPIC: &str = "_schemas";
 
 /// `views` has all topics of the source, also those that the mirror does not select.
 pub(super) fn advise(views: &[TopicView], advice: &mut Advice) {
