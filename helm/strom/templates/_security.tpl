@@ -41,11 +41,11 @@ Arguments: (dict "root" $ "hosts" (list "kafka.example.com")). */}}
 {{- if and $tls.enabled $tls.existingSecret -}}
 {{- $pem := dig "data" "tls.crt" "" (lookup "v1" "Secret" .root.Release.Namespace $tls.existingSecret) | b64dec -}}
 {{- with regexFind "BEGIN CERTIFICATE-----[^-]+" $pem -}}
-{{- /* Helm cannot parse certificates, but their DNS names are plain text in the decoded bytes. */ -}}
+{{- /* Helm cannot parse certificates, but their DNS names are plain text in the decoded bytes, each after its length. */ -}}
 {{- $bytes := trimPrefix "BEGIN CERTIFICATE-----" . | nospace | b64dec -}}
 {{- $missing := list -}}
 {{- range $.hosts -}}
-{{- if not (or (contains . $bytes) (contains (regexReplaceAll "^[^.]+" . "*") $bytes)) -}}
+{{- if not (or (contains (printf "%c%s" (len .) .) $bytes) (contains (regexReplaceAll "^[^.]+" . "*") $bytes)) -}}
 {{- $missing = append $missing . -}}
 {{- end -}}
 {{- end -}}

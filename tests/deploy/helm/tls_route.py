@@ -81,10 +81,11 @@ def check_certificates(helm):
         assert b"does match" in ran.stdout, ran
     existing = "--set", "tls.existingSecret=test-strom-tls"
     template(helm, FILES, *existing, objects=[secret]).check_returncode()
-    without_brokers = output("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", os.devnull, "-subj", "/CN=test",
-                             "-addext", "subjectAltName=DNS:kafka.example.com")
-    secret["data"]["tls.crt"] = base64.b64encode(without_brokers.encode()).decode()
-    assert "not valid for broker-0.kafka.example.com" in template(helm, FILES, *existing, objects=[secret]).stderr
+    for name, missing in (("kafka.example.com", "broker-0.kafka.example.com"), ("*.kafka.example.com", "kafka.example.com")):
+        incomplete = output("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", os.devnull, "-subj", "/CN=test",
+                            "-addext", f"subjectAltName=DNS:{name}")
+        secret["data"]["tls.crt"] = base64.b64encode(incomplete.encode()).decode()
+        assert f"not valid for {missing}" in template(helm, FILES, *existing, objects=[secret]).stderr, name
 
 
 def served_schemas(release, channel):
