@@ -16,3 +16,7 @@ case $machine in
 esac
 cross=
 [[ $machine == "$(uname -m)" ]] || cross=$machine-linux-gnu-
+
+install_cross() { # install_cross PACKAGE: installs its variant for the other architecture, if there is one
+  [[ -z $cross ]] || scripts/install-packages "$1-${machine/_/-}-linux-gnu"
+}
