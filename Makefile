@@ -13,7 +13,7 @@ setup: ## Install the build dependencies and compile RocksDB
 	@scripts/setup
 
 run: setup ## Build and start a standalone node on 127.0.0.1:9092, with a schema registry on port 8081
-	@echo "Building strom. The first build takes several minutes."
+	@echo "Building strom. The first build also compiles all dependencies."
 	@cargo build --profile quick --locked --bin strom
 	@target/quick/strom standalone --data-dir data/standalone
 
