@@ -10,10 +10,11 @@ with a gateway uses broker-gateway-ID, so that running pods keep their certifica
 {{- end -}}
 {{- end -}}
 
-{{/* Names of a tier's certificates, one per line. All pods of a StatefulSet have the same volumes, so each broker gets all of them. */}}
+{{/* Names of a tier's certificates, one per line. All pods of a StatefulSet have the same volumes, so each broker gets all of them.
+.brokers overrides the number of brokers. */}}
 {{- define "strom.internal.names" -}}
 {{- if eq .tier "broker" }}
-{{- range $i := until (include "strom.replicas" . | int) }}
+{{- range $i := until (.brokers | default (include "strom.replicas" .) | int) }}
 broker-{{ if include "strom.broker.gateway" $ }}gateway-{{ end }}{{ add (int $.values.nodeIdBase) $i }}
 {{- end }}
 {{- else }}

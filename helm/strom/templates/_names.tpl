@@ -73,6 +73,13 @@ all pods, so it only changes when a single controller becomes a quorum of severa
 {{- lookup "apps/v1" $kind .root.Release.Namespace (printf "%s-%s" (include "strom.fullname" .root) .tier) | toJson -}}
 {{- end -}}
 
+{{/* Number of brokers, including those that this upgrade removes. Their objects stay until the next upgrade, because Helm 3 cannot roll
+back a failed upgrade whose manifests lack an object that still exists. */}}
+{{- define "strom.brokers.in.upgrade" -}}
+{{- $tier := dict "root" . "tier" "broker" -}}
+{{- max (include "strom.replicas" $tier) (dig "spec" "replicas" 0 (include "strom.live" $tier | fromJson)) -}}
+{{- end -}}
+
 {{/* Number of pods of a tier. Keeps the number that an autoscaler or `kubectl scale` has set, until replicaCount changes. */}}
 {{- define "strom.replicas" -}}
 {{- $values := index .root.Values .tier -}}

@@ -177,7 +177,7 @@ spec:
     {{- end }}
 {{- end }}
 {{- if .Values.gateway.perBrokerServices }}
-{{- range $i := until $brokers }}
+{{- range $i := until (include "strom.brokers.in.upgrade" . | int) }}
 {{- $id := add (int $.Values.broker.nodeIdBase) $i }}
 ---
 apiVersion: v1

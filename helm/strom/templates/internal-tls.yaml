@@ -6,8 +6,9 @@
 {{- $authority := include "strom.authority" (dict "root" . "name" $name) | fromJson }}
 {{ include "strom.authority.secret" (dict "root" . "name" $name "authority" $authority) }}
 {{- else if eq $source "cert-manager" }}
+{{- $brokers := include "strom.brokers.in.upgrade" . }}
 {{- range $tier := list "controller" "broker" "gateway" }}
-{{- range $name := include "strom.internal.names" (dict "root" $ "tier" $tier "values" (index $.Values $tier)) | trim | splitList "\n" }}
+{{- range $name := include "strom.internal.names" (dict "root" $ "tier" $tier "values" (index $.Values $tier) "brokers" $brokers) | trim | splitList "\n" }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate

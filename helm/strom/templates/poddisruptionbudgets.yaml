@@ -1,7 +1,6 @@
-{{- /* A tier with a single pod gets no budget, because it would block every drain of its node. */ -}}
+{{- /* With maxUnavailable, the budget of a tier with a single pod blocks no drain. */ -}}
 {{- if .Values.podDisruptionBudget.enabled }}
 {{- range $tier := list "controller" "broker" "gateway" }}
-{{- if gt (include "strom.zones.replicas" (list $ $tier (index $.Values $tier).replicaCount) | int) 1 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -16,6 +15,5 @@ spec:
     matchLabels:
       {{- include "strom.selector" $ | nindent 6 }}
       app.kubernetes.io/component: {{ $tier }}
-{{- end }}
 {{- end }}
 {{- end }}
