@@ -41,11 +41,13 @@ Arguments: (dict "root" $ "hosts" (list "kafka.example.com")). */}}
 {{- if and $tls.enabled $tls.existingSecret -}}
 {{- $pem := dig "data" "tls.crt" "" (lookup "v1" "Secret" .root.Release.Namespace $tls.existingSecret) | b64dec -}}
 {{- with regexFind "BEGIN CERTIFICATE-----[^-]+" $pem -}}
-{{- /* Helm cannot parse certificates, but their DNS names are plain text in the decoded bytes, each after its length. */ -}}
+{{- /* Helm cannot parse certificates, but their DNS names are plain text in the decoded bytes, each after the tag 0x82 and its
+length. A length of 128 or more is encoded differently, but such a name is too long to be mistaken for the subject's. */ -}}
 {{- $bytes := trimPrefix "BEGIN CERTIFICATE-----" . | nospace | b64dec -}}
 {{- $missing := list -}}
 {{- range $.hosts -}}
-{{- if not (or (contains (printf "%c%s" (len .) .) $bytes) (contains (regexReplaceAll "^[^.]+" . "*") $bytes)) -}}
+{{- $encoded := lt (len .) 128 | ternary (printf "\x82%c%s" (len .) .) . -}}
+{{- if not (or (contains $encoded $bytes) (contains (regexReplaceAll "^[^.]+" . "*") $bytes)) -}}
 {{- $missing = append $missing . -}}
 {{- end -}}
 {{- end -}}

@@ -16,7 +16,7 @@ defaults for this section. */}}
 {{- define "strom.tls.route.hosts" -}}
 {{- $route := include "strom.tls.route" . | fromJson -}}
 {{ .Values.gateway.external.host }}
-{{- range $i := until (include "strom.replicas" (dict "root" . "tier" "broker") | int) }}
+{{- range $i := until (include "strom.brokers.in.upgrade" . | int) }}
 {{ replace "{id}" (add (int $.Values.broker.nodeIdBase) $i | toString) $route.brokerHost }}
 {{- end }}
 {{- end -}}

@@ -1,4 +1,3 @@
-{{- /* With maxUnavailable, the budget of a tier with a single pod blocks no drain. */ -}}
 {{- if .Values.podDisruptionBudget.enabled }}
 {{- range $tier := list "controller" "broker" "gateway" }}
 ---
@@ -11,6 +10,10 @@ metadata:
     app.kubernetes.io/component: {{ $tier }}
 spec:
   maxUnavailable: 1
+  {{- /* Otherwise, a single pod would block a drain while it is not ready. */}}
+  {{- if eq (include "strom.replicas" (dict "root" $ "tier" $tier)) "1" }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels:
       {{- include "strom.selector" $ | nindent 6 }}

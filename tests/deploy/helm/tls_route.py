@@ -73,6 +73,13 @@ def check_other_names(helm):
         assert few[key] == many[key], key
 
 
+def check_removed_brokers(helm):
+    """Their routes stay until the next upgrade, for a rollback with Helm 3."""
+    installed = rendered(helm, "broker.replicaCount=16")
+    ran = template(helm, FILES, "--is-upgrade", *settings(["broker.replicaCount=15"]), objects=list(installed.values()))
+    assert len(routes(installed)) == len(routes(named(ran.stdout))) == 2, ran.stderr
+
+
 def check_certificates(helm):
     """The chart's certificate is valid for all names. An existing certificate is rejected if it is not."""
     secret = rendered(helm, "tls.issuerRef=null")["Secret", "test-strom-tls"]
@@ -81,11 +88,17 @@ def check_certificates(helm):
         assert b"does match" in ran.stdout, ran
     existing = "--set", "tls.existingSecret=test-strom-tls"
     template(helm, FILES, *existing, objects=[secret]).check_returncode()
-    for name, missing in (("kafka.example.com", "broker-0.kafka.example.com"), ("*.kafka.example.com", "kafka.example.com")):
-        incomplete = output("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", os.devnull, "-subj", "/CN=test",
-                            "-addext", f"subjectAltName=DNS:{name}")
-        secret["data"]["tls.crt"] = base64.b64encode(incomplete.encode()).decode()
-        assert f"not valid for {missing}" in template(helm, FILES, *existing, objects=[secret]).stderr, name
+
+    def error(host, *names):
+        certificate = output("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", os.devnull, "-subj", f"/CN={HOSTS[0]}",
+                             "-addext", "subjectAltName=" + ",".join(f"DNS:{name}" for name in names))
+        secret["data"]["tls.crt"] = base64.b64encode(certificate.encode()).decode()
+        return template(helm, FILES, *existing, "--set", f"gateway.external.host={host}", objects=[secret]).stderr
+
+    assert f"not valid for {HOSTS[1]}" in error(HOSTS[0], HOSTS[0])
+    assert f"not valid for {HOSTS[0]}" in error(HOSTS[0], f"*.{HOSTS[0]}")
+    for host in (HOSTS[0], f"{'a' * 60}.{'b' * 60}.example.com"):
+        assert not error(host, host, f"*.{host}"), host
 
 
 def served_schemas(release, channel):
@@ -129,6 +142,7 @@ def checks(helm):
     return {
         "TLSRoute: path of a client": (check_path_of_a_client, helm),
         "TLSRoute: other names": (check_other_names, helm),
+        "TLSRoute: removed brokers": (check_removed_brokers, helm),
         "TLSRoute: certificates": (check_certificates, helm),
         "TLSRoute: schemas of the Gateway API": (check_schemas, helm),
     } | {f"rejected: a TLSRoute with {name}": (check_rejected, helm, [f"--values={FILES[0]}", given], reason)
