@@ -123,12 +123,18 @@ class Soak:
 
     def wait_for_restore_point(self) -> None:
         now = datetime.datetime.now(datetime.UTC)
+        if self.load.stopping.is_set():
+            # A cluster without changes takes no restore points.
+            strom("topic", "create", "last-change")
 
         def is_taken() -> bool:
-            # Reads the object store. The command fails until the first restore point is there.
-            script = "strom backup list --config /etc/strom/broker.properties -o json || true"
-            listed = kubectl("exec", f"{RELEASE}-broker-0", "--", "sh", "-c", script)
-            return bool(listed) and datetime.datetime.fromisoformat(json.loads(listed)["last"]) > now
+            try:
+                listed = kubectl("exec", f"{RELEASE}-broker-0", "--", "strom", "backup", "list", "--config=/etc/strom/broker.properties", "-o", "json")
+            except AssertionError as error:
+                # The command reads the object store, and fails until the first restore point is there.
+                print(f"kubernetes: {error}", flush=True)
+                return False
+            return datetime.datetime.fromisoformat(json.loads(listed)["last"]) > now
 
         wait_for("a new restore point", is_taken)
 
@@ -163,11 +169,14 @@ class Soak:
             component, name = chance.choice(victims) if deleted else ("controller", active)
             assert_no_restarts()
             seen = len(self.load.latencies)
+            deleted["active controller" if name == active_controller() else component] += 1
             kubectl("delete", "pod", name)
-            deleted[component] += 1
             wait_for("the pod is replaced", lambda: len(pods()[component]) == 3)
             self.wait_updated()
             self.cluster.wait_in_sync(TOPIC, WAIT_MAX)
+            if active_controller() in spared:
+                # Otherwise, no later deletion would hit the active controller.
+                strom("quorum", "transfer-leader")
             self.load.wait_acked(PAUSE * RECORDS_PER_SECOND, PAUSE + WAIT_MAX)
             if (slowest := max(self.load.latencies[seen:])) > self.ack_max:
                 print(f"kubernetes: {time.strftime('%T')} after {name} was deleted, an acknowledgement took {slowest:.1f} s", flush=True)
