@@ -14,6 +14,10 @@ from chaos.load import EpochBumps, Load, read_all
 from chaos.old_versions import OldVersions
 
 NODES = Cluster.nodes
+# The loads before a power failure: bytes of a record, records per second of each producer, and how many are acknowledged.
+# Medium records move from the write-ahead log to the segments without a sync. Large ones go to the segments directly.
+# Small ones are only in the write-ahead log.
+POWER_LOADS = [(10_000, 200, (400, 900)), (600_000, 20, (10, 30)), (1000, 200, (200, 900))]
 
 
 def check_history(context, cluster, load, history, name):
@@ -186,8 +190,10 @@ def power(context, rounds=10, quick=False):
     cluster.create_topic(topic)
     cut = collections.Counter()
     for number in range(rounds):
-        load = Load(cluster, history, topic, f"{context.run_id}{number}", rate=200, consumers=0, size=1000).start()
-        load.wait_acked(rng.randrange(200, 900), 120)
+        size, rate, records = POWER_LOADS[number % len(POWER_LOADS)]
+        load = Load(cluster, history, topic, f"{context.run_id}{number}", rate=rate, consumers=0, size=size,
+                    more={"compression.type": "none"}).start()
+        load.wait_acked(rng.randrange(*records), 120)
         for pid in cluster.pids().values():
             os.kill(pid, signal.SIGKILL)
         load.stopping.set()
@@ -204,4 +210,6 @@ def power(context, rounds=10, quick=False):
         cluster.wait_in_sync(topic)
         figures = check_history(context, cluster, load, history, "power")
         history.events = [e for e in history.events if e["proc"] != "final"]
+    if rounds >= len(POWER_LOADS) and not cut["cut_bytes"]:
+        raise ScenarioFailed("no power failure has lost unsynced data, so the scenario has only tested kills")
     return {**figures, "rounds": rounds, "cuts": dict(cut), "acked_lost": 0}
