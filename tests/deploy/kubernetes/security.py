@@ -147,7 +147,8 @@ class Security:
             assert time.monotonic() < deadline, "the gateway still uses the old certificate"
             time.sleep(2)
         assert TOPIC in self.topics(self.cluster.login)
-        assert kubectl(*services) == pods, "pods were replaced to renew the certificate"
+        # A gateway from the previous step may still have been stopping.
+        assert set(kubectl(*services).split()) <= set(pods.split()), "pods were replaced to renew the certificate"
 
     def changed_password(self):
         """After a password change, open connections continue and new ones need the new password."""
