@@ -139,16 +139,19 @@ class Security:
 
     def renewed_certificate(self):
         """Each upgrade creates a new certificate, which running gateways reload."""
-        services = ["get", "pods", "-o", "name", "-l", "app.kubernetes.io/component in (controller, broker, gateway)"]
-        before, pods = self.certificate(), kubectl(*services)
+        def pod_ids() -> set[str]:
+            # A gateway from the previous step may still be stopping.
+            listed = kubectl("get", "pods", "-o", "json", "-l", "app.kubernetes.io/component in (controller, broker, gateway)")
+            return {pod["metadata"]["uid"] for pod in json.loads(listed)["items"] if "deletionTimestamp" not in pod["metadata"]}
+
+        before, pods = self.certificate(), pod_ids()
         self.upgrade()
         deadline = time.monotonic() + RENEWED_MAX
         while self.certificate() == before:
             assert time.monotonic() < deadline, "the gateway still uses the old certificate"
             time.sleep(2)
         assert TOPIC in self.topics(self.cluster.login)
-        # A gateway from the previous step may still have been stopping.
-        assert set(kubectl(*services).split()) <= set(pods.split()), "pods were replaced to renew the certificate"
+        assert pod_ids() == pods, "pods were replaced to renew the certificate"
 
     def changed_password(self):
         """After a password change, open connections continue and new ones need the new password."""
