@@ -226,7 +226,11 @@ impl ControllerCore {
             wall,
         };
         if let Some((broker, epoch)) = self.sessions.next_to_fence(&self.image, now) {
-            next.events.push(CoreEvent::Fencing { broker, epoch });
+            next.events.push(if self.shutdown_at.contains_key(&broker) {
+                CoreEvent::BrokerStopped(broker)
+            } else {
+                CoreEvent::Fencing { broker, epoch }
+            });
             let command = Command::ChangeBroker(BrokerChange::fence(broker, epoch));
             self.run(command, None, &mut work, &mut next);
         } else {

@@ -189,7 +189,7 @@ impl ActiveController {
                 self.leadership.core().restore_point_report(id, report, now);
             }
             Request::BrokerDied(id, epoch) => {
-                warn!(
+                info!(
                     broker = id.get(),
                     epoch = epoch.get(),
                     "the broker's process is gone"
@@ -301,6 +301,7 @@ impl ActiveController {
                     "fencing a silent broker"
                 );
             }
+            CoreEvent::BrokerStopped(id) => info!(broker = id.get(), "the broker has shut down"),
             CoreEvent::UncleanElection(partitions) => {
                 let count = u64::try_from(partitions.len()).unwrap_or(u64::MAX);
                 self.metrics.unclean_elections.inc_by(count);

@@ -65,7 +65,7 @@ impl Metrics {
         registry.register(|registry| {
             registry.register(
                 "strom_controller_broker_fencings",
-                "Brokers fenced because their session expired or their process ended",
+                "Brokers fenced because their session expired or their process ended, without a controlled shutdown",
                 metrics.fencings.clone(),
             );
             registry.register(

@@ -26,7 +26,6 @@ const WARNINGS_ABOUT_STOPPED_PROCESSES: &[&str] = &[
     "a fetch stream broke",
     "cannot follow a leader",
     "the controlled shutdown has timed out",
-    "the broker's process is gone",
     "fencing a silent broker",
 ];
 

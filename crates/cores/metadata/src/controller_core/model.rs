@@ -23,10 +23,10 @@ pub struct Answer {
 /// Events that operators find in the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CoreEvent {
-    Fencing {
-        broker: BrokerId,
-        epoch: BrokerEpoch,
-    },
+    /// The session of a broker has ended without a controlled shutdown.
+    Fencing { broker: BrokerId, epoch: BrokerEpoch },
+    /// The session of a broker has ended after a controlled shutdown. It is fenced too, but nothing has failed.
+    BrokerStopped(BrokerId),
     /// The new leaders of these partitions may lack committed records.
     UncleanElection(Vec<TopicIdPartition>),
     /// A gateway had no stream for longer than its grace period.

@@ -393,6 +393,30 @@ fn a_controlled_shutdown_waits_until_other_brokers_have_applied_it() {
 }
 
 #[test]
+fn the_end_of_a_controlled_shutdown_is_not_reported_as_a_failure() {
+    for has_new_leader in [false, true] {
+        let mut node = Node::leading(&[1, 2, 3].map(TestBroker::active));
+        node.heartbeat(1, 1, |request| request.want_shutdown = true);
+        node.commit_all(1);
+        if has_new_leader {
+            node.core.lost_leadership();
+            node.core
+                .became_leader(node.image.clone(), "", FIRST_LEVEL, at(2));
+        }
+        let mut exit = |broker| {
+            let epoch = node.image.broker(broker).expect("registered").epoch;
+            node.core.broker_died(broker, epoch);
+            let next = node.next(3);
+            node.commit(&next.batch.expect("a fence"), 3);
+            assert!(node.image.broker(broker).expect("registered").fenced);
+            next.events
+        };
+        assert_eq!(exit(BrokerId(1)), [CoreEvent::BrokerStopped(BrokerId(1))]);
+        assert!(matches!(exit(BrokerId(2))[..], [CoreEvent::Fencing { .. }]));
+    }
+}
+
+#[test]
 fn heartbeats_report_offline_directories_and_damage() {
     let mut node = Node::leading(&[1, 2].map(TestBroker::active));
     node.create("t", 1, &[1, 2]);
