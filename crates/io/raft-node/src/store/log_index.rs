@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use raft::eraftpb::Entry;
 
 use crate::store::SizeLimit;
@@ -75,7 +76,12 @@ impl LogIndex {
             }
             self.last = entry.index;
             self.tail_bytes += size(entry);
-            self.tail.push_back(entry.clone());
+            // A follower's entry is a slice of a receive buffer, and would keep the whole buffer in memory.
+            self.tail.push_back(Entry {
+                data: Bytes::copy_from_slice(&entry.data),
+                context: Bytes::copy_from_slice(&entry.context),
+                ..entry.clone()
+            });
         }
         while self.tail_bytes > TAIL_BYTES_MAX || self.tail.len() > TAIL_ENTRIES_MAX {
             let Some(entry) = self.tail.pop_front() else { break };
@@ -128,5 +134,26 @@ impl LogIndex {
             .take_while(|entry| entry.index < high && limit.admits(entry))
             .cloned();
         Some(found.collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cached_entry_does_not_keep_its_receive_buffer() {
+        let buffer = Bytes::from((0..=u8::MAX).collect::<Vec<_>>());
+        let received = || Entry {
+            index: 1,
+            term: 1,
+            data: buffer.slice(10..20),
+            context: buffer.slice(20..24),
+            ..Entry::default()
+        };
+        let mut log = LogIndex::new((0, 0));
+        log.append(&[received()]);
+        assert!(buffer.is_unique());
+        assert_eq!(log.tail, [received()]);
     }
 }

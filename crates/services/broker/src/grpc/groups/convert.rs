@@ -4,6 +4,7 @@ pub(super) mod consumer;
 pub(super) mod share;
 pub(super) mod streams;
 
+use bytes::Bytes;
 use strom_groups as core;
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
@@ -14,10 +15,15 @@ pub(super) fn codes(errors: Vec<ErrorCode>) -> Vec<i32> {
     errors.into_iter().map(|error| error as i32).collect()
 }
 
+/// A copy of bytes that a member keeps. They are a slice of a receive buffer, which would otherwise stay in memory too.
+fn detached(received: &Bytes) -> Bytes {
+    Bytes::copy_from_slice(received)
+}
+
 pub(super) fn join(request: v1::JoinGroupRequest) -> core::JoinGroup {
     let protocols = request.protocols.into_iter().map(|protocol| core::Protocol {
         name: protocol.name,
-        metadata: protocol.metadata,
+        metadata: detached(&protocol.metadata),
     });
     core::JoinGroup {
         group_id: request.group_id,
@@ -60,7 +66,7 @@ pub(super) fn sync(request: v1::SyncGroupRequest) -> core::SyncGroup {
         .into_iter()
         .map(|given| core::MemberAssignment {
             member_id: given.member_id,
-            assignment: given.assignment,
+            assignment: detached(&given.assignment),
         });
     core::SyncGroup {
         group_id: request.group_id,
@@ -203,5 +209,32 @@ pub(super) fn listed(group: &core::ListedGroup) -> v1::ListedGroup {
         protocol_type: group.protocol_type.to_string(),
         state: group.state.name().to_owned(),
         group_type: group.group_type.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_do_not_keep_receive_buffers() {
+        let buffer = Bytes::from((0..=u8::MAX).collect::<Vec<_>>());
+        let joined = join(v1::JoinGroupRequest {
+            protocols: vec![v1::GroupProtocol {
+                metadata: buffer.slice(1..3),
+                ..Default::default()
+            }],
+            ..Default::default()
+        });
+        let synced = sync(v1::SyncGroupRequest {
+            assignments: vec![v1::MemberAssignment {
+                assignment: buffer.slice(3..5),
+                ..Default::default()
+            }],
+            ..Default::default()
+        });
+        assert!(buffer.is_unique());
+        assert_eq!(*joined.protocols[0].metadata, [1, 2]);
+        assert_eq!(*synced.assignments[0].assignment, [3, 4]);
     }
 }
