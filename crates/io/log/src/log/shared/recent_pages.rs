@@ -11,7 +11,7 @@ use strom_locks::Mutex;
 
 use crate::storage::StorageFile;
 
-/// Limits the memory for small writes to many logs.
+/// Limits the memory for small writes to many logs, to 2 MiB.
 const WRITES_MAX: usize = 1 << 16;
 
 /// The latest writes to the segments of a directory.
@@ -44,13 +44,13 @@ impl RecentPages {
     /// Records a write.
     pub(crate) fn add(&self, file: &Arc<dyn StorageFile>, bytes: Range<u64>) {
         let mut writes = self.writes.lock();
-        writes.bytes += bytes.end - bytes.start;
-        let file = Arc::downgrade(file);
-        writes.entries.push_back(SegmentRange { file, bytes });
-        if writes.entries.len() > WRITES_MAX {
+        if writes.entries.len() == WRITES_MAX {
             // The kernel decides about these pages.
             writes.take_oldest();
         }
+        writes.bytes += bytes.end - bytes.start;
+        let file = Arc::downgrade(file);
+        writes.entries.push_back(SegmentRange { file, bytes });
     }
 
     /// Drops the oldest pages above the limit. This may start to write them back, so no append should wait for it.
@@ -128,6 +128,7 @@ mod tests {
         for start in 0..=WRITES_MAX as u64 {
             recent.add(&file, start..start);
         }
-        assert_eq!(recent.writes.lock().entries.len(), WRITES_MAX);
+        let entries = &recent.writes.lock().entries;
+        assert_eq!((entries.len(), entries.capacity()), (WRITES_MAX, WRITES_MAX));
     }
 }
