@@ -20,8 +20,6 @@ use super::stall_detector::StallDetector;
 
 /// Linux's `IOV_MAX`.
 const CHUNKS_PER_WRITE_MAX: usize = 1024;
-/// No page is smaller.
-const PAGE: u64 = 4096;
 
 #[derive(Debug)]
 pub(super) struct DiskFile {
@@ -84,8 +82,9 @@ impl StorageFile for DiskFile {
 
     // The kernel drops clean pages, and starts to write dirty ones. If it ignores this advice, only time is lost.
     fn start_write_back(&self, bytes: Range<u64>) {
-        // Only whole pages: the rest of the last one will be read next.
-        let (from, end) = (bytes.start & !(PAGE - 1), bytes.end & !(PAGE - 1));
+        // Only whole pages: the rest of the last one will be read next. On arm64, a page can have up to 64 KiB.
+        let page = rustix::param::page_size() as u64;
+        let (from, end) = (bytes.start & !(page - 1), bytes.end & !(page - 1));
         if let Some(len) = NonZeroU64::new(end.saturating_sub(from)) {
             let _ = rustix::fs::fadvise(self.file(), from, Some(len), Advice::DontNeed);
         }
