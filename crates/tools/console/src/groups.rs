@@ -53,8 +53,9 @@ impl Groups {
 impl Group {
     fn of(offsets: GroupOffsets, ends: &Offsets) -> Self {
         let uncommitted_partitions = offsets.uncommitted_partitions(ends);
-        let lag = offsets.lag(ends);
-        let lag_by_topic = offsets.lag_by_topic(ends).unwrap_or_default();
+        let lag_by_topic = offsets.lag_by_topic(ends);
+        let lag = (lag_by_topic.as_ref()).map(|lags| lags.values().copied().fold(0, i64::saturating_add));
+        let lag_by_topic = lag_by_topic.unwrap_or_default();
         let listed = offsets.group;
         Group {
             group: listed.group,
