@@ -34,6 +34,12 @@ def kubectl(*words):
     return output("kubectl", "-n", NAMESPACE, *words)
 
 
+def staying_pods(*selectors: str) -> list[dict]:
+    """The metadata of the selected pods, without those that are stopping."""
+    pods = (pod["metadata"] for pod in json.loads(kubectl("get", "pods", *selectors, "-o", "json"))["items"])
+    return [pod for pod in pods if "deletionTimestamp" not in pod]
+
+
 def strom(*arguments):
     return kubectl("exec", f"deploy/{RELEASE}-gateway", "--", "strom", *arguments)
 
@@ -140,9 +146,7 @@ class Security:
     def renewed_certificate(self):
         """Each upgrade creates a new certificate, which running gateways reload."""
         def pod_ids() -> set[str]:
-            # A gateway from the previous step may still be stopping.
-            listed = kubectl("get", "pods", "-o", "json", "-l", "app.kubernetes.io/component in (controller, broker, gateway)")
-            return {pod["metadata"]["uid"] for pod in json.loads(listed)["items"] if "deletionTimestamp" not in pod["metadata"]}
+            return {pod["uid"] for pod in staying_pods("-l", "app.kubernetes.io/component in (controller, broker, gateway)")}
 
         before, pods = self.certificate(), pod_ids()
         self.upgrade()

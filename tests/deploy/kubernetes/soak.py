@@ -18,7 +18,7 @@ import tempfile
 import time
 
 import s3
-from security import NAMESPACE, PORT, RELEASE, TOPIC, kubectl, output, strom
+from security import NAMESPACE, PORT, RELEASE, TOPIC, kubectl, output, staying_pods, strom
 from volumes import WAIT_MAX, wait_for
 
 RECORDS_PER_SECOND, RECORD_BYTES = 200, 1000
@@ -42,9 +42,8 @@ def active_controller() -> str:
 def pods() -> dict[str, list[str]]:
     """The names of the running pods, by component."""
     found = collections.defaultdict(list)
-    for pod in json.loads(kubectl("get", "pods", "--field-selector=status.phase=Running", "-o", "json"))["items"]:
-        if "deletionTimestamp" not in pod["metadata"]:
-            found[pod["metadata"]["labels"]["app.kubernetes.io/component"]].append(pod["metadata"]["name"])
+    for pod in staying_pods("--field-selector=status.phase=Running"):
+        found[pod["labels"]["app.kubernetes.io/component"]].append(pod["name"])
     return found
 
 
