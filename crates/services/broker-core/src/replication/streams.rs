@@ -74,6 +74,14 @@ impl Streams {
             .is_some_and(|stream| !stream.stop.is_triggered())
     }
 
+    /// For tests: whether the stream is broken, and its task still runs.
+    #[cfg(any(test, feature = "test-hooks"))]
+    pub fn is_ending(&self, follower: BrokerId) -> bool {
+        let open = self.open.lock();
+        open.get(&follower)
+            .is_some_and(|stream| stream.stop.is_triggered() && stream.ownership.try_lock().is_err())
+    }
+
     /// For tests: breaks all open streams.
     #[cfg(any(test, feature = "test-hooks"))]
     pub fn break_all(&self) {

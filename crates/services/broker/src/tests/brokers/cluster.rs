@@ -404,10 +404,11 @@ impl Cluster {
             let open = || to.replication.streams.is_open(from.id);
             eventually(|| format!("{follower} follows {leader}"), open).await;
         }
-        self.node(follower)
-            .peers
-            .serve_local(&endpoint(leader), Routes::default());
-        self.node(leader).replication.streams.break_all();
+        from.peers.serve_local(&endpoint(leader), Routes::default());
+        to.replication.streams.break_all();
+        // Until its task has noticed, a stream still sends new records.
+        let has_ended = || !to.replication.streams.is_ending(from.id);
+        eventually(|| format!("the stream of {follower} ends"), has_ended).await;
     }
 
     pub(super) fn heal(&self, follower: i32, leader: i32) {

@@ -192,13 +192,8 @@ async fn a_pattern_matches_only_topics_that_the_client_may_describe() {
 
 #[tokio::test]
 async fn a_new_coordinator_gets_the_topics_and_configs() {
-    let elsewhere = Lead {
-        leader: 2,
-        isr: &[1, 2],
-        ..Lead::alone(1)
-    };
     let disk = strom_log::FaultStorage::default();
-    let node = Node::start(Arc::new(disk), super::node::data(), elsewhere);
+    let node = Node::start(Arc::new(disk), super::node::data(), Lead::elsewhere(1));
     let mut made = vec![
         topic(id(1), "t"),
         set(GROUP, "g", "consumer.heartbeat.interval.ms", "7000"),

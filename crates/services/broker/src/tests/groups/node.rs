@@ -97,6 +97,15 @@ impl Lead {
             min_isr: 1,
         }
     }
+
+    /// The other broker leads.
+    pub(super) fn elsewhere(epoch: i32) -> Lead {
+        Lead {
+            leader: SILENT,
+            isr: &[BROKER, SILENT],
+            ..Lead::alone(epoch)
+        }
+    }
 }
 
 pub(super) fn offsets_topic() -> TopicId {

@@ -106,12 +106,7 @@ async fn an_unused_log_is_compacted_after_a_clean_stop() {
     let node = start_compacted(disk.clone(), Lead::alone(1));
     commit_much(&node).await;
     node.stop();
-    let elsewhere = Lead {
-        leader: SILENT,
-        isr: &[1, SILENT],
-        ..Lead::alone(2)
-    };
-    let node = start_compacted(disk.after_kill(), elsewhere);
+    let node = start_compacted(disk.after_kill(), Lead::elsewhere(2));
     let log = node.partition().log();
     assert!(!log.is_loaded() && log.size_bytes() > 4 << 20);
     let stop = Shutdown::new();

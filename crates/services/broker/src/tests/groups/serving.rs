@@ -90,12 +90,7 @@ async fn members_cannot_join_before_their_group_is_admitted() {
 #[tokio::test]
 async fn groups_of_all_partitions_are_listed_and_deleted() {
     let disk = FaultStorage::default();
-    let elsewhere = Lead {
-        leader: 2,
-        isr: &[1, 2],
-        ..Lead::alone(1)
-    };
-    let leads = [Lead::alone(1), elsewhere, Lead::alone(1)];
+    let leads = [Lead::alone(1), Lead::elsewhere(1), Lead::alone(1)];
     let node = Node::start_with(std::sync::Arc::new(disk), data(), &leads, &[]);
     node.loaded().await;
     // Java hashes: "a" = 97, "b" = 98, "c" = 99, "f" = 102. Another broker leads partition 1.

@@ -23,7 +23,8 @@ fn create(node: &Node, number: u128, name: &str) {
 /// Starts a node with these topics, and a group whose first assignment is not delayed.
 async fn start(folder: &Path, epoch: i32, topics: &[&str]) -> Node {
     let disk = Arc::new(DiskStorage::open(folder).unwrap());
-    let node = Node::start(disk, folder, Lead::alone(epoch));
+    // The coordinator must not load before the topics exist, or it finds that the group's topics are missing.
+    let node = Node::start(disk, folder, Lead::elsewhere(epoch));
     node.apply(vec![Record::Config(v1::ConfigRecord {
         resource_type: v1::ConfigResourceType::Group.into(),
         resource_name: "g".into(),
@@ -33,6 +34,7 @@ async fn start(folder: &Path, epoch: i32, topics: &[&str]) -> Node {
     for (number, name) in (1..).zip(topics) {
         create(&node, number, name);
     }
+    node.lead(Lead::alone(epoch + 1));
     node.loaded().await;
     node
 }
@@ -99,7 +101,7 @@ async fn members_get_tasks_when_all_topics_exist() {
     );
     node.stop();
 
-    let node = start(folder.path(), 2, &["words", "counts"]).await;
+    let node = start(folder.path(), 3, &["words", "counts"]).await;
     assert_eq!(
         list(&node.groups, &[]).await.unwrap(),
         [("g".into(), "Stable".into())]
