@@ -166,6 +166,10 @@ class Testbed:
         described = self._json("top --interval 10ms") if tool == "top" else (self._json(f"group describe {tool}") or [None])[0]
         return self._relevant(described["findings"] if described else [])
 
+    def other_warnings(self):
+        """The warnings of the doctor's own checks, which are no findings."""
+        return [result for result in self._json("cluster doctor") if result["verdict"] == "warning" and "finding" not in result]
+
     def shown_findings(self, screenshots=""):
         print(screenshots, file=self.browser.stdin, flush=True)
         return self._relevant(json.loads(self.browser.stdout.readline()))

@@ -158,7 +158,7 @@ async fn each_problem_of_a_cluster_is_found() {
     let gib = 1 << 30;
     let ago = |seconds: i64| Timestamp::now().0 - seconds * 1000;
     type Plant = Box<dyn Fn(&mut ScriptedCluster)>;
-    let planted: [(&str, Plant, &[&str]); 13] = [
+    let planted: [(&str, Plant, &[&str]); 14] = [
         (
             "clocks",
             Box::new(move |shown| shown.voters = vec![ago(90)]),
@@ -252,6 +252,17 @@ async fn each_problem_of_a_cluster_is_found() {
             "balance",
             Box::new(|shown| shown.topics = vec![("orders", 1, vec![1, 2, 3], vec![1, 2, 3]); 60]),
             &["warning broker 1: leads 60 partitions, where the average is 20"],
+        ),
+        (
+            "balance",
+            // After a rolling restart.
+            Box::new(|shown| {
+                let replicas = [[1, 2, 3], [2, 3, 1], [3, 1, 2]].into_iter().cycle().take(60);
+                shown.topics = replicas
+                    .map(|ids| ("orders", 1, ids.into(), ids.into()))
+                    .collect();
+            }),
+            &["info broker 1: leads 60 partitions, where the average is 20"],
         ),
     ];
     let well = three().start().await;

@@ -31,22 +31,51 @@ pub(super) fn led_by(mut topics: Vec<TopicView>, brokers: &BTreeSet<i32>) -> Vec
 }
 
 impl Findings {
+    /// Uneven preferred leaders stay, so they are a warning. Otherwise, the controllers even out the leaders by themselves,
+    /// for example after a restart.
     pub(super) fn balance(&mut self, topics: &[TopicView], up: &BTreeSet<i32>) {
-        let mut leaders: BTreeMap<i32, usize> = up.iter().map(|id| (*id, 0)).collect();
-        let partitions = topics.iter().flat_map(|topic| topic.partitions.values());
-        for partition in partitions {
-            if let Some(count) = leaders.get_mut(&partition.leader) {
-                *count += 1;
-            }
-        }
-        let average = leaders.values().sum::<usize>() / leaders.len().max(1);
-        let busy = leaders
-            .iter()
-            .filter(|(_, count)| **count > average * UNEVEN_TIMES && **count > average + UNEVEN_MORE);
-        for (id, count) in busy {
-            let detail = format!("leads {}, where the average is {average}", counted(*count));
-            self.add(Verdict::Warning, "balance", &format!("broker {id}"), detail);
+        let partitions = || topics.iter().flat_map(|topic| topic.partitions.values());
+        let preferred = partitions().filter_map(|partition| partition.replicas.first().copied());
+        let lasting: Vec<i32> = Leaders::count(preferred, up).busy().map(|(id, _)| id).collect();
+        let leaders = Leaders::count(partitions().map(|partition| partition.leader), up);
+        for (id, count) in leaders.busy() {
+            let verdict = if lasting.contains(&id) {
+                Verdict::Warning
+            } else {
+                Verdict::Info
+            };
+            let detail = format!(
+                "leads {}, where the average is {}",
+                counted(count),
+                leaders.average()
+            );
+            self.add(verdict, "balance", &format!("broker {id}"), detail);
             self.advise(ELECT);
         }
+    }
+}
+
+/// The number of partitions that each broker leads.
+struct Leaders(BTreeMap<i32, usize>);
+
+impl Leaders {
+    fn count(leaders: impl Iterator<Item = i32>, up: &BTreeSet<i32>) -> Self {
+        let mut counts: BTreeMap<i32, usize> = up.iter().map(|id| (*id, 0)).collect();
+        for leader in leaders {
+            counts.entry(leader).and_modify(|count| *count += 1);
+        }
+        Leaders(counts)
+    }
+
+    fn average(&self) -> usize {
+        self.0.values().sum::<usize>() / self.0.len().max(1)
+    }
+
+    /// The brokers that lead too many partitions, and their numbers.
+    fn busy(&self) -> impl Iterator<Item = (i32, usize)> {
+        let average = self.average();
+        let limit = (average * UNEVEN_TIMES).max(average + UNEVEN_MORE);
+        let counts = self.0.iter().map(|(id, count)| (*id, *count));
+        counts.filter(move |(_, count)| *count > limit)
     }
 }
