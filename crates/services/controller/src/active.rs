@@ -301,7 +301,9 @@ impl ActiveController {
                     "fencing a silent broker"
                 );
             }
-            CoreEvent::BrokerStopped(id) => info!(broker = id.get(), "the broker has shut down"),
+            CoreEvent::BrokerStopped(id) => {
+                info!(broker = id.get(), "fencing a broker in controlled shutdown");
+            }
             CoreEvent::UncleanElection(partitions) => {
                 let count = u64::try_from(partitions.len()).unwrap_or(u64::MAX);
                 self.metrics.unclean_elections.inc_by(count);

@@ -25,7 +25,7 @@ pub struct Answer {
 pub enum CoreEvent {
     /// The session of a broker has ended without a controlled shutdown.
     Fencing { broker: BrokerId, epoch: BrokerEpoch },
-    /// The session of a broker has ended after a controlled shutdown. It is fenced too, but nothing has failed.
+    /// The session of a broker has ended in a controlled shutdown, as expected. It is fenced too.
     BrokerStopped(BrokerId),
     /// The new leaders of these partitions may lack committed records.
     UncleanElection(Vec<TopicIdPartition>),
