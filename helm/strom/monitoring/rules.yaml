@@ -73,13 +73,13 @@ groups:
           summary: "{{ $value }} partitions reject writes with acks=all."
           description: "They have fewer in-sync replicas than min.insync.replicas."
       - alert: StromUnderReplicated
-        expr: sum(kafka_server_replicamanager_underreplicatedpartitions{job="strom"}) > 0
+        expr: max by (broker) (strom_controller_broker_replicas_out_of_sync{job="strom"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           manual: docs/operating/findings.md#replicas-out-of-sync
-          summary: "{{ $value }} partitions are under-replicated."
-          description: "A broker is down, or too slow to replicate."
+          summary: "Broker {{ $labels.broker }} has {{ $value }} replicas that are not in sync."
+          description: "It is down, or too slow to replicate."
       - alert: StromIsrFlapping
         expr: changes(kafka_server_replicamanager_isrshrinks_total{job="strom"}[30m]) > 3
         labels: { severity: warning }
@@ -97,13 +97,13 @@ groups:
 
       # Brokers and disks
       - alert: StromBrokerDown
-        expr: max(kafka_controller_kafkacontroller_fencedbrokercount{job="strom"}) > 0
+        expr: max by (broker) (strom_controller_broker_fenced{job="strom"}) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
           manual: docs/operating/findings.md#broker-down
-          summary: "{{ $value }} brokers are out of service."
-          description: "Start them again, or remove them from the cluster."
+          summary: "Broker {{ $labels.broker }} is out of service."
+          description: "Start it again, or remove it from the cluster."
       - alert: StromBrokerFenced
         expr: increase(strom_controller_broker_fencings_total{job="strom"}[10m]) > 0
         labels: { severity: warning }

@@ -1,5 +1,6 @@
 //! Metrics of a controller. `kafka_names` exposes those that Kafka has too. Gauges are computed at each scrape.
 
+mod brokers;
 mod kafka_names;
 
 use std::fmt;
@@ -160,6 +161,7 @@ impl Collector for Cluster {
                 age.as_secs_f64(),
             )?;
         }
+        brokers::write(&now.image, &mut out)?;
         kafka_names::write_cluster(&now, &mut out)
     }
 }

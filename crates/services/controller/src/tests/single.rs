@@ -185,6 +185,9 @@ async fn metrics_show_the_state_of_the_cluster() {
         "kafka_controller_kafkacontroller_activebrokercount 1",
         "kafka_controller_kafkacontroller_fencedbrokercount 1",
         "kafka_controller_controllerstats_uncleanleaderelections_total 0",
+        "strom_controller_broker_fenced{broker=\"1\"} 0",
+        "strom_controller_broker_fenced{broker=\"2\"} 1",
+        "strom_controller_broker_replicas_out_of_sync{broker=\"1\"} 0",
         "strom_raft_term ",
         "strom_controller_commit_seconds_count ",
     ] {
