@@ -82,7 +82,7 @@ impl StorageFile for DiskFile {
 
     // The kernel drops clean pages, and starts to write dirty ones. If it ignores this advice, only time is lost.
     fn start_write_back(&self, bytes: Range<u64>) {
-        // Only whole pages: the rest of the last one will be read next. On arm64, a page can have up to 64 KiB.
+        // Only whole pages: the rest of the last one will be read next. On arm64, a page can be up to 64 KiB.
         let page = rustix::param::page_size() as u64;
         let (from, end) = (bytes.start & !(page - 1), bytes.end & !(page - 1));
         if let Some(len) = NonZeroU64::new(end.saturating_sub(from)) {
