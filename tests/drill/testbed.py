@@ -167,7 +167,8 @@ class Testbed:
         return self._relevant(described["findings"] if described else [])
 
     def other_warnings(self):
-        """The warnings of the doctor's own checks, which are no findings."""
+        """The warnings of the doctor's own checks, which are no findings. Its failures are left out, because it fails on
+        purpose until all replicas are in sync."""
         return [result for result in self._json("cluster doctor") if result["verdict"] == "warning" and "finding" not in result]
 
     def shown_findings(self, screenshots=""):

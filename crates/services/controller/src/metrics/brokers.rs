@@ -33,3 +33,49 @@ fn out_of_sync(image: &Image) -> BTreeMap<BrokerId, i64> {
     }
     counts
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use strom_proto::v1::{self, metadata_record::Record};
+    use strom_types::MetadataOffset;
+
+    use super::*;
+
+    #[test]
+    fn added_replicas_and_partitions_without_a_leader_do_not_count() {
+        let topic_id = Bytes::from_static(&[7; 16]);
+        let partition = |partition, leader, isr: &[i32], adding: &[i32]| {
+            Record::Partition(v1::PartitionRecord {
+                topic_id: topic_id.clone(),
+                partition,
+                replicas: vec![1, 2, 3],
+                adding_replicas: adding.to_vec(),
+                leader,
+                isr: isr.to_vec(),
+                min_isr: 1,
+                ..Default::default()
+            })
+        };
+        let topic = Record::Topic(v1::TopicRecord {
+            topic_id: topic_id.clone(),
+            name: "t".into(),
+            ..Default::default()
+        });
+        let records = [
+            topic,
+            partition(0, 1, &[1], &[]),
+            partition(1, 1, &[1], &[3]),
+            partition(2, -1, &[], &[]),
+        ];
+        let batch = v1::MetadataBatch {
+            records: records
+                .map(|record| v1::MetadataRecord { record: Some(record) })
+                .into(),
+            timestamp_ms: 0,
+        };
+        let mut image = Image::empty();
+        image.apply(MetadataOffset(1), &batch).expect("valid");
+        assert_eq!(out_of_sync(&image), [(BrokerId(2), 2), (BrokerId(3), 1)].into());
+    }
+}

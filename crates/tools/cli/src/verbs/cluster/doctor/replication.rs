@@ -31,8 +31,8 @@ pub(super) fn led_by(mut topics: Vec<TopicView>, brokers: &BTreeSet<i32>) -> Vec
 }
 
 impl Findings {
-    /// Uneven preferred leaders stay, so they are a warning. Otherwise, the controllers even out the leaders by themselves,
-    /// for example after a restart.
+    /// Warns only if the preferred leaders are uneven too. After a restart, the controllers restore the preferred leaders,
+    /// unless `auto.leader.rebalance.enable` is false.
     pub(super) fn balance(&mut self, topics: &[TopicView], up: &BTreeSet<i32>) {
         let partitions = || topics.iter().flat_map(|topic| topic.partitions.values());
         let preferred = partitions().filter_map(|partition| partition.replicas.first().copied());
