@@ -1,5 +1,5 @@
-//! Metrics for each broker. With them, an alert can distinguish one broker that stays away from a rolling restart, in
-//! which the totals of the cluster stay above 0.
+//! Metrics for each broker. Alerts use them instead of the cluster's totals, which can stay above 0 for a whole rolling
+//! restart.
 
 use std::collections::BTreeMap;
 use std::fmt;
