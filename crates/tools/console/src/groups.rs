@@ -54,7 +54,7 @@ impl Group {
     fn of(offsets: GroupOffsets, ends: &Offsets) -> Self {
         let uncommitted_partitions = offsets.uncommitted_partitions(ends);
         let lag_by_topic = offsets.lag_by_topic(ends);
-        let lag = (lag_by_topic.as_ref()).map(|lags| lags.values().copied().fold(0, i64::saturating_add));
+        let lag = lag_by_topic.as_ref().map(GroupOffsets::total_lag);
         let lag_by_topic = lag_by_topic.unwrap_or_default();
         let listed = offsets.group;
         Group {

@@ -74,8 +74,12 @@ pub async fn ends_of_groups(
 impl GroupOffsets {
     /// The lag in all topics, or `None` if the group's offsets are unknown.
     pub fn lag(&self, ends: &Offsets) -> Option<i64> {
-        let lags = self.lag_by_topic(ends)?;
-        Some(lags.into_values().fold(0, i64::saturating_add))
+        self.lag_by_topic(ends).as_ref().map(Self::total_lag)
+    }
+
+    /// The sum of the result of [`Self::lag_by_topic`].
+    pub fn total_lag(lag_by_topic: &BTreeMap<Arc<str>, i64>) -> i64 {
+        lag_by_topic.values().copied().fold(0, i64::saturating_add)
     }
 
     /// The number of partitions of the group's topics that have had records, and have no committed offset. The lag leaves
