@@ -194,6 +194,8 @@ pub(super) fn plan_compacted(
     let older = continued.map(|previous| &previous.stored);
     let older = older.filter(|older| has_records(older.end));
     let known_end = older.map_or(bounds.log_start, |older| older.end);
+    // A copy that the log start has passed is of no use, but neither are the increments that it was to replace.
+    let passed = finished.filter(|copy| copy.upload.id.end_offset <= bounds.log_start);
     // The tombstones after the copy must be in earlier increments, or still in the log.
     let finished = finished.filter(|copy| {
         let end = copy.upload.id.end_offset;
@@ -206,7 +208,10 @@ pub(super) fn plan_compacted(
         }
         (None, Some(older)) => {
             let copy = older.copy.filter(|copy| has_records(copy.id.end_offset));
-            (copy, older.first_increment, older.since_copy)
+            let needed_from = passed.map_or(MetadataOffset(0), |passed| after(passed.at));
+            let first = older.first_increment.map(|first| first.max(needed_from));
+            let since_copy = passed.map_or(older.since_copy, |_| SinceCopy::default());
+            (copy, first, since_copy)
         }
         (None, None) => (None, None, SinceCopy::default()),
     };

@@ -216,18 +216,25 @@ fn a_log_that_is_left_out_needs_restore_points_only_while_it_keeps_tombstones() 
 }
 
 #[test]
-fn a_copy_that_retention_has_passed_does_not_prevent_the_next_one() {
+fn a_copy_that_retention_has_passed_neither_causes_nor_prevents_the_next_one() {
     let mut bench = Bench::new(LogKind::Compacted, &[150]);
     bench.take().unwrap();
     bench.logs[0].end = 170;
     bench.take().unwrap();
-    bench.finish_copies();
+    assert_eq!(bench.finish_copies(), 1);
     bench.logs[0].start = 160;
+    for _ in 0..3 {
+        bench.take().unwrap();
+        assert_eq!(bench.finish_copies(), 0, "only 20 bytes follow the copy");
+    }
+    assert_eq!(bench.copy_end(), None);
+    assert_eq!(bench.end.first_increment, Some(MetadataOffset(2)));
+    bench.logs[0].end = 280;
     for _ in 0..3 {
         bench.take().unwrap();
         bench.finish_copies();
     }
-    assert_eq!(bench.copy_end(), Some(170));
+    assert_eq!(bench.copy_end(), Some(280));
 }
 
 #[test]

@@ -224,6 +224,18 @@ fn a_copy_that_retention_has_passed_is_not_used() {
 }
 
 #[test]
+fn a_copy_that_retention_has_passed_still_ends_the_need_for_its_increments() {
+    let first = compacted(None, 10, log(0, 50), None);
+    let second = compacted(Some(&first), 20, log(0, 60), None);
+    for log_start in [50, 55] {
+        let third = compacted(Some(&second), 30, log(log_start, 70), copy(50, 10, false));
+        assert_eq!(uploads(&third), (60..70, Some(11)));
+        assert_eq!(third.progress.stored.copy, None);
+        assert_eq!(third.progress.stored.since_copy.first_at, Some(WallMs(30)));
+    }
+}
+
+#[test]
 fn records_from_before_a_compaction_are_not_joined_with_later_ones() {
     let own = segmented(None, 10, log(0, 50), 0..20).progress;
     let of_former_leader = PartitionProgress::after(at(10), own.stored.clone());
