@@ -54,13 +54,15 @@ pub(super) fn check_replicas(image: &Image, brokers: &[i32]) -> Result<Vec<Broke
 
 /// The first state of a partition. All replicas in service are in sync, and the first of them leads. Returns `None` if
 /// no replica is in service.
+///
+/// Below the min ISR nothing is committed, so the other replicas lack no committed record and are eligible.
 pub(super) fn new_partition(image: &Image, replicas: Vec<BrokerId>, min_isr: i32) -> Option<PartitionState> {
     let active = |id: &BrokerId| {
         image
             .broker(*id)
             .is_some_and(|broker| broker.is_active() && !broker.has_no_directory())
     };
-    let isr: Vec<BrokerId> = replicas.iter().copied().filter(active).collect();
+    let (isr, absent): (Vec<BrokerId>, Vec<BrokerId>) = replicas.iter().copied().partition(active);
     let leader = isr.first().copied()?;
     let has_choice = |id: &BrokerId| {
         let broker = image.broker(*id);
@@ -70,7 +72,7 @@ pub(super) fn new_partition(image: &Image, replicas: Vec<BrokerId>, min_isr: i32
         true => vec![DirectoryIndex::UNPLACED; replicas.len()],
         false => Vec::new(),
     };
-    Some(PartitionState {
+    let mut state = PartitionState {
         replicas,
         adding: Vec::new(),
         removing: Vec::new(),
@@ -86,7 +88,11 @@ pub(super) fn new_partition(image: &Image, replicas: Vec<BrokerId>, min_isr: i32
         restoring: false,
         unclean_epoch: None,
         min_isr,
-    })
+    };
+    if state.is_below_min_isr() {
+        state.elr = absent;
+    }
+    Some(state)
 }
 
 pub(super) fn invalid(message: impl Into<String>) -> CommandError {

@@ -183,6 +183,7 @@ pub(super) fn waiting(new: PartitionState, last_epoch: LeaderEpoch) -> Partition
     PartitionState {
         leader: None,
         isr: Vec::new(),
+        elr: Vec::new(),
         restoring: true,
         leader_epoch: LeaderEpoch(last_epoch.get().saturating_add(LEADER_EPOCHS_SKIPPED)),
         ..new

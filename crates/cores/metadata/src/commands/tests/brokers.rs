@@ -198,6 +198,28 @@ fn a_sole_replica_leads_again_after_a_crash_but_not_without_its_disk() {
     }
 }
 
+/// Broker 1 has lost its disk, but its session has not ended yet. So it is the only replica in sync.
+#[test]
+fn a_partition_that_is_created_below_its_min_isr_survives_the_loss_of_a_disk() {
+    let mut world = World::with_active(&[1, 2, 3]);
+    change(&mut world, 2, false, true, &[]);
+    change(&mut world, 3, true, false, &[]);
+    let t = world.create("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
+    let alone = world.create("alone", &[&[1, 2, 3]], &[("min.insync.replicas", "1")]);
+    assert_eq!(world.state(t, 0), (1, vec![1], vec![2, 3]));
+    assert_eq!(world.state(alone, 0), (1, vec![1], vec![]));
+    let mut request = registration(1, 500);
+    request.directories[0].directory_id = uuid_bytes(99);
+    world.now = Mono(7_000_000_000);
+    register(&mut world, request).expect("registers");
+    change(&mut world, 1, false, false, &[]);
+    assert_eq!(world.state(t, 0), (-1, vec![], vec![2, 3]));
+    change(&mut world, 3, false, false, &[]);
+    assert_eq!(world.state(t, 0), (3, vec![3], vec![2]));
+    assert_eq!(world.partition(t, 0).unclean_epoch, None);
+    assert_eq!(world.state(alone, 0).0, -1, "broker 1 may have committed records");
+}
+
 #[test]
 fn fencing_and_shutdown_move_leaderships_and_unfencing_restores_leaders() {
     let mut world = World::with_active(&[1, 2]);

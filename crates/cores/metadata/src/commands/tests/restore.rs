@@ -329,6 +329,22 @@ fn only_a_replica_with_all_records_becomes_leader() {
     assert_eq!(new.image.topic_restore(topic), None);
 }
 
+#[test]
+fn replicas_that_are_out_of_service_during_a_restore_are_not_eligible() {
+    let mut old = cluster(&[1, 2, 3]);
+    let topic = old.create("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
+    let records: Vec<_> = old.image.to_records().collect();
+    let mut new = cluster(&[4, 5, 6]);
+    for id in [5, 6] {
+        let fence = BrokerChange::fence(BrokerId(id), new.epoch(id));
+        new.run(Command::ChangeBroker(fence)).expect("fences");
+    }
+    new.run(part(&new, &records, true)).expect("restored");
+    assert_eq!(new.state(topic, 0), (-1, vec![], vec![]));
+    complete(&mut new, 4, topic, &[0]).expect("complete");
+    assert_eq!(new.state(topic, 0), (4, vec![4], vec![]));
+}
+
 fn backup_topic() -> v1::BackupTopic {
     v1::BackupTopic {
         origin: Some(origin()),

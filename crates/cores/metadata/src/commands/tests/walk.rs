@@ -312,6 +312,11 @@ fn check(before: &Image, world: &World, delta: &Delta, what: &str) {
                     "{key} {what}: only eligible replicas stay eligible"
                 );
             }
+        } else if state.is_below_min_isr() {
+            let all_may_lead = state.replicas.iter().all(|id| state.may_lead(*id));
+            assert!(all_may_lead, "{key} {what}: nothing is committed yet");
+        } else {
+            assert!(state.elr.is_empty(), "{key} {what}: the ISR commits alone");
         }
     }
     for removed in image.removed_topics() {
