@@ -45,9 +45,14 @@ impl LeaderEpoch {
 impl BrokerEpoch {
     pub const NONE: BrokerEpoch = BrokerEpoch(-1);
 
+    /// The entry of the metadata log that registered the broker with this epoch.
+    pub fn registration(self) -> MetadataOffset {
+        MetadataOffset(u64::try_from(self.0).unwrap_or(0))
+    }
+
     /// See [`MetadataOffset::timeline`].
     pub fn timeline(self) -> u64 {
-        MetadataOffset(u64::try_from(self.0).unwrap_or(0)).timeline()
+        self.registration().timeline()
     }
 }
 

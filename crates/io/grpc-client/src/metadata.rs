@@ -10,7 +10,7 @@ use strom_metadata::Image;
 use strom_proto::convert::error_code;
 use strom_proto::status::from_status;
 use strom_runtime::shutdown::Shutdown;
-use strom_types::{ErrorCode, MetadataOffset, Mono};
+use strom_types::{BrokerEpoch, ErrorCode, MetadataOffset, Mono};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
@@ -116,8 +116,10 @@ impl MetadataWatcher {
         )
     }
 
-    /// Also sends every change, in order. The queue is unbounded, so the receiver must keep up.
-    pub fn with_changes(mut self) -> (Self, mpsc::UnboundedReceiver<MetadataChange>) {
+    /// Watches for the broker with this epoch: begins at its registration, and also sends every change, in order. The
+    /// queue is unbounded, so the receiver must keep up.
+    pub fn for_broker(mut self, epoch: BrokerEpoch) -> (Self, mpsc::UnboundedReceiver<MetadataChange>) {
+        self.state.begin_at_registration(epoch);
         let (sender, receiver) = mpsc::unbounded_channel();
         self.changes = Some(sender);
         (self, receiver)
@@ -160,10 +162,11 @@ impl MetadataWatcher {
                 message = updates.message() => {
                     let message = message?.ok_or_else(|| WatchError::Stream("the controller closed the stream".into()))?;
                     let Some(update) = message.update else { continue };
-                    if !self.state.is_up() {
+                    let is_first = !self.state.is_up();
+                    let change = self.state.take(self.now(), update)?;
+                    if is_first {
                         info!(%controller, "watching the metadata");
                     }
-                    let change = self.state.take(self.now(), update)?;
                     self.publish(change);
                 }
                 Ok(()) = self.committed.changed() => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use strom_metadata::{Delta, Image, ImageError, SUPPORTED_FEATURES};
 use strom_proto::v1::{self, metadata_update::Update};
-use strom_types::{MetadataOffset, Mono};
+use strom_types::{BrokerEpoch, MetadataOffset, Mono};
 use thiserror::Error;
 
 use crate::known_controllers::KnownControllers;
@@ -41,6 +41,8 @@ pub enum WatchError {
         applied: MetadataOffset,
         committed: MetadataOffset,
     },
+    #[error("the controller lags: its metadata lacks this broker's registration in entry {0}")]
+    BeforeRegistration(MetadataOffset),
 }
 
 impl WatchError {
@@ -84,6 +86,8 @@ pub struct WatchState {
     watched: String,
     image: Arc<Image>,
     applied: MetadataOffset,
+    /// The entry that registered this broker, or 0 for other nodes.
+    registration: MetadataOffset,
     /// An entry did not apply to the image, so the next watch begins with a snapshot.
     needs_snapshot: bool,
     /// The parts of a snapshot received so far.
@@ -107,6 +111,7 @@ impl WatchState {
             watched: first,
             image: Arc::new(Image::default()),
             applied: MetadataOffset(0),
+            registration: MetadataOffset(0),
             needs_snapshot: false,
             snapshot: Vec::new(),
             last_update: Mono(0),
@@ -115,6 +120,12 @@ impl WatchState {
             committed: MetadataOffset(0),
             behind: None,
         }
+    }
+
+    /// Refuses metadata from before the registration with this epoch. A broker's previous process may have known newer
+    /// metadata, and its logs with it. Replaying an old reassignment or an old retention would delete their records.
+    pub fn begin_at_registration(&mut self, epoch: BrokerEpoch) {
+        self.registration = epoch.registration();
     }
 
     /// Sets the endpoints of all controllers.
@@ -166,6 +177,9 @@ impl WatchState {
 
     /// Applies the next update. `Some` = the image has changed. An error ends the watch.
     pub fn take(&mut self, now: Mono, update: Update) -> Result<Option<MetadataChange>, WatchError> {
+        if index_of(&update) < self.registration {
+            return Err(WatchError::BeforeRegistration(self.registration));
+        }
         self.last_update = now;
         self.is_up = true;
         self.pause = self.times.pause_min;
@@ -294,6 +308,14 @@ impl WatchState {
             delta: Arc::new(delta),
         }
     }
+}
+
+fn index_of(update: &Update) -> MetadataOffset {
+    MetadataOffset(match update {
+        Update::Snapshot(part) => part.index,
+        Update::Delta(delta) => delta.index,
+        Update::CaughtUp(index) => *index,
+    })
 }
 
 #[cfg(test)]

@@ -74,6 +74,31 @@ fn snapshots_apply_when_complete_and_deltas_in_order() {
 }
 
 #[test]
+fn a_broker_gets_no_metadata_from_before_its_registration() {
+    let mut state = state();
+    state.begin_at_registration(BrokerEpoch(20));
+    for old in [
+        part(19, vec![named("ours")], false),
+        part(19, vec![named("ours")], true),
+        delta(19),
+        Update::CaughtUp(19),
+    ] {
+        let refused = state.take(Mono(1), old);
+        assert!(
+            matches!(refused, Err(WatchError::BeforeRegistration(MetadataOffset(20)))),
+            "{refused:?}"
+        );
+        assert_eq!((state.applied().get(), state.image().index.get()), (0, 0));
+        state.ended();
+        assert_eq!(state.begin(Mono(2), "test").applied, 0);
+    }
+    let first = state.take(Mono(3), part(20, vec![named("ours")], true));
+    assert_eq!(first.unwrap().unwrap().image.index, MetadataOffset(20));
+    assert!(state.take(Mono(3), Update::CaughtUp(20)).unwrap().is_none());
+    assert!(state.take(Mono(3), delta(21)).unwrap().is_some());
+}
+
+#[test]
 fn the_watch_leaves_a_controller_that_lags() {
     let mut state = state();
     state.take(Mono(1), delta(5)).unwrap();

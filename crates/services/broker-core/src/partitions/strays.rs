@@ -22,7 +22,7 @@ impl Partitions {
     ///   another timeline (after a recovery). The directory detects this by the broker epoch, and keeps all logs
     ///   until an operator decides.
     pub(super) fn sweep_strays(&self, image: &Image) {
-        let is_current = image.index.get() >= u64::try_from(self.broker_epoch.get()).unwrap_or(u64::MAX);
+        let is_current = image.index >= self.broker_epoch.registration();
         let ours = self.dirs.cluster_id().is_some_and(|id| id == image.cluster_id());
         if !is_current || !ours || self.strays_swept.swap(true, Ordering::Relaxed) {
             return;

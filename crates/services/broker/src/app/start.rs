@@ -110,7 +110,7 @@ impl OpenedBroker {
         let (controller, peers) = (environment.controller.clone(), environment.peers.clone());
         let client = format!("broker {}", self.config.broker_id);
         let (watcher, metadata) = MetadataWatcher::new(controller.clone(), client);
-        let (watcher, changes) = watcher.with_changes();
+        let (watcher, changes) = watcher.for_broker(self.epoch);
         let images = images(&metadata);
         let replication = self.replication(&environment, images.clone());
         let producer_ids = ProducerIds::new(controller.clone(), self.config.broker_id, self.epoch);
