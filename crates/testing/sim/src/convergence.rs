@@ -79,7 +79,7 @@ impl World {
         self.ctx.scenario != Scenario::Backups || keys.all(has_all)
     }
 
-    /// A record that the share group has never got, although it is still in the log.
+    /// A record that the share group has never got, although it is in the log and was not deleted.
     pub(crate) fn undelivered(&self) -> Option<(TopicIdPartition, Offset)> {
         let shared = self.plan.shared().into_iter().filter_map(|key| {
             let state = self.ctx.invariants.image.partition(key)?;
@@ -89,9 +89,8 @@ impl World {
                 .disk
                 .logs
                 .get(&key)?;
-            let mut offsets = log.start()..log.end();
-            let missing = offsets.find(|offset| !self.ctx.invariants.shares.is_delivered(key, *offset))?;
-            Some((key, missing))
+            let facts = &self.ctx.invariants.shares;
+            Some((key, facts.first_skipped(key, log.start()..log.end())?))
         });
         let mut shared = shared.filter(|_| self.ctx.scenario == Scenario::Shares);
         shared.next()

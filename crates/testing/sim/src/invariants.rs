@@ -272,6 +272,8 @@ pub(crate) struct InvariantChecker {
     pub image: Image,
     /// The metadata at the last restore point.
     pub restore_point: Image,
+    /// A replica whose move was lost in a recovery. The ISR lists it without its log, until its broker reports it.
+    pub overrated: Option<(TopicIdPartition, BrokerId)>,
     pub facts: BTreeMap<TopicIdPartition, PartitionFacts>,
     pub shares: ShareFacts,
     terms: BTreeMap<u64, usize>,
@@ -302,6 +304,10 @@ impl InvariantChecker {
     pub(crate) fn on_image(&mut self, controller: usize, image: &Image) {
         if image.index > self.image.index {
             self.image = image.clone();
+            self.overrated.take_if(|(key, id)| {
+                let state = image.partition(*key);
+                state.is_none_or(|state| !state.isr.contains(id) && !state.elr.contains(id))
+            });
             if image
                 .restore_point()
                 .is_some_and(|point| point.index == image.index)

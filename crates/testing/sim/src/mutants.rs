@@ -18,6 +18,10 @@ pub enum Mutant {
     LostAnswer,
     /// A metadata watch stays with a controller without a quorum.
     WatchQuorum,
+    /// A broker applies metadata from before its registration.
+    WatchRegistration,
+    /// After a recovery, brokers trust the ISR in the recovered metadata.
+    OverratedStop,
     /// Compaction treats uncommitted records as the last values of their keys.
     CleaningBound,
     /// Compaction removes the first batch of a leader epoch.
@@ -63,10 +67,12 @@ pub enum Mutant {
 }
 
 /// Mutants that are not rules of `strom_replication::Rules`.
-const OTHERS: [(&str, Mutant); 24] = [
+const OTHERS: [(&str, Mutant); 26] = [
     ("raft_sync", Mutant::RaftSync),
     ("lost_answer_stays_unknown", Mutant::LostAnswer),
     ("watch_needs_quorum", Mutant::WatchQuorum),
+    ("watch_begins_at_registration", Mutant::WatchRegistration),
+    ("overrated_replicas_stop", Mutant::OverratedStop),
     ("cleaning_stays_below_high_watermark", Mutant::CleaningBound),
     ("cleaning_keeps_epoch_starts", Mutant::EpochStarts),
     ("cleaning_keeps_last_batch", Mutant::LastBatch),
@@ -125,6 +131,7 @@ pub const CLAIMS: &[Claim] = &[
     claim("raft_sync", 50),
     claim("lost_answer_stays_unknown", 200),
     claim("watch_needs_quorum", 50),
+    claim("overrated_replicas_stop", 200),
     claim("cleaning_stays_below_high_watermark", 50),
     claim("cleaning_keeps_epoch_starts", 200),
     claim("tombstones_wait_for_replicas", 200),

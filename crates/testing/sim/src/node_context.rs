@@ -59,6 +59,8 @@ pub(crate) struct NodeContext {
     pub late_ends: u64,
     /// When the balancer has started its moves.
     pub balancer_moves: Vec<u64>,
+    /// The balancer starts no moves.
+    pub balancer_paused: bool,
     next_number: u64,
 }
 
@@ -82,6 +84,7 @@ impl NodeContext {
             scenario: settings.scenario.of(seed),
             late_ends: 0,
             balancer_moves: Vec::new(),
+            balancer_paused: false,
             next_number: 0,
         }
     }

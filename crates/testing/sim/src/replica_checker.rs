@@ -82,6 +82,20 @@ impl ReplicaChecker {
     }
 }
 
+/// The members of ISR ∪ ELR, without those whose loss the controllers cannot know yet.
+fn candidates<'a>(
+    ctx: &NodeContext,
+    brokers: &'a [BrokerNode],
+    key: TopicIdPartition,
+    state: &PartitionState,
+) -> Vec<&'a BrokerNode> {
+    let ids = state.isr.iter().chain(&state.elr);
+    let nodes = ids.filter_map(|id| brokers.get(broker_index(*id)));
+    nodes
+        .filter(|node| !node.disk.wiped && ctx.invariants.overrated != Some((key, node.id())))
+        .collect()
+}
+
 /// LeaderCandidateComplete: each member of ISR ∪ ELR has all committed records on its disk.
 fn candidates_are_complete(
     ctx: &mut NodeContext,
@@ -89,10 +103,7 @@ fn candidates_are_complete(
     key: TopicIdPartition,
     state: &PartitionState,
 ) {
-    for id in state.isr.iter().chain(&state.elr) {
-        let Some(node) = brokers.get(broker_index(*id)).filter(|node| !node.disk.wiped) else {
-            continue;
-        };
+    for node in candidates(ctx, brokers, key, state) {
         let facts = ctx.invariants.facts(key);
         let result = match node.disk.log_after_restart(key) {
             Some(log) => facts.is_held_by(log, LeaderEpoch(i32::MAX), log.durable()),
@@ -100,7 +111,7 @@ fn candidates_are_complete(
             None => Err("has no log".to_owned()),
         };
         ctx.invariants.check(
-            format_args!("LeaderCandidateComplete: broker {id}, {key}"),
+            format_args!("LeaderCandidateComplete: broker {}, {key}", node.id()),
             result,
         );
     }
@@ -111,17 +122,16 @@ fn candidates_are_well_compacted(ctx: &mut NodeContext, brokers: &[BrokerNode], 
     let Some(state) = ctx.invariants.image.partition(key).cloned() else {
         return;
     };
-    for id in state.isr.iter().chain(&state.elr) {
+    for node in candidates(ctx, brokers, key, &state) {
         let facts = ctx.invariants.facts(key);
-        let node = brokers.get(broker_index(*id)).filter(|node| !node.disk.wiped);
-        if let Some(log) = node.and_then(|node| node.disk.logs.get(&key))
+        if let Some(log) = node.disk.logs.get(&key)
             && facts.is_compacted
         {
             let result = facts
                 .has_last_values(log, LeaderEpoch(i32::MAX))
                 .and_then(|()| facts.has_epoch_starts(log));
             ctx.invariants
-                .check(format_args!("Compaction: broker {id}, {key}"), result);
+                .check(format_args!("Compaction: broker {}, {key}", node.id()), result);
         }
     }
 }

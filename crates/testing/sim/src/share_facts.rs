@@ -1,6 +1,7 @@
 //! What must hold for the records that share groups deliver.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 
@@ -8,6 +9,8 @@ use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 #[derive(Default)]
 pub(crate) struct ShareFacts {
     records: BTreeMap<(TopicIdPartition, Offset), SharedRecord>,
+    /// The highest start of a leader's log at which it has served the group.
+    log_starts: BTreeMap<TopicIdPartition, Offset>,
     pub(crate) deliveries: u64,
 }
 
@@ -61,8 +64,17 @@ impl ShareFacts {
         record.released = record.released.max(Some((epoch, count)));
     }
 
-    pub(crate) fn is_delivered(&self, key: TopicIdPartition, offset: Offset) -> bool {
-        self.records.contains_key(&(key, offset))
+    /// A leader serves the group from a log that begins at `start`.
+    pub(crate) fn serve_from(&mut self, key: TopicIdPartition, start: Offset) {
+        let highest = self.log_starts.entry(key).or_default();
+        *highest = start.max(*highest);
+    }
+
+    /// The first offset of `log` that the group has never got, and that no leader had deleted when it served the
+    /// group. The next leader may still have deleted records, but the group does not return to them.
+    pub(crate) fn first_skipped(&self, key: TopicIdPartition, log: Range<Offset>) -> Option<Offset> {
+        let deleted_end = self.log_starts.get(&key).copied().unwrap_or(0);
+        (log.start.max(deleted_end)..log.end).find(|offset| !self.records.contains_key(&(key, *offset)))
     }
 }
 
@@ -84,5 +96,22 @@ mod tests {
         assert_eq!(facts.deliver(key, 7, first, 1, 2), Ok(()), "a deposed leader");
         assert_eq!(facts.deliver(key, 7, next, 2, 2), Ok(()));
         assert!(facts.deliver(key, 7, next, 3, 2).is_err());
+    }
+
+    #[test]
+    fn only_records_that_a_leader_has_deleted_may_be_skipped() {
+        let topic = TopicId::from_bytes([1; 16]);
+        let (key, other) = (TopicIdPartition::new(topic, 0), TopicIdPartition::new(topic, 1));
+        let mut facts = ShareFacts::default();
+        facts.serve_from(key, 5);
+        assert_eq!(facts.deliver(key, 5, LeaderEpoch(1), 1, 2), Ok(()));
+        assert_eq!(facts.first_skipped(key, 5..8), Some(6));
+        facts.serve_from(key, 7);
+        // The next leader has missed the deletion.
+        facts.serve_from(key, 5);
+        assert_eq!(facts.first_skipped(key, 5..8), Some(7));
+        assert_eq!(facts.deliver(key, 7, LeaderEpoch(2), 1, 2), Ok(()));
+        assert_eq!(facts.first_skipped(key, 5..8), None);
+        assert_eq!(facts.first_skipped(other, 5..8), Some(5));
     }
 }

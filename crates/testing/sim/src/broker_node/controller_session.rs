@@ -265,7 +265,9 @@ impl BrokerNode {
         let now = ctx.mono(self.addr());
         let Some(process) = &mut self.process else { return };
         process.epoch = Some(BrokerEpoch(epoch));
-        process.controller_session.heartbeats.answered(now);
+        let session = &mut process.controller_session;
+        session.watcher.begin_at_registration(ctx, BrokerEpoch(epoch));
+        session.heartbeats.answered(now);
         self.disk.wiped = false;
         ctx.trace
             .line(ctx.now, format_args!("broker {} has epoch {epoch}", self.index));

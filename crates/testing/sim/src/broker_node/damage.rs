@@ -1,12 +1,14 @@
 //! Damaged logs: the broker reports them to the controllers and starts them again empty, as in
 //! `crates/services/broker-core/src/partitions/damaged.rs`.
 
+use strom_grpc_client::MetadataChange;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_replication::{Event, Removal};
 use strom_types::{LeaderEpoch, TopicIdPartition};
 
 use super::{BrokerNode, BrokerProcess};
+use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
 
 impl BrokerNode {
@@ -19,6 +21,24 @@ impl BrokerNode {
 
     pub(crate) fn is_rotten(&self, key: TopicIdPartition) -> bool {
         self.disk.logs.get(&key).is_some_and(|log| log.rotten)
+    }
+
+    pub(super) fn is_damaged(&self, key: TopicIdPartition) -> bool {
+        let process = self.process.as_ref();
+        process.is_some_and(|process| process.damaged.contains_key(&key))
+    }
+
+    /// Replicas that the recovered metadata wrongly lists as in sync count as damaged.
+    pub(super) fn stop_overrated_replicas(&mut self, ctx: &mut NodeContext, change: &MetadataChange) {
+        if ctx.is_without(Mutant::OverratedStop) {
+            return;
+        }
+        for key in change.delta.overrated_replicas(&change.image, self.id()) {
+            if let (Some(process), Some(state)) = (&mut self.process, change.image.partition(key)) {
+                process.damaged.insert(key, state.leader_epoch);
+            }
+            self.step(ctx, key, Event::LogFailed);
+        }
     }
 
     /// Sometimes a read finds damage. A damaged replica starts again empty when the ISR does not need it.

@@ -61,7 +61,7 @@ impl BrokerNode {
             }
             Effect::Quarantine {
                 alarm: Alarm::LogFailed,
-            } if self.is_rotten(key) => {
+            } if self.is_rotten(key) || self.is_damaged(key) => {
                 if let Some(process) = &mut self.process
                     && let Some(partition) = process.partitions.get(&key)
                 {

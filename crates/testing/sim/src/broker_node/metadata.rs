@@ -47,6 +47,7 @@ impl BrokerNode {
                 }
             }
         }
+        self.stop_overrated_replicas(ctx, change);
         for key in &delta.partitions {
             let Some(state) = image.partition(*key) else {
                 continue;
@@ -103,6 +104,9 @@ impl BrokerNode {
                 .topic(key.topic_id)
                 .map_or_else(|| Arc::from(""), |topic| topic.name.clone());
             self.host(ctx, key, name);
+            if self.is_damaged(key) {
+                self.step(ctx, key, Event::LogFailed);
+            }
         }
         self.step(ctx, key, event);
     }

@@ -201,7 +201,17 @@ impl<'a> ShareLeader<'a> {
         }
     }
 
+    /// Notes for the checker where the log begins on the disk. The share partition may skip the records before.
+    fn note_log_start(&mut self) {
+        if let Some(log) = self.log {
+            self.ctx.invariants.shares.serve_from(self.key, log.start());
+        }
+    }
+
     fn load(&mut self, state: Result<PartitionState, ErrorCode>) {
+        if state.is_ok() {
+            self.note_log_start();
+        }
         let (now, key) = (self.ctx.mono(self.process.addr()), self.key);
         let log = self.log.map(|log| LogOffsets {
             start: log.start(),
@@ -269,6 +279,7 @@ impl<'a> ShareLeader<'a> {
             records_max,
             batch_size: records_max,
         };
+        self.note_log_start();
         let plan = self.change(|partition, now, effects| {
             partition.log_start_moved(now, start, effects);
             partition.begin_fetch(end, records_max)

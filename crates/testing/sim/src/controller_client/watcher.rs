@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use strom_grpc_client::{KnownControllers, MetadataChange, WatchState, WatchTimes};
+use strom_grpc_client::{KnownControllers, MetadataChange, WatchError, WatchState, WatchTimes};
 use strom_metadata::Image;
-use strom_types::{MetadataOffset, Mono};
+use strom_types::{BrokerEpoch, MetadataOffset, Mono};
 
 use super::{controller, endpoints};
 use crate::message::{Addr, Body, ControllerRequest, Updates};
@@ -48,6 +48,13 @@ impl Watcher {
 
     pub(crate) fn knows_controllers(&self) -> bool {
         self.state.knows_controllers()
+    }
+
+    /// Rule E2 of the replicas matters only without this one, so its mutant switches off both.
+    pub(crate) fn begin_at_registration(&mut self, ctx: &NodeContext, epoch: BrokerEpoch) {
+        if !ctx.is_without(Mutant::WatchRegistration) && ctx.rules.act_only_when_registered {
+            self.state.begin_at_registration(epoch);
+        }
     }
 
     pub(crate) fn committed(&mut self, ctx: &NodeContext, own: Addr, index: MetadataOffset) {
@@ -95,6 +102,10 @@ impl Watcher {
         for update in updates {
             match self.state.take(now, update) {
                 Ok(change) => changes.extend(change),
+                Err(WatchError::BeforeRegistration(_)) => {
+                    self.ended(now);
+                    break;
+                }
                 Err(error) => ctx.invariants.fail(format!("metadata watch of {own:?}: {error}")),
             }
         }

@@ -23,7 +23,7 @@ impl Balancing {
     }
 
     pub(super) fn step(&mut self, ctx: &mut NodeContext, image: &Image, now: Mono) -> Option<Command> {
-        if self.submitted.is_some() || now < self.due {
+        if self.submitted.is_some() || now < self.due || ctx.balancer_paused {
             return None;
         }
         let moves = self.balancer.step(image, now);

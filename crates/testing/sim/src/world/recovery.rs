@@ -3,7 +3,7 @@
 use strom_metadata::Image;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_types::{TopicId, TopicIdPartition};
+use strom_types::{BrokerId, TopicId, TopicIdPartition};
 
 use super::World;
 use crate::clock::{MS, SECOND};
@@ -47,11 +47,15 @@ impl World {
         }
         let mut id = || TopicId::from_bytes(self.ctx.quorum_rng.bytes16());
         let (old, new, lost) = (id(), id(), id());
+        // Its moves could replace all replicas, or leave a broker that restarts. Only an operator repairs that.
+        self.ctx.balancer_paused = true;
         self.repeat_until(&create(RECREATED, old), |image| has(image, RECREATED, old))?;
         self.await_newest_metadata()?;
         let survivor = self.ctx.quorum_rng.index(3);
         self.stop_controller(survivor);
-        self.change_lost_metadata(old, new, lost)?;
+        self.change_topics(old, new, lost)?;
+        let moved = self.restart_broker_or_move_replica()?;
+        self.await_newest_metadata()?;
         let others = (0..3).filter(|at| *at != survivor);
         others.clone().for_each(|at| self.stop_controller(at));
         let alone = self.ctx.now + self.ctx.quorum_rng.range(100, 2000) * MS;
@@ -71,10 +75,17 @@ impl World {
         let all = (0..3).map(|at| (Addr::Controller(at), self.ctx.now));
         self.restarts.extend(all);
         self.recovered = true;
+        self.ctx.invariants.overrated = moved;
+        self.ctx.balancer_paused = false;
         self.until(RECOVERY_MAX, "the recovered metadata is in force", move |world| {
             let image = &world.ctx.invariants.image;
             has(image, RECREATED, old) && image.topic_by_name(LOST).is_none()
         })?;
+        self.until(
+            RECOVERY_MAX,
+            "the replica that has moved leaves the ISR",
+            |world| world.ctx.invariants.overrated.is_none(),
+        )?;
         self.await_newest_metadata()?;
         self.until(RECOVERY_MAX, "the other controllers vote again", |world| {
             let mut all = world.controllers.iter().filter_map(|node| node.quorum());
@@ -84,9 +95,8 @@ impl World {
         Ok(true)
     }
 
-    /// Changes metadata while the surviving controller is down: replaces a topic, creates another one, and lets a
-    /// broker register again.
-    fn change_lost_metadata(&mut self, old: TopicId, new: TopicId, lost: TopicId) -> Result<(), String> {
+    /// Replaces a topic, and creates another one.
+    fn change_topics(&mut self, old: TopicId, new: TopicId, lost: TopicId) -> Result<(), String> {
         let delete = ControllerRequest::DeleteTopics(v1::DeleteTopicsRequest {
             topics: vec![v1::TopicName {
                 name: String::new(),
@@ -95,13 +105,52 @@ impl World {
         });
         self.repeat_until(&delete, |image| image.topic(old).is_none())?;
         self.repeat_until(&create(RECREATED, new), |image| has(image, RECREATED, new))?;
-        self.repeat_until(&create(LOST, lost), |image| has(image, LOST, lost))?;
+        self.repeat_until(&create(LOST, lost), |image| has(image, LOST, lost))
+    }
+
+    /// Returns the replica that has moved away. It is never both, since a broker whose registration is lost restarts,
+    /// and forgets what has moved.
+    fn restart_broker_or_move_replica(&mut self) -> Result<Option<(TopicIdPartition, BrokerId)>, String> {
         if self.ctx.quorum_rng.one_in(2) {
             let broker = self.ctx.quorum_rng.index(self.brokers.len());
             self.crash_broker(broker, true);
             self.run_to(self.ctx.now + RETRY_INTERVAL)?;
+            return Ok(None);
         }
-        self.await_newest_metadata()
+        let Some((key, from, request)) = self.draw_move() else {
+            return Ok(None);
+        };
+        self.repeat_until(&request, |image| {
+            let state = image.partition(key);
+            state.is_some_and(|state| !state.replicas.contains(&from))
+        })?;
+        Ok(Some((key, from)))
+    }
+
+    /// Draws a move of one replica to another broker, in a partition that has further replicas.
+    fn draw_move(&mut self) -> Option<(TopicIdPartition, BrokerId, ControllerRequest)> {
+        let image = &self.ctx.invariants.image;
+        let mut keys = self.plan.keys();
+        keys.retain(|key| {
+            let state = image.partition(*key);
+            state.is_some_and(|state| (2..self.brokers.len()).contains(&state.replicas.len()))
+        });
+        let key = self.ctx.quorum_rng.pick(&keys)?;
+        let replicas = &image.partition(key)?.replicas;
+        let from = self.ctx.quorum_rng.pick(replicas)?;
+        let mut brokers = self.brokers.iter().map(|node| node.id());
+        let to = brokers.find(|id| !replicas.contains(id))?;
+        let target = replicas.iter().map(|id| if *id == from { to } else { *id });
+        let request = ControllerRequest::Reassign(v1::AlterPartitionReassignmentsRequest {
+            partitions: vec![v1::PartitionReassignment {
+                topic: image.topic(key.topic_id)?.name.to_string(),
+                partition: key.partition,
+                replicas: target.map(BrokerId::get).collect(),
+                cancel: false,
+            }],
+            keep_replication_factor: false,
+        });
+        Some((key, from, request))
     }
 
     /// Repeats a request until `done` holds.
