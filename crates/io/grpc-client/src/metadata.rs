@@ -135,6 +135,7 @@ impl MetadataWatcher {
     }
 
     async fn watch(&mut self) -> WatchError {
+        let mut is_lag_logged = false;
         loop {
             let controller = self.state.endpoint().to_owned();
             let Err(error) = self.watch_at(&controller).await;
@@ -143,6 +144,9 @@ impl MetadataWatcher {
             }
             if self.state.is_up() {
                 warn!(%controller, %error, "the metadata watch broke; trying another controller");
+            } else if matches!(error, WatchError::BeforeRegistration(_)) && !is_lag_logged {
+                is_lag_logged = true;
+                warn!(%controller, %error, "the broker waits for a controller with newer metadata");
             } else {
                 debug!(%controller, %error, "cannot watch the metadata at a controller");
             }

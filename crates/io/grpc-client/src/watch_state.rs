@@ -122,8 +122,8 @@ impl WatchState {
         }
     }
 
-    /// Refuses metadata from before the registration with this epoch. A broker's previous process may have known newer
-    /// metadata, and its logs with it. Replaying an old reassignment or an old retention would delete their records.
+    /// Refuses metadata from before the registration with this epoch. The broker's logs may reflect newer
+    /// metadata. Replaying an old reassignment or retention setting would delete their records.
     pub fn begin_at_registration(&mut self, epoch: BrokerEpoch) {
         self.registration = epoch.registration();
     }

@@ -18,7 +18,7 @@ pub enum Mutant {
     LostAnswer,
     /// A metadata watch stays with a controller without a quorum.
     WatchQuorum,
-    /// A broker applies metadata from before its registration.
+    /// A broker applies metadata from before its registration. Only about one seed in 7,000 shows the harm.
     WatchRegistration,
     /// After a recovery, brokers trust the ISR in the recovered metadata.
     OverratedStop,

@@ -194,7 +194,7 @@ pub(super) fn plan_compacted(
     let older = continued.map(|previous| &previous.stored);
     let older = older.filter(|older| has_records(older.end));
     let known_end = older.map_or(bounds.log_start, |older| older.end);
-    // A copy that the log start has passed is of no use, but neither are the increments that it was to replace.
+    // If the log start has passed a copy, the increments that it was to replace are not needed either.
     let passed = finished.filter(|copy| copy.upload.id.end_offset <= bounds.log_start);
     // The tombstones after the copy must be in earlier increments, or still in the log.
     let finished = finished.filter(|copy| {

@@ -1,9 +1,10 @@
 //! Tests of a single controller.
 
-use strom_grpc_client::RetrySafety;
+use strom_grpc_client::{MetadataWatcher, RetrySafety};
 use strom_proto::v1;
-use strom_types::{ErrorCode, MetadataOffset};
+use strom_types::{BrokerEpoch, ErrorCode, MetadataOffset};
 use tokio::net::TcpListener;
+use tokio::time::timeout;
 
 use super::{HeartbeatStream, LIMIT, Node, config, eventually};
 use crate::{App, BuildError};
@@ -205,7 +206,7 @@ async fn ten_thousand_partitions_reach_a_late_watcher_as_a_snapshot() {
     heart.wait_unfenced().await;
     let reply = node.create("big", 10_000).await;
     assert_eq!(reply.results[0].error, None);
-    let (watcher, late) = strom_grpc_client::MetadataWatcher::new(node.client.clone(), "late".into());
+    let (watcher, late) = MetadataWatcher::new(node.client.clone(), "late".into());
     let watching = tokio::spawn(watcher.run(node.shutdown.clone()));
     assert!(late.wait_for(MetadataOffset(reply.metadata_offset), LIMIT).await);
     assert_eq!(late.image().partition_count(), 10_000);
@@ -218,6 +219,24 @@ async fn ten_thousand_partitions_reach_a_late_watcher_as_a_snapshot() {
         late.image().topic_by_name("big"),
         node.metadata.image().topic_by_name("big")
     );
+    node.stop().await;
+    watching.await.expect("no panic").expect("ends in order");
+}
+
+#[tokio::test]
+async fn a_broker_gets_no_metadata_from_a_controller_that_lacks_its_registration() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = Node::start(dir.path());
+    let first = BrokerEpoch(node.register(1, "local:broker").await);
+    let ahead = BrokerEpoch(first.get() + 10);
+    let (watcher, _cache) = MetadataWatcher::new(node.client.clone(), "broker".into());
+    let (watcher, mut changes) = watcher.for_broker(ahead);
+    let watching = tokio::spawn(watcher.run(node.shutdown.clone()));
+    for id in 2..=11 {
+        node.register(id, &format!("local:broker{id}")).await;
+    }
+    let change = timeout(LIMIT, changes.recv()).await.expect("in time");
+    assert!(change.expect("a change").image.index >= ahead.registration());
     node.stop().await;
     watching.await.expect("no panic").expect("ends in order");
 }

@@ -201,8 +201,8 @@ impl<'a> ShareLeader<'a> {
         }
     }
 
-    /// Notes for the checker where the log begins on the disk. The share partition may skip the records before.
-    fn note_log_start(&mut self) {
+    /// Records for the checker where the log begins on the disk. The share partition may skip the records before.
+    fn record_log_start(&mut self) {
         if let Some(log) = self.log {
             self.ctx.invariants.shares.serve_from(self.key, log.start());
         }
@@ -210,7 +210,7 @@ impl<'a> ShareLeader<'a> {
 
     fn load(&mut self, state: Result<PartitionState, ErrorCode>) {
         if state.is_ok() {
-            self.note_log_start();
+            self.record_log_start();
         }
         let (now, key) = (self.ctx.mono(self.process.addr()), self.key);
         let log = self.log.map(|log| LogOffsets {
@@ -279,7 +279,7 @@ impl<'a> ShareLeader<'a> {
             records_max,
             batch_size: records_max,
         };
-        self.note_log_start();
+        self.record_log_start();
         let plan = self.change(|partition, now, effects| {
             partition.log_start_moved(now, start, effects);
             partition.begin_fetch(end, records_max)

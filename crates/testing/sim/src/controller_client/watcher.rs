@@ -50,7 +50,7 @@ impl Watcher {
         self.state.knows_controllers()
     }
 
-    /// Rule E2 of the replicas matters only without this one, so its mutant switches off both.
+    /// This hides most faults of the replicas' rule E2, so the mutant of E2 switches off both.
     pub(crate) fn begin_at_registration(&mut self, ctx: &NodeContext, epoch: BrokerEpoch) {
         if !ctx.is_without(Mutant::WatchRegistration) && ctx.rules.act_only_when_registered {
             self.state.begin_at_registration(epoch);

@@ -47,7 +47,7 @@ impl World {
         }
         let mut id = || TopicId::from_bytes(self.ctx.quorum_rng.bytes16());
         let (old, new, lost) = (id(), id(), id());
-        // Its moves could replace all replicas, or leave a broker that restarts. Only an operator repairs that.
+        // A lost move could replace all replicas, or take one from a broker that restarts. Only an operator repairs that.
         self.ctx.balancer_paused = true;
         self.repeat_until(&create(RECREATED, old), |image| has(image, RECREATED, old))?;
         self.await_newest_metadata()?;
@@ -108,7 +108,7 @@ impl World {
         self.repeat_until(&create(LOST, lost), |image| has(image, LOST, lost))
     }
 
-    /// Returns the replica that has moved away. It is never both, since a broker whose registration is lost restarts,
+    /// Returns the replica that has moved away. Never does both, because a broker whose registration is lost restarts,
     /// and forgets what has moved.
     fn restart_broker_or_move_replica(&mut self) -> Result<Option<(TopicIdPartition, BrokerId)>, String> {
         if self.ctx.quorum_rng.one_in(2) {
