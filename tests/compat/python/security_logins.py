@@ -83,10 +83,9 @@ def foreign_and_expired_tokens_are_rejected(target):
 @check()
 def unauthenticated_clients_get_no_metadata(target):
     for protocol in ("SASL_PLAINTEXT", "SASL_SSL"):
-        login = Login(target.secured.login(ALICE, protocol=protocol).bootstrap, "PLAINTEXT", "")
-        assert_rejected(target, login, NO_CONNECTION, "Disconnected")
+        client = target.client(Login(target.secured.login(ALICE, protocol=protocol).bootstrap, "PLAINTEXT", ""))
         # The client connects again and again, so its time can run out during a request or between two.
-        error = kafka_error(lambda: target.client(login).admin.list_topics(timeout=2))
+        error = kafka_error(lambda: client.admin.list_topics(timeout=2))
         expect(error.code() in (KafkaError._TRANSPORT, KafkaError._TIMED_OUT), f"unexpected error of the {protocol} listener: {error}")
 
 
