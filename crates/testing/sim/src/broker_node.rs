@@ -38,6 +38,7 @@ use backup::{Backup, BackupParticipant};
 use controller_session::ControllerSession;
 use coordinator::Coordinators;
 pub(crate) use coordinator::coordinator_of;
+use damage::DamagedLogs;
 use partition::Partition;
 use peers::PeerCall;
 use request_handler::RequestHandler;
@@ -69,8 +70,7 @@ struct BrokerProcess {
     calls: BTreeMap<u64, PeerCall>,
     controller_session: ControllerSession,
     backup: Backup,
-    /// Damaged logs that are out of service, with the last leader epoch in which they were used.
-    damaged: BTreeMap<TopicIdPartition, LeaderEpoch>,
+    damaged: DamagedLogs,
     /// The first refused batch of each idempotent producer, by gateway and partition, as in
     /// `crates/services/broker-core/src/data/sequence_gate.rs`.
     refused: BTreeMap<(Addr, TopicIdPartition, ProducerId), FailedBatch>,
@@ -142,7 +142,7 @@ impl BrokerNode {
             calls: BTreeMap::new(),
             controller_session: ControllerSession::new(ctx, now, self.controllers),
             backup: Backup::new(ctx),
-            damaged: BTreeMap::new(),
+            damaged: DamagedLogs::default(),
             refused: BTreeMap::new(),
             stopping: false,
             ended: false,

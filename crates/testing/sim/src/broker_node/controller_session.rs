@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use strom_broker_core::transactions::TransactionCore;
-use strom_grpc_client::{ALTER_PARTITION, CallError, LeaderSearch, RetrySafety, alter_partition_outcomes};
+use strom_grpc_client::{
+    ALTER_PARTITION, CallError, LeaderSearch, MetadataChange, RetrySafety, alter_partition_outcomes,
+};
 use strom_metadata::{Reply, SUPPORTED_FEATURES};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
@@ -18,7 +20,7 @@ use super::backup::BackupParticipant;
 use super::heartbeats::Heartbeats;
 use super::{BrokerNode, BrokerProcess};
 use crate::controller_client::{CLUSTER_ID, Call, Watcher, endpoints};
-use crate::message::{Addr, Answer, ControllerReply, ControllerRequest};
+use crate::message::{Addr, Answer, ControllerReply, ControllerRequest, Updates};
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
 
@@ -60,6 +62,22 @@ impl ControllerSession {
             producer_id_waiters: Vec::new(),
             refills: Vec::new(),
         }
+    }
+
+    /// Returns the changes that the updates make, and follows the controllers that the metadata lists.
+    pub(super) fn handle_updates(
+        &mut self,
+        ctx: &mut NodeContext,
+        own: Addr,
+        call: u64,
+        updates: Updates,
+    ) -> Vec<MetadataChange> {
+        let changes = self.watcher.handle_updates(ctx, own, call, updates);
+        if let Some(known) = self.watcher.controllers() {
+            self.search.follow(known.members);
+            self.heartbeats.follow(&known.voters);
+        }
+        changes
     }
 }
 

@@ -1,15 +1,55 @@
 //! Damaged logs: the broker reports them to the controllers and starts them again empty, as in
 //! `crates/services/broker-core/src/partitions/damaged.rs`.
 
+use std::collections::BTreeMap;
+
 use strom_grpc_client::MetadataChange;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_replication::{Event, Removal};
-use strom_types::{LeaderEpoch, TopicIdPartition};
+use strom_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 
-use super::{BrokerNode, BrokerProcess};
+use super::BrokerNode;
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
+
+/// Damaged logs that are out of service, with the last leader epoch in which they were used.
+#[derive(Default)]
+pub(super) struct DamagedLogs(BTreeMap<TopicIdPartition, LeaderEpoch>);
+
+impl DamagedLogs {
+    pub(super) fn add(&mut self, key: TopicIdPartition, last_epoch: LeaderEpoch) {
+        self.0.insert(key, last_epoch);
+    }
+
+    /// Adds the replicas of broker `id` that the recovered metadata wrongly lists as in sync, and returns them.
+    pub(super) fn add_overrated(
+        &mut self,
+        ctx: &NodeContext,
+        change: &MetadataChange,
+        id: BrokerId,
+    ) -> Vec<TopicIdPartition> {
+        if ctx.is_without(Mutant::OverratedStop) {
+            return Vec::new();
+        }
+        let overrated = change.delta.overrated_replicas(&change.image, id);
+        for key in &overrated {
+            if let Some(state) = change.image.partition(*key) {
+                self.add(*key, state.leader_epoch);
+            }
+        }
+        overrated
+    }
+
+    pub(super) fn report(&self) -> Vec<v1::DamagedReplica> {
+        let report = |(key, acted): (&TopicIdPartition, &LeaderEpoch)| v1::DamagedReplica {
+            topic_id: topic_id_bytes(key.topic_id),
+            partition: key.partition,
+            leader_epoch: acted.get(),
+        };
+        self.0.iter().map(report).collect()
+    }
+}
 
 impl BrokerNode {
     /// Damages some bytes of the log. The next read finds the damage.
@@ -25,20 +65,7 @@ impl BrokerNode {
 
     pub(super) fn is_damaged(&self, key: TopicIdPartition) -> bool {
         let process = self.process.as_ref();
-        process.is_some_and(|process| process.damaged.contains_key(&key))
-    }
-
-    /// Replicas that the recovered metadata wrongly lists as in sync count as damaged.
-    pub(super) fn stop_overrated_replicas(&mut self, ctx: &mut NodeContext, change: &MetadataChange) {
-        if ctx.is_without(Mutant::OverratedStop) {
-            return;
-        }
-        for key in change.delta.overrated_replicas(&change.image, self.id()) {
-            if let (Some(process), Some(state)) = (&mut self.process, change.image.partition(key)) {
-                process.damaged.insert(key, state.leader_epoch);
-            }
-            self.step(ctx, key, Event::LogFailed);
-        }
+        process.is_some_and(|process| process.damaged.0.contains_key(&key))
     }
 
     /// Sometimes a read finds damage. A damaged replica starts again empty when the ISR does not need it.
@@ -50,7 +77,7 @@ impl BrokerNode {
         }
         let Some(process) = &self.process else { return };
         let image = process.image.clone();
-        for (key, acted) in process.damaged.clone() {
+        for (key, acted) in process.damaged.0.clone() {
             let state = image.partition(key);
             let ours = state.filter(|state| state.replicas.contains(&self.id()));
             match ours {
@@ -67,19 +94,7 @@ impl BrokerNode {
 
     fn forget_damage(&mut self, key: TopicIdPartition) {
         if let Some(process) = &mut self.process {
-            process.damaged.remove(&key);
+            process.damaged.0.remove(&key);
         }
-    }
-}
-
-impl BrokerProcess {
-    pub(super) fn damage_report(&self) -> Vec<v1::DamagedReplica> {
-        let damaged = self.damaged.iter();
-        let report = |(key, acted): (&TopicIdPartition, &LeaderEpoch)| v1::DamagedReplica {
-            topic_id: topic_id_bytes(key.topic_id),
-            partition: key.partition,
-            leader_epoch: acted.get(),
-        };
-        damaged.map(report).collect()
     }
 }

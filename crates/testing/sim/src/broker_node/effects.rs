@@ -65,7 +65,7 @@ impl BrokerNode {
                 if let Some(process) = &mut self.process
                     && let Some(partition) = process.partitions.get(&key)
                 {
-                    process.damaged.insert(key, partition.replica.leader().1);
+                    process.damaged.add(key, partition.replica.leader().1);
                 }
             }
             Effect::Quarantine { alarm } | Effect::Raise { alarm } => {

@@ -44,7 +44,7 @@ impl Heartbeats {
 impl BrokerProcess {
     /// Sends a heartbeat if one is due.
     pub(super) fn send_heartbeat(&mut self, ctx: &mut NodeContext, now: Mono) {
-        let (own, damaged) = (self.addr(), self.damage_report());
+        let (own, damaged) = (self.addr(), self.damaged.report());
         let session = &mut self.controller_session;
         if now < session.heartbeats.next {
             return;

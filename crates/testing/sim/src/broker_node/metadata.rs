@@ -23,22 +23,18 @@ impl BrokerNode {
     pub(super) fn handle_updates(&mut self, ctx: &mut NodeContext, call: u64, updates: Updates) {
         let own = self.addr();
         let Some(process) = &mut self.process else { return };
-        let session = &mut process.controller_session;
-        let changes = session.watcher.handle_updates(ctx, own, call, updates);
-        if let Some(known) = session.watcher.controllers() {
-            session.search.follow(known.members);
-            session.heartbeats.follow(&known.voters);
-        }
-        for change in changes {
+        for change in process.controller_session.handle_updates(ctx, own, call, updates) {
             self.apply(ctx, &change);
         }
     }
 
     fn apply(&mut self, ctx: &mut NodeContext, change: &MetadataChange) {
         let MetadataChange { image, delta } = change;
+        let id = self.id();
         let Some(process) = &mut self.process else { return };
         process.image = Image::clone(image);
         process.backup.applied(image);
+        let overrated = process.damaged.add_overrated(ctx, change, id);
         self.notify_groups(ctx, change);
         for removed in &delta.removed_topics {
             for key in self.partitions() {
@@ -47,12 +43,14 @@ impl BrokerNode {
                 }
             }
         }
-        self.stop_overrated_replicas(ctx, change);
+        for key in overrated {
+            self.step(ctx, key, Event::LogFailed);
+        }
         for key in &delta.partitions {
             let Some(state) = image.partition(*key) else {
                 continue;
             };
-            if state.replicas.contains(&self.id()) {
+            if state.replicas.contains(&id) {
                 self.assign(ctx, image, *key, state);
             } else if !ctx.is_without(Mutant::RemovedStop) {
                 self.remove_by(ctx, *key, Removal::Unassigned, delta);
