@@ -45,14 +45,18 @@ impl LeaderEpoch {
 impl BrokerEpoch {
     pub const NONE: BrokerEpoch = BrokerEpoch(-1);
 
-    /// The entry of the metadata log that registered the broker with this epoch.
-    pub fn registration(self) -> MetadataOffset {
-        MetadataOffset(u64::try_from(self.0).unwrap_or(0))
+    /// Whether the metadata up to `index` contains the registration with this epoch. A negative epoch has none.
+    pub fn is_registered_by(self, index: MetadataOffset) -> bool {
+        self.registration().is_some_and(|entry| entry <= index)
     }
 
     /// See [`MetadataOffset::timeline`].
     pub fn timeline(self) -> u64 {
-        self.registration().timeline()
+        self.registration().map_or(0, MetadataOffset::timeline)
+    }
+
+    fn registration(self) -> Option<MetadataOffset> {
+        u64::try_from(self.0).ok().map(MetadataOffset)
     }
 }
 
@@ -69,5 +73,13 @@ mod tests {
         assert_eq!(next.in_next_timeline().timeline(), 2);
         let epoch = BrokerEpoch(i64::try_from(next.get()).unwrap());
         assert_eq!((BrokerEpoch::NONE.timeline(), epoch.timeline()), (0, 1));
+    }
+
+    #[test]
+    fn metadata_contains_a_registration_from_its_entry_on() {
+        let contains =
+            |epoch: BrokerEpoch| [0, 19, 20, u64::MAX].map(|i| epoch.is_registered_by(MetadataOffset(i)));
+        assert_eq!(contains(BrokerEpoch(20)), [false, false, true, true]);
+        assert_eq!(contains(BrokerEpoch::NONE), [false; 4]);
     }
 }

@@ -42,7 +42,7 @@ pub enum WatchError {
         committed: MetadataOffset,
     },
     #[error("the controller lags: its metadata lacks this broker's registration in entry {0}")]
-    BeforeRegistration(MetadataOffset),
+    BeforeRegistration(BrokerEpoch),
 }
 
 impl WatchError {
@@ -86,8 +86,8 @@ pub struct WatchState {
     watched: String,
     image: Arc<Image>,
     applied: MetadataOffset,
-    /// The entry that registered this broker, or 0 for other nodes.
-    registration: MetadataOffset,
+    /// The epoch of this broker. Other nodes have none.
+    broker_epoch: Option<BrokerEpoch>,
     /// An entry did not apply to the image, so the next watch begins with a snapshot.
     needs_snapshot: bool,
     /// The parts of a snapshot received so far.
@@ -111,7 +111,7 @@ impl WatchState {
             watched: first,
             image: Arc::new(Image::default()),
             applied: MetadataOffset(0),
-            registration: MetadataOffset(0),
+            broker_epoch: None,
             needs_snapshot: false,
             snapshot: Vec::new(),
             last_update: Mono(0),
@@ -125,7 +125,7 @@ impl WatchState {
     /// Refuses metadata from before the registration with this epoch. The broker's logs may reflect newer
     /// metadata. Replaying an old reassignment or retention setting would delete their records.
     pub fn begin_at_registration(&mut self, epoch: BrokerEpoch) {
-        self.registration = epoch.registration();
+        self.broker_epoch = Some(epoch);
     }
 
     /// Sets the endpoints of all controllers.
@@ -177,8 +177,10 @@ impl WatchState {
 
     /// Applies the next update. `Some` = the image has changed. An error ends the watch.
     pub fn take(&mut self, now: Mono, update: Update) -> Result<Option<MetadataChange>, WatchError> {
-        if index_of(&update) < self.registration {
-            return Err(WatchError::BeforeRegistration(self.registration));
+        if let Some(epoch) = self.broker_epoch
+            && !epoch.is_registered_by(index_of(&update))
+        {
+            return Err(WatchError::BeforeRegistration(epoch));
         }
         self.last_update = now;
         self.is_up = true;

@@ -85,7 +85,7 @@ fn a_broker_gets_no_metadata_from_before_its_registration() {
     ] {
         let refused = state.take(Mono(1), old);
         assert!(
-            matches!(refused, Err(WatchError::BeforeRegistration(MetadataOffset(20)))),
+            matches!(refused, Err(WatchError::BeforeRegistration(BrokerEpoch(20)))),
             "{refused:?}"
         );
         assert_eq!((state.applied().get(), state.image().index.get()), (0, 0));

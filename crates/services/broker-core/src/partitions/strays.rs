@@ -22,7 +22,7 @@ impl Partitions {
     ///   another timeline (after a recovery). The directory detects this by the broker epoch, and keeps all logs
     ///   until an operator decides.
     pub(super) fn sweep_strays(&self, image: &Image) {
-        let is_current = image.index >= self.broker_epoch.registration();
+        let is_current = self.broker_epoch.is_registered_by(image.index);
         let ours = self.dirs.cluster_id().is_some_and(|id| id == image.cluster_id());
         if !is_current || !ours || self.strays_swept.swap(true, Ordering::Relaxed) {
             return;

@@ -232,13 +232,21 @@ async fn a_broker_gets_no_metadata_from_a_controller_that_lacks_its_registration
     let (watcher, _cache) = MetadataWatcher::new(node.client.clone(), "broker".into());
     let (watcher, mut changes) = watcher.for_broker(ahead);
     let watching = tokio::spawn(watcher.run(node.shutdown.clone()));
+    // Waiting for a later watch gives the first one time to connect while the metadata is still too old.
+    let (witness, _cache) = MetadataWatcher::new(node.client.clone(), "witness".into());
+    let (witness, mut witnessed) = witness.for_broker(first);
+    let witnessing = tokio::spawn(witness.run(node.shutdown.clone()));
+    let change = timeout(LIMIT, witnessed.recv()).await.expect("in time");
+    assert!(!ahead.is_registered_by(change.expect("a change").image.index));
     for id in 2..=11 {
         node.register(id, &format!("local:broker{id}")).await;
     }
     let change = timeout(LIMIT, changes.recv()).await.expect("in time");
-    assert!(change.expect("a change").image.index >= ahead.registration());
+    assert!(ahead.is_registered_by(change.expect("a change").image.index));
     node.stop().await;
-    watching.await.expect("no panic").expect("ends in order");
+    for watch in [watching, witnessing] {
+        watch.await.expect("no panic").expect("ends in order");
+    }
 }
 
 #[tokio::test]

@@ -169,6 +169,15 @@ fn metadata_from_before_the_registration_removes_no_logs() {
 }
 
 #[test]
+fn a_broker_without_an_epoch_removes_no_logs() {
+    let disk = used_disk();
+    let mut life = RunningBroker::begin(&disk, 20, 0);
+    life.partitions.broker_epoch = BrokerEpoch::NONE;
+    life.apply_image(image(CLUSTER, 20, NOW));
+    assert_eq!(on_disk(&disk), (vec![KEPT, DELETED, MOVED], vec![]));
+}
+
+#[test]
 fn metadata_of_another_cluster_removes_no_logs() {
     for cluster in ["", "another"] {
         let disk = used_disk();
