@@ -17,7 +17,7 @@ pub struct DamagedLogs {
 }
 
 impl DamagedLogs {
-    pub(crate) fn add(&self, key: TopicIdPartition, last_epoch: LeaderEpoch) {
+    pub fn add(&self, key: TopicIdPartition, last_epoch: LeaderEpoch) {
         if self.replicas.lock().insert(key, last_epoch).is_none() {
             self.found.send_replace(());
         }
@@ -42,7 +42,7 @@ impl DamagedLogs {
         self.replicas.lock().iter().map(report).collect()
     }
 
-    pub(crate) fn all(&self) -> Vec<(TopicIdPartition, LeaderEpoch)> {
+    pub fn all(&self) -> Vec<(TopicIdPartition, LeaderEpoch)> {
         let replicas = self.replicas.lock();
         replicas
             .iter()
@@ -50,11 +50,11 @@ impl DamagedLogs {
             .collect()
     }
 
-    pub(crate) fn contains(&self, key: TopicIdPartition) -> bool {
+    pub fn contains(&self, key: TopicIdPartition) -> bool {
         self.replicas.lock().contains_key(&key)
     }
 
-    pub(crate) fn forget(&self, key: TopicIdPartition) {
+    pub fn forget(&self, key: TopicIdPartition) {
         self.replicas.lock().remove(&key);
     }
 }

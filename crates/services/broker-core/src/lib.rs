@@ -6,7 +6,7 @@ pub mod broker;
 pub mod broker_context;
 pub mod config;
 pub mod coordinator;
-mod damaged_logs;
+pub mod damaged_logs;
 pub mod data;
 pub mod end_offsets;
 mod expiry_clock;

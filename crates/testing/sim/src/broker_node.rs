@@ -23,6 +23,7 @@ mod transactions;
 
 use std::collections::BTreeMap;
 
+use strom_broker_core::damaged_logs::DamagedLogs;
 use strom_broker_core::groups::ClusterEvents;
 use strom_metadata::Image;
 use strom_replication::{Event, Lease, RoleKind, TimeWithLease};
@@ -38,7 +39,6 @@ use backup::{Backup, BackupParticipant};
 use controller_session::ControllerSession;
 use coordinator::Coordinators;
 pub(crate) use coordinator::coordinator_of;
-use damage::DamagedLogs;
 use partition::Partition;
 use peers::PeerCall;
 use request_handler::RequestHandler;

@@ -306,7 +306,7 @@ impl InvariantChecker {
             self.image = image.clone();
             self.overrated.take_if(|(key, id)| {
                 let state = image.partition(*key);
-                state.is_none_or(|state| !state.isr.contains(id) && !state.elr.contains(id))
+                state.is_none_or(|state| !state.may_lead(*id))
             });
             if image
                 .restore_point()

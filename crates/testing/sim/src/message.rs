@@ -194,6 +194,13 @@ pub(crate) enum ControllerRequest {
 }
 
 impl ControllerRequest {
+    pub(crate) fn reassign(partition: v1::PartitionReassignment) -> Self {
+        ControllerRequest::Reassign(v1::AlterPartitionReassignmentsRequest {
+            partitions: vec![partition],
+            keep_replication_factor: false,
+        })
+    }
+
     fn kind(&self) -> &'static str {
         match self {
             ControllerRequest::Register(_) => "register",

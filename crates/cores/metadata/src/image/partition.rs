@@ -112,7 +112,7 @@ impl PartitionState {
     }
 
     /// Whether the replica has all committed records, according to the metadata.
-    pub(crate) fn may_lead(&self, id: BrokerId) -> bool {
+    pub fn may_lead(&self, id: BrokerId) -> bool {
         self.isr.contains(&id) || self.elr.contains(&id)
     }
 

@@ -1,54 +1,32 @@
 //! Damaged logs: the broker reports them to the controllers and starts them again empty, as in
 //! `crates/services/broker-core/src/partitions/damaged.rs`.
 
-use std::collections::BTreeMap;
-
+use strom_broker_core::damaged_logs::DamagedLogs;
 use strom_grpc_client::MetadataChange;
-use strom_proto::convert::topic_id_bytes;
-use strom_proto::v1;
 use strom_replication::{Event, Removal};
-use strom_types::{BrokerId, LeaderEpoch, TopicIdPartition};
+use strom_types::{BrokerId, TopicIdPartition};
 
 use super::BrokerNode;
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
 
-/// Damaged logs that are out of service, with the last leader epoch in which they were used.
-#[derive(Default)]
-pub(super) struct DamagedLogs(BTreeMap<TopicIdPartition, LeaderEpoch>);
-
-impl DamagedLogs {
-    pub(super) fn add(&mut self, key: TopicIdPartition, last_epoch: LeaderEpoch) {
-        self.0.insert(key, last_epoch);
+/// Marks as damaged the replicas of broker `id` that the recovered metadata wrongly lists as in sync, and returns them.
+pub(super) fn add_overrated(
+    damaged: &DamagedLogs,
+    ctx: &NodeContext,
+    change: &MetadataChange,
+    id: BrokerId,
+) -> Vec<TopicIdPartition> {
+    if ctx.is_without(Mutant::OverratedStop) {
+        return Vec::new();
     }
-
-    /// Adds the replicas of broker `id` that the recovered metadata wrongly lists as in sync, and returns them.
-    pub(super) fn add_overrated(
-        &mut self,
-        ctx: &NodeContext,
-        change: &MetadataChange,
-        id: BrokerId,
-    ) -> Vec<TopicIdPartition> {
-        if ctx.is_without(Mutant::OverratedStop) {
-            return Vec::new();
+    let overrated = change.delta.overrated_replicas(&change.image, id);
+    for key in &overrated {
+        if let Some(state) = change.image.partition(*key) {
+            damaged.add(*key, state.leader_epoch);
         }
-        let overrated = change.delta.overrated_replicas(&change.image, id);
-        for key in &overrated {
-            if let Some(state) = change.image.partition(*key) {
-                self.add(*key, state.leader_epoch);
-            }
-        }
-        overrated
     }
-
-    pub(super) fn report(&self) -> Vec<v1::DamagedReplica> {
-        let report = |(key, acted): (&TopicIdPartition, &LeaderEpoch)| v1::DamagedReplica {
-            topic_id: topic_id_bytes(key.topic_id),
-            partition: key.partition,
-            leader_epoch: acted.get(),
-        };
-        self.0.iter().map(report).collect()
-    }
+    overrated
 }
 
 impl BrokerNode {
@@ -65,7 +43,7 @@ impl BrokerNode {
 
     pub(super) fn is_damaged(&self, key: TopicIdPartition) -> bool {
         let process = self.process.as_ref();
-        process.is_some_and(|process| process.damaged.0.contains_key(&key))
+        process.is_some_and(|process| process.damaged.contains(key))
     }
 
     /// Sometimes a read finds damage. A damaged replica starts again empty when the ISR does not need it.
@@ -77,7 +55,7 @@ impl BrokerNode {
         }
         let Some(process) = &self.process else { return };
         let image = process.image.clone();
-        for (key, acted) in process.damaged.0.clone() {
+        for (key, acted) in process.damaged.all() {
             let state = image.partition(key);
             let ours = state.filter(|state| state.replicas.contains(&self.id()));
             match ours {
@@ -92,9 +70,9 @@ impl BrokerNode {
         }
     }
 
-    fn forget_damage(&mut self, key: TopicIdPartition) {
-        if let Some(process) = &mut self.process {
-            process.damaged.0.remove(&key);
+    fn forget_damage(&self, key: TopicIdPartition) {
+        if let Some(process) = &self.process {
+            process.damaged.forget(key);
         }
     }
 }

@@ -62,7 +62,7 @@ impl BrokerNode {
             Effect::Quarantine {
                 alarm: Alarm::LogFailed,
             } if self.is_rotten(key) || self.is_damaged(key) => {
-                if let Some(process) = &mut self.process
+                if let Some(process) = &self.process
                     && let Some(partition) = process.partitions.get(&key)
                 {
                     process.damaged.add(key, partition.replica.leader().1);

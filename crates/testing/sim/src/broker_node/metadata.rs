@@ -11,6 +11,7 @@ use strom_types::{BrokerEpoch, TopicIdPartition};
 
 use super::BrokerNode;
 use super::controller_session::ALTER_TIMEOUT;
+use super::damage::add_overrated;
 use super::partition::Partition;
 use crate::message::Updates;
 use crate::mutants::Mutant;
@@ -34,7 +35,7 @@ impl BrokerNode {
         let Some(process) = &mut self.process else { return };
         process.image = Image::clone(image);
         process.backup.applied(image);
-        let overrated = process.damaged.add_overrated(ctx, change, id);
+        let overrated = add_overrated(&process.damaged, ctx, change, id);
         self.notify_groups(ctx, change);
         for removed in &delta.removed_topics {
             for key in self.partitions() {

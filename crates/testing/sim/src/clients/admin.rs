@@ -39,11 +39,7 @@ impl Admin {
     }
 
     pub(crate) fn reassign(&self, ctx: &mut NodeContext, wish: v1::PartitionReassignment) {
-        let request = v1::AlterPartitionReassignmentsRequest {
-            partitions: vec![wish],
-            keep_replication_factor: false,
-        };
-        self.send_to_all(ctx, &ControllerRequest::Reassign(request));
+        self.send_to_all(ctx, &ControllerRequest::reassign(wish));
     }
 
     /// Sends a request to all controllers. The leader carries it out.

@@ -141,14 +141,11 @@ impl World {
         let mut brokers = self.brokers.iter().map(|node| node.id());
         let to = brokers.find(|id| !replicas.contains(id))?;
         let target = replicas.iter().map(|id| if *id == from { to } else { *id });
-        let request = ControllerRequest::Reassign(v1::AlterPartitionReassignmentsRequest {
-            partitions: vec![v1::PartitionReassignment {
-                topic: image.topic(key.topic_id)?.name.to_string(),
-                partition: key.partition,
-                replicas: target.map(BrokerId::get).collect(),
-                cancel: false,
-            }],
-            keep_replication_factor: false,
+        let request = ControllerRequest::reassign(v1::PartitionReassignment {
+            topic: image.topic(key.topic_id)?.name.to_string(),
+            partition: key.partition,
+            replicas: target.map(BrokerId::get).collect(),
+            cancel: false,
         });
         Some((key, from, request))
     }
