@@ -11,7 +11,7 @@ use strom_kafka_codec::messages::{
     SyncGroupRequest, SyncGroupResponse,
 };
 
-use crate::codes::{LEADER_NOT_AVAILABLE, MEMBER_ID_REQUIRED, NONE};
+use crate::codes::{LEADER_NOT_AVAILABLE, MEMBER_ID_REQUIRED, NONE, UNKNOWN_MEMBER_ID};
 use crate::raw::RawClient;
 
 const JOIN_GROUP: i16 = 7;
@@ -173,9 +173,9 @@ pub async fn wait_coordinator(raw: &mut RawClient, group: &str) {
     let deadline = tokio::time::Instant::now() + crate::PATIENCE;
     loop {
         let found = find_coordinator(raw, group).await;
-        // The error for an unknown member shows whether the group is loaded.
+        // A heartbeat gets no error while the coordinator is loading the group.
         let asked = Member::new(group).heartbeat(raw).await;
-        if found == NONE && !COORDINATOR_CODES.contains(&asked) {
+        if found == NONE && asked == UNKNOWN_MEMBER_ID {
             return;
         }
         assert!(

@@ -1,12 +1,8 @@
 //! Invalid heartbeats and too many members in the consumer protocol (KIP-848).
 
-use std::time::Duration;
-
-use strom_cluster::PATIENCE;
 use strom_cluster::codes::*;
 use strom_cluster::group::wait_coordinator;
 use strom_kafka_codec::messages::ConsumerGroupHeartbeatRequest;
-use tokio::time::{sleep, timeout};
 
 use crate::target::Target;
 
@@ -27,16 +23,7 @@ async fn invalid_heartbeats_are_rejected() {
     let mut target = Target::start().await;
     let mut raw = target.known().await;
     wait_coordinator(&mut raw, "new").await;
-    // Like clients, repeat the heartbeat while the coordinator is not ready.
-    let joined = async {
-        loop {
-            match raw.call(1, &joining()).await.error_code {
-                COORDINATOR_LOAD_IN_PROGRESS | NOT_COORDINATOR => sleep(Duration::from_millis(5)).await,
-                code => return code,
-            }
-        }
-    };
-    assert_eq!(timeout(PATIENCE, joined).await, Ok(NONE));
+    assert_eq!(raw.call(1, &joining()).await.error_code, NONE);
     let changed = |change: fn(&mut ConsumerGroupHeartbeatRequest)| {
         let mut request = joining();
         change(&mut request);
