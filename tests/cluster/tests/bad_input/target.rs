@@ -27,7 +27,12 @@ pub(crate) struct Target {
 
 impl Target {
     pub(crate) async fn start() -> Self {
-        Self::build(Cluster::builder().setting("auto.create.topics.enable", "false")).await
+        let builder = Cluster::builder()
+            .setting("auto.create.topics.enable", "false")
+            // Partitions load one by one. With a single one, waiting for one group or producer covers all of them.
+            .setting("offsets.topic.num.partitions", "1")
+            .setting("transaction.state.log.num.partitions", "1");
+        Self::build(builder).await
     }
 
     pub(crate) async fn build(builder: ClusterBuilder) -> Self {

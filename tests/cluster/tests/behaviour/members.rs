@@ -114,6 +114,9 @@ async fn generations_and_members_are_checked_on_heartbeats_and_commits() {
         UNKNOWN_MEMBER_ID,
         "the group has members"
     );
+    for group in ["nobody's", "forgotten"] {
+        wait_coordinator(&mut raw, group).await;
+    }
     let elsewhere = Member {
         group: "nobody's".to_owned(),
         ..outsider
