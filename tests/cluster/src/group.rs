@@ -7,8 +7,8 @@ use strom_kafka_codec::messages::offset_commit_request::{
 };
 use strom_kafka_codec::messages::sync_group_request::SyncGroupRequestAssignment;
 use strom_kafka_codec::messages::{
-    FindCoordinatorRequest, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, OffsetCommitRequest,
-    SyncGroupRequest, SyncGroupResponse,
+    ConsumerGroupHeartbeatRequest, FindCoordinatorRequest, HeartbeatRequest, JoinGroupRequest,
+    JoinGroupResponse, OffsetCommitRequest, SyncGroupRequest, SyncGroupResponse,
 };
 
 use crate::codes::{LEADER_NOT_AVAILABLE, MEMBER_ID_REQUIRED, NONE, UNKNOWN_MEMBER_ID};
@@ -171,16 +171,24 @@ pub async fn find_coordinator(raw: &mut RawClient, group: &str) -> i16 {
 /// Waits until the group's coordinator accepts requests.
 pub async fn wait_coordinator(raw: &mut RawClient, group: &str) {
     let deadline = tokio::time::Instant::now() + crate::PATIENCE;
+    // The consumer protocol also needs the list of topics, which can reach the coordinator after the groups are loaded.
+    let stranger = ConsumerGroupHeartbeatRequest {
+        group_id: group.to_owned().into(),
+        member_id: "unknown".into(),
+        member_epoch: 1,
+        ..Default::default()
+    };
     loop {
         let found = find_coordinator(raw, group).await;
-        // A heartbeat gets no error while the coordinator is loading the group.
-        let asked = Member::new(group).heartbeat(raw).await;
-        if found == NONE && asked == UNKNOWN_MEMBER_ID {
+        // A classic heartbeat gets no error while the coordinator is loading the group.
+        let classic = Member::new(group).heartbeat(raw).await;
+        let consumer = raw.call(1, &stranger).await.error_code;
+        if found == NONE && classic == UNKNOWN_MEMBER_ID && !COORDINATOR_CODES.contains(&consumer) {
             return;
         }
         assert!(
             tokio::time::Instant::now() < deadline,
-            "no coordinator: errors {found} and {asked}"
+            "no coordinator: errors {found}, {classic} and {consumer}"
         );
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
