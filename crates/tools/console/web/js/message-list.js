@@ -121,8 +121,10 @@ function selectMessage(page, id) {
   page.query = { ...page.query, message: id ?? undefined };
   page.redraw();
   clearTimeout(page.state.naming);
+  const before = location.hash;
   page.state.naming = setTimeout(() => {
-    if (!page.left.signal.aborted) history.replaceState(null, "", page.addressWith({}));
+    // A link changes the address some time before the page is notified.
+    if (!page.left.signal.aborted && location.hash === before) history.replaceState(null, "", page.addressWith({}));
   }, ADDRESS_PAUSE_MS);
 }
 

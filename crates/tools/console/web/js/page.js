@@ -9,7 +9,7 @@
 //   enter(page)       called when the page opens and when its query changes
 
 import { get, serverTime } from "./api.js";
-import { address } from "./route.js";
+import { address, parse } from "./route.js";
 
 const SLOWEST_REFRESH_MS = 10_000;
 /** After this time without a response, old data is no longer presented as current. */
@@ -134,6 +134,11 @@ export class Page {
   /** The address of this page with changes to its query. */
   addressWith(query) {
     return address(this.path, { ...this.query, ...query });
+  }
+
+  /** Whether the browser's address still names this page. It changes some time before leave() is called. */
+  isAtAddress() {
+    return address(parse(location.hash).path) === address(this.path);
   }
 
   leave() {
