@@ -172,7 +172,7 @@ pub async fn find_coordinator(raw: &mut RawClient, group: &str) -> i16 {
 pub async fn wait_coordinator(raw: &mut RawClient, group: &str) {
     let deadline = tokio::time::Instant::now() + crate::PATIENCE;
     // The consumer protocol also needs the list of topics, which can reach the coordinator after the groups are loaded.
-    let stranger = ConsumerGroupHeartbeatRequest {
+    let heartbeat = ConsumerGroupHeartbeatRequest {
         group_id: group.to_owned().into(),
         member_id: "unknown".into(),
         member_epoch: 1,
@@ -182,7 +182,7 @@ pub async fn wait_coordinator(raw: &mut RawClient, group: &str) {
         let found = find_coordinator(raw, group).await;
         // A classic heartbeat gets no error while the coordinator is loading the group.
         let classic = Member::new(group).heartbeat(raw).await;
-        let consumer = raw.call(1, &stranger).await.error_code;
+        let consumer = raw.call(1, &heartbeat).await.error_code;
         if found == NONE && classic == UNKNOWN_MEMBER_ID && !COORDINATOR_CODES.contains(&consumer) {
             return;
         }
