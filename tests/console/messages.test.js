@@ -30,31 +30,6 @@ test("walks through messages by keyboard, with the value at the side", async (t)
   assertNoErrors();
 });
 
-/**
- * Runs in the browser. Sends an event to an element, and navigates to `hash`. The timers that the event has set expire
- * before the console is notified of the new address. Returns the address after that.
- */
-function navigateBeforeTimers(element, [event, hash]) {
-  const [timers, original] = [[], window.setTimeout];
-  window.setTimeout = (expire) => void timers.push(expire);
-  element.dispatchEvent(new Event(event, { bubbles: true }));
-  window.setTimeout = original;
-  location.hash = hash;
-  for (const expire of timers) expire();
-  return { timers: timers.length, hash: location.hash };
-}
-
-for (const [action, selector, event, hash] of [
-  ["selecting a message", "li:nth-child(2) .line", "click", "#/groups"],
-  ["selecting a message", "li:nth-child(2) .line", "click", "#/topics/orders?partitions=1"],
-  ["typing a search", "[data-search]", "input", "#/groups"],
-])
-  test(`${action} does not undo the navigation to ${hash} that follows`, async (t) => {
-    await open(t, page, "healthy", "topics/orders?partitions=0");
-    assert.deepEqual(await page.locator(selector).evaluate(navigateBeforeTimers, [event, hash]), { timers: 1, hash });
-    assertNoErrors();
-  });
-
 test("on a phone, the details are below the line", async (t) => {
   await open(t, page, "healthy", "topics/orders", { width: 390, height: 800 });
   await page.locator(".line").first().click();

@@ -19,7 +19,7 @@ export function queryField(
   const typed = (page.state.typed ??= {});
   const apply = () => {
     clearTimeout(page.state.typing);
-    if (!(name in typed) || !page.isAtAddress()) return;
+    if (!(name in typed) || !page.isShown()) return;
     refine(page, { [name]: toQuery(typed[name]) });
     delete typed[name];
   };

@@ -136,9 +136,14 @@ export class Page {
     return address(this.path, { ...this.query, ...query });
   }
 
-  /** Whether the browser's address still names this page. It changes some time before leave() is called. */
-  isAtAddress() {
-    return address(parse(location.hash).path) === address(this.path);
+  /** Whether the user is still on this page. The address changes before the `hashchange` event calls leave(). */
+  isShown() {
+    return !this.left.signal.aborted && address(parse(location.hash).path) === address(this.path);
+  }
+
+  /** Opens the next page after a change, unless the user has left this one in the meantime. */
+  continueTo(next) {
+    if (this.isShown()) location.hash = next;
   }
 
   leave() {

@@ -33,7 +33,7 @@ function settingsForm(page, config) {
   const save = () =>
     perform(page, "save", async () => {
       await post("connector/config", { ...body, execute: true });
-      location.hash = own;
+      page.continueTo(own);
     });
   const refused = changed === 0 ? "Nothing has changed" : plan.pending ? "Checking the settings" : refusal(plan);
   return form(

@@ -75,7 +75,7 @@ function actions(page, connector) {
   const confirmed = (action, label, question) => confirmButton(page, action, label, { question, act: act(action) });
   const remove = async () => {
     await post("connector/delete", connectorOf(page));
-    location.hash = address(["connect"]);
+    page.continueTo(address(["connect"]));
   };
   const isHalted = ["PAUSED", "STOPPED"].includes(connector.state);
   const hasFailed = [connector, ...connector.tasks].some(({ state }) => state === "FAILED");

@@ -34,8 +34,9 @@ function deletion(page, { subject, versions, may_alter: permitted }) {
   const remove = () =>
     perform(page, "delete", async () => {
       await post("subject/delete", { ...body, execute: true });
-      location.hash =
-        version === null ? address(["schemas"], { deleted: permanent ? null : "true" }) : address(["schemas", subject]);
+      page.continueTo(
+        version === null ? address(["schemas"], { deleted: permanent ? null : "true" }) : address(["schemas", subject]),
+      );
     });
   const refused = !session.may_change
     ? "This console is read-only"

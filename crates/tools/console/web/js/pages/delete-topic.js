@@ -33,7 +33,7 @@ function deletion(page, topic, groups) {
   const remove = () =>
     perform(page, "delete", async () => {
       await post(`${topicPath(page)}/delete`);
-      location.hash = address(["topics"]);
+      page.continueTo(address(["topics"]));
     });
   const refused = !session.may_change
     ? "This console is read-only"

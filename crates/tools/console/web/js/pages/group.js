@@ -64,7 +64,7 @@ const aboutGroup = (group) => [
 function actions(page, group) {
   const remove = async () => {
     await post("group/delete", { group: group.group });
-    location.hash = address(["groups"]);
+    page.continueTo(address(["groups"]));
   };
   return [
     isShared(group) && actionLink("Send dead letters back …", ["groups", group.group, "redrive"]),

@@ -54,7 +54,7 @@ function moveForm(page, brokers, partitions) {
   const start = () =>
     perform(page, "move", async () => {
       const { moves_total: begun } = await post("reassignments", { ...body, execute: true });
-      location.hash = address(["moves"], { begun });
+      page.continueTo(address(["moves"], { begun }));
     });
   const refused = plan.pending || plan.value?.moves_total > 0 ? null : "There are no replicas to move";
   const remains = plan.value?.stuck.length > 0;

@@ -33,7 +33,7 @@ function connectorForm(page, clusters, { connect, plugins }) {
   const create = () =>
     perform(page, "create", async () => {
       await post("connectors", { ...body, execute: true });
-      location.hash = address(["connect", connect, connector]);
+      page.continueTo(address(["connect", connect, connector]));
     });
   const refused =
     plan === null

@@ -51,7 +51,7 @@ function schemaForm(page, subject, latest) {
   const register = () =>
     perform(page, "register", async () => {
       const { version } = await post("subject/register", { ...body, execute: true });
-      location.hash = address(["schemas", subject], { registered: version });
+      page.continueTo(address(["schemas", subject], { registered: version }));
     });
   return form(
     {},

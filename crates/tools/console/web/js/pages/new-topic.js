@@ -23,7 +23,7 @@ export const newTopicPage = {
     const create = () =>
       perform(page, "create", async () => {
         await post("topics", { ...body, execute: true });
-        location.hash = address(["topics", body.name]);
+        page.continueTo(address(["topics", body.name]));
       });
     const plan = body.name === "" ? null : preview(page, "topics", body);
     return [

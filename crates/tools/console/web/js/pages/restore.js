@@ -163,7 +163,7 @@ function restoreForm(page, backup) {
   const restore = () =>
     perform(page, "restore", async () => {
       await post("topics", { ...body, execute: true });
-      location.hash = address(["topics", newName, "partitions"]);
+      page.continueTo(address(["topics", newName, "partitions"]));
     });
   const plan = topic === "" ? null : preview(page, "topics", body);
   return form(
