@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { launch, open, waitUntilLoaded, assertNoErrors } from "./browser.js";
+import { launch, open, waitUntil, waitUntilLoaded, assertNoErrors } from "./browser.js";
 
 let page;
 before(async () => (page = await launch()));
@@ -33,20 +33,26 @@ for (const [action, selector, event, hash] of [
     assertNoErrors();
   });
 
-test("a change that completes late does not take the user away from another page", async (t) => {
-  await open(t, page, "healthy", "new-topic");
-  let hold;
-  const held = new Promise((resolve) => (hold = resolve));
-  await page.route("**/api/topics", (route) => (route.request().postDataJSON()?.execute ? hold(route) : route.continue()));
-  t.after(() => page.unrouteAll());
-  await page.getByRole("textbox", { name: /^Name/ }).fill("late");
-  await waitUntilLoaded(page);
-  await page.getByRole("textbox", { name: /^Name/ }).press("Enter");
-  const creation = await held;
-  await page.evaluate(() => (location.hash = "#/groups"));
-  await page.getByRole("heading", { name: /groups/i, level: 1 }).waitFor();
-  await creation.fulfill({ json: {} });
-  await waitUntilLoaded(page);
-  assert.equal(await page.evaluate(() => location.hash), "#/groups");
-  assertNoErrors();
-});
+for (const [situation, places] of [
+  ["is on another page", [["#/groups", /groups/i]]],
+  ["has left and returned", [["#/groups", /groups/i], ["#/new-topic", /new topic/i]]],
+])
+  test(`a change that completes late does not navigate if the user ${situation}`, async (t) => {
+    await open(t, page, "healthy", "new-topic");
+    let creation;
+    const hold = (route) => (route.request().postDataJSON()?.execute ? (creation = route) : route.continue());
+    await page.route("**/api/topics", hold);
+    t.after(() => page.unrouteAll());
+    await page.getByRole("textbox", { name: /^Name/ }).fill("late");
+    await waitUntilLoaded(page);
+    await page.getByRole("textbox", { name: /^Name/ }).press("Enter");
+    await waitUntil(() => creation);
+    for (const [hash, name] of places) {
+      await page.evaluate((hash) => (location.hash = hash), hash);
+      await page.getByRole("heading", { name, level: 1 }).waitFor();
+    }
+    await creation.fulfill({ json: {} });
+    await waitUntilLoaded(page);
+    assert.equal(await page.evaluate(() => location.hash), places.at(-1)[0]);
+    assertNoErrors();
+  });
