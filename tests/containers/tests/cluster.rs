@@ -7,6 +7,7 @@ use testcontainers::bollard::models::{NetworkConnectRequest, NetworkDisconnectRe
 use testcontainers::core::ContainerPort;
 use testcontainers::runners::AsyncRunner;
 use testcontainers::{ContainerAsync, ContainerRequest, GenericImage, ImageExt};
+use tokio::process::Command;
 
 use crate::image::image;
 
@@ -20,6 +21,8 @@ pub(crate) enum Fault {
     Pause,
     /// The container keeps running, without a network.
     Disconnect,
+    /// The container is killed, and its name resolves to a broker, as if that broker had taken over its address.
+    ReuseAddress,
 }
 
 /// The containers and their network are removed when this is dropped.
@@ -97,6 +100,15 @@ impl Cluster {
                 let disconnected = self.docker.disconnect_network(&self.network, request);
                 disconnected.await.expect("disconnected");
             }
+            Fault::ReuseAddress => {
+                let (_, n) = name.split_once('-').expect("ROLE-NUMBER");
+                // The next broker is the next victim, and its end would break the wrong connections.
+                let previous = format!("broker-{}", (n.parse::<u8>().expect("a number") + 2) % 3);
+                let address = self.nodes[&previous].get_bridge_ip_address().await;
+                let line = format!("{} {}", address.expect("an address"), self.host(name));
+                self.run_on_all(&format!("echo {line} >> /etc/hosts")).await;
+                self.docker.kill_container(node.id(), None).await.expect("killed");
+            }
         }
     }
 
@@ -112,6 +124,24 @@ impl Cluster {
                 };
                 let connected = self.docker.connect_network(&self.network, request);
                 connected.await.expect("connected");
+            }
+            Fault::ReuseAddress => {
+                node.start().await.expect("started");
+                // The file is a mount point, so `sed -i` cannot replace it.
+                let others = format!("grep -v {} /etc/hosts", self.host(name));
+                self.run_on_all(&format!("others=$({others}) && echo \"$others\" > /etc/hosts"))
+                    .await;
+            }
+        }
+    }
+
+    /// Runs a shell script as root in each running container.
+    async fn run_on_all(&self, script: &str) {
+        for (name, node) in &self.nodes {
+            if node.is_running().await.expect("a state") {
+                let words = ["exec", "--user=0", node.id(), "sh", "-c", script];
+                let status = Command::new("docker").args(words).status().await;
+                assert!(status.expect("docker runs").success(), "{name}: {script}");
             }
         }
     }

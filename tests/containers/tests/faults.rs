@@ -1,4 +1,4 @@
-//! Containers are killed, paused and cut off from the network under load.
+//! Containers are killed, paused and cut off from the network under load, and their names resolve to other nodes.
 
 use serde_json::Value;
 
@@ -30,7 +30,7 @@ async fn no_acknowledged_record_is_lost() {
     until("the topic is created", async || strom(&create, "").await.is_ok()).await;
     wait_for_isr_size(3).await;
     let load = Load::start(TOPIC, &bootstrap());
-    for fault in [Fault::Kill, Fault::Pause, Fault::Disconnect] {
+    for fault in [Fault::ReuseAddress, Fault::Kill, Fault::Pause, Fault::Disconnect] {
         // The active controller stays until it is a victim, so each fault hits it at least once.
         for n in 0..3 {
             let victims = [format!("broker-{n}"), format!("controller-{n}")];

@@ -10,6 +10,7 @@ use tonic::transport::{Channel, Endpoint as Http2};
 use tower::{Service, ServiceExt, service_fn};
 
 use crate::endpoint::EndpointError;
+use crate::resolved_socket::ResolvedSocket;
 use crate::{Endpoint, InternalTls, UnixSocket, memory_limit};
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -61,11 +62,12 @@ impl ConnectionTimeouts {
 }
 
 /// Creates channels to one address. Cheap to clone. Each new connection resolves the host name again and tries all of
-/// its addresses.
+/// its addresses. A connection breaks when the name has moved to another server.
 #[derive(Clone, Debug)]
 pub struct Connector {
     address: Endpoint,
     tls: Option<InternalTls>,
+    connect_timeout: Duration,
     tcp: HttpConnector,
     http2: Http2,
 }
@@ -97,6 +99,7 @@ impl Connector {
         Ok(Connector {
             address,
             tls,
+            connect_timeout: timeouts.connect,
             tcp,
             http2,
         })
@@ -121,10 +124,12 @@ impl Connector {
     }
 
     async fn dial(self, uri: Uri) -> Result<TokioIo<Box<dyn Socket>>, BoxError> {
-        let socket: Box<dyn Socket> = match &self.address {
-            Endpoint::Unix(path) => Box::new(UnixSocket::connect(path).await?),
-            Endpoint::Tcp(_) => {
+        let socket: Box<dyn Socket> = match self.address {
+            Endpoint::Unix(path) => Box::new(UnixSocket::connect(&path).await?),
+            Endpoint::Tcp(name) => {
                 let socket = self.tcp.oneshot(uri).await?.into_inner();
+                let peer = socket.peer_addr()?.ip();
+                let socket = ResolvedSocket::new(socket, name, peer, self.connect_timeout);
                 match &self.tls {
                     Some(tls) => Box::new(tls.connect(socket).await?),
                     None => Box::new(socket),

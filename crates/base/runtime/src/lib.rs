@@ -17,6 +17,7 @@ pub mod listeners;
 pub mod machine_name;
 pub mod memory;
 pub mod random_id;
+mod resolved_socket;
 pub mod services;
 pub mod shutdown;
 pub mod supervisor;

@@ -18,6 +18,7 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 use strom_types::Identity;
 use thiserror::Error;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use tracing::{info, warn};
@@ -128,7 +129,10 @@ impl InternalTls {
     }
 
     /// Performs a handshake as the client.
-    pub(crate) async fn connect(&self, socket: TcpStream) -> io::Result<client::TlsStream<TcpStream>> {
+    pub(crate) async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        socket: S,
+    ) -> io::Result<client::TlsStream<S>> {
         let connector = TlsConnector::from(self.inner.current.load().client.clone());
         let name = ServerName::try_from(ANY_HOST).map_err(io::Error::other)?;
         connector.connect(name, socket).await
