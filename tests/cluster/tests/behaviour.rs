@@ -29,6 +29,7 @@ mod failover;
 mod fetching;
 mod groups;
 mod health;
+mod leases;
 mod log_dirs;
 mod members;
 mod metrics;

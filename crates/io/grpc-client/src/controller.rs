@@ -52,6 +52,12 @@ impl ControllerClient {
         }
     }
 
+    /// Sets the ids of the configured controllers. They apply until the metadata has the controllers.
+    pub fn with_ids(self, ids: Vec<(NodeId, String)>) -> Self {
+        self.quorum.lock().controllers.ids = ids;
+        self
+    }
+
     /// Calls the controller in this process, `node`, at the local `endpoint`, and not at the one in the metadata.
     pub fn with_local_controller(self, node: NodeId, endpoint: &str) -> Self {
         self.quorum.lock().local = Some((node, endpoint.to_owned()));
@@ -75,6 +81,11 @@ impl ControllerClient {
     /// The endpoints of all members that may lead.
     pub fn voters(&self) -> Vec<String> {
         self.quorum.lock().controllers.voters.clone()
+    }
+
+    /// See [`KnownControllers::is_reply_of`].
+    pub fn is_reply_of(&self, endpoint: &str, node: Option<NodeId>) -> bool {
+        self.quorum.lock().controllers.is_reply_of(endpoint, node)
     }
 
     /// Updates the addresses of the nodes, and those of the controllers if the metadata has them.

@@ -10,6 +10,8 @@ pub struct KnownControllers {
     pub members: Vec<String>,
     /// The members that may lead.
     pub voters: Vec<String>,
+    /// The id and endpoint of each member whose id is known.
+    pub(crate) ids: Vec<(NodeId, String)>,
 }
 
 impl KnownControllers {
@@ -18,6 +20,7 @@ impl KnownControllers {
             published: false,
             voters: endpoints.clone(),
             members: endpoints,
+            ids: Vec::new(),
         }
     }
 
@@ -40,12 +43,47 @@ impl KnownControllers {
             published: true,
             members,
             voters,
+            ids: image
+                .controllers()
+                .map(|known| (known.id.node, endpoint(known)))
+                .collect(),
         })
+    }
+
+    /// Whether a reply from `node` is that of the controller at `endpoint`. If the host name is outdated, another
+    /// controller can reply. Without both ids, the reply cannot be checked and counts.
+    pub fn is_reply_of(&self, endpoint: &str, node: Option<NodeId>) -> bool {
+        let expected = || {
+            self.ids
+                .iter()
+                .filter(|(_, at)| at == endpoint)
+                .map(|(id, _)| *id)
+        };
+        expected().next().is_none() || node.is_none_or(|node| expected().any(|id| id == node))
     }
 
     /// Whether `image` lists every controller that may lead. A controller is added to the metadata before it may
     /// lead. By then every broker has applied that, unless it was out of service and is still behind.
     pub fn are_all_known(image: &Image, applied: MetadataOffset, committed: MetadataOffset) -> bool {
         image.controllers().next().is_none() || applied >= committed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_controller_cannot_reply_for_another_one() {
+        let known = KnownControllers {
+            ids: vec![(NodeId(1), "a:1".into()), (NodeId(2), "b:1".into())],
+            ..KnownControllers::configured(vec!["a:1".into(), "b:1".into(), "no-id:1".into()])
+        };
+        let counts = |node: Option<i32>| known.is_reply_of("a:1", node.map(NodeId));
+        assert_eq!(
+            [Some(1), Some(2), Some(3), None].map(counts),
+            [true, false, false, true]
+        );
+        assert!(known.is_reply_of("no-id:1", Some(NodeId(3))));
     }
 }

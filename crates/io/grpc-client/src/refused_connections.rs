@@ -19,14 +19,19 @@ const PROMPT_MAX: Duration = Duration::from_millis(900);
 
 #[derive(Debug, Default)]
 pub struct RefusedConnections {
-    /// When each endpoint with a host name was last silent.
-    silent_at: BTreeMap<String, Mono>,
+    /// When each endpoint with a host name was last silent, or any endpoint last led to the wrong node.
+    doubted_at: BTreeMap<String, Mono>,
 }
 
 impl RefusedConnections {
     /// The controller has responded, so its name leads to it again.
     pub fn reached(&mut self, endpoint: &str) {
-        self.silent_at.remove(endpoint);
+        self.doubted_at.remove(endpoint);
+    }
+
+    /// Another node has responded, so its end would prove nothing about the controller. Returns whether that is news.
+    pub fn misdirected(&mut self, endpoint: &str, now: Mono) -> bool {
+        self.doubted_at.insert(endpoint.to_owned(), now).is_none()
     }
 
     /// Records an attempt that began at `asked` and has failed `now`, with an `error` if no connection was made.
@@ -43,12 +48,12 @@ impl RefusedConnections {
             Some(ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable)
         );
         if (is_unreachable || now.since(asked) > PROMPT_MAX) && can_move(endpoint) {
-            self.silent_at.insert(endpoint.to_owned(), now);
+            self.doubted_at.insert(endpoint.to_owned(), now);
         }
-        self.silent_at.retain(|_, at| asked.since(*at) < STALE_NAME_MAX);
+        self.doubted_at.retain(|_, at| asked.since(*at) < STALE_NAME_MAX);
         // A process removes the file of its unix socket when it stops.
         let is_refused = matches!(error, Some(ErrorKind::ConnectionRefused | ErrorKind::NotFound));
-        (is_refused && !self.silent_at.contains_key(endpoint)).then_some(asked)
+        (is_refused && !self.doubted_at.contains_key(endpoint)).then_some(asked)
     }
 }
 
@@ -89,6 +94,15 @@ mod tests {
             assert_eq!(connections.failed(POD, REFUSED, at(61), at(61)), None);
             assert_eq!(connections.failed(POD, REFUSED, at(62), at(62)), Some(at(62)));
         }
+    }
+
+    #[test]
+    fn the_end_of_the_wrong_node_proves_nothing() {
+        let mut connections = RefusedConnections::default();
+        assert!(connections.misdirected(POD, at(1)));
+        assert!(!connections.misdirected(POD, at(2)));
+        assert_eq!(connections.failed(POD, REFUSED, at(61), at(61)), None);
+        assert_eq!(connections.failed(POD, REFUSED, at(62), at(62)), Some(at(62)));
     }
 
     #[test]

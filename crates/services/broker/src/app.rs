@@ -183,6 +183,7 @@ impl App {
         let (leaderships, leaderships_rx) = mpsc::unbounded_channel();
         let heartbeat = Heartbeat {
             broker: broker.clone(),
+            cluster_id: broker.dirs().cluster_id().unwrap_or_default(),
             controller: controller.clone(),
             applied: broker.applied().subscribe(),
             want_shutdown: want_shutdown_rx,

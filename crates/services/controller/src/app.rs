@@ -117,6 +117,7 @@ impl App {
         };
         let service = Service::new(Inner {
             node_id: config.node_id,
+            cluster_id: cluster_id.clone(),
             active,
             balancer,
             restore_points: restore_points.clone(),

@@ -57,6 +57,7 @@ pub(crate) struct Service {
 
 pub(crate) struct Inner {
     pub(crate) node_id: NodeId,
+    pub(crate) cluster_id: String,
     pub(crate) active: ActiveControllerHandle,
     pub(crate) balancer: BalancerHandle,
     pub(crate) restore_points: tokio::sync::watch::Receiver<RestorePointStatus>,
@@ -67,6 +68,24 @@ pub(crate) struct Inner {
     pub(crate) configured: BTreeMap<NodeId, String>,
     /// The tasks behind open streams.
     pub(crate) tasks: TaskGroup,
+}
+
+impl Inner {
+    /// Rejects a caller from another cluster. The caller's id is empty until it knows it.
+    fn check_cluster(&self, theirs: &str) -> Result<(), Status> {
+        let image = self.log.image();
+        let ours = Some(image.cluster_id())
+            .filter(|id| !id.is_empty())
+            .unwrap_or(&self.cluster_id);
+        if theirs.is_empty() || theirs == ours {
+            return Ok(());
+        }
+        let message = format!("this is cluster {ours}, not {theirs}");
+        Err(to_status(&service_error(
+            ErrorCode::InconsistentClusterId,
+            message,
+        )))
+    }
 }
 
 impl Service {

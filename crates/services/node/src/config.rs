@@ -85,6 +85,8 @@ pub struct NodeConfig {
     pub tls: Option<InternalTls>,
     /// The controllers' endpoints for this process.
     pub controllers: Vec<String>,
+    /// The configured controllers that have an id.
+    pub controller_ids: Vec<(NodeId, String)>,
 }
 
 impl NodeConfig {
@@ -123,6 +125,7 @@ impl NodeConfig {
             grpc: None,
             tls: None,
             controllers: controllers::endpoints(&voters, node_id, roles.controller),
+            controller_ids: controllers::with_ids(&voters),
             settings,
         };
         let advertised = config.listen_to_services(roles)?;
@@ -141,7 +144,7 @@ impl NodeConfig {
                 id_of("controller")?,
                 endpoint(LOCAL_CONTROLLER),
                 dir,
-                controllers::with_ids(&voters),
+                config.controller_ids.clone(),
             ));
         }
         if roles.gateway {

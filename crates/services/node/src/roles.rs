@@ -246,7 +246,8 @@ impl RoleStarter {
 
     fn controllers(&self, endpoints: Vec<String>) -> ControllerClient {
         let has_own = endpoints.iter().any(|known| known == LOCAL_CONTROLLER);
-        let client = ControllerClient::new(self.peers.clone(), endpoints);
+        let client =
+            ControllerClient::new(self.peers.clone(), endpoints).with_ids(self.config.controller_ids.clone());
         match self.config.settings.node_id() {
             Some(node) if has_own => client.with_local_controller(NodeId(node), LOCAL_CONTROLLER),
             _ => client,

@@ -10,14 +10,16 @@ use strom_grpc_client::{
 };
 use strom_log::LogDir;
 use strom_metadata::SUPPORTED_FEATURES;
+use strom_proto::convert::error_code;
+use strom_proto::status::from_status;
 use strom_proto::v1;
 use strom_runtime::Shutdown;
-use strom_types::{ErrorCode, MetadataOffset, Mono};
+use strom_types::{ErrorCode, MetadataOffset, Mono, NodeId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use crate::error::BrokerError;
 use crate::lifecycle::registration::directory;
@@ -55,6 +57,7 @@ impl<T: Into<String>> From<T> for StreamBroken {
 
 pub(crate) struct Heartbeat {
     pub broker: Broker,
+    pub cluster_id: String,
     pub controller: ControllerClient,
     /// The metadata index up to which the partitions have applied all changes.
     pub applied: watch::Receiver<MetadataOffset>,
@@ -116,7 +119,6 @@ impl Heartbeat {
             not_leader_at: refusals.failed(controller, connect_error(&status), asked, clock.mono()),
         };
         let mut replies = open.map_err(broken)?.into_inner();
-        refusals.reached(controller);
         let mut every = WAITING_INTERVAL;
         let mut tick = interval(every);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -129,9 +131,8 @@ impl Heartbeat {
             tokio::select! {
                 biased;
                 reply = replies.message() => {
-                    let reply = reply.map_err(|s| s.to_string())?.ok_or("the controller closed it")?;
                     unanswered = None;
-                    let session = match HeartbeatAnswer::from(&reply) {
+                    let session = match self.answer(controller, reply, refusals)? {
                         HeartbeatAnswer::Counted(session) => session,
                         HeartbeatAnswer::Ended(error) => return Ok(self.ended(error)),
                         HeartbeatAnswer::NotLeader { error, leaderless_at } => return Err(StreamBroken {
@@ -170,6 +171,41 @@ impl Heartbeat {
         }
     }
 
+    /// Interprets a reply. An outdated address can lead to another controller, whose reply proves nothing about the
+    /// one that was called.
+    fn answer(
+        &self,
+        controller: &str,
+        reply: Result<Option<v1::BrokerHeartbeatReply>, Status>,
+        refusals: &mut RefusedConnections,
+    ) -> Result<HeartbeatAnswer, StreamBroken> {
+        let mut misdirected = |to: &str| {
+            if refusals.misdirected(controller, self.broker.clock().mono()) {
+                warn!(controller, "the controller's address leads to {to}");
+            }
+        };
+        let reply = reply.map_err(|status| {
+            if error_code(from_status(&status).code) == ErrorCode::InconsistentClusterId {
+                misdirected("another cluster");
+            }
+            status.to_string()
+        })?;
+        let reply = reply.ok_or("the controller closed it")?;
+        let mut answer = HeartbeatAnswer::from(&reply);
+        if self
+            .controller
+            .is_reply_of(controller, reply.controller_id.map(NodeId))
+        {
+            refusals.reached(controller);
+        } else {
+            misdirected(&format!("another controller, {}", reply.controller_id()));
+            if let HeartbeatAnswer::NotLeader { leaderless_at, .. } = &mut answer {
+                *leaderless_at = None;
+            }
+        }
+        Ok(answer)
+    }
+
     fn heartbeat(&self) -> v1::BrokerHeartbeatRequest {
         v1::BrokerHeartbeatRequest {
             broker_id: self.broker.id().get(),
@@ -183,6 +219,7 @@ impl Heartbeat {
             disk_full: self.broker.dirs().are_full(),
             features: Some(SUPPORTED_FEATURES.to_proto()),
             directories: self.directories(),
+            cluster_id: self.cluster_id.clone(),
         }
     }
 

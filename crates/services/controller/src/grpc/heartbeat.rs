@@ -60,13 +60,15 @@ async fn answer(
         match requests.message().await {
             Ok(Some(request)) => {
                 let sent_by = (BrokerId(request.broker_id), BrokerEpoch(request.broker_epoch));
-                if let Err(status) = caller.check_broker(sent_by.0, "BrokerHeartbeat") {
+                let permission = caller.check_broker(sent_by.0, "BrokerHeartbeat");
+                if let Err(status) = permission.and_then(|()| inner.check_cluster(&request.cluster_id)) {
                     // Sending fails only if the caller has gone.
                     let _ = sender.send(Err(status)).await;
                     return broker;
                 }
                 let reply = inner.active.heartbeat(request).await?;
-                let reply = report_no_leader(&inner.raft.status().borrow(), reply);
+                let mut reply = report_no_leader(&inner.raft.status().borrow(), reply);
+                reply.controller_id = Some(inner.node_id.get());
                 broker = (reply.error == 0).then_some(sent_by);
                 if sender.send(Ok(reply)).await.is_err() {
                     return broker;

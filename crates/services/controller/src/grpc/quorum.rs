@@ -25,7 +25,7 @@ const CHANGE_MAX: Duration = Duration::from_secs(600);
 impl Service {
     /// Adds a controller as a learner, at its own request.
     pub(super) async fn join(&self, request: v1::JoinQuorumRequest) -> Result<v1::JoinQuorumReply, Status> {
-        self.check_cluster(&request.cluster_id)?;
+        self.inner.check_cluster(&request.cluster_id)?;
         let level = self.inner.log.image().feature_level();
         if !FeatureRange::from_proto(request.features).contains(level) {
             return Err(self.refusal(service_error(
@@ -54,7 +54,7 @@ impl Service {
 
     /// Carries out an operator's change.
     pub(super) async fn change(&self, request: v1::ChangeQuorumRequest) -> Result<v1::ChangeReply, Status> {
-        self.check_cluster(&request.cluster_id)?;
+        self.inner.check_cluster(&request.cluster_id)?;
         let (node, storage) = (NodeId(request.node_id), self.storage(&request.storage_id)?);
         let limit = Duration::from_millis(request.timeout_ms.into()).min(CHANGE_MAX);
         let change = match request.kind() {
@@ -143,16 +143,6 @@ impl Service {
             }
             sleep(POLL_INTERVAL).await;
         }
-    }
-
-    fn check_cluster(&self, theirs: &str) -> Result<(), Status> {
-        let image = self.inner.log.image();
-        let ours = image.cluster_id();
-        if theirs.is_empty() || ours.is_empty() || theirs == ours {
-            return Ok(());
-        }
-        let message = format!("this is cluster {ours}, not {theirs}");
-        Err(self.refusal(service_error(ErrorCode::InconsistentClusterId, message)))
     }
 
     fn storage(&self, bytes: &[u8]) -> Result<Option<Uuid>, Status> {

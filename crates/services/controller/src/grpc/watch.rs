@@ -48,15 +48,9 @@ impl Service {
         &self,
         request: v1::WatchMetadataRequest,
     ) -> Result<ReceiverStream<Result<v1::MetadataUpdate, Status>>, Status> {
+        self.inner.check_cluster(&request.cluster_id)?;
         let log = self.inner.log.clone();
         let image = log.image();
-        let (theirs, ours) = (request.cluster_id.as_str(), image.cluster_id());
-        if !theirs.is_empty() && !ours.is_empty() && theirs != ours {
-            return Err(to_status(&service_error(
-                ErrorCode::InconsistentClusterId,
-                format!("this is cluster {ours}, not {theirs}"),
-            )));
-        }
         let level = image.feature_level();
         if !FeatureRange::from_proto(request.features).contains(level) {
             // The watcher would stop at the first record that it does not know, and continue to serve old metadata.

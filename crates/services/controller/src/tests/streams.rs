@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use strom_proto::status::from_status;
 use strom_proto::v1;
 use strom_types::{ErrorCode, MetadataOffset};
 use tokio::net::TcpListener;
@@ -36,6 +37,26 @@ async fn a_silent_broker_is_fenced_after_its_session_and_unfenced_again() {
     let silent = heart.last_sent.elapsed();
     assert!(silent >= SESSION, "{silent:?}");
     heart.wait_unfenced().await;
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_heartbeat_that_reaches_the_wrong_controller_can_be_recognized() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = Node::start(dir.path());
+    let epoch = node.register(7, "local:broker").await;
+    eventually("registered", || node.is_fenced(7)).await;
+    let mut heart = HeartbeatStream::open(&node.client, 7, epoch).await;
+    heart.next.cluster_id = node.metadata.image().cluster_id().to_owned();
+    assert_eq!(heart.wait_unfenced().await.controller_id, Some(1));
+
+    heart.next.cluster_id = "another cluster".into();
+    heart.requests.send(heart.next.clone()).await.expect("open");
+    let refusal = heart.replies.message().await.expect_err("a refusal");
+    assert_eq!(
+        from_status(&refusal).code,
+        ErrorCode::InconsistentClusterId as i32
+    );
     node.stop().await;
 }
 

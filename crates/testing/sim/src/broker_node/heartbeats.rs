@@ -69,6 +69,7 @@ impl BrokerProcess {
             damaged,
             disk_full: false,
             features: Some(strom_metadata::SUPPORTED_FEATURES.to_proto()),
+            cluster_id: self.image.cluster_id().to_owned(),
         };
         let call = ctx.number();
         let request = ControllerRequest::Heartbeat(request);
