@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_has_moved_only_if_it_lacks_the_peer_and_anfind_new_address_listens() {
+    async fn a_name_has_moved_only_if_it_lacks_the_peer_and_another_server_listens() {
         let (_listener, open) = server().await;
         let not_listening = TcpSocket::new_v4().unwrap();
         not_listening.bind((HERE, 0).into()).unwrap();
