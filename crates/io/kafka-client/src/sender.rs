@@ -222,12 +222,10 @@ impl Producer<'_> {
         let Some(connection) = self.connections.get(&leader) else {
             return Ok(());
         };
-        let deadline = sent
-            .iter()
-            .map(|(_, batch)| batch.deadline.remaining())
-            .max()
-            .unwrap_or_default();
-        let deadline = Deadline::after(deadline);
+        let deadlines = sent.iter().map(|(_, batch)| batch.deadline);
+        let Some(deadline) = deadlines.max_by_key(|deadline| deadline.remaining()) else {
+            return Ok(());
+        };
         let request = self.request(&sent, deadline);
         if self.settings.acks == 0 {
             match connection.send_unanswered(|_| request) {

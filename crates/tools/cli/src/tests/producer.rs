@@ -225,3 +225,16 @@ async fn lines_that_a_person_types_are_announced() {
         lines[1]
     );
 }
+
+/// The message used to name the time that was left for the last attempt, such as "0ns".
+#[tokio::test]
+async fn a_timeout_names_the_limit_that_the_user_has_set() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::Produce => Answer::Silence,
+        _ => call.basics(&[("orders", 1)]),
+    })
+    .await;
+    let ran = strom(&broker.address, "produce orders -a 1 --timeout 1s", "a\n").await;
+    assert_eq!(ran.code, ExitCode::Timeout, "{}", ran.err);
+    assert!(ran.err.contains("gave up after 1s"), "{}", ran.err);
+}
