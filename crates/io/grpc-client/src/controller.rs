@@ -19,7 +19,7 @@ use tonic::{Code, ConnectError, Response, Status};
 use crate::attempts::{Attempts, RetrySafety};
 use crate::known_controllers::KnownControllers;
 use crate::leader_search::LeaderSearch;
-use crate::{CallError, Peers, Transport};
+use crate::{CallError, Peers, Transport, WrongNode};
 
 /// Maximum size of replies and watch messages.
 const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -83,9 +83,9 @@ impl ControllerClient {
         self.quorum.lock().controllers.voters.clone()
     }
 
-    /// See [`KnownControllers::is_reply_of`].
-    pub fn is_reply_of(&self, endpoint: &str, node: Option<NodeId>) -> bool {
-        self.quorum.lock().controllers.is_reply_of(endpoint, node)
+    /// See [`KnownControllers::wrong_node`].
+    pub fn wrong_node(&self, endpoint: &str, replier: Option<NodeId>) -> Option<WrongNode> {
+        self.quorum.lock().controllers.wrong_node(endpoint, replier)
     }
 
     /// Updates the addresses of the nodes, and those of the controllers if the metadata has them.

@@ -6,6 +6,8 @@ use strom_proto::convert::error_code;
 use strom_proto::v1;
 use strom_types::{ErrorCode, MetadataOffset, Mono};
 
+use crate::WrongNode;
+
 /// Number of heartbeats in each session timeout.
 const PER_SESSION: u32 = 6;
 const SESSION_MIN: Duration = Duration::from_millis(100);
@@ -48,8 +50,9 @@ impl BrokerSession {
     }
 }
 
-impl From<&v1::BrokerHeartbeatReply> for HeartbeatAnswer {
-    fn from(reply: &v1::BrokerHeartbeatReply) -> Self {
+impl HeartbeatAnswer {
+    /// Interprets a reply. If it comes from a `wrong_node`, it proves nothing about the controller that was called.
+    pub fn new(reply: &v1::BrokerHeartbeatReply, wrong_node: Option<WrongNode>) -> Self {
         let sent_at = Mono(reply.sent_at);
         match error_code(reply.error) {
             ErrorCode::None => HeartbeatAnswer::Counted(BrokerSession {
@@ -64,7 +67,8 @@ impl From<&v1::BrokerHeartbeatReply> for HeartbeatAnswer {
             }
             error => HeartbeatAnswer::NotLeader {
                 error,
-                leaderless_at: (error == ErrorCode::ControllerUnavailable).then_some(sent_at),
+                leaderless_at: (error == ErrorCode::ControllerUnavailable && wrong_node.is_none())
+                    .then_some(sent_at),
             },
         }
     }
@@ -72,15 +76,35 @@ impl From<&v1::BrokerHeartbeatReply> for HeartbeatAnswer {
 
 #[cfg(test)]
 mod tests {
+    use strom_types::NodeId;
+
     use super::*;
 
-    fn answer(error: ErrorCode) -> HeartbeatAnswer {
-        HeartbeatAnswer::from(&v1::BrokerHeartbeatReply {
+    fn reply(error: ErrorCode) -> v1::BrokerHeartbeatReply {
+        v1::BrokerHeartbeatReply {
             sent_at: 7,
             error: error as i32,
             session_timeout_ms: 6_000,
             ..Default::default()
-        })
+        }
+    }
+
+    fn answer(error: ErrorCode) -> HeartbeatAnswer {
+        HeartbeatAnswer::new(&reply(error), None)
+    }
+
+    #[test]
+    fn another_controller_can_renew_a_session_but_cannot_prove_that_none_leads() {
+        let other = |error| HeartbeatAnswer::new(&reply(error), Some(WrongNode::OtherController(NodeId(2))));
+        assert_eq!(other(ErrorCode::None), answer(ErrorCode::None));
+        let error = ErrorCode::ControllerUnavailable;
+        assert_eq!(
+            other(error),
+            HeartbeatAnswer::NotLeader {
+                error,
+                leaderless_at: None
+            }
+        );
     }
 
     #[test]

@@ -3,6 +3,8 @@
 use strom_metadata::{ControllerImage, Image};
 use strom_types::{MetadataOffset, NodeId};
 
+use crate::WrongNode;
+
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KnownControllers {
     /// Whether the endpoints come from the metadata.
@@ -50,16 +52,13 @@ impl KnownControllers {
         })
     }
 
-    /// Whether a reply from `node` is that of the controller at `endpoint`. If the host name is outdated, another
-    /// controller can reply. Without both ids, the reply cannot be checked and counts.
-    pub fn is_reply_of(&self, endpoint: &str, node: Option<NodeId>) -> bool {
-        let expected = || {
-            self.ids
-                .iter()
-                .filter(|(_, at)| at == endpoint)
-                .map(|(id, _)| *id)
-        };
-        expected().next().is_none() || node.is_none_or(|node| expected().any(|id| id == node))
+    /// Checks that `replier` is the controller at `endpoint`. If the host name is outdated, another controller can
+    /// reply. Without both ids, the reply cannot be checked and counts.
+    pub fn wrong_node(&self, endpoint: &str, replier: Option<NodeId>) -> Option<WrongNode> {
+        let replier = replier?;
+        let mut expected = self.ids.iter().filter(|(_, at)| at == endpoint).peekable();
+        (expected.peek().is_some() && expected.all(|(id, _)| *id != replier))
+            .then_some(WrongNode::OtherController(replier))
     }
 
     /// Whether `image` lists every controller that may lead. A controller is added to the metadata before it may
@@ -79,11 +78,11 @@ mod tests {
             ids: vec![(NodeId(1), "a:1".into()), (NodeId(2), "b:1".into())],
             ..KnownControllers::configured(vec!["a:1".into(), "b:1".into(), "no-id:1".into()])
         };
-        let counts = |node: Option<i32>| known.is_reply_of("a:1", node.map(NodeId));
+        let counts = |node: Option<i32>| known.wrong_node("a:1", node.map(NodeId)).is_none();
         assert_eq!(
             [Some(1), Some(2), Some(3), None].map(counts),
             [true, false, false, true]
         );
-        assert!(known.is_reply_of("no-id:1", Some(NodeId(3))));
+        assert_eq!(known.wrong_node("no-id:1", Some(NodeId(3))), None);
     }
 }

@@ -18,6 +18,7 @@ mod refused_connections;
 mod status_reports;
 mod unary_calls;
 mod watch_state;
+mod wrong_node;
 
 pub use alter_partition::{ALTER_PARTITION, alter_partition_outcomes};
 pub use attempts::{Attempts, RetrySafety};
@@ -36,3 +37,4 @@ pub use peers::{LOCAL_SCHEME, Peers, Transport};
 pub use refused_connections::RefusedConnections;
 pub use status_reports::StatusReporter;
 pub use watch_state::{MetadataChange, WatchError, WatchState, WatchTimes};
+pub use wrong_node::WrongNode;

@@ -12,6 +12,8 @@ use std::time::Duration;
 use strom_runtime::Endpoint;
 use strom_types::Mono;
 
+use crate::WrongNode;
+
 /// Twice the time for which the DNS of Kubernetes caches an address.
 const STALE_NAME_MAX: Duration = Duration::from_secs(60);
 /// After this time, an attempt has probably sent its first packet again, and reached the address's next owner.
@@ -19,19 +21,31 @@ const PROMPT_MAX: Duration = Duration::from_millis(900);
 
 #[derive(Debug, Default)]
 pub struct RefusedConnections {
-    /// When each endpoint with a host name was last silent, or any endpoint last led to the wrong node.
-    doubted_at: BTreeMap<String, Mono>,
+    /// The endpoints that may not lead to their controller.
+    doubts: BTreeMap<String, Doubt>,
+}
+
+#[derive(Debug)]
+struct Doubt {
+    at: Mono,
+    /// `None` if the endpoint was silent.
+    wrong_node: Option<WrongNode>,
 }
 
 impl RefusedConnections {
     /// The controller has responded, so its name leads to it again.
     pub fn reached(&mut self, endpoint: &str) {
-        self.doubted_at.remove(endpoint);
+        self.doubts.remove(endpoint);
     }
 
-    /// Another node has responded, so its end would prove nothing about the controller. Returns whether that is news.
-    pub fn misdirected(&mut self, endpoint: &str, now: Mono) -> bool {
-        self.doubted_at.insert(endpoint.to_owned(), now).is_none()
+    /// Another node has responded. If that node stops, a refused connection proves nothing about the controller.
+    /// Returns `false` if the endpoint is already known to lead to this node.
+    pub fn misdirected(&mut self, endpoint: &str, to: WrongNode, now: Mono) -> bool {
+        let wrong_node = Some(to);
+        let earlier = self
+            .doubts
+            .insert(endpoint.to_owned(), Doubt { at: now, wrong_node });
+        earlier.is_none_or(|earlier| earlier.wrong_node != wrong_node)
     }
 
     /// Records an attempt that began at `asked` and has failed `now`, with an `error` if no connection was made.
@@ -48,12 +62,17 @@ impl RefusedConnections {
             Some(ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable)
         );
         if (is_unreachable || now.since(asked) > PROMPT_MAX) && can_move(endpoint) {
-            self.doubted_at.insert(endpoint.to_owned(), now);
+            let silent = Doubt {
+                at: now,
+                wrong_node: None,
+            };
+            self.doubts.insert(endpoint.to_owned(), silent);
         }
-        self.doubted_at.retain(|_, at| asked.since(*at) < STALE_NAME_MAX);
+        self.doubts
+            .retain(|_, doubt| asked.since(doubt.at) < STALE_NAME_MAX);
         // A process removes the file of its unix socket when it stops.
         let is_refused = matches!(error, Some(ErrorKind::ConnectionRefused | ErrorKind::NotFound));
-        (is_refused && !self.doubted_at.contains_key(endpoint)).then_some(asked)
+        (is_refused && !self.doubts.contains_key(endpoint)).then_some(asked)
     }
 }
 
@@ -99,10 +118,17 @@ mod tests {
     #[test]
     fn the_end_of_the_wrong_node_proves_nothing() {
         let mut connections = RefusedConnections::default();
-        assert!(connections.misdirected(POD, at(1)));
-        assert!(!connections.misdirected(POD, at(2)));
+        connections.misdirected(POD, WrongNode::OtherCluster, at(2));
         assert_eq!(connections.failed(POD, REFUSED, at(61), at(61)), None);
         assert_eq!(connections.failed(POD, REFUSED, at(62), at(62)), Some(at(62)));
+    }
+
+    #[test]
+    fn a_wrong_node_is_reported_once_even_if_the_name_was_silent_before() {
+        let mut connections = RefusedConnections::default();
+        connections.failed(POD, None, at(0), at(2));
+        assert!(connections.misdirected(POD, WrongNode::OtherCluster, at(3)));
+        assert!(!connections.misdirected(POD, WrongNode::OtherCluster, at(4)));
     }
 
     #[test]

@@ -6,12 +6,11 @@ use std::time::Duration;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::CommittedMetadata;
 use strom_grpc_client::{
-    BrokerSession, ControllerClient, HeartbeatAnswer, NoLeaderProof, RefusedConnections, connect_error,
+    BrokerSession, ControllerClient, HeartbeatAnswer, NoLeaderProof, RefusedConnections, WrongNode,
+    connect_error,
 };
 use strom_log::LogDir;
 use strom_metadata::SUPPORTED_FEATURES;
-use strom_proto::convert::error_code;
-use strom_proto::status::from_status;
 use strom_proto::v1;
 use strom_runtime::Shutdown;
 use strom_types::{ErrorCode, MetadataOffset, Mono, NodeId};
@@ -171,39 +170,32 @@ impl Heartbeat {
         }
     }
 
-    /// Interprets a reply. An outdated address can lead to another controller, whose reply proves nothing about the
-    /// one that was called.
+    /// Interprets a reply, and records whether the address has led to the right controller.
     fn answer(
         &self,
         controller: &str,
         reply: Result<Option<v1::BrokerHeartbeatReply>, Status>,
         refusals: &mut RefusedConnections,
     ) -> Result<HeartbeatAnswer, StreamBroken> {
-        let mut misdirected = |to: &str| {
-            if refusals.misdirected(controller, self.broker.clock().mono()) {
-                warn!(controller, "the controller's address leads to {to}");
-            }
+        let wrong_node = match &reply {
+            Ok(Some(reply)) => self
+                .controller
+                .wrong_node(controller, reply.controller_id.map(NodeId)),
+            Ok(None) => None,
+            Err(status) => WrongNode::from_status(status),
         };
-        let reply = reply.map_err(|status| {
-            if error_code(from_status(&status).code) == ErrorCode::InconsistentClusterId {
-                misdirected("another cluster");
-            }
-            status.to_string()
-        })?;
-        let reply = reply.ok_or("the controller closed it")?;
-        let mut answer = HeartbeatAnswer::from(&reply);
-        if self
-            .controller
-            .is_reply_of(controller, reply.controller_id.map(NodeId))
+        if let Some(to) = wrong_node
+            && refusals.misdirected(controller, to, self.broker.clock().mono())
         {
-            refusals.reached(controller);
-        } else {
-            misdirected(&format!("another controller, {}", reply.controller_id()));
-            if let HeartbeatAnswer::NotLeader { leaderless_at, .. } = &mut answer {
-                *leaderless_at = None;
-            }
+            warn!(controller, "the controller's address leads to {to}");
         }
-        Ok(answer)
+        let reply = reply
+            .map_err(|s| s.to_string())?
+            .ok_or("the controller closed it")?;
+        if wrong_node.is_none() {
+            refusals.reached(controller);
+        }
+        Ok(HeartbeatAnswer::new(&reply, wrong_node))
     }
 
     fn heartbeat(&self) -> v1::BrokerHeartbeatRequest {

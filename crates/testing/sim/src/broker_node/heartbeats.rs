@@ -99,7 +99,7 @@ impl BrokerProcess {
         reply: &v1::BrokerHeartbeatReply,
     ) {
         let now = ctx.mono(self.addr());
-        match HeartbeatAnswer::from(reply) {
+        match HeartbeatAnswer::new(reply, None) {
             HeartbeatAnswer::Counted(session) => self.handle_session(ctx, now, &session),
             HeartbeatAnswer::Ended(_) => {
                 self.lease.revoked();
