@@ -13,7 +13,7 @@ QUIET.disabled = True
 
 
 class ClientThread(threading.Thread):
-    """Runs `work(is_stopped)`. Leaving its `with` block stops it."""
+    """Runs `work(is_stopped)`. Leaving its `with` block stops it and waits: librdkafka can crash while Python exits."""
 
     def __init__(self, work):
         super().__init__(daemon=True)

@@ -250,8 +250,7 @@ def dead_mirror_source(bed):
 def missing_dead_letter_topic(bed):
     bed.strom("config alter --group mailers --set errors.deadletterqueue.topic.name=dlq.mails")
     with repaired_by(bed.strom, "topic create dlq.mails --config errors.deadletterqueue.group.enable=true"):
-        thread = bed.clients.share_consumer("jobs", "mailers", AcknowledgeType.REJECT)
-        bed.closers.callback(thread.stopped.set)
+        bed.closers.enter_context(bed.clients.share_consumer("jobs", "mailers", AcknowledgeType.REJECT))
         yield Expected("dead-letters", "mailers cannot write to its dead-letter topic", "mailers")
 
 

@@ -123,7 +123,7 @@ class Testbed:
             self.clients.producer("jobs", 10), self.clients.share_consumer("jobs", "workers"), self.clients.producer("archive", 2),
             self.clients.producer("prices", 4, settings=self.login("secret")), Clients(self.source_address).producer("legacy", 4),
         ]:
-            self.closers.callback(thread.stopped.set)
+            self.closers.enter_context(thread)
         for group in ["billing", "audit", "ledger"]:
             self.wait_until_keeps_up(group)
 
