@@ -79,17 +79,19 @@ async fn a_connection_serves_several_requests() {
 async fn the_largest_schema_survives_a_restart() {
     let mut cluster = with_registry().start().await;
     let client = RegistryClient::of(&cluster, 0);
+    // The first write creates the topic and parses its schema again, which would double the time for the large one.
+    assert_eq!(client.register("small", "a").await, 1);
     // Each quote is escaped again in the request and in the record.
     let schema = json!({ "type": "fixed", "name": "F", "doc": "\"".repeat(500_000), "size": 1 }).to_string();
-    let (status, _) = client
+    let (status, body) = client
         .call(
             "POST /subjects/s/versions",
             &json!({ "schema": schema }).to_string(),
         )
         .await;
-    assert_eq!(status, 200);
+    assert_eq!(status, 200, "{body}");
     cluster.kill_all().await;
     cluster.restart_all().await;
-    assert!(client.get("/schemas/ids/1").await.1["schema"] == schema);
-    assert_eq!(client.register("t", "a").await, 2);
+    assert!(client.get("/schemas/ids/2").await.1["schema"] == schema);
+    assert_eq!(client.register("t", "b").await, 3);
 }
