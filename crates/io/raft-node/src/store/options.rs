@@ -3,7 +3,9 @@
 use std::ops::Deref;
 use std::path::Path;
 
-use rocksdb::{BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBRecoveryMode, Options};
+use rocksdb::{
+    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, Options,
+};
 
 use crate::store::lock::DirectoryLock;
 use crate::store::{StoreError, keys, wal_tail};
@@ -33,6 +35,8 @@ fn column_family() -> Options {
     table.set_cache_index_and_filter_blocks(true);
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
+    // The default depends on how RocksDB was built, and the library in Strom's packages cannot decompress anything.
+    options.set_compression_type(DBCompressionType::None);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     options.set_max_write_buffer_number(2);
     options.set_target_file_size_base(8 << 20);
@@ -64,4 +68,24 @@ pub(crate) fn open(path: &Path) -> Result<Database, StoreError> {
     ];
     let db = DB::open_cf_descriptors(&options, path, families)?;
     Ok(Database { db, _lock: lock })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn table_files_are_not_compressed() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = open(dir.path()).unwrap();
+        let zeros = vec![0; 100_000];
+        for name in ["default", keys::LOG] {
+            let family = db.cf_handle(name).unwrap();
+            db.put_cf(family, b"key", &zeros).unwrap();
+            db.flush_cf(family).unwrap();
+        }
+        let files = db.live_files().unwrap();
+        assert_eq!(files.len(), 2);
+        assert!(files.iter().all(|file| file.size > zeros.len()), "{files:?}");
+    }
 }
