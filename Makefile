@@ -2,25 +2,28 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help setup run cluster image package release check lint fmt doc docs bench bench-kafka clean
+.PHONY: help setup setup-prebuilt run cluster image package release check lint fmt doc docs bench bench-kafka clean
 .PHONY: compat chaos drill upgrade containers tutorial soak sim
-.PHONY: test test-rust test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
+.PHONY: test test-rust test-programs test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'
 
-setup: ## Install the build dependencies and compile RocksDB
+setup: ## Install the build dependencies, and compile RocksDB as a static library
 	@scripts/setup
 
-run: setup ## Build and start a standalone node on 127.0.0.1:9092, with a schema registry on port 8081
-	@echo "Building strom. The first build also compiles all dependencies."
-	@cargo build --profile quick --locked --bin strom
-	@target/quick/strom standalone --data-dir data/standalone
+# Sufficient for binaries that stay on this machine.
+setup-prebuilt:
+	@scripts/setup --prebuilt
+
+run: setup-prebuilt ## Build and start a standalone node on 127.0.0.1:9092, with a schema registry on port 8081
+	@scripts/build
+	@target/debug/strom standalone --data-dir data/standalone
 
 SCHEMA_REGISTRY_PORT ?= 8081
-cluster: setup ## Build and start controllers, brokers and gateways as separate processes
-	@cargo build --profile quick --locked --bin strom
-	@STROM_BIN=target/quick/strom scripts/cluster up --dir data/cluster --schema-registry $(SCHEMA_REGISTRY_PORT)
+cluster: setup-prebuilt ## Build and start controllers, brokers and gateways as separate processes
+	@scripts/build
+	@STROM_BIN=target/debug/strom scripts/cluster up --dir data/cluster --schema-registry $(SCHEMA_REGISTRY_PORT)
 
 image: ## Build the container image strom:latest (BASE_IMAGE=… sets the base, ARCH=amd64|arm64 the architecture)
 	@scripts/image
@@ -31,42 +34,44 @@ package: ## Build a Debian package and a tar archive in target/package (ARCH=amd
 release: ## Build and test the packages, the image and the chart for amd64 and arm64 in target/dist
 	@scripts/release
 
-check: setup ## Format and lint the code, and run the tests that belong to your change
+check: setup-prebuilt ## Format and lint the code, and run the tests that belong to your change
 	@scripts/check
 
-test: setup ## Run the Rust, client, object store, monitoring and console tests, and a short chaos test
+test: setup-prebuilt ## Run the Rust, client, object store, monitoring and console tests, and a short chaos test
 	@scripts/test
 
-test-rust: setup ## Run the unit and integration tests, and the examples in comments
+test-rust: setup-prebuilt ## Run the unit and integration tests, and the examples in comments
 	@scripts/test rust doc
 
-test-manual: setup ## Run the commands of the README and the tutorial, and check the links of the manual's site
+test-programs: setup-prebuilt ## Run all other stages of `make test`
+	@scripts/test programs
+
+test-manual: setup-prebuilt ## Run the commands of the README and the tutorial, and check the links of the manual's site
 	@scripts/test manual
 
-test-clients: setup ## Run the short tests with Kafka clients
+test-clients: setup-prebuilt ## Run the short tests with Kafka clients
 	@scripts/test clients
 
-test-object-store: setup ## Test the object store and backups with real S3 servers
+test-object-store: setup-prebuilt ## Test the object store and backups with real S3 servers
 	@scripts/test object-store
 
-test-monitoring: setup ## Test the alerts and dashboards with Prometheus
+test-monitoring: setup-prebuilt ## Test the alerts and dashboards with Prometheus
 	@scripts/test monitoring
 
-test-console: setup ## Test the console's pages in Chromium
+test-console: setup-prebuilt ## Test the console's pages in Chromium
 	@scripts/test console
 
-test-drill: setup ## Cause three incidents, and check that the tools name their causes
+test-drill: setup-prebuilt ## Cause three incidents, and check that the tools name their causes
 	@scripts/test drill
 
-test-chaos: setup ## Run many features at once under faults, for one short seed
+test-chaos: setup-prebuilt ## Run many features at once under faults, for one short seed
 	@scripts/test chaos
 
 SEEDS ?= 500
-sim: setup ## Run the deterministic simulator with SEEDS seeds (default: 500)
-	@cargo build -q -p strom-sim --locked
-	@target/debug/strom-sim --seeds $(SEEDS)
+sim: setup-prebuilt ## Run the deterministic simulator with SEEDS seeds (default: 500)
+	@cargo sim --seeds $(SEEDS)
 
-lint: setup ## Check formatting, clippy, dependencies, shell scripts, Python and workflows
+lint: setup-prebuilt ## Check formatting, clippy, dependencies, shell scripts, Python and workflows
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --features strom-containers/docker --locked -- -D warnings
 	@scripts/lint-dependencies
@@ -77,7 +82,7 @@ lint: setup ## Check formatting, clippy, dependencies, shell scripts, Python and
 fmt: ## Format the code
 	cargo fmt --all
 
-doc: setup ## Build the API documentation, and fail on warnings
+doc: setup-prebuilt ## Build the API documentation, and fail on warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 
 docs: ## Build the manual as a site in target/site
@@ -92,7 +97,7 @@ bench-kafka: setup ## Compare the speed of Strom and Kafka, and draw the chart (
 	@STROM_BIN=target/release/strom tests/bench/servers/run
 	@tests/bench/servers/report --chart docs/concepts/performance.svg
 
-compat: setup ## Test with Kafka clients and tools (Python, kcat, Java, Go, Node.js)
+compat: setup-prebuilt ## Test with Kafka clients and tools (Python, kcat, Java, Go, Node.js)
 	@tests/compat/run
 
 chaos: setup ## Inject faults into a cluster under load (30 minutes)
@@ -100,12 +105,12 @@ chaos: setup ## Inject faults into a cluster under load (30 minutes)
 	@scripts/setup-clients --chaos
 	@tests/chaos/run
 
-drill: setup ## Cause 26 incidents, and check that the tools name their causes (22 minutes)
-	@cargo build --locked --bin strom
+drill: setup-prebuilt ## Cause 26 incidents, and check that the tools name their causes (22 minutes)
+	@scripts/build
 	@scripts/setup-clients --drill
 	@STROM_BIN=$(CURDIR)/target/debug/strom tests/drill/run
 
-upgrade: setup ## Test a rolling upgrade from the last release, and the downgrade
+upgrade: setup-prebuilt ## Test a rolling upgrade from the last release, and the downgrade
 	@scripts/upgrade-test
 
 containers: setup ## Test the image with faults, compose files and Testcontainers, and the Helm chart and its operator

@@ -125,7 +125,7 @@ def checkout(root: pathlib.Path, binary: pathlib.Path | None) -> Iterator[Termin
         environment["XDG_CONFIG_HOME"] = scratch
         if binary:
             cargo = pathlib.Path(scratch, "cargo")
-            cargo.write_text(f"#!/bin/sh\nmkdir -p target/quick && ln -sf '{binary.resolve()}' target/quick/strom\n")
+            cargo.write_text(f"#!/bin/sh\nmkdir -p target/debug && ln -sf '{binary.resolve()}' target/debug/strom\n")
             cargo.chmod(0o755)
             environment["PATH"] = f"{scratch}:{environment['PATH']}"
         terminals = Terminals(folder, environment)

@@ -1,6 +1,7 @@
 //! Checks the rules of CONTRIBUTING.md that a program can check.
 
 mod layers;
+mod libraries;
 mod links;
 mod modules;
 mod releases;

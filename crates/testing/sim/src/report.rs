@@ -101,10 +101,7 @@ pub fn replay(settings: Settings) -> String {
         .map_or_else(String::new, |name| format!(" --without {name}"));
     let scenario = settings.scenario.name();
     let scenario = scenario.map_or_else(String::new, |name| format!(" --scenario {name}"));
-    format!(
-        "cargo run -p strom-sim -- --seed {}{scenario}{mutant} --trace",
-        settings.seed
-    )
+    format!("cargo sim --seed {}{scenario}{mutant} --trace", settings.seed)
 }
 
 /// Runs seeds on several threads. Stops after `failures_max` failures.
