@@ -43,7 +43,7 @@ impl Machine {
             self.cpu.as_deref().unwrap_or(self.arch),
             self.load_1m.unwrap_or(0.0),
             if self.debug_build {
-                ", DEBUG BUILD: these results are not meaningful"
+                ", DEBUG BUILD: not optimized, so these results are not meaningful; use a release build"
             } else {
                 ""
             },
@@ -68,6 +68,18 @@ fn memory_bytes(text: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_summary_warns_of_a_build_that_is_not_optimized() {
+        let warns = |debug_build| {
+            let machine = Machine {
+                debug_build,
+                ..Machine::here()
+            };
+            machine.summary().contains("not optimized")
+        };
+        assert!(warns(true) && !warns(false));
+    }
 
     #[test]
     fn proc_files_are_read() {
