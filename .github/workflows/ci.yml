@@ -13,11 +13,23 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
+  # Together, these jobs do the same as .ci/run.
+  check:
+    name: ${{ matrix.name }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { name: lint, make: lint }
+          - { name: rust, make: test-rust }
+          - { name: programs, make: test-programs }
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: .ci/as-root .ci/run
+      - uses: ./.github/actions/prepare
+        with:
+          cache: ${{ matrix.name }}
+      - run: .ci/as-root make ${{ matrix.make }}

@@ -23,6 +23,9 @@ jobs:
           # Some tests build earlier releases.
           fetch-depth: 0
           persist-credentials: false
+      - uses: ./.github/actions/prepare
+        with:
+          cache: ${{ matrix.target }}
       - run: .ci/as-root make ${{ matrix.target }}
         env:
           # `make containers` runs the binary on Debian 12.
