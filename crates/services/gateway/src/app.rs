@@ -179,7 +179,7 @@ impl App {
             watched = watch => watched.map_err(RunError::Metadata),
             never = registered => match never {},
             never = reports => match never {},
-            never = gateway.schema_topic().follow() => match never {},
+            never = gateway.schema_registry().topic.follow() => match never {},
             never = gateway.client_telemetry().run() => match never {},
         }
     }
@@ -206,8 +206,8 @@ async fn serve(
     for security in BoundListener::securities(&listeners) {
         security.prepare().await?;
     }
-    if gateway.schema_registry().is_some() {
-        gateway.schema_topic().start_following();
+    if gateway.schema_registry().listener.is_some() {
+        gateway.schema_registry().topic.start_following();
     }
     prepared.notify_one();
     let mut served = pin!(Listeners::new(gateway.clone(), shutdown.clone()).run(listeners));
@@ -257,11 +257,8 @@ fn register_reports(reports: &GatewayReports, gateway: &Arc<GatewayState>) {
 }
 
 fn register_metrics(metrics: &strom_runtime::Metrics, gateway: &GatewayState) {
-    metrics.register(|registry| {
-        gateway
-            .schema_metrics()
-            .register(registry, gateway.schema_topic().clone());
-    });
+    let schemas = gateway.schema_registry();
+    metrics.register(|registry| schemas.metrics.register(registry, schemas.topic.clone()));
     if gateway.config().reads_from_own_rack {
         let coverage = RackCoverage {
             metadata: gateway.metadata().clone(),

@@ -35,12 +35,10 @@ use crate::login::LoginFailure;
 use crate::message_conversion::MessageConversion;
 use crate::metrics::{BadInputLog, Direction, Metrics};
 use crate::net::{ConnectionInfo, MemoryBudget};
-use crate::parsed_schemas::ParsedSchemas;
 use crate::produce_order::ProduceOrder;
 use crate::quotas::Quotas;
 use crate::record_traffic::RecordTraffic;
-use crate::schema_metrics::SchemaMetrics;
-use crate::schema_topic::SchemaTopic;
+use crate::schema_registry::{self, SchemaRegistry, SchemaTopic};
 use crate::slow_requests::SlowRequests;
 use crate::tls::ListenerTls;
 
@@ -53,10 +51,7 @@ pub(crate) struct GatewayState {
     metadata: MetadataCache,
     controller: ControllerClient,
     brokers: Arc<Brokers>,
-    schema_registry: Option<(u16, SecurityProtocol)>,
-    schema_topic: Arc<SchemaTopic>,
-    parsed_schemas: ParsedSchemas,
-    schema_metrics: SchemaMetrics,
+    schema_registry: SchemaRegistry,
     sessions: Arc<FetchSessions>,
     auto_topic_creation: AutoTopicCreation,
     produce_order: Arc<ProduceOrder>,
@@ -124,10 +119,7 @@ impl GatewayState {
         GatewayState {
             sessions,
             brokers,
-            schema_registry: parts.schema_registry,
-            schema_topic: Arc::new(schema_topic),
-            parsed_schemas: ParsedSchemas::default(),
-            schema_metrics: SchemaMetrics::default(),
+            schema_registry: SchemaRegistry::new(parts.schema_registry, schema_topic),
             limits: parts.config.connection_limits(),
             memory: MemoryBudget::new(parts.config.memory_bytes),
             quotas: Quotas::from_settings(&parts.config.settings),
@@ -184,21 +176,8 @@ impl GatewayState {
         &self.brokers
     }
 
-    /// The port and the protocol of the schema registry, if this gateway serves it.
-    pub(crate) fn schema_registry(&self) -> Option<(u16, SecurityProtocol)> {
-        self.schema_registry
-    }
-
-    pub(crate) fn schema_topic(&self) -> &Arc<SchemaTopic> {
-        &self.schema_topic
-    }
-
-    pub(crate) fn parsed_schemas(&self) -> &ParsedSchemas {
-        &self.parsed_schemas
-    }
-
-    pub(crate) fn schema_metrics(&self) -> &SchemaMetrics {
-        &self.schema_metrics
+    pub(crate) fn schema_registry(&self) -> &SchemaRegistry {
+        &self.schema_registry
     }
 
     pub(crate) fn sessions(&self) -> &FetchSessions {
@@ -335,5 +314,35 @@ impl GatewayState {
 
     pub(crate) fn memory(&self) -> &MemoryBudget {
         &self.memory
+    }
+}
+
+impl schema_registry::Gateway for GatewayState {
+    fn schema_registry(&self) -> &SchemaRegistry {
+        GatewayState::schema_registry(self)
+    }
+
+    fn clock(&self) -> &Clock {
+        GatewayState::clock(self)
+    }
+
+    fn metadata(&self) -> &MetadataCache {
+        GatewayState::metadata(self)
+    }
+
+    fn authorizer(&self) -> Option<&Authorizer> {
+        GatewayState::authorizer(self)
+    }
+
+    fn audit(&self) -> &Audit {
+        GatewayState::audit(self)
+    }
+
+    fn handshake_permits(&self) -> &HandshakePermits {
+        GatewayState::handshake_permits(self)
+    }
+
+    fn login_failed(&self, connection: &ConnectionInfo, failure: &LoginFailure) {
+        GatewayState::login_failed(self, connection, failure);
     }
 }

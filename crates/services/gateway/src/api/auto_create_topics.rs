@@ -71,7 +71,7 @@ pub(super) async fn create_missing(call: &Call, names: &[&str]) -> NewTopics {
         .filter(|name| validate_topic_name(name).is_ok())
         .filter(|name| *name != TRANSACTION_STATE_TOPIC || !lacks_transactions(&image))
         // With the default configs, its schemas would expire.
-        .filter(|name| *name != call.gateway.schema_topic().name())
+        .filter(|name| *name != call.gateway.schema_registry().topic.name())
         .take(TOPICS_PER_REQUEST_MAX)
         .collect();
     if missing.is_empty() {

@@ -22,7 +22,7 @@ async fn handle(call: Call, request: DescribeSchemaRegistryRequest) -> DescribeS
             ..Default::default()
         };
     }
-    let Some((port, protocol)) = call.gateway.schema_registry() else {
+    let Some((port, protocol)) = call.gateway.schema_registry().listener else {
         return DescribeSchemaRegistryResponse::default();
     };
     let health = match request.include_health {
@@ -37,20 +37,25 @@ async fn handle(call: Call, request: DescribeSchemaRegistryRequest) -> DescribeS
 }
 
 async fn health(gateway: &GatewayState) -> DescribeSchemaRegistryResponse {
-    let snapshot = gateway.schema_topic().catch_up().await;
+    let snapshot = gateway.schema_registry().topic.catch_up().await;
     let (versions, unreadable_records) = snapshot.as_ref().map_or((0, 0), |snapshot| {
         let registry = &snapshot.registry;
         (registry.version_count(), registry.unreadable_records())
     });
     let (name, image) = (
-        gateway.schema_topic().name().to_owned(),
+        gateway.schema_registry().topic.name().to_owned(),
         gateway.metadata().image(),
     );
     let topic = image.topic_by_name(&name);
     let mirrored = topic.and_then(|topic| image.mirrors().topic(topic.id));
     DescribeSchemaRegistryResponse {
         read_error: snapshot.err().map(ByteStr::from),
-        read_only_reason: gateway.schema_topic().check_writable().err().map(ByteStr::from),
+        read_only_reason: gateway
+            .schema_registry()
+            .topic
+            .check_writable()
+            .err()
+            .map(ByteStr::from),
         is_mirror: mirrored.is_some_and(|mirrored| !mirrored.is_promoted(1)),
         has_retention: topic.is_some_and(|topic| !image.is_only_compacted(topic.id)),
         versions: i64::try_from(versions).unwrap_or(i64::MAX),

@@ -30,7 +30,7 @@ use crate::net::{
     Throttle,
 };
 use crate::read_position::ReadPosition;
-use crate::schema_registry::SchemaRegistry;
+use crate::schema_registry::RestApi;
 use crate::share_sessions::ShareSessions;
 
 /// Pause before the gateway tries again to open a broker's port.
@@ -80,7 +80,7 @@ struct Port {
 /// Accepts connections until shutdown, and then answers the requests in flight.
 pub(crate) struct Listeners {
     gateway: Arc<GatewayState>,
-    schema_registry: SchemaRegistry,
+    schema_registry: RestApi,
     counts: ConnectionCounts,
     unauthenticated: UnauthenticatedConnections,
     shutdown: Shutdown,
@@ -96,7 +96,7 @@ impl Listeners {
         let stop_max = gateway.config().settings.millis("strom.shutdown.timeout.ms");
         Listeners {
             drain_max: stop_max.unwrap_or_default() / 2,
-            schema_registry: SchemaRegistry::new(gateway.clone()),
+            schema_registry: RestApi::new(gateway.clone()),
             gateway,
             counts,
             unauthenticated: UnauthenticatedConnections::default(),

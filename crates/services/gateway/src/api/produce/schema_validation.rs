@@ -23,7 +23,7 @@ use crate::api::Call;
 use crate::api::config_layers::Layers;
 use crate::gateway_state::GatewayState;
 use crate::message_conversion::RequestConversion;
-use crate::schema_topic::Snapshot;
+use crate::schema_registry::Snapshot;
 
 /// A reply names at most this many records of a batch.
 const NAMED_RECORDS_MAX: usize = 10;
@@ -140,7 +140,7 @@ impl TopicRules {
         threads: &mut RequestConversion,
         caught_up: &mut Option<Result<Arc<Snapshot>, String>>,
     ) -> Result<Violations, ErrorCode> {
-        let topic = self.gateway.schema_topic();
+        let topic = &self.gateway.schema_registry().topic;
         if let Some(snapshot) = topic.snapshot() {
             let violations = self.check_with(snapshot, records, threads).await?;
             if !violations.lacks_schema {
@@ -182,7 +182,7 @@ impl TopicRules {
         let is_late = || self.gateway.clock().mono() > self.deadline;
         let mut validator = Validator::new(
             &snapshot.registry,
-            self.gateway.parsed_schemas(),
+            &self.gateway.schema_registry().parsed_schemas,
             &self.name,
             &self.settings,
         )
@@ -222,14 +222,9 @@ impl TopicRules {
     fn report(&self, call: &Call, violations: &Violations) -> Option<ProducePartitionReply> {
         let (index, first) = violations.first.first()?;
         let (topic, rejects) = (&*self.name, self.settings.rejects);
-        self.gateway
-            .schema_metrics()
-            .count_invalid(topic, rejects, violations.count);
-        if self
-            .gateway
-            .schema_metrics()
-            .may_log(topic, self.gateway.clock().mono())
-        {
+        let metrics = &self.gateway.schema_registry().metrics;
+        metrics.count_invalid(topic, rejects, violations.count);
+        if metrics.may_log(topic, self.gateway.clock().mono()) {
             let principal = &call.connection.login.client().principal;
             warn!(topic, %principal, client_id = call.client_id(), rejects, reason = first.reason, "a record does not match its schema");
         }

@@ -15,7 +15,7 @@ use prometheus_client::registry::Registry;
 use strom_locks::Mutex;
 use strom_types::Mono;
 
-use crate::schema_topic::SchemaTopic;
+use super::topic::SchemaTopic;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 

@@ -12,7 +12,7 @@ use strom_types::WallMs;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::gateway_state::GatewayState;
+use super::Gateway;
 use crate::login::Sasl;
 use crate::net::ConnectionInfo;
 
@@ -21,7 +21,7 @@ const LOGIN_MAX: Duration = Duration::from_secs(60);
 
 /// The logins of one connection. Behind a proxy, each request can come from another user.
 pub(super) struct Authentication {
-    gateway: Arc<GatewayState>,
+    gateway: Arc<dyn Gateway>,
     connection: Arc<ConnectionInfo>,
     last: Mutex<Option<HeaderLogin>>,
     /// Counts the connection as unauthenticated until it is dropped.
@@ -36,7 +36,7 @@ struct HeaderLogin {
 
 impl Authentication {
     pub(super) fn new(
-        gateway: Arc<GatewayState>,
+        gateway: Arc<dyn Gateway>,
         connection: ConnectionInfo,
         unauthenticated: Box<dyn Send>,
     ) -> Self {

@@ -9,16 +9,16 @@ use strom_security::authorizer::Client;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::Gateway;
 use super::decision_threads::{DecisionThreads, RequestTime};
 use crate::audit::AuditedRequest;
-use crate::gateway_state::GatewayState;
-use crate::schema_topic::{AppendError, Snapshot};
+use crate::schema_registry::topic::{AppendError, Snapshot};
 
 /// The pause is random, so that gateways do not collide again.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 pub(super) struct Executor {
-    gateway: Arc<GatewayState>,
+    gateway: Arc<dyn Gateway>,
     threads: DecisionThreads,
     /// Writes of one gateway would only make each other fail.
     write_turn: Arc<Mutex<()>>,
@@ -32,7 +32,7 @@ pub(super) struct Answer {
 
 /// A request with its client.
 struct ClientRequest {
-    gateway: Arc<GatewayState>,
+    gateway: Arc<dyn Gateway>,
     client: Client,
     request: Request,
 }
@@ -54,7 +54,7 @@ struct Attempts {
 }
 
 impl Executor {
-    pub(super) fn new(gateway: Arc<GatewayState>) -> Self {
+    pub(super) fn new(gateway: Arc<dyn Gateway>) -> Self {
         Executor {
             gateway,
             threads: DecisionThreads::default(),
@@ -69,7 +69,7 @@ impl Executor {
             client,
             request,
         };
-        if let Some(snapshot) = self.gateway.schema_topic().snapshot()
+        if let Some(snapshot) = self.gateway.schema_registry().topic.snapshot()
             && is_known(&snapshot.registry, &call.request)
             && let Ok(decision) = call.decide(&snapshot, &|| false)
         {
@@ -119,7 +119,7 @@ impl Executor {
     }
 
     async fn attempt(&self, call: &Arc<ClientRequest>, attempts: &mut Attempts) -> Result<String, Failure> {
-        let topic = self.gateway.schema_topic();
+        let topic = &self.gateway.schema_registry().topic;
         loop {
             let snapshot = match topic.catch_up().await {
                 Ok(snapshot) => snapshot,
@@ -148,7 +148,7 @@ impl Executor {
 
     /// While the leader cannot be reached, clients get what this gateway knows. It cannot know that something is missing.
     async fn answer_from_memory(&self, call: &Arc<ClientRequest>, time: &mut RequestTime) -> Option<String> {
-        let snapshot = self.gateway.schema_topic().snapshot()?;
+        let snapshot = self.gateway.schema_registry().topic.snapshot()?;
         let Decision { body, change } = self.decide(call, &snapshot, time).await.ok()?;
         change.is_none().then_some(body)
     }
@@ -176,7 +176,8 @@ async fn commit(
     let appended = tokio::spawn(async move {
         let appended = writer
             .gateway
-            .schema_topic()
+            .schema_registry()
+            .topic
             .append(&snapshot, &change.records)
             .await;
         let summary = match &appended {
