@@ -125,13 +125,9 @@ impl Group {
         match &self.kind {
             GroupKind::Classic(group) => group.state == ClassicState::Empty && group.pending_join.is_empty(),
             // Changes of the current step are not written yet.
-            GroupKind::Consumer(group) => {
-                group.latest.members.is_empty() && !group.is_writing() && !group.is_touched()
-            }
-            GroupKind::Share(group) => {
-                group.latest.members.is_empty() && !group.is_writing() && !group.is_touched()
-            }
-            GroupKind::Streams(group) => group.is_empty(),
+            GroupKind::Consumer(group) => group.latest.members.is_empty() && group.is_idle(),
+            GroupKind::Share(group) => group.latest.members.is_empty() && group.is_idle(),
+            GroupKind::Streams(group) => group.latest.members.is_empty() && group.is_idle(),
         }
     }
 
@@ -255,11 +251,6 @@ impl Group {
     }
 
     fn take_pending_append(&mut self) -> Option<PendingGroupAppend> {
-        match &mut self.kind {
-            GroupKind::Consumer(group) => group.writing.take(),
-            GroupKind::Share(group) => group.writing.take(),
-            GroupKind::Streams(group) => group.writing.take(),
-            GroupKind::Classic(_) => None,
-        }
+        self.kind.modern_mut()?.queue_mut().take_pending()
     }
 }

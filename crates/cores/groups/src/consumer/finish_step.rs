@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use strom_types::{ErrorCode, RequestId};
 
-use super::group::{ConsumerGroup, DeferredReply, Draft};
+use super::group::{ConsumerGroup, DeferredReply};
 use super::reconcile::MemberReport;
 use crate::context::Context;
 use crate::event::Event;
-use crate::modern_group::{Answers, GroupTransition, ParkedEvent, PendingGroupAppend, append_step};
+use crate::modern_group::{Answers, GroupTransition, ParkedEvent};
 use crate::record::{CurrentAssignment, MemberState};
 use crate::replies::{ConsumerGroupHeartbeatReply, Reply};
 use crate::timers::Timer;
@@ -19,7 +19,7 @@ pub(crate) const WAITING_HEARTBEAT_MS: i32 = 1_000;
 
 impl ConsumerGroup {
     pub(crate) fn finish_step(&mut self, cx: &mut Context<'_>) {
-        if self.is_writing() {
+        if self.queue.is_writing() {
             return;
         }
         if std::mem::take(&mut self.may_have_missed_topics) {
@@ -48,7 +48,7 @@ impl ConsumerGroup {
             match deferred {
                 DeferredReply::Join { request, join, .. } => {
                     let event = Event::JoinGroup(request, *join);
-                    self.parked.push(ParkedEvent::Request(Box::new(event)));
+                    self.queue.park(ParkedEvent::Request(Box::new(event)));
                 }
                 deferred => answers.push(self.answer(cx, deferred)),
             }
@@ -57,12 +57,8 @@ impl ConsumerGroup {
     }
 
     pub(super) fn append(&mut self, cx: &mut Context<'_>, answers: Answers, transition: GroupTransition) {
-        let Draft {
-            records, upgraded, ..
-        } = std::mem::take(&mut self.draft);
-        if append_step(cx, &self.id, records, answers) {
-            self.writing = Some(PendingGroupAppend::new(transition, upgraded));
-        }
+        let draft = std::mem::take(&mut self.draft);
+        self.queue.append(cx, &self.id, draft, answers, transition);
     }
 
     fn answer(&mut self, cx: &mut Context<'_>, deferred: DeferredReply) -> (RequestId, Reply) {

@@ -8,10 +8,9 @@ use strom_types::RequestId;
 use super::reconcile::MemberReport;
 use super::state::{ConsumerGroupMember, ConsumerGroupState};
 use super::topic_pattern::TopicPattern;
-use crate::classic::ClassicGroup;
 use crate::context::Context;
 use crate::event::JoinGroup;
-use crate::modern_group::{ParkedEvent, PendingGroupAppend, visible_state};
+use crate::modern_group::{AppendQueue, Draft, ModernGroup};
 use crate::record::{ConsumerGroupRecord, ConsumerMemberMetadata, CurrentAssignment, MemberState, Record};
 use crate::replies::Reply;
 use crate::state::GroupState;
@@ -26,9 +25,8 @@ pub(crate) struct ConsumerGroup {
     pub(crate) committed: ConsumerGroupState,
     /// The committed state plus the records of this step and of the pending append.
     pub(crate) latest: ConsumerGroupState,
-    pub(crate) draft: Draft,
-    pub(crate) writing: Option<PendingGroupAppend>,
-    pub(crate) parked: Vec<ParkedEvent>,
+    pub(crate) draft: Draft<DeferredReply>,
+    pub(crate) queue: AppendQueue,
     /// A refused append may have contained a change of topics.
     pub(crate) may_have_missed_topics: bool,
     /// The regular expressions by which members subscribe. The log does not contain the client that subscribes, so an
@@ -42,17 +40,6 @@ pub(crate) struct TopicFilter {
     pub(crate) pattern: TopicPattern,
     /// The client whose ACLs limit the topics. `None` = all topics are visible.
     pub(crate) subscriber: Option<Subscriber>,
-}
-
-/// Changes of the current step.
-#[derive(Default, Debug)]
-pub(crate) struct Draft {
-    pub(crate) records: Vec<Record>,
-    pub(crate) replies: Vec<DeferredReply>,
-    /// Whether a new epoch and a new assignment are needed.
-    pub(crate) needs_epoch: bool,
-    /// The classic group that this step has upgraded.
-    pub(crate) upgraded: Option<Box<ClassicGroup>>,
 }
 
 /// A reply that is completed at the end of the step, after the assignment.
@@ -84,8 +71,7 @@ impl ConsumerGroup {
             committed: ConsumerGroupState::default(),
             latest: ConsumerGroupState::default(),
             draft: Draft::default(),
-            writing: None,
-            parked: Vec::new(),
+            queue: AppendQueue::default(),
             may_have_missed_topics: false,
             filters: BTreeMap::new(),
         }
@@ -93,7 +79,7 @@ impl ConsumerGroup {
 
     /// Whether the group has no state besides its id.
     pub(crate) fn is_pristine(&self) -> bool {
-        !self.is_writing() && !self.is_touched() && self.latest == ConsumerGroupState::default()
+        self.is_idle() && self.latest == ConsumerGroupState::default()
     }
 
     /// The group was read from the log. All sessions start now.
@@ -120,7 +106,7 @@ impl ConsumerGroup {
 
     /// Marks the empty group as being deleted, and returns its tombstones.
     pub(crate) fn mark_dead(&mut self) -> Vec<Record> {
-        self.writing = Some(PendingGroupAppend::deletion());
+        self.queue.begin_deletion();
         let records = group_tombstones(&self.latest).into_iter();
         records.map(|record| self.record(record)).collect()
     }
@@ -134,17 +120,7 @@ impl ConsumerGroup {
     }
 
     pub(crate) fn state(&self) -> GroupState {
-        visible_state(self.writing.as_ref(), self.committed.group_state())
-    }
-
-    pub(crate) fn is_writing(&self) -> bool {
-        self.writing.is_some()
-    }
-
-    /// Whether the group has to write records or reply at the end of the step.
-    pub(crate) fn is_touched(&self) -> bool {
-        let draft = &self.draft;
-        draft.needs_epoch || !draft.records.is_empty() || !draft.replies.is_empty()
+        self.queue.visible_state(self.committed.group_state())
     }
 
     /// Changes the group by a record. There is no other way to change it.

@@ -14,8 +14,8 @@ use crate::topics::Subscriber;
 impl ConsumerGroup {
     /// `changed` contains the names of created, deleted or changed topics. `None` = any topic may have changed.
     pub(crate) fn on_topics_changed(&mut self, cx: &mut Context<'_>, changed: Option<&BTreeSet<&str>>) {
-        if self.is_writing() {
-            return self.parked.push(ParkedEvent::Topics);
+        if self.queue.is_writing() {
+            return self.queue.park(ParkedEvent::Topics);
         }
         let was_subscribed = changed.is_none_or(|changed| {
             let mut changed = changed.iter();

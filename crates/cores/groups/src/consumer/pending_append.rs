@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::group::ConsumerGroup;
 use crate::context::Context;
-use crate::modern_group::{ModernGroup, ParkedEvent, PendingGroupAppend};
+use crate::modern_group::{AppendQueue, ModernGroup};
 
 impl ConsumerGroup {
     pub(crate) fn commit(&mut self, cx: &mut Context<'_>) {
@@ -23,24 +23,16 @@ impl ConsumerGroup {
 }
 
 impl ModernGroup for ConsumerGroup {
-    fn writing(&self) -> Option<&PendingGroupAppend> {
-        self.writing.as_ref()
+    fn queue(&self) -> &AppendQueue {
+        &self.queue
     }
 
-    fn writing_mut(&mut self) -> Option<&mut PendingGroupAppend> {
-        self.writing.as_mut()
+    fn queue_mut(&mut self) -> &mut AppendQueue {
+        &mut self.queue
     }
 
     fn is_touched(&self) -> bool {
-        ConsumerGroup::is_touched(self)
-    }
-
-    fn parked(&self) -> &[ParkedEvent] {
-        &self.parked
-    }
-
-    fn parked_mut(&mut self) -> &mut Vec<ParkedEvent> {
-        &mut self.parked
+        !self.draft.is_empty()
     }
 
     fn renew_session(&self, cx: &mut Context<'_>, member_id: &str) {

@@ -5,7 +5,7 @@ use strom_types::RequestId;
 use super::Coordinator;
 use crate::context::Step;
 use crate::event::{Event, JoinGroup};
-use crate::modern_group::ParkedEvent;
+use crate::modern_group::{ModernGroup, ParkedEvent};
 
 impl Coordinator {
     /// Handles a member's request to a consumer group. Classic requests come from members that are not upgraded yet.
@@ -51,7 +51,7 @@ impl Coordinator {
                 // The first member decides which protocol the group uses.
                 group.become_classic(cx);
                 let event = Event::JoinGroup(request, join);
-                group.parked.push(ParkedEvent::Request(Box::new(event)));
+                group.queue.park(ParkedEvent::Request(Box::new(event)));
             } else {
                 group.on_join(cx, request, join);
             }

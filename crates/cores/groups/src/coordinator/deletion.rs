@@ -9,7 +9,6 @@ use super::Coordinator;
 use crate::appends::Waiter;
 use crate::context::{Context, Step};
 use crate::group::{Group, GroupKind};
-use crate::modern_group::ModernGroup;
 use crate::offsets::tombstones;
 use crate::record::Record;
 use crate::replies::Reply;
@@ -81,7 +80,7 @@ impl Group {
         match self.state() {
             GroupState::Dead => Err(ErrorCode::GroupIdNotFound),
             // The group's first members are being written.
-            GroupState::Empty if self.kind.modern().is_some_and(ModernGroup::is_writing) => {
+            GroupState::Empty if self.kind.modern().is_some_and(|group| group.queue().is_writing()) => {
                 Err(ErrorCode::CoordinatorNotAvailable)
             }
             GroupState::Empty => Ok(()),

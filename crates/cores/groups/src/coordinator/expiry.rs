@@ -11,6 +11,7 @@ use crate::classic::ClassicState;
 use crate::config::NO_EXPIRATION;
 use crate::context::{Context, Step};
 use crate::group::{Group, GroupKind};
+use crate::modern_group::ModernGroup;
 use crate::offsets::tombstones;
 use crate::record::{OffsetCommitValue, OffsetKey, Record};
 use crate::state::GroupState;
@@ -94,22 +95,20 @@ impl Group {
     fn expired_keys(&self, cx: &Context<'_>) -> BTreeSet<OffsetKey> {
         let subscribed = self.subscribed_topics();
         let since = match &self.kind {
-            // The last member has left in this step. The time is written at the end of the step.
-            GroupKind::Consumer(group) if group.latest.members.is_empty() && group.is_touched() => {
-                return BTreeSet::new();
-            }
-            GroupKind::Consumer(group) if group.latest.members.is_empty() => match group.latest.empty_since()
-            {
-                Some(since) => RetentionStart::Empty(since),
-                None => return BTreeSet::new(),
-            },
-            GroupKind::Share(_) => return BTreeSet::new(),
-            GroupKind::Streams(group) if group.latest.members.is_empty() => {
-                match group.latest.empty_since().filter(|_| !group.has_changes()) {
+            // If the last member has left in this step, the time is written at the end of the step.
+            GroupKind::Consumer(group) if group.latest.members.is_empty() => {
+                match group.latest.empty_since().filter(|_| !group.is_touched()) {
                     Some(since) => RetentionStart::Empty(since),
                     None => return BTreeSet::new(),
                 }
             }
+            GroupKind::Streams(group) if group.latest.members.is_empty() => {
+                match group.latest.empty_since().filter(|_| !group.is_touched()) {
+                    Some(since) => RetentionStart::Empty(since),
+                    None => return BTreeSet::new(),
+                }
+            }
+            GroupKind::Share(_) => return BTreeSet::new(),
             // A group with members loses the offsets of topics to which it no longer subscribes.
             GroupKind::Consumer(_) | GroupKind::Streams(_) => RetentionStart::Commit,
             GroupKind::Classic(group) => match group.state {

@@ -21,9 +21,9 @@ impl Coordinator {
         };
         let error = if !self.groups.has_topics {
             ErrorCode::CoordinatorLoadInProgress
-        } else if !group.is_writing() {
+        } else if !group.queue().is_writing() {
             return Some(event);
-        } else if group.is_stalled() {
+        } else if group.queue().is_stalled() {
             ErrorCode::CoordinatorNotAvailable
         } else {
             ErrorCode::None
@@ -33,7 +33,7 @@ impl Coordinator {
             // The member is alive, even if its request is refused.
             group.renew_session(cx, &member_id);
             if error.is_none() {
-                group.parked_mut().push(ParkedEvent::Request(Box::new(event)));
+                group.queue_mut().park(ParkedEvent::Request(Box::new(event)));
             } else if let Some((request, reply)) = event.refused(error) {
                 cx.reply(request, reply);
             }
@@ -49,8 +49,8 @@ impl Coordinator {
             .get_mut(group_id)
             .and_then(|group| group.kind.modern_mut())
         {
-            Some(group) if group.is_writing() || !has_topics => {
-                group.parked_mut().push(ParkedEvent::Timer(timer.clone()));
+            Some(group) if group.queue().is_writing() || !has_topics => {
+                group.queue_mut().park(ParkedEvent::Timer(timer.clone()));
                 true
             }
             _ => false,
@@ -71,9 +71,9 @@ impl Coordinator {
                 if error.is_some() {
                     // If these requests were handled now, one of them might write the refused records again, and this
                     // could repeat without end.
-                    group.refuse_parked_requests(cx);
+                    group.queue_mut().refuse_parked_requests(cx);
                 }
-                std::mem::take(group.parked_mut())
+                group.queue_mut().take_parked()
             });
             match error {
                 None => group.on_appended(cx),
@@ -90,8 +90,8 @@ impl Coordinator {
     pub(crate) fn on_group_stalled(&mut self, step: &mut Step<'_>, group_id: &str, answers: Answers) {
         answer_all(step, answers, Some(ErrorCode::CoordinatorNotAvailable));
         self.groups.with_modern_group(step, group_id, |group, cx| {
-            group.set_stalled();
-            group.refuse_parked_requests(cx);
+            group.queue_mut().set_stalled();
+            group.queue_mut().refuse_parked_requests(cx);
         });
     }
 }

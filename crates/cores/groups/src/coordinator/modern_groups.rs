@@ -46,9 +46,9 @@ impl Coordinator {
         for id in groups {
             let parked = self.groups.with_modern_group(step, &id, |group, cx| {
                 group.on_topics_changed(cx, changed);
-                match group.is_writing() {
+                match group.queue().is_writing() {
                     true => Vec::new(),
-                    false => std::mem::take(group.parked_mut()),
+                    false => group.queue_mut().take_parked(),
                 }
             });
             self.resume_later(&id, parked.into_iter().flatten());

@@ -8,7 +8,7 @@ use super::Coordinator;
 use crate::context::{Context, Step};
 use crate::effect::Effect;
 use crate::group::{Group, GroupKind};
-use crate::modern_group::{Answers, ModernGroup, refuse_parked};
+use crate::modern_group::Answers;
 use crate::record::Record;
 use crate::replies::{JoinGroupReply, SyncGroupReply};
 use crate::timers::Timer;
@@ -56,8 +56,8 @@ impl Coordinator {
 impl Group {
     /// Error replies to the requests that wait in the group.
     fn refuse_waiting(&self, error: ErrorCode) -> Answers {
-        let parked = self.kind.modern().map_or(&[][..], ModernGroup::parked);
-        let mut waiting: Answers = refuse_parked(parked, error).collect();
+        let modern = self.kind.modern();
+        let mut waiting = modern.map_or_else(Vec::new, |group| group.queue().refusals(error));
         if let GroupKind::Classic(group) = &self.kind {
             for member in group.members.values() {
                 let join = member.join_request;

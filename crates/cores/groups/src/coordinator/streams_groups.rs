@@ -10,7 +10,7 @@ use crate::consumer::{JOIN, Refusal};
 use crate::context::Step;
 use crate::event::{Event, JoinGroup, StreamsGroupHeartbeat};
 use crate::group::GroupKind;
-use crate::modern_group::ParkedEvent;
+use crate::modern_group::{ModernGroup, ParkedEvent};
 use crate::record::StreamsTopology;
 use crate::replies::{JoinGroupReply, StreamsGroupHeartbeatReply};
 use crate::streams::{LEAVE, StreamsGroup};
@@ -86,11 +86,11 @@ impl Coordinator {
     pub(crate) fn join_streams_group(&mut self, step: &mut Step<'_>, request: RequestId, join: JoinGroup) {
         let group_id = join.group_id.clone();
         self.groups.with_streams_group(step, &group_id, |group, cx| {
-            if group.is_empty() {
+            if group.latest.members.is_empty() && group.is_idle() {
                 // The first member decides which protocol the group uses.
                 group.become_classic(cx);
                 let event = Event::JoinGroup(request, join);
-                group.parked.push(ParkedEvent::Request(Box::new(event)));
+                group.queue.park(ParkedEvent::Request(Box::new(event)));
             } else {
                 let error = ErrorCode::InconsistentGroupProtocol;
                 cx.reply(request, JoinGroupReply::failed(error, ""));

@@ -8,13 +8,11 @@ use std::sync::Arc;
 
 use strom_types::RequestId;
 
-use super::partitions::SharePartitions;
+use super::partitions::{SharePartitions, StateChange};
 use super::state::ShareGroupState;
 use crate::appends::Waiter;
 use crate::context::Context;
-use crate::modern_group::{
-    Answers, GroupTransition, ModernGroup, ParkedEvent, PendingGroupAppend, visible_state,
-};
+use crate::modern_group::{Answers, AppendQueue, Draft, GroupTransition, ModernGroup, ParkedEvent};
 use crate::record::{Record, ShareGroupRecord};
 use crate::replies::Reply;
 use crate::state::GroupState;
@@ -29,20 +27,10 @@ pub(crate) struct ShareGroup {
     /// The committed state plus the records of this step and of the pending append.
     pub(crate) latest: ShareGroupState,
     pub(crate) partitions: SharePartitions,
-    pub(super) draft: Draft,
-    pub(crate) writing: Option<PendingGroupAppend>,
-    parked: Vec<ParkedEvent>,
+    pub(super) draft: Draft<DeferredReply>,
+    pub(crate) queue: AppendQueue,
     /// A refused append may have contained a change of topics.
     pub(super) may_have_missed_topics: bool,
-}
-
-/// Changes of the current step.
-#[derive(Default, Debug)]
-pub(super) struct Draft {
-    pub(super) records: Vec<ShareGroupRecord>,
-    pub(super) replies: Vec<DeferredReply>,
-    /// Whether a new epoch and a new assignment are needed.
-    pub(super) needs_epoch: bool,
 }
 
 /// A reply that is sent when the records of the step are committed.
@@ -69,18 +57,14 @@ impl ShareGroup {
             latest: ShareGroupState::default(),
             partitions: SharePartitions::default(),
             draft: Draft::default(),
-            writing: None,
-            parked: Vec::new(),
+            queue: AppendQueue::default(),
             may_have_missed_topics: false,
         }
     }
 
     /// Whether the group has no state besides its id.
     pub(crate) fn is_pristine(&self) -> bool {
-        !self.is_writing()
-            && !self.is_touched()
-            && self.latest == ShareGroupState::default()
-            && self.partitions.is_empty()
+        self.is_idle() && self.latest == ShareGroupState::default() && self.partitions.is_empty()
     }
 
     pub(crate) fn usage(&self) -> Usage {
@@ -91,7 +75,7 @@ impl ShareGroup {
     }
 
     pub(crate) fn state(&self) -> GroupState {
-        visible_state(self.writing.as_ref(), self.committed.group_state())
+        self.queue.visible_state(self.committed.group_state())
     }
 
     /// Replays a record of the log.
@@ -125,7 +109,7 @@ impl ShareGroup {
     /// Changes the members by a record. There is no other way to change them.
     pub(super) fn write(&mut self, record: ShareGroupRecord) {
         self.latest.apply(&record);
-        self.draft.records.push(record);
+        self.draft.records.push(self.record(record));
     }
 
     pub(super) fn write_removal(&mut self, cx: &mut Context<'_>, member_id: &Arc<str>) {
@@ -138,32 +122,32 @@ impl ShareGroup {
 
     /// Writes the records of the step. The replies wait for them.
     pub(super) fn append(&mut self, cx: &mut Context<'_>, answers: Answers) {
-        let records = std::mem::take(&mut self.draft).records;
-        if records.is_empty() {
-            for (request, reply) in answers {
-                cx.reply(request, reply);
-            }
-            return;
+        let draft = std::mem::take(&mut self.draft);
+        let states = state_changes(&draft.records);
+        if let Some(token) = self
+            .queue
+            .append(cx, &self.id, draft, answers, GroupTransition::Unchanged)
+        {
+            self.partitions.begin_write(token, states);
         }
-        self.writing = Some(PendingGroupAppend::new(GroupTransition::Unchanged, None));
-        let group = Arc::clone(&self.id);
-        self.write_records(cx, records, Waiter::ConsumerGroup { group, answers });
     }
 
-    /// Appends records that do not change the members, or that are already applied to `latest`.
+    /// Adds delivery states to the records of the step.
+    pub(super) fn write_states(&mut self, records: impl IntoIterator<Item = ShareGroupRecord>) {
+        let records: Vec<_> = records.into_iter().map(|record| self.record(record)).collect();
+        self.draft.records.extend(records);
+    }
+
+    /// Appends records that do not change the members.
     pub(super) fn write_records(
         &mut self,
         cx: &mut Context<'_>,
         records: Vec<ShareGroupRecord>,
         waiter: Waiter,
     ) {
-        let states = records.iter().filter_map(|record| match record {
-            ShareGroupRecord::Partition { partition, value } => Some((*partition, value.clone())),
-            _ => None,
-        });
-        let states: Vec<_> = states.collect();
-        let records = records.into_iter().map(|record| self.record(record));
-        let token = cx.append(records.collect(), waiter);
+        let records: Vec<_> = records.into_iter().map(|record| self.record(record)).collect();
+        let states = state_changes(&records);
+        let token = cx.append(records, waiter);
         self.partitions.begin_write(token, states);
     }
 
@@ -178,12 +162,12 @@ impl ShareGroup {
     pub(crate) fn is_expired(&self, cx: &Context<'_>) -> bool {
         let is_unused = self.latest.members.is_empty() && self.partitions.is_empty();
         let age_ms = cx.wall.0.saturating_sub(self.latest.assignment_timestamp.0);
-        is_unused && !self.is_writing() && !self.is_touched() && age_ms >= cx.config.offsets_retention_ms
+        is_unused && self.is_idle() && age_ms >= cx.config.offsets_retention_ms
     }
 
     /// Marks the empty group as being deleted, and returns its tombstones.
     pub(crate) fn mark_dead(&mut self) -> Vec<Record> {
-        self.writing = Some(PendingGroupAppend::deletion());
+        self.queue.begin_deletion();
         let mut records: Vec<_> = self.latest.members.keys().flat_map(member_tombstones).collect();
         let partitions = self.partitions.keys();
         records.extend(partitions.map(|partition| ShareGroupRecord::Partition {
@@ -212,25 +196,16 @@ impl ShareGroup {
 }
 
 impl ModernGroup for ShareGroup {
-    fn writing(&self) -> Option<&PendingGroupAppend> {
-        self.writing.as_ref()
+    fn queue(&self) -> &AppendQueue {
+        &self.queue
     }
 
-    fn writing_mut(&mut self) -> Option<&mut PendingGroupAppend> {
-        self.writing.as_mut()
+    fn queue_mut(&mut self) -> &mut AppendQueue {
+        &mut self.queue
     }
 
     fn is_touched(&self) -> bool {
-        let draft = &self.draft;
-        draft.needs_epoch || !draft.records.is_empty() || !draft.replies.is_empty()
-    }
-
-    fn parked(&self) -> &[ParkedEvent] {
-        &self.parked
-    }
-
-    fn parked_mut(&mut self) -> &mut Vec<ParkedEvent> {
-        &mut self.parked
+        !self.draft.is_empty()
     }
 
     fn renew_session(&self, cx: &mut Context<'_>, member_id: &str) {
@@ -249,8 +224,8 @@ impl ModernGroup for ShareGroup {
     }
 
     fn on_topics_changed(&mut self, cx: &mut Context<'_>, changed: Option<&BTreeSet<&str>>) {
-        if self.is_writing() {
-            return self.parked.push(ParkedEvent::Topics);
+        if self.queue.is_writing() {
+            return self.queue.park(ParkedEvent::Topics);
         }
         let is_subscribed = changed.is_none_or(|changed| {
             let mut changed = changed.iter();
@@ -265,10 +240,22 @@ impl ModernGroup for ShareGroup {
     }
 
     fn finish_step(&mut self, cx: &mut Context<'_>) {
-        if !self.is_writing() {
+        if !self.queue.is_writing() {
             self.write_step(cx);
         }
     }
+}
+
+/// The changes of delivery states among the records.
+fn state_changes(records: &[Record]) -> Vec<StateChange> {
+    let states = records.iter().filter_map(|record| match record {
+        Record::ShareGroup {
+            record: ShareGroupRecord::Partition { partition, value },
+            ..
+        } => Some((*partition, value.clone())),
+        _ => None,
+    });
+    states.collect()
 }
 
 fn member_tombstones(member_id: &Arc<str>) -> [ShareGroupRecord; 3] {

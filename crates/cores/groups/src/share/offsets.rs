@@ -123,7 +123,7 @@ impl ShareGroup {
         let reply = Reply::ShareErrors(Ok(errors.collect()));
         if !records.is_empty() {
             self.begin_epoch(cx.topics);
-            self.draft.records.extend(records);
+            self.write_states(records);
         }
         self.draft.replies.push(DeferredReply::Ready { request, reply });
     }
@@ -152,7 +152,7 @@ impl ShareGroup {
             partition,
             value: None,
         });
-        self.draft.records.extend(tombstones);
+        self.write_states(tombstones);
         self.draft.replies.push(DeferredReply::Ready { request, reply });
     }
 }

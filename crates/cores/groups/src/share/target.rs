@@ -88,6 +88,7 @@ impl ShareGroup {
     /// decides.
     fn initialize_partitions(&mut self, topics: &Topics) {
         let state_epoch = self.latest.epoch;
+        let mut records = Vec::new();
         for topic in self
             .latest
             .subscribed_topics()
@@ -97,13 +98,12 @@ impl ShareGroup {
             let start_offset = if known.is_empty() { UNSET_OFFSET } else { 0 };
             let state = Arc::new(SharePartitionState::starting_at(start_offset, state_epoch));
             let missing = topic.partitions().filter(|partition| !known.contains(partition));
-            self.draft
-                .records
-                .extend(missing.map(|partition| ShareGroupRecord::Partition {
-                    partition,
-                    value: Some(Arc::clone(&state)),
-                }));
+            records.extend(missing.map(|partition| ShareGroupRecord::Partition {
+                partition,
+                value: Some(Arc::clone(&state)),
+            }));
         }
+        self.write_states(records);
     }
 
     fn changed_targets(&self, topics: &Topics) -> Vec<(Arc<str>, Partitions)> {

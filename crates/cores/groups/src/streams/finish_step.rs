@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use strom_types::{ErrorCode, RequestId};
 
-use super::group::{DeferredReply, Draft, StreamsGroup};
+use super::group::{DeferredReply, StreamsGroup};
 use super::state::StreamsGroupMember;
 use crate::consumer::WAITING_HEARTBEAT_MS;
 use crate::context::Context;
-use crate::modern_group::{Answers, GroupTransition, PendingGroupAppend, append_step};
+use crate::modern_group::{Answers, GroupTransition};
 use crate::record::{CurrentTasks, GroupMetadataValue, MemberState, Record, StreamsGroupRecord, StreamsTask};
 use crate::replies::{Reply, StreamsGroupHeartbeatReply, StreamsStatus, StreamsStatusCode};
 use crate::timers::Timer;
 
 impl StreamsGroup {
     pub(super) fn write_changes(&mut self, cx: &mut Context<'_>) {
-        if self.writing.is_some() {
+        if self.queue.is_writing() {
             return;
         }
         if self.draft.needs_epoch || self.needs_new_epoch(cx) {
@@ -53,12 +53,8 @@ impl StreamsGroup {
     }
 
     fn append(&mut self, cx: &mut Context<'_>, answers: Answers, transition: GroupTransition) {
-        let Draft {
-            records, upgraded, ..
-        } = std::mem::take(&mut self.draft);
-        if append_step(cx, &self.id, records, answers) {
-            self.writing = Some(PendingGroupAppend::new(transition, upgraded));
-        }
+        let draft = std::mem::take(&mut self.draft);
+        self.queue.append(cx, &self.id, draft, answers, transition);
     }
 
     fn answer(

@@ -7,9 +7,8 @@ use strom_types::{Mono, RequestId};
 
 use super::state::{StreamsGroupMember, StreamsGroupState};
 use super::topology::ConfiguredTopology;
-use crate::classic::ClassicGroup;
 use crate::context::Context;
-use crate::modern_group::{ParkedEvent, PendingGroupAppend, visible_state};
+use crate::modern_group::{AppendQueue, Draft, ModernGroup};
 use crate::record::{CurrentTasks, MemberState, Record, StreamsGroupRecord, StreamsTask};
 use crate::replies::Reply;
 use crate::state::GroupState;
@@ -23,9 +22,8 @@ pub(crate) struct StreamsGroup {
     pub(crate) committed: StreamsGroupState,
     /// The committed state plus the records of this step and of the pending append.
     pub(crate) latest: StreamsGroupState,
-    pub(super) draft: Draft,
-    pub(crate) writing: Option<PendingGroupAppend>,
-    pub(crate) parked: Vec<ParkedEvent>,
+    pub(super) draft: Draft<DeferredReply>,
+    pub(crate) queue: AppendQueue,
     /// The topology with the current topics. `None` = it has to be computed again.
     pub(super) configured: Option<Arc<ConfiguredTopology>>,
     /// When a group that had no members gets its first assignment, so that members that start together share it.
@@ -35,17 +33,6 @@ pub(crate) struct StreamsGroup {
     /// Changes with the tasks of members that have an endpoint. It begins with the time in seconds, so that members
     /// notice a change that happened before a failover.
     pub(super) endpoint_epoch: i32,
-}
-
-/// Changes of the current step.
-#[derive(Default, Debug)]
-pub(super) struct Draft {
-    pub(super) records: Vec<Record>,
-    pub(super) replies: Vec<DeferredReply>,
-    /// Whether a new epoch and a new assignment are needed.
-    pub(super) needs_epoch: bool,
-    /// The classic group that this one replaces.
-    pub(super) upgraded: Option<Box<ClassicGroup>>,
 }
 
 /// A reply that is completed at the end of the step, after the assignment.
@@ -73,8 +60,7 @@ impl StreamsGroup {
             committed: StreamsGroupState::default(),
             latest: StreamsGroupState::default(),
             draft: Draft::default(),
-            writing: None,
-            parked: Vec::new(),
+            queue: AppendQueue::default(),
             configured: None,
             first_assignment_at: None,
             shutdown_requested_by: None,
@@ -84,18 +70,7 @@ impl StreamsGroup {
 
     /// Whether the group has no state besides its id.
     pub(crate) fn is_pristine(&self) -> bool {
-        self.writing.is_none() && !self.has_changes() && self.latest == StreamsGroupState::default()
-    }
-
-    /// Whether the group has to write records or reply at the end of the step.
-    pub(crate) fn has_changes(&self) -> bool {
-        let draft = &self.draft;
-        draft.needs_epoch || !draft.records.is_empty() || !draft.replies.is_empty()
-    }
-
-    /// Whether the group has no members, and none of them is being written.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.latest.members.is_empty() && self.writing.is_none() && !self.has_changes()
+        self.is_idle() && self.latest == StreamsGroupState::default()
     }
 
     /// The group was read from the log. All sessions start now.
@@ -116,7 +91,7 @@ impl StreamsGroup {
             let ids = || (Arc::clone(&self.id), Arc::clone(member_id));
             let (group, id) = ids();
             if !cx.timers.is_scheduled(&Timer::Session(group, id)) {
-                self.restart_session(cx, member_id);
+                self.renew_session(cx, member_id);
             }
             let must_revoke = member.current.state == MemberState::UnrevokedPartitions;
             let (group, id) = ids();
@@ -134,7 +109,7 @@ impl StreamsGroup {
     }
 
     pub(crate) fn state(&self) -> GroupState {
-        visible_state(self.writing.as_ref(), self.committed.group_state())
+        self.queue.visible_state(self.committed.group_state())
     }
 
     /// The topics that the members read.
@@ -162,14 +137,6 @@ impl StreamsGroup {
         self.latest.members.get_key_value(member_id)
     }
 
-    pub(super) fn restart_session(&self, cx: &mut Context<'_>, member_id: &str) {
-        if let Some((id, _)) = self.member(member_id) {
-            let timer = Timer::Session(Arc::clone(&self.id), Arc::clone(id));
-            let timeout_ms = cx.streams_session_timeout_ms(&self.id);
-            cx.schedule(timer, timeout_ms);
-        }
-    }
-
     /// The member has to revoke its tasks within its rebalance timeout.
     pub(super) fn expect_progress(&self, cx: &mut Context<'_>, member_id: &Arc<str>) {
         if let Some(member) = self.latest.members.get(member_id) {
@@ -180,7 +147,7 @@ impl StreamsGroup {
 
     /// Marks the empty group as being deleted, and returns its tombstones.
     pub(crate) fn mark_dead(&mut self) -> Vec<Record> {
-        self.writing = Some(PendingGroupAppend::deletion());
+        self.queue.begin_deletion();
         self.tombstones()
     }
 

@@ -12,6 +12,7 @@ use super::topology::ConfiguredTopology;
 use crate::consumer::{JOIN, Refusal};
 use crate::context::Context;
 use crate::event::StreamsGroupHeartbeat;
+use crate::modern_group::ModernGroup;
 use crate::record::{StreamsGroupRecord, StreamsMemberMetadata, StreamsTask, StreamsTopology};
 
 /// The member leaves.
@@ -49,7 +50,7 @@ impl StreamsGroup {
         let before = member.map(|member| Arc::clone(&member.current));
         let endpoint_epoch = heartbeat.endpoint_epoch;
         self.update_member(cx, &member_id, heartbeat, topology_epoch);
-        self.restart_session(cx, &member_id);
+        self.renew_session(cx, &member_id);
         self.draft.replies.push(DeferredReply::Heartbeat {
             request,
             member_id,

@@ -8,9 +8,10 @@ use super::group::{StreamsGroup, member_tombstones};
 use crate::consumer::Refusal;
 use crate::context::Context;
 use crate::event::StreamsGroupHeartbeat;
-use crate::modern_group::{ModernGroup, ParkedEvent, PendingGroupAppend};
+use crate::modern_group::{AppendQueue, ModernGroup, ParkedEvent};
 use crate::record::{MemberState, StreamsTask};
 use crate::replies::{Reply, StreamsGroupHeartbeatReply};
+use crate::timers::Timer;
 
 impl StreamsGroup {
     /// Returns the id of a joining member. A known member that joins again has given up all its tasks.
@@ -80,28 +81,24 @@ impl StreamsGroup {
 }
 
 impl ModernGroup for StreamsGroup {
-    fn writing(&self) -> Option<&PendingGroupAppend> {
-        self.writing.as_ref()
+    fn queue(&self) -> &AppendQueue {
+        &self.queue
     }
 
-    fn writing_mut(&mut self) -> Option<&mut PendingGroupAppend> {
-        self.writing.as_mut()
+    fn queue_mut(&mut self) -> &mut AppendQueue {
+        &mut self.queue
     }
 
     fn is_touched(&self) -> bool {
-        self.has_changes()
-    }
-
-    fn parked(&self) -> &[ParkedEvent] {
-        &self.parked
-    }
-
-    fn parked_mut(&mut self) -> &mut Vec<ParkedEvent> {
-        &mut self.parked
+        !self.draft.is_empty()
     }
 
     fn renew_session(&self, cx: &mut Context<'_>, member_id: &str) {
-        self.restart_session(cx, member_id);
+        if let Some((id, _)) = self.member(member_id) {
+            let timer = Timer::Session(Arc::clone(&self.id), Arc::clone(id));
+            let timeout_ms = cx.streams_session_timeout_ms(&self.id);
+            cx.schedule(timer, timeout_ms);
+        }
     }
 
     fn on_session_timer(&mut self, cx: &mut Context<'_>, member_id: &Arc<str>) -> bool {
@@ -121,8 +118,8 @@ impl ModernGroup for StreamsGroup {
     }
 
     fn on_topics_changed(&mut self, cx: &mut Context<'_>, changed: Option<&BTreeSet<&str>>) {
-        if self.writing.is_some() {
-            return self.parked.push(ParkedEvent::Topics);
+        if self.queue.is_writing() {
+            return self.queue.park(ParkedEvent::Topics);
         }
         let topology = self.latest.topology.as_ref();
         let topics = topology.map_or_else(BTreeSet::new, |topology| topology.topics());
