@@ -19,10 +19,7 @@ mod subscription;
 mod target;
 mod topic_pattern;
 
-pub(crate) use describe::describe_partitions;
-pub use describe::{
-    ConsumerGroupDescription, ConsumerGroupMemberDescription, DescribedAssignment, MemberType,
-};
+pub use describe::{ConsumerGroupDescription, ConsumerGroupMemberDescription, MemberType};
 pub(crate) use finish_step::WAITING_HEARTBEAT_MS;
 pub(crate) use group::ConsumerGroup;
 pub(crate) use heartbeat::{JOIN, LEAVE_STATIC, Refusal, ResolvedPattern};

@@ -34,9 +34,7 @@ pub use config::{
     BoundedSetting, Config, ConsumerConfig, GroupConfig, Limits, MigrationPolicy, NO_EXPIRATION, ShareConfig,
     StreamsConfig, StreamsGroupConfig,
 };
-pub use consumer::{
-    ConsumerGroupDescription, ConsumerGroupMemberDescription, DescribedAssignment, MemberType,
-};
+pub use consumer::{ConsumerGroupDescription, ConsumerGroupMemberDescription, MemberType};
 pub use coordinator::{
     Coordinator, FetchedOffset, GroupCounts, GroupFilter, GroupProgress, ListedGroup, RequestedOffset,
 };
@@ -47,6 +45,7 @@ pub use event::{
     MemberAssignment, OffsetCommit, OffsetCommitPartition, OffsetDelete, ShareGroupHeartbeat,
     ShareGroupRequest, ShareOffset, StreamsGroupHeartbeat, SyncGroup, TopicPartition, TxnOffsetCommit,
 };
+pub use modern_group::{DescribedAssignment, ModernGroupDescription};
 pub use record::{
     ClassicMemberMetadata, ConsumerGroupRecord, ConsumerMemberMetadata, CurrentAssignment, CurrentTasks,
     GroupEpoch, GroupMetadataValue, InternalTopicSettings, MemberMetadata, MemberState, OffsetCommitValue,

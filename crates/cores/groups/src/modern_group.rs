@@ -3,11 +3,14 @@
 //! decision is based on committed records, and a refused append is undone by returning to them.
 
 mod append_queue;
+mod description;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(crate) use self::append_queue::{Answers, AppendQueue, GroupTransition, ParkedEvent, PendingGroupAppend};
+pub(crate) use self::description::describe_partitions;
+pub use self::description::{DescribedAssignment, ModernGroupDescription};
 use crate::classic::ClassicGroup;
 use crate::context::Context;
 use crate::record::Record;

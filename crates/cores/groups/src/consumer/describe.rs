@@ -1,29 +1,17 @@
 //! The description of a consumer group for ConsumerGroupDescribe, from its committed state.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_types::{ErrorCode, TopicId, TopicIdPartition};
+use strom_types::ErrorCode;
 
 use super::group::ConsumerGroup;
 use super::state::ConsumerGroupMember;
 use super::target::preferred_assignor;
 use crate::config::Config;
-use crate::state::GroupState;
+use crate::modern_group::{DescribedAssignment, ModernGroupDescription, describe_partitions};
 use crate::topics::Topics;
 
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ConsumerGroupDescription {
-    /// GROUP_ID_NOT_FOUND for unknown groups and classic groups.
-    pub error: ErrorCode,
-    pub error_message: String,
-    pub group_id: String,
-    pub state: GroupState,
-    pub group_epoch: i32,
-    pub assignment_epoch: i32,
-    pub assignor_name: &'static str,
-    pub members: Vec<ConsumerGroupMemberDescription>,
-}
+pub type ConsumerGroupDescription = ModernGroupDescription<ConsumerGroupMemberDescription>;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsumerGroupMemberDescription {
@@ -38,14 +26,6 @@ pub struct ConsumerGroupMemberDescription {
     pub assignment: Vec<DescribedAssignment>,
     pub target_assignment: Vec<DescribedAssignment>,
     pub member_type: MemberType,
-}
-
-/// The partitions of one topic. Deleted topics are omitted.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct DescribedAssignment {
-    pub topic_id: TopicId,
-    pub topic_name: Arc<str>,
-    pub partitions: Vec<i32>,
 }
 
 /// The numbers are those of ConsumerGroupDescribe v1.
@@ -92,25 +72,4 @@ impl ConsumerGroupMember {
             },
         }
     }
-}
-
-pub(crate) fn describe_partitions<'a>(
-    partitions: impl Iterator<Item = &'a TopicIdPartition>,
-    topics: &Topics,
-) -> Vec<DescribedAssignment> {
-    let mut by_topic: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
-    for partition in partitions {
-        by_topic
-            .entry(partition.topic_id)
-            .or_default()
-            .push(partition.partition);
-    }
-    let described = by_topic.into_iter().filter_map(|(topic_id, partitions)| {
-        Some(DescribedAssignment {
-            topic_id,
-            topic_name: Arc::clone(topics.name_of(topic_id)?),
-            partitions,
-        })
-    });
-    described.collect()
 }

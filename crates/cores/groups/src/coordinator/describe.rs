@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strom_types::ErrorCode;
 
 use super::Coordinator;
-use crate::classic::{ClassicState, GroupDescription};
+use crate::classic::GroupDescription;
 use crate::consumer::ConsumerGroupDescription;
 use crate::group::GroupKind;
 use crate::state::GroupState;
@@ -13,18 +13,14 @@ use crate::streams::StreamsGroupDescription;
 
 impl Coordinator {
     pub fn describe(&self, group_id: &str) -> GroupDescription {
-        match self.groups.get(group_id).map(|group| &group.kind) {
-            Some(GroupKind::Classic(group)) if group.state != ClassicState::Dead => group.describe(),
-            Some(GroupKind::Streams(group)) if group.state() != GroupState::Dead => {
-                not_found(group_id, format!("Group {group_id} is not a classic group."))
-            }
-            Some(GroupKind::Consumer(group)) if group.state() != GroupState::Dead => {
-                not_found(group_id, format!("Group {group_id} is not a classic group."))
-            }
-            Some(GroupKind::Share(group)) if group.state() != GroupState::Dead => {
-                not_found(group_id, format!("Group {group_id} is not a classic group."))
-            }
-            _ => not_found(group_id, format!("Group {group_id} not found.")),
+        let living = self
+            .groups
+            .get(group_id)
+            .filter(|group| group.state() != GroupState::Dead);
+        match living.map(|group| &group.kind) {
+            Some(GroupKind::Classic(group)) => group.describe(),
+            Some(_) => not_found(group_id, format!("Group {group_id} is not a classic group.")),
+            None => not_found(group_id, format!("Group {group_id} not found.")),
         }
     }
 
@@ -33,19 +29,7 @@ impl Coordinator {
             Some(GroupKind::Consumer(group)) if group.state() != GroupState::Dead => {
                 group.describe(&self.groups.config, &self.groups.topics)
             }
-            _ => ConsumerGroupDescription {
-                error: ErrorCode::GroupIdNotFound,
-                error_message: match self.groups.contains(group_id) {
-                    true => format!("Group {group_id} is not a consumer group."),
-                    false => format!("Group {group_id} not found."),
-                },
-                group_id: group_id.to_owned(),
-                state: GroupState::Dead,
-                group_epoch: 0,
-                assignment_epoch: 0,
-                assignor_name: "",
-                members: Vec::new(),
-            },
+            _ => ConsumerGroupDescription::not_found(group_id, self.not_found_message(group_id, "consumer")),
         }
     }
 
@@ -56,10 +40,7 @@ impl Coordinator {
             }
             _ => StreamsGroupDescription {
                 error: ErrorCode::GroupIdNotFound,
-                error_message: match self.groups.contains(group_id) {
-                    true => format!("Group {group_id} is not a streams group."),
-                    false => format!("Group {group_id} not found."),
-                },
+                error_message: self.not_found_message(group_id, "streams"),
                 group_id: group_id.to_owned(),
                 state: GroupState::Dead,
                 group_epoch: 0,
@@ -67,6 +48,13 @@ impl Coordinator {
                 topology: None,
                 members: Vec::new(),
             },
+        }
+    }
+
+    fn not_found_message(&self, group_id: &str, protocol: &str) -> String {
+        match self.groups.contains(group_id) {
+            true => format!("Group {group_id} is not a {protocol} group."),
+            false => format!("Group {group_id} not found."),
         }
     }
 }

@@ -5,25 +5,13 @@ use std::sync::Arc;
 use strom_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::group::ShareGroup;
-use crate::consumer::{DescribedAssignment, describe_partitions};
-use crate::state::GroupState;
+use crate::modern_group::{DescribedAssignment, ModernGroupDescription, describe_partitions};
 use crate::topics::Topics;
 
 /// The only assignor.
 const ASSIGNOR_NAME: &str = "simple";
 
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ShareGroupDescription {
-    /// GROUP_ID_NOT_FOUND for unknown groups and groups of other kinds.
-    pub error: ErrorCode,
-    pub error_message: String,
-    pub group_id: String,
-    pub state: GroupState,
-    pub group_epoch: i32,
-    pub assignment_epoch: i32,
-    pub assignor_name: &'static str,
-    pub members: Vec<ShareGroupMemberDescription>,
-}
+pub type ShareGroupDescription = ModernGroupDescription<ShareGroupMemberDescription>;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShareGroupMemberDescription {
@@ -47,21 +35,6 @@ pub struct SharePartitionOffset {
     pub leader_epoch: LeaderEpoch,
     /// Number of records above the start offset that the group has finished with.
     pub finished_count: i64,
-}
-
-impl ShareGroupDescription {
-    pub(crate) fn not_found(group_id: &str, error_message: String) -> ShareGroupDescription {
-        ShareGroupDescription {
-            error: ErrorCode::GroupIdNotFound,
-            error_message,
-            group_id: group_id.to_owned(),
-            state: GroupState::Dead,
-            group_epoch: 0,
-            assignment_epoch: 0,
-            assignor_name: "",
-            members: Vec::new(),
-        }
-    }
 }
 
 impl ShareGroup {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use strom_broker_core::groups::{Coordinators, GroupAdmission};
 use strom_broker_core::partition::TransactionCoordinators;
-use strom_groups::{Event, GroupFilter, Reply as CoreReply};
+use strom_groups::{Coordinator, Event, GroupFilter, Reply as CoreReply};
 use strom_proto::v1;
 use strom_proto::v1::group_coordinator_server::GroupCoordinator;
 use strom_types::{ErrorCode, TopicIdPartition};
@@ -109,19 +109,25 @@ impl Groups {
         Ok(errors)
     }
 
-    async fn describe(&self, group: String) -> v1::GroupDescription {
-        let id = group.clone();
-        let described = async {
-            let key = self.coordinators.partition_of(&group)?;
-            self.coordinators
-                .read_state(key, move |core| core.describe(&group))
-                .await
-        };
-        match described.await {
+    /// Reads the state of a group from its coordinator.
+    async fn read_group<T: Send + 'static>(
+        &self,
+        group_id: &str,
+        read: fn(&Coordinator, &str) -> T,
+    ) -> Result<T, ErrorCode> {
+        let key = self.coordinators.partition_of(group_id)?;
+        let group_id = group_id.to_owned();
+        self.coordinators
+            .read_state(key, move |core| read(core, &group_id))
+            .await
+    }
+
+    async fn describe(&self, group_id: String) -> v1::GroupDescription {
+        match self.read_group(&group_id, Coordinator::describe).await {
             Ok(description) => convert::description(description),
             Err(error) => v1::GroupDescription {
                 error: error as i32,
-                group_id: id,
+                group_id,
                 ..Default::default()
             },
         }
@@ -253,7 +259,7 @@ impl GroupCoordinator for Groups {
             let (member_id, member_epoch) = (request.member_id, request.member_epoch);
             let (all, require_stable) = (request.all, request.require_stable);
             let wanted = convert::requested_offsets(request.partitions);
-            let read_state = move |core: &strom_groups::Coordinator| -> Result<_, ErrorCode> {
+            let read_state = move |core: &Coordinator| -> Result<_, ErrorCode> {
                 core.check_offset_fetch(&group, member_id.as_deref(), member_epoch)?;
                 match all {
                     true => Ok(core.fetch_all_offsets(&group, require_stable)),

@@ -1,7 +1,6 @@
 //! ConsumerGroupDescribe (key 69): describes groups of the consumer protocol. Each description comes from the group's
 //! coordinator (KIP-848).
 
-use itertools::Itertools;
 use strom_kafka_codec::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
@@ -25,16 +24,14 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
 }
 
 async fn handle(call: Call, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
-    // A group that is requested twice is described once, because descriptions can be large.
-    let named: Vec<ByteStr> = request.group_ids.into_iter().unique().collect();
     let send = |broker: Broker, request| async move {
         let reply = broker.groups(COORDINATOR_TIMEOUT, |mut stub| async move {
             stub.describe_consumer_groups(request).await
         });
         Ok(reply.await?.groups)
     };
-    let answers = fetch_descriptions(&call, TRANSACTIONS_LEVEL, &named, send).await;
-    let groups = named.into_iter().zip(answers).map(|(group_id, answer)| {
+    let answers = fetch_descriptions(&call, TRANSACTIONS_LEVEL, request.group_ids, send).await;
+    let groups = answers.into_iter().map(|(group_id, answer)| {
         let asked = request.include_authorized_operations;
         let group = answer
             .map_err(ApiError::from)

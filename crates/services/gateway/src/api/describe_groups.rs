@@ -1,7 +1,6 @@
 //! DescribeGroups (key 15): returns the state, protocol and members of groups. Each description comes from the group's
 //! coordinator.
 
-use itertools::Itertools;
 use strom_kafka_codec::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use strom_kafka_codec::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
@@ -29,26 +28,21 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
 }
 
 async fn handle(call: Call, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
-    // A group that is requested twice is described once, because descriptions can be large.
-    let named: Vec<ByteStr> = request.groups.into_iter().unique().collect();
     let send = |broker: Broker, request| async move {
         let reply = broker.groups(COORDINATOR_TIMEOUT, |mut stub| async move {
             stub.describe_groups(request).await
         });
         Ok(reply.await?.groups)
     };
-    let answers = fetch_descriptions(&call, FIRST_LEVEL, &named, send).await;
-    let groups = named
-        .into_iter()
-        .zip(answers)
-        .map(|(group_id, answer)| match answer {
-            Ok(description) => {
-                let asked = request.include_authorized_operations;
-                let operations = call.operations(asked, ResourceType::Group, &group_id);
-                described(call.version, group_id, description, operations)
-            }
-            Err(code) => failed(group_id, code),
-        });
+    let answers = fetch_descriptions(&call, FIRST_LEVEL, request.groups, send).await;
+    let groups = answers.into_iter().map(|(group_id, answer)| match answer {
+        Ok(description) => {
+            let asked = request.include_authorized_operations;
+            let operations = call.operations(asked, ResourceType::Group, &group_id);
+            described(call.version, group_id, description, operations)
+        }
+        Err(code) => failed(group_id, code),
+    });
     DescribeGroupsResponse {
         groups: groups.collect(),
         ..Default::default()

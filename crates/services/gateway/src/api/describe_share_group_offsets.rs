@@ -58,10 +58,10 @@ async fn handle(call: Call, request: DescribeShareGroupOffsetsRequest) -> Descri
         });
         Ok(reply.await?.groups)
     };
-    let answers = fetch_descriptions(&call, SHARE_GROUPS_LEVEL, &group_ids, send).await;
+    let answers = fetch_descriptions(&call, SHARE_GROUPS_LEVEL, group_ids.clone(), send).await;
     let offsets: Vec<Result<Offsets, ErrorCode>> = answers
         .into_iter()
-        .map(|answer| answer.and_then(offsets_of))
+        .map(|(_, answer)| answer.and_then(offsets_of))
         .collect();
     let ends = async {
         match call.version >= LAG_SINCE_VERSION {

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 
+use itertools::Itertools;
 use strom_grpc_client::CallError;
 use strom_kafka_codec::ByteStr;
 use strom_proto::convert::error_code;
@@ -16,18 +17,20 @@ use super::fan_out::fan_out;
 use crate::brokers::Broker;
 use crate::error_codes::{coordinator_call_code, coordinator_code, error_text};
 
-/// Fetches what coordinators know about groups, in the order of the groups. `level` is the feature level that the kind
-/// of group needs. `send` calls one coordinator, which returns one description for each group.
+/// Fetches what coordinators know about groups, and returns it with the groups' ids, in their order. `level` is the
+/// feature level that the kind of group needs. `send` calls one coordinator, which returns one description for each group.
 pub(super) async fn fetch_descriptions<A, F, Fut>(
     call: &Call,
     level: i32,
-    group_ids: &[ByteStr],
+    group_ids: Vec<ByteStr>,
     send: F,
-) -> Vec<Result<A, ErrorCode>>
+) -> Vec<(ByteStr, Result<A, ErrorCode>)>
 where
     F: Fn(Broker, v1::DescribeGroupsRequest) -> Fut,
     Fut: Future<Output = Result<Vec<A>, CallError>>,
 {
+    // A group that is requested twice is described once, because descriptions can be large.
+    let group_ids: Vec<ByteStr> = group_ids.into_iter().unique().collect();
     let image = call.gateway.metadata().image();
     let requested = group_ids.iter().map(|group| {
         require_level(&image, level)?;
@@ -35,7 +38,8 @@ where
         Ok((coordinator(call, &image, group)?, group.to_string()))
     });
     let send = |broker, group_ids| send(broker, v1::DescribeGroupsRequest { group_ids });
-    fan_out(requested.collect(), coordinator_call_code, send).await
+    let answers = fan_out(requested.collect(), coordinator_call_code, send).await;
+    group_ids.into_iter().zip(answers).collect()
 }
 
 /// Checks whether the coordinator has described the group, and whether the client may describe all of its `topics`.

@@ -1,7 +1,6 @@
 //! StreamsGroupDescribe (key 89): describes Streams groups. Each description comes from the group's coordinator
 //! (KIP-1071).
 
-use itertools::Itertools;
 use strom_kafka_codec::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, Endpoint, KeyValue, Member, Subtopology, TaskIds, TopicInfo, Topology,
 };
@@ -24,16 +23,14 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
 }
 
 async fn handle(call: Call, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
-    // A group that is requested twice is described once, because descriptions can be large.
-    let named: Vec<ByteStr> = request.group_ids.into_iter().unique().collect();
     let send = |broker: Broker, request| async move {
         let reply = broker.streams_groups(COORDINATOR_TIMEOUT, |mut stub| async move {
             stub.describe_streams_groups(request).await
         });
         Ok(reply.await?.groups)
     };
-    let answers = fetch_descriptions(&call, SHARE_GROUPS_LEVEL, &named, send).await;
-    let groups = named.into_iter().zip(answers).map(|(group_id, answer)| {
+    let answers = fetch_descriptions(&call, SHARE_GROUPS_LEVEL, request.group_ids, send).await;
+    let groups = answers.into_iter().map(|(group_id, answer)| {
         let asked = request.include_authorized_operations;
         let group = answer
             .map_err(ApiError::from)

@@ -1,7 +1,7 @@
 //! Requests of the consumer protocol (KIP-848).
 
 use futures::future::join_all;
-use strom_groups::{Event, Reply as CoreReply};
+use strom_groups::{Coordinator, Event, Reply as CoreReply};
 use strom_proto::v1;
 use strom_types::ErrorCode;
 use tonic::Response;
@@ -58,16 +58,15 @@ pub(super) async fn describe(
 }
 
 async fn describe_one(groups: &Groups, group_id: String) -> v1::ConsumerGroupDescription {
-    let group = group_id.clone();
-    let described = async {
-        if !groups.coordinators.serves_consumer_protocol() {
-            return Err(ErrorCode::UnsupportedVersion);
+    let described = match groups.coordinators.serves_consumer_protocol() {
+        true => {
+            groups
+                .read_group(&group_id, Coordinator::describe_consumer_group)
+                .await
         }
-        let key = groups.coordinators.partition_of(&group)?;
-        let read_state = move |core: &strom_groups::Coordinator| core.describe_consumer_group(&group);
-        groups.coordinators.read_state(key, read_state).await
+        false => Err(ErrorCode::UnsupportedVersion),
     };
-    match described.await {
+    match described {
         Ok(description) => convert::description(description),
         Err(error) => v1::ConsumerGroupDescription {
             error: error as i32,

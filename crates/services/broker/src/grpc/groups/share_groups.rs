@@ -44,21 +44,9 @@ impl Groups {
         }
     }
 
-    async fn read_share_group<T: Send + 'static>(
-        &self,
-        group_id: &str,
-        read: impl FnOnce(&Coordinator, &str) -> T + Send + 'static,
-    ) -> Result<T, ErrorCode> {
-        let key = self.coordinators.partition_of(group_id)?;
-        let group_id = group_id.to_owned();
-        self.coordinators
-            .read_state(key, move |core| read(core, &group_id))
-            .await
-    }
-
     async fn describe_share_group(&self, group_id: String) -> v1::ShareGroupDescription {
         let described = self
-            .read_share_group(&group_id, Coordinator::describe_share_group)
+            .read_group(&group_id, Coordinator::describe_share_group)
             .await;
         match described {
             Ok(description) => convert::description(description),
@@ -72,7 +60,7 @@ impl Groups {
 
     async fn describe_share_offsets_of(&self, group_id: String) -> v1::ShareGroupOffsets {
         let described = self
-            .read_share_group(&group_id, Coordinator::describe_share_offsets)
+            .read_group(&group_id, Coordinator::describe_share_offsets)
             .await;
         let (error, offsets) = match described.flatten() {
             Ok(offsets) => (ErrorCode::None, offsets),

@@ -1,7 +1,7 @@
 //! `strom.v1.StreamsGroupCoordinator`: requests to Streams groups (KIP-1071).
 
 use futures::future::join_all;
-use strom_groups::{Event, Reply as CoreReply};
+use strom_groups::{Coordinator, Event, Reply as CoreReply};
 use strom_proto::v1;
 use strom_proto::v1::streams_group_coordinator_server::StreamsGroupCoordinator;
 use strom_types::ErrorCode;
@@ -32,16 +32,14 @@ impl Groups {
     }
 
     async fn describe_streams_group(&self, group_id: String) -> v1::StreamsGroupDescription {
-        let group = group_id.clone();
-        let described = async {
-            if !self.coordinators.serves_streams_protocol() {
-                return Err(ErrorCode::UnsupportedVersion);
+        let described = match self.coordinators.serves_streams_protocol() {
+            true => {
+                self.read_group(&group_id, Coordinator::describe_streams_group)
+                    .await
             }
-            let key = self.coordinators.partition_of(&group)?;
-            let read_state = move |core: &strom_groups::Coordinator| core.describe_streams_group(&group);
-            self.coordinators.read_state(key, read_state).await
+            false => Err(ErrorCode::UnsupportedVersion),
         };
-        match described.await {
+        match described {
             Ok(description) => convert::description(description),
             Err(error) => v1::StreamsGroupDescription {
                 error: error as i32,
