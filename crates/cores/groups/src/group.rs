@@ -152,11 +152,17 @@ impl Group {
 
     /// As `check_commit`, within a transaction. Older clients name neither a member nor a generation.
     pub(crate) fn check_txn_commit(&self, commit: &OffsetCommit, topics: &Topics) -> Result<(), ErrorCode> {
-        match &self.kind {
-            GroupKind::Classic(group) => group.check_txn_commit(commit),
-            GroupKind::Consumer(group) => group.check_txn_commit(commit, topics),
-            GroupKind::Streams(group) => group.check_txn_commit(commit),
+        let checked = match &self.kind {
+            GroupKind::Classic(group) => return group.check_txn_commit(commit),
+            GroupKind::Consumer(group) => group.check_commit(commit, topics),
+            GroupKind::Streams(group) => group.check_commit(commit),
             GroupKind::Share(_) => Err(ErrorCode::GroupIdNotFound),
+        };
+        match checked {
+            // The commit need not name a member, because the producer's epoch fences it, too.
+            Err(ErrorCode::UnknownMemberId) if commit.is_anonymous() => Ok(()),
+            Err(ErrorCode::StaleMemberEpoch) => Err(ErrorCode::IllegalGeneration),
+            checked => checked,
         }
     }
 

@@ -10,15 +10,6 @@ use crate::state::GroupState;
 use crate::topics::Topics;
 
 impl ConsumerGroup {
-    /// Checks a commit within a transaction. It need not name a member, because the producer's epoch fences it, too.
-    pub(crate) fn check_txn_commit(&self, commit: &OffsetCommit, topics: &Topics) -> Result<(), ErrorCode> {
-        match self.check_commit(commit, topics) {
-            Err(ErrorCode::UnknownMemberId) if commit.is_anonymous() => Ok(()),
-            Err(ErrorCode::StaleMemberEpoch) => Err(ErrorCode::IllegalGeneration),
-            checked => checked,
-        }
-    }
-
     /// Checks a commit against the latest state, committed or not, since a member must not commit offsets of partitions
     /// that it is revoking.
     pub(crate) fn check_commit(&self, commit: &OffsetCommit, topics: &Topics) -> Result<(), ErrorCode> {

@@ -12,15 +12,6 @@ use crate::record::{CurrentTasks, StreamsTask, TaskId, TaskRole};
 use crate::state::GroupState;
 
 impl StreamsGroup {
-    /// Checks a commit within a transaction. It need not name a member, because the producer's epoch fences it, too.
-    pub(crate) fn check_txn_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode> {
-        match self.check_commit(commit) {
-            Err(ErrorCode::UnknownMemberId) if commit.is_anonymous() => Ok(()),
-            Err(ErrorCode::StaleMemberEpoch) => Err(ErrorCode::IllegalGeneration),
-            checked => checked,
-        }
-    }
-
     /// Checks a commit against the latest state, committed or not, since a member must not commit offsets of tasks that
     /// it has given up.
     pub(crate) fn check_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode> {

@@ -11,6 +11,7 @@ use strom_groups::{
 use strom_kafka_codec::coordinator::{self as wire, RecordKey};
 use strom_kafka_codec::{ByteStr, DecodeError, EncodeError, Message, versioned};
 use strom_types::{TopicId, TopicIdPartition, WallMs};
+use uuid::Uuid;
 
 use super::{shared, text};
 use crate::coordinator::KeyValue;
@@ -115,7 +116,7 @@ pub(super) fn decode(kind: i16, key: &Bytes, value: Option<&Bytes>) -> Result<Op
             let key: wire::ConsumerGroupTargetAssignmentMemberKey = wire::decode_key(key.clone())?;
             let (member_id, value) = (
                 shared(&key.member_id),
-                read(value, |value| Arc::new(target(&value)))?,
+                read(value, |value| Arc::new(target(value)))?,
             );
             (key.group_id, ConsumerGroupRecord::Target { member_id, value })
         }
@@ -161,6 +162,29 @@ pub(super) fn read<V: Message, T>(
 ) -> Result<Option<T>, DecodeError> {
     let value = value.map(|value| versioned::decode(value.clone())).transpose()?;
     Ok(value.map(convert))
+}
+
+pub(super) fn by_topic(
+    partitions: &BTreeSet<TopicIdPartition>,
+) -> impl Iterator<Item = (Uuid, Vec<i32>)> + use<> {
+    let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
+    for partition in partitions {
+        topics
+            .entry(partition.topic_id)
+            .or_default()
+            .push(partition.partition);
+    }
+    topics
+        .into_iter()
+        .map(|(topic, partitions)| (topic.0, partitions))
+}
+
+pub(super) fn partitions(topics: impl Iterator<Item = (Uuid, Vec<i32>)>) -> BTreeSet<TopicIdPartition> {
+    let partitions = topics.flat_map(|(topic, partitions)| {
+        let partitions = partitions.into_iter();
+        partitions.map(move |partition| TopicIdPartition::new(TopicId(topic), partition))
+    });
+    partitions.collect()
 }
 
 fn member_value(member: &ConsumerMemberMetadata) -> wire::ConsumerGroupMemberMetadataValue {
@@ -226,29 +250,15 @@ fn member(value: &wire::ConsumerGroupMemberMetadataValue) -> ConsumerMemberMetad
 
 fn target_value(target: &BTreeSet<TopicIdPartition>) -> wire::ConsumerGroupTargetAssignmentMemberValue {
     use wire::consumer_group_target_assignment_member_value::TopicPartition;
-    let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
-    for partition in target {
-        topics
-            .entry(partition.topic_id)
-            .or_default()
-            .push(partition.partition);
-    }
-    let topics = topics.into_iter().map(|(topic, partitions)| TopicPartition {
-        topic_id: topic.0,
-        partitions,
-    });
+    let topics = by_topic(target).map(|(topic_id, partitions)| TopicPartition { topic_id, partitions });
     wire::ConsumerGroupTargetAssignmentMemberValue {
         topic_partitions: topics.collect(),
     }
 }
 
-fn target(value: &wire::ConsumerGroupTargetAssignmentMemberValue) -> BTreeSet<TopicIdPartition> {
-    let topics = value.topic_partitions.iter();
-    let partitions = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(|partition| TopicIdPartition::new(TopicId(topic.topic_id), *partition))
-    });
-    partitions.collect()
+fn target(value: wire::ConsumerGroupTargetAssignmentMemberValue) -> BTreeSet<TopicIdPartition> {
+    let topics = value.topic_partitions.into_iter();
+    partitions(topics.map(|topic| (topic.topic_id, topic.partitions)))
 }
 
 type OwnedPartitions = BTreeMap<TopicIdPartition, i32>;

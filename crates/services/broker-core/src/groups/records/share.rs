@@ -1,7 +1,7 @@
 //! Encodes and decodes the records of share groups: those of Kafka (record types 10 to 14), and the delivery states of
 //! partitions, which have a format of Strom's own.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -16,7 +16,7 @@ use strom_proto::v1;
 use strom_types::{LeaderEpoch, TopicId, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
-use super::consumer::{key_value, read};
+use super::consumer::{by_topic, key_value, partitions, read};
 use super::{shared, text};
 use crate::coordinator::KeyValue;
 
@@ -180,27 +180,6 @@ fn current(value: wire::ShareGroupCurrentMemberAssignmentValue) -> ShareAssignme
         previous_member_epoch: value.previous_member_epoch,
         partitions: Arc::new(partitions(topics.map(|topic| (topic.topic_id, topic.partitions)))),
     }
-}
-
-fn by_topic(partitions: &BTreeSet<TopicIdPartition>) -> impl Iterator<Item = (Uuid, Vec<i32>)> + use<> {
-    let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
-    for partition in partitions {
-        topics
-            .entry(partition.topic_id)
-            .or_default()
-            .push(partition.partition);
-    }
-    topics
-        .into_iter()
-        .map(|(topic, partitions)| (topic.0, partitions))
-}
-
-fn partitions(topics: impl Iterator<Item = (Uuid, Vec<i32>)>) -> BTreeSet<TopicIdPartition> {
-    let partitions = topics.flat_map(|(topic, partitions)| {
-        let partitions = partitions.into_iter();
-        partitions.map(move |partition| TopicIdPartition::new(TopicId(topic), partition))
-    });
-    partitions.collect()
 }
 
 fn partition_key(group: &str, partition: TopicIdPartition) -> Result<Bytes, EncodeError> {
