@@ -1,6 +1,7 @@
 //! The gateway service. Clients speak Kafka's protocol to it, and it speaks internal gRPC to brokers and controllers. A
 //! gateway has no durable state, so any gateway can serve any partition.
 
+mod any_response;
 mod api;
 mod app;
 mod audit;

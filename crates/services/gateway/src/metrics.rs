@@ -16,7 +16,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
-use strom_kafka_codec::{ApiKey, Response};
+use strom_kafka_codec::ApiKey;
 use strom_locks::Mutex;
 use strom_runtime::Clock;
 use strom_runtime::admin::{GrowthRate, IdleShare};
@@ -28,6 +28,7 @@ use self::deprecated_requests::DeprecatedRequests;
 use self::errors::Errors;
 use self::kafka_names::KafkaMetrics;
 use self::request_versions::RequestVersions;
+use crate::any_response::AnyResponse;
 use crate::fetch_sessions::FetchSessions;
 use crate::net::{CloseReason, ConnectionCounts, ConnectionInfo, RequestFailure};
 
@@ -223,7 +224,7 @@ impl Metrics {
     }
 
     /// Counts the error codes of a reply. Returns the first error, or 0.
-    pub(crate) fn count_errors<R: Response>(&self, version: i16, response: &mut R) -> i16 {
+    pub(crate) fn count_errors(&self, version: i16, response: &mut (impl AnyResponse + ?Sized)) -> i16 {
         self.inner.errors.count(version, response)
     }
 

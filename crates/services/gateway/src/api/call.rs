@@ -5,13 +5,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use strom_kafka_codec::{
-    ApiKey, Chunks, Decoder, ErrorScope, Gap, Request, Response, encode_response_frame_with_gaps,
-};
+use strom_kafka_codec::{ApiKey, Chunks, Decoder, ErrorScope, Gap, Request};
 use strom_security::quota::QuotaKey;
-use strom_types::BrokerId;
+use strom_types::{BrokerId, ErrorCode};
 
 use super::Access;
+use crate::any_response::AnyResponse;
 use crate::audit::AuditedRequest;
 use crate::error_codes::{kafka, replace_unexpected_codes};
 use crate::gateway_state::GatewayState;
@@ -76,41 +75,39 @@ impl Call {
         self.gateway.fetch_burst(&self.connection, self.client_id())
     }
 
-    pub(crate) fn frame<R: Request>(&self, mut response: R::Response) -> Result<Reply, RequestFailure> {
-        let frame = self.encode::<R>(&mut response)?;
+    pub(crate) fn frame(&self, response: &mut (impl AnyResponse + ?Sized)) -> Result<Reply, RequestFailure> {
+        let frame = self.encode(response)?;
         let is_large = frame.len() > SMALL_REPLY_BYTES;
         let memory = is_large.then(|| self.gateway.memory().take(frame.len()));
         Ok(Reply::Frame(frame, memory))
     }
 
-    pub(crate) fn encode<R: Request>(&self, response: &mut R::Response) -> Result<Chunks, RequestFailure> {
-        self.encode_with_gaps::<R>(response, []).map(|(frame, _)| frame)
+    pub(crate) fn encode(
+        &self,
+        response: &mut (impl AnyResponse + ?Sized),
+    ) -> Result<Chunks, RequestFailure> {
+        self.encode_with_gaps(response, Vec::new())
+            .map(|(frame, _)| frame)
     }
 
-    /// See [`encode_response_frame_with_gaps`].
-    pub(crate) fn encode_with_gaps<R: Request>(
+    /// See [`strom_kafka_codec::encode_response_frame_with_gaps`].
+    pub(crate) fn encode_with_gaps(
         &self,
-        response: &mut R::Response,
-        missing: impl IntoIterator<Item = usize>,
+        response: &mut (impl AnyResponse + ?Sized),
+        missing: Vec<usize>,
     ) -> Result<(Chunks, Vec<Gap>), RequestFailure> {
         let metrics = self.gateway.metrics();
         metrics.count_replaced_codes(replace_unexpected_codes(self.version, response));
         record_error(metrics.count_errors(self.version, response));
-        if let Some(throttled_ms) = self.connection.throttle.ahead_ms()
-            && let Some(throttle_time) = response.throttle_time_ms()
-        {
-            *throttle_time = throttled_ms;
+        if let Some(throttled_ms) = self.connection.throttle.ahead_ms() {
+            response.set_throttle_time_ms(throttled_ms);
         }
-        Ok(encode_response_frame_with_gaps(
-            self.correlation_id,
-            self.version,
-            response,
-            missing,
-        )?)
+        Ok(response.encode_frame(self.correlation_id, self.version, missing)?)
     }
 }
 
-/// Decodes a request, calls `handler`, and encodes the reply.
+/// Decodes a request, calls `handler`, and encodes the reply. This is compiled for each API, so it leaves all it can to
+/// functions without type parameters.
 pub(crate) fn unary<R, F, Fut>(call: Call, body: Decoder, handler: F) -> Start
 where
     R: Request + Send + 'static,
@@ -120,30 +117,36 @@ where
 {
     let request = match decode::<R>(&call, body) {
         Ok(request) => request,
-        Err(failure) => return Start::Now(Box::pin(std::future::ready(Err(failure)))),
+        Err(failure) => return ready(Err(failure)),
     };
-    if let Some(refused) = refused::<R>(&call) {
-        return Start::Now(Box::pin(std::future::ready(refused)));
+    if let Some(refusal) = refusal(&call) {
+        return refuse(&call, refusal, &mut R::Response::default());
     }
     Start::Now(Box::pin(async move {
-        let response = handler(call.clone(), request).await;
-        call.frame::<R>(response)
+        let response: &mut dyn AnyResponse = &mut handler(call.clone(), request).await;
+        call.frame(response)
     }))
 }
 
-/// The error reply if the client lacks a permission that the whole request requires.
-fn refused<R: Request>(call: &Call) -> Option<Result<Reply, RequestFailure>> {
-    let Access::Cluster(operation) = call.access else {
-        return None;
-    };
-    let refusal = call.check_cluster(operation).err()?;
-    let mut response = R::Response::default();
-    response.error_codes(call.version, &mut |scope, code| {
+fn ready(reply: Result<Reply, RequestFailure>) -> Start {
+    Start::Now(Box::pin(std::future::ready(reply)))
+}
+
+/// The error if the client lacks a permission that the whole request requires.
+fn refusal(call: &Call) -> Option<ErrorCode> {
+    match call.access {
+        Access::Cluster(operation) => call.check_cluster(operation).err(),
+        Access::Anyone | Access::Named(_) => None,
+    }
+}
+
+fn refuse(call: &Call, refusal: ErrorCode, response: &mut dyn AnyResponse) -> Start {
+    response.visit_codes(call.version, &mut |scope, code| {
         if scope == ErrorScope::Whole {
             *code = kafka(refusal);
         }
     });
-    Some(call.frame::<R>(response))
+    ready(call.frame(response))
 }
 
 /// Decodes the request. As in Kafka, trailing bytes are ignored: librdkafka 2.16 sends three extra bytes in Metadata

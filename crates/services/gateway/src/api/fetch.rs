@@ -90,7 +90,7 @@ async fn handle(call: &Call, request: FetchRequest) -> Result<Reply, RequestFail
                 error_code: kafka(code),
                 ..Default::default()
             };
-            return Ok(Reply::Frame(call.encode::<FetchRequest>(&mut refused)?, None));
+            return Ok(Reply::Frame(call.encode(&mut refused)?, None));
         }
     };
     let image = call.gateway.metadata().image();
@@ -103,7 +103,7 @@ async fn handle(call: &Call, request: FetchRequest) -> Result<Reply, RequestFail
     call.connection.redirects.record(now, &answers.redirected);
     let missing = answers.missing_bytes();
     let mut response = respond(call, &image, &fetch, answers.replies);
-    let (frame, gaps) = call.encode_with_gaps::<FetchRequest>(&mut response, missing)?;
+    let (frame, gaps) = call.encode_with_gaps(&mut response, missing)?;
     Ok(match answers.ranges.is_empty() {
         true => Reply::Frame(frame, answers.memory),
         false => Reply::WithFiles(

@@ -38,13 +38,13 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
         let request = decode::<MetadataRequest>(&call, body)?;
         let bytes = partitions_asked_for(&call, &request) * PARTITION_BYTES;
         if bytes <= SMALL_REPLY_BYTES {
-            let response = handle(call.clone(), request).await;
-            return call.frame::<MetadataRequest>(response);
+            let mut response = handle(call.clone(), request).await;
+            return call.frame(&mut response);
         }
         // After a restart, all clients send this request at once. Large replies wait for memory.
         let mut memory = call.gateway.memory().reserve_built_reply(bytes).await;
         let mut response = handle(call.clone(), request).await;
-        let frame = call.encode::<MetadataRequest>(&mut response)?;
+        let frame = call.encode(&mut response)?;
         memory.resize(frame.len());
         Ok(Reply::Frame(frame, Some(memory)))
     }))

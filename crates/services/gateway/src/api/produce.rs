@@ -353,7 +353,7 @@ async fn finish(call: Call, acks: i16, pending: PendingReply) -> Result<Reply, R
     } else {
         drop_leader_hints(&mut response);
     }
-    call.frame::<ProduceRequest>(response)
+    call.frame(&mut response)
 }
 
 /// Records the duration of a leader's reply, with the slowest partition if the leader reports it.

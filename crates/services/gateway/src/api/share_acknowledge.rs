@@ -28,11 +28,11 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
             Ok((consumer, turn)) => handle(&call, request, &consumer, &turn).await,
             Err(code) => Err(code),
         };
-        let response = answered.unwrap_or_else(|code| ShareAcknowledgeResponse {
+        let mut response = answered.unwrap_or_else(|code| ShareAcknowledgeResponse {
             error_code: kafka(code),
             ..Default::default()
         });
-        call.frame::<ShareAcknowledgeRequest>(response)
+        call.frame(&mut response)
     }))
 }
 

@@ -60,10 +60,7 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
                 (refused(code), None)
             }
         };
-        Ok(Reply::Frame(
-            call.encode::<ShareFetchRequest>(&mut response)?,
-            memory,
-        ))
+        Ok(Reply::Frame(call.encode(&mut response)?, memory))
     }))
 }
 

@@ -5,8 +5,10 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use prometheus_client::encoding::EncodeLabelSet;
-use strom_kafka_codec::{ApiKey, Response};
+use strom_kafka_codec::ApiKey;
 use strom_types::ErrorCode;
+
+use crate::any_response::AnyResponse;
 
 /// Room for Kafka's codes from -1 on. The last one in Kafka 4.3 is 133.
 const CODES: usize = 160;
@@ -32,14 +34,14 @@ impl Errors {
     }
 
     /// Counts the codes of a reply, consecutive equal ones at once. Returns the first error, or 0.
-    pub(super) fn count<R: Response>(&self, version: i16, response: &mut R) -> i16 {
-        let Some(row) = self.rows.get(R::KEY.index()) else {
+    pub(super) fn count(&self, version: i16, response: &mut (impl AnyResponse + ?Sized)) -> i16 {
+        let Some(row) = self.rows.get(response.api().index()) else {
             return 0;
         };
         let row = row.get_or_init(|| Box::new(std::array::from_fn(|_| AtomicU64::new(0))));
         let mut run = (0, 0);
         let mut first = 0;
-        response.error_codes(version, &mut |_, code| {
+        response.visit_codes(version, &mut |_, code| {
             if run.0 != *code {
                 add(row, run);
                 run = (*code, 0);

@@ -1,9 +1,10 @@
 //! Replaces the error codes that an API's clients do not handle.
 
-use strom_kafka_codec::{ErrorScope, Response};
+use strom_kafka_codec::ErrorScope;
 use strom_types::ErrorCode;
 
 use super::{AllowedCodes, CodeReplacement, Codes};
+use crate::any_response::AnyResponse;
 use crate::error_codes::kafka;
 
 impl AllowedCodes {
@@ -40,13 +41,13 @@ impl AllowedCodes {
 }
 
 /// Replaces codes that the API's clients do not handle. Returns how many of them the table did not expect.
-pub(crate) fn replace_unexpected_codes<R: Response>(version: i16, response: &mut R) -> u64 {
-    let mut unexpected = 0;
-    response.error_codes(version, &mut |scope, code| {
+pub(crate) fn replace_unexpected_codes(version: i16, response: &mut (impl AnyResponse + ?Sized)) -> u64 {
+    let (api, mut unexpected) = (response.api(), 0);
+    response.visit_codes(version, &mut |scope, code| {
         if *code != 0 {
             let replacement = ErrorCode::try_from(i32::from(*code))
                 .map_err(|_| ErrorCode::UnknownServerError)
-                .and_then(|code| match AllowedCodes::of(R::KEY) {
+                .and_then(|code| match AllowedCodes::of(api) {
                     Some(allowed) => allowed.replacement(scope, version, code),
                     None => Ok(code),
                 });
