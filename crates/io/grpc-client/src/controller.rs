@@ -4,6 +4,7 @@
 use std::error::Error;
 use std::future::Future;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -131,8 +132,9 @@ impl ControllerClient {
     ) -> Result<A, CallError>
     where
         Q: Clone,
+        A: Send,
         F: Fn(Stub<Transport>, Q) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let call =
             |target: &str, request| -> Result<R, CallError> { Ok(call(self.stub_at(target)?, request)) };
@@ -149,8 +151,9 @@ impl ControllerClient {
     ) -> Result<A, CallError>
     where
         Q: Clone,
+        A: Send,
         F: Fn(SecurityStub<Transport>, Q) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let call = |target: &str, request| -> Result<R, CallError> {
             let stub = SecurityStub::new(self.peers.controller(target)?);
@@ -159,7 +162,8 @@ impl ControllerClient {
         self.call_leader(limit, safety, request, call).await
     }
 
-    /// `call` gets the leader's endpoint.
+    /// `call` gets the leader's endpoint. This is compiled for each call, so it leaves the work to functions without
+    /// type parameters.
     async fn call_leader<Q, A, F, R>(
         &self,
         limit: Duration,
@@ -169,29 +173,51 @@ impl ControllerClient {
     ) -> Result<A, CallError>
     where
         Q: Clone,
+        A: Send,
         F: Fn(&str, Q) -> Result<R, CallError>,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let began = Instant::now();
         let mut attempts = Attempts::new(limit, safety);
         loop {
-            let target = self.target();
-            let attempt = async {
-                call(&target, request.clone())?
-                    .await
-                    .map_err(|status| classify(&target, &status))
+            let (target, mut reply) = (self.target(), None);
+            let error = match call(&target, request.clone()) {
+                Ok(attempt) => {
+                    run_until(began + limit, Box::pin(async { reply = Some(attempt.await) })).await;
+                    match reply {
+                        Some(Ok(response)) => return Ok(response.into_inner()),
+                        Some(Err(status)) => classify(&target, &status),
+                        None => deadline_exceeded(&target),
+                    }
+                }
+                Err(error) => error,
             };
-            let error = match timeout_at(began + limit, attempt).await {
-                Ok(Ok(response)) => return Ok(response.into_inner()),
-                Ok(Err(error)) => error,
-                Err(_) => CallError::Indeterminate {
-                    target: target.clone(),
-                    reason: "deadline exceeded".into(),
-                },
-            };
-            self.quorum.lock().search.failed(&target, &error);
-            sleep(attempts.failed(began.elapsed(), error)?).await;
+            self.prepare_retry(&mut attempts, began, &target, error).await?;
         }
+    }
+
+    /// Selects the next controller and pauses. `Err` = the outcome of the call, which is not repeated.
+    async fn prepare_retry(
+        &self,
+        attempts: &mut Attempts,
+        began: Instant,
+        target: &str,
+        error: CallError,
+    ) -> Result<(), CallError> {
+        self.quorum.lock().search.failed(target, &error);
+        sleep(attempts.failed(began.elapsed(), error)?).await;
+        Ok(())
+    }
+}
+
+async fn run_until(deadline: Instant, attempt: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
+    let _ = timeout_at(deadline, attempt).await;
+}
+
+fn deadline_exceeded(target: &str) -> CallError {
+    CallError::Indeterminate {
+        target: target.to_owned(),
+        reason: "deadline exceeded".into(),
     }
 }
 

@@ -17,6 +17,7 @@ mod auto_create_topics;
 mod client_quotas;
 mod client_telemetry;
 mod committed_offsets;
+mod concurrent;
 mod config_layers;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;

@@ -5,11 +5,13 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use strom_grpc_client::{
     CallError, FetchStreams, Peers, ProduceClient, ShareClient, StreamLimits, Transport,
 };
 use strom_locks::RwLock;
 use strom_metadata::{Image, PartitionState};
+use strom_proto::convert::service_error;
 use strom_proto::local_channel::RangeSlot;
 use strom_proto::status::from_status;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
@@ -126,10 +128,10 @@ impl Broker {
     }
 
     /// Calls the broker's control service.
-    pub(crate) async fn control<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    pub(crate) async fn control<A: Send, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
     where
         F: FnOnce(BrokerControlClient<Transport>) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let transport = self.peers.control(&self.endpoint)?;
         let stub = BrokerControlClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
@@ -137,10 +139,10 @@ impl Broker {
     }
 
     /// Calls the broker's group coordinator.
-    pub(crate) async fn groups<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    pub(crate) async fn groups<A: Send, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
     where
         F: FnOnce(GroupCoordinatorClient<Transport>) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let transport = self.peers.control(&self.endpoint)?;
         let stub =
@@ -149,10 +151,10 @@ impl Broker {
     }
 
     /// Calls the broker's coordinator of share groups.
-    pub(crate) async fn share_groups<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    pub(crate) async fn share_groups<A: Send, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
     where
         F: FnOnce(ShareGroupCoordinatorClient<Transport>) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let transport = self.peers.control(&self.endpoint)?;
         let stub =
@@ -161,10 +163,10 @@ impl Broker {
     }
 
     /// Calls the broker as the leader of share partitions.
-    pub(crate) async fn share_leader<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    pub(crate) async fn share_leader<A: Send, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
     where
         F: FnOnce(ShareLeaderClient<Transport>) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let transport = self.peers.control(&self.endpoint)?;
         let stub = ShareLeaderClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
@@ -172,10 +174,10 @@ impl Broker {
     }
 
     /// Calls the broker's coordinator of Streams groups.
-    pub(crate) async fn streams_groups<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    pub(crate) async fn streams_groups<A: Send, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
     where
         F: FnOnce(StreamsGroupCoordinatorClient<Transport>) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let transport = self.peers.control(&self.endpoint)?;
         let stub = StreamsGroupCoordinatorClient::new(transport)
@@ -184,10 +186,10 @@ impl Broker {
     }
 
     /// Calls the broker's transaction coordinator.
-    pub(crate) async fn transactions<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    pub(crate) async fn transactions<A: Send, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
     where
         F: FnOnce(TransactionCoordinatorClient<Transport>) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let transport = self.peers.control(&self.endpoint)?;
         let stub =
@@ -196,10 +198,10 @@ impl Broker {
     }
 
     /// Asks the broker about mirrors.
-    pub(crate) async fn mirrors<A, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
+    pub(crate) async fn mirrors<A: Send, F, R>(&self, limit: Duration, call: F) -> Result<A, CallError>
     where
         F: FnOnce(BrokerMirrorsClient<Transport>) -> R,
-        R: Future<Output = Result<Response<A>, Status>>,
+        R: Future<Output = Result<Response<A>, Status>> + Send,
     {
         let transport = self.peers.control(&self.endpoint)?;
         let stub = BrokerMirrorsClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
@@ -220,29 +222,42 @@ impl Broker {
         .await
     }
 
-    async fn with_timeout<A>(
+    /// This is compiled for each call, so it leaves the work to functions without type parameters.
+    async fn with_timeout<A: Send>(
         &self,
         limit: Duration,
-        call: impl Future<Output = Result<Response<A>, Status>>,
+        call: impl Future<Output = Result<Response<A>, Status>> + Send,
     ) -> Result<A, CallError> {
-        let target = || format!("broker {}", self.id);
-        let answer = tokio::time::timeout(limit, call);
-        match timed_call(Service::Broker(self.id), self.clock.local(), answer).await {
-            Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) if !status.details().is_empty() || status.code() == Code::PermissionDenied => {
-                Err(CallError::Refused(from_status(&status)))
-            }
-            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(CallError::Refused(
-                strom_proto::convert::service_error(ErrorCode::UnsupportedVersion, status.message()),
-            )),
-            Ok(Err(status)) => Err(CallError::Indeterminate {
-                target: target(),
-                reason: status.message().to_owned(),
-            }),
-            Err(_) => Err(CallError::Indeterminate {
-                target: target(),
-                reason: "timed out".into(),
-            }),
+        let mut reply = None;
+        self.wait(limit, Box::pin(async { reply = Some(call.await) }))
+            .await;
+        match reply {
+            Some(Ok(response)) => Ok(response.into_inner()),
+            Some(Err(status)) => Err(self.call_error(&status)),
+            None => Err(self.indeterminate("timed out")),
+        }
+    }
+
+    /// Runs a call for at most `limit`, and records how long it took.
+    async fn wait(&self, limit: Duration, call: BoxFuture<'_, ()>) {
+        let call = tokio::time::timeout(limit, call);
+        let _ = timed_call(Service::Broker(self.id), self.clock.local(), call).await;
+    }
+
+    fn call_error(&self, status: &Status) -> CallError {
+        if !status.details().is_empty() || status.code() == Code::PermissionDenied {
+            CallError::Refused(from_status(status))
+        } else if status.code() == Code::Unimplemented {
+            CallError::Refused(service_error(ErrorCode::UnsupportedVersion, status.message()))
+        } else {
+            self.indeterminate(status.message())
+        }
+    }
+
+    fn indeterminate(&self, reason: &str) -> CallError {
+        CallError::Indeterminate {
+            target: format!("broker {}", self.id),
+            reason: reason.to_owned(),
         }
     }
 }

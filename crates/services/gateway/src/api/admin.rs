@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::Duration;
 
-use futures::future::join_all;
 use strom_grpc_client::{CallError, RetrySafety, Transport};
 use strom_kafka_codec::ByteStr;
 use strom_metadata::Image;
@@ -18,6 +17,7 @@ use tokio::time::{Instant, timeout};
 use tonic::{Response, Status};
 
 use super::Call;
+use super::concurrent::join_all;
 use crate::error_codes::{client_code, error_text, kafka};
 use crate::slow_requests::{Service, timed_call};
 
@@ -172,9 +172,9 @@ pub(super) async fn change<Q, A, F, R>(
 ) -> Result<CommittedChange<A>, ApiError>
 where
     Q: Clone,
-    A: CommittedReply,
+    A: CommittedReply + Send,
     F: Fn(ControllerClient<Transport>, Q) -> R,
-    R: Future<Output = Result<Response<A>, Status>>,
+    R: Future<Output = Result<Response<A>, Status>> + Send,
 {
     let controller = call.gateway.controller();
     let change = async {
@@ -194,9 +194,9 @@ pub(super) async fn change_security<Q, A, F, R>(
 ) -> Result<CommittedChange<A>, ApiError>
 where
     Q: Clone,
-    A: CommittedReply,
+    A: CommittedReply + Send,
     F: Fn(SecurityClient<Transport>, Q) -> R,
-    R: Future<Output = Result<Response<A>, Status>>,
+    R: Future<Output = Result<Response<A>, Status>> + Send,
 {
     let controller = call.gateway.controller();
     let change = async {

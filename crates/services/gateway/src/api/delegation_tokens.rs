@@ -150,7 +150,7 @@ async fn change<Q, F, R>(
 where
     Q: Clone,
     F: Fn(SecurityClient<Transport>, Q) -> R,
-    R: Future<Output = Result<Response<v1::DelegationTokenReply>, Status>>,
+    R: Future<Output = Result<Response<v1::DelegationTokenReply>, Status>> + Send,
 {
     let deadline = Deadline::after(ADMIN_TIMEOUT);
     let changed = change_security(call, deadline, RetrySafety::Idempotent, message, send).await;

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::future::join_all;
 use itertools::Itertools;
 use strom_config::{
     ConfigMap, Entry, Kind, Source, describe_broker, describe_client_metrics, describe_cluster_default,
@@ -23,6 +22,7 @@ use strom_types::{BrokerId, ErrorCode, validate_topic_name};
 
 use super::admin::ApiError;
 use super::call::unary;
+use super::concurrent::join_all;
 use super::config_layers::Layers;
 use super::delete_topics::pending_deletion;
 use super::list_config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, acl_resource};

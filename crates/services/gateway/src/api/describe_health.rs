@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use futures::future::{OptionFuture, join_all};
+use futures::future::OptionFuture;
 use prost::Message;
 use strom_grpc_client::RetrySafety;
 use strom_kafka_codec::Decoder;
@@ -14,6 +14,7 @@ use strom_security::acl::{Operation, ResourceType};
 use strom_types::ErrorCode;
 
 use super::call::unary;
+use super::concurrent::join_all;
 use super::{Call, Start};
 use crate::error_codes::kafka;
 

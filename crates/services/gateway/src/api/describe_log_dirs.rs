@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::future::join_all;
 use strom_grpc_client::CallError;
 use strom_kafka_codec::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -19,6 +18,7 @@ use strom_proto::v1;
 use strom_types::{ErrorCode, TopicIdPartition};
 
 use super::call::unary;
+use super::concurrent::join_all;
 use super::nodes::addressed_brokers;
 use super::{Call, Start};
 use crate::brokers::Broker;

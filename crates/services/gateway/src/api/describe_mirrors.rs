@@ -4,7 +4,6 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use futures::future::join_all;
 use strom_grpc_client::CallError;
 use strom_kafka_codec::messages::describe_mirrors_response::{
     DescribedMirror, MirrorGroup, MirrorPartition, MirrorProblem, MirrorTopic,
@@ -18,6 +17,7 @@ use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 
 use super::admin::ApiError;
 use super::call::unary;
+use super::concurrent::join_all;
 use super::nodes::text;
 use super::{Call, Start};
 use crate::brokers::Broker;

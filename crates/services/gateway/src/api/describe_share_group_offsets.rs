@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::{join, join_all};
+use futures::future::join;
 use itertools::Itertools;
 use strom_kafka_codec::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequestGroup as RequestedGroup,
@@ -22,6 +22,7 @@ use strom_security::acl::{Operation, ResourceType};
 use strom_types::{DEAD_LETTER_FAILURE_PREFIX, ErrorCode, Offset, TopicId, TopicIdPartition};
 
 use super::call::unary;
+use super::concurrent::join_all;
 use super::coordinators::COORDINATOR_TIMEOUT;
 use super::fan_out::fan_out;
 use super::group_descriptions::fetch_descriptions;

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 
-use futures::future::join_all;
 use strom_grpc_client::CallError;
 use strom_metadata::Image;
 use strom_proto::convert::partition_key;
@@ -12,14 +11,8 @@ use strom_security::acl::Operation;
 use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 
 use super::Call;
+use super::concurrent::join_all;
 use crate::brokers::Broker;
-
-/// The items of a request that go to one broker.
-struct BrokerRequest<W> {
-    broker: Broker,
-    requested: Vec<W>,
-    indexes: Vec<usize>,
-}
 
 /// Sends each broker its items in one request, to all brokers at the same time. `send` returns one answer for each
 /// item, in order. `failed` maps a failed call to an error code. The result has the order of `requested`.
@@ -29,8 +22,9 @@ pub(super) async fn fan_out<W, A, F, Fut>(
     send: F,
 ) -> Vec<Result<A, ErrorCode>>
 where
+    A: Send,
     F: Fn(Broker, Vec<W>) -> Fut,
-    Fut: Future<Output = Result<Vec<A>, CallError>>,
+    Fut: Future<Output = Result<Vec<A>, CallError>> + Send,
 {
     // The code for items that a broker's reply leaves out: their result is unknown.
     let unknown = failed(&CallError::Indeterminate {
@@ -38,25 +32,27 @@ where
         reason: "missing in the reply".into(),
     });
     let mut answers = Vec::with_capacity(requested.len());
-    let mut broker_requests: BTreeMap<BrokerId, BrokerRequest<W>> = BTreeMap::new();
+    let mut items = Vec::with_capacity(requested.len());
+    // The map has indexes instead of items, so that it is compiled once.
+    let mut by_broker: BTreeMap<BrokerId, (Broker, Vec<usize>)> = BTreeMap::new();
     for (index, want) in requested.into_iter().enumerate() {
         match want {
-            Ok((broker, want)) => {
-                let broker_request = broker_requests.entry(broker.id).or_insert_with(|| BrokerRequest {
-                    broker,
-                    requested: Vec::new(),
-                    indexes: Vec::new(),
-                });
-                broker_request.requested.push(want);
-                broker_request.indexes.push(index);
+            Ok((broker, item)) => {
+                let (_, indexes) = by_broker.entry(broker.id).or_insert((broker, Vec::new()));
+                indexes.push(index);
+                items.push(Some(item));
                 answers.push(Err(unknown));
             }
-            Err(code) => answers.push(Err(code)),
+            Err(code) => {
+                items.push(None);
+                answers.push(Err(code));
+            }
         }
     }
-    let asked = broker_requests.into_values().map(|broker_request| {
-        let reply = send(broker_request.broker, broker_request.requested);
-        async move { (broker_request.indexes, reply.await) }
+    let asked = by_broker.into_values().map(|(broker, indexes)| {
+        let own = indexes.iter().filter_map(|index| items.get_mut(*index)?.take());
+        let reply = send(broker, own.collect());
+        async move { (indexes, reply.await) }
     });
     for (indexes, reply) in join_all(asked).await {
         match reply {

@@ -26,8 +26,9 @@ pub(super) async fn fetch_descriptions<A, F, Fut>(
     send: F,
 ) -> Vec<(ByteStr, Result<A, ErrorCode>)>
 where
+    A: Send,
     F: Fn(Broker, v1::DescribeGroupsRequest) -> Fut,
-    Fut: Future<Output = Result<Vec<A>, CallError>>,
+    Fut: Future<Output = Result<Vec<A>, CallError>> + Send,
 {
     // A group that is requested twice is described once, because descriptions can be large.
     let group_ids: Vec<ByteStr> = group_ids.into_iter().unique().collect();

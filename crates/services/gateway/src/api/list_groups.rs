@@ -1,7 +1,6 @@
 //! ListGroups (key 16): lists the groups that the addressed broker coordinates. A bootstrap address lists those of all
 //! brokers.
 
-use futures::future::join_all;
 use strom_kafka_codec::messages::list_groups_response::ListedGroup;
 use strom_kafka_codec::messages::{ListGroupsRequest, ListGroupsResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
@@ -11,6 +10,7 @@ use strom_security::acl::{Operation, ResourceType};
 use strom_types::ErrorCode;
 
 use super::call::unary;
+use super::concurrent::join_all;
 use super::coordinators::COORDINATOR_TIMEOUT;
 use super::nodes::addressed_brokers;
 use super::{Call, Start};

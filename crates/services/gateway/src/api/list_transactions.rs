@@ -1,7 +1,6 @@
 //! ListTransactions (key 66): lists the transactional ids that the addressed broker coordinates. A bootstrap address
 //! lists those of all brokers.
 
-use futures::future::join_all;
 use itertools::Itertools;
 use strom_kafka_codec::messages::list_transactions_response::TransactionState;
 use strom_kafka_codec::messages::{ListTransactionsRequest, ListTransactionsResponse};
@@ -12,6 +11,7 @@ use strom_security::acl::{Operation, ResourceType};
 use strom_types::ErrorCode;
 
 use super::call::unary;
+use super::concurrent::join_all;
 use super::coordinators::COORDINATOR_TIMEOUT;
 use super::nodes::addressed_brokers;
 use super::transactions::lacks_transactions;
