@@ -4,7 +4,7 @@
 
 use std::time::Instant;
 
-use strom_planner::{Broker, FullDisk, Mobility, Partition, Plan};
+use strom_replica_planner::{Broker, FullDisk, Mobility, Partition, Plan};
 use strom_types::TopicPartition;
 
 const PARTITIONS: i32 = 100_000;
@@ -47,12 +47,12 @@ fn measure(case: &str, plan: impl FnOnce() -> Plan) {
 fn main() {
     let (mut brokers, mut even) = (brokers(), partitions(BROKERS));
     measure("even brokers", || {
-        strom_planner::rebalance_if_uneven(&brokers, &even)
+        strom_replica_planner::rebalance_if_uneven(&brokers, &even)
     });
     for new in [3, 15] {
         let uneven = partitions(BROKERS - new);
         measure(&format!("{new} new brokers"), || {
-            strom_planner::rebalance_if_uneven(&brokers, &uneven)
+            strom_replica_planner::rebalance_if_uneven(&brokers, &uneven)
         });
     }
 
@@ -62,7 +62,7 @@ fn main() {
         partition.bytes *= 3;
     }
     measure("uneven bytes", || {
-        strom_planner::rebalance_if_uneven(&brokers, &skewed)
+        strom_replica_planner::rebalance_if_uneven(&brokers, &skewed)
     });
 
     let held = || even.iter().enumerate().filter(|(_, one)| on_first(one));
@@ -72,7 +72,7 @@ fn main() {
         partitions: held().map(|(at, _)| at).collect(),
     };
     measure("a full disk", || {
-        strom_planner::free_space(&brokers, &even, &[disk])
+        strom_replica_planner::free_space(&brokers, &even, &[disk])
     });
 
     for broker in &mut brokers {
@@ -81,5 +81,5 @@ fn main() {
     for partition in even.iter_mut().filter(|partition| on_first(partition)) {
         partition.leaving.push(0);
     }
-    measure("a lost broker", || strom_planner::repair(&brokers, &even));
+    measure("a lost broker", || strom_replica_planner::repair(&brokers, &even));
 }

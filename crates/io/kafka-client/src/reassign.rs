@@ -3,7 +3,7 @@
 mod cordon;
 mod survey;
 
-pub use strom_planner::{Broker, Move, Obstacle, Partition, Plan, drain, rebalance};
+pub use strom_replica_planner::{Broker, Move, Obstacle, Partition, Plan, drain, rebalance};
 
 pub use self::cordon::{CORDONED, cordon, uncordon};
 pub use self::survey::{Survey, survey};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strom_planner::{self as planner, FullDisk, Move};
+use strom_replica_planner::{self as planner, FullDisk, Move};
 use strom_types::{BrokerId, Mono, TopicIdPartition, quantity};
 
 use super::moves::{BalancerMove, BalancerRule};

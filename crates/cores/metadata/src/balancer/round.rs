@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use strom_config::BalancerConfig;
-use strom_planner::{Broker, Mobility, Move, Partition, Plan};
+use strom_replica_planner::{Broker, Mobility, Move, Partition, Plan};
 use strom_types::{BrokerId, Mono, TopicIdPartition, TopicPartition, quantity};
 
 use super::moves::{BalancerMove, BalancerRule, Moves};

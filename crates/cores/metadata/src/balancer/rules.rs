@@ -1,7 +1,7 @@
 //! The balancer's three rules: repair, free space and balance. The first one that has moves gets its turn.
 
 use strom_config::BalancerMode;
-use strom_planner::{self as planner, Broker, Partition};
+use strom_replica_planner::{self as planner, Broker, Partition};
 use strom_types::{BrokerId, quantity};
 
 use super::full_disks::FullDisks;

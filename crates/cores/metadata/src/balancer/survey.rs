@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strom_planner::{Broker, Mobility, Partition};
+use strom_replica_planner::{Broker, Mobility, Partition};
 use strom_types::{BrokerId, TopicIdPartition, TopicPartition};
 
 use super::outages::Location;

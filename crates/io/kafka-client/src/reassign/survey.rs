@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_planner::{Broker, Mobility, Partition, Plan};
+use strom_replica_planner::{Broker, Mobility, Partition, Plan};
 
 use crate::cluster::{active_brokers, describe_cluster, describe_log_dirs, partition_sizes};
 use crate::log_dirs::LOG_DIRS_TIMEOUT;
