@@ -1,6 +1,6 @@
 //! Records the requests that this gateway refuses or throttles, for the diagnosis of the cluster.
 
-use strom_health::{ClientEvent, ClientProblems};
+use strom_history::{ClientEvent, ClientProblems};
 use strom_locks::Mutex;
 use strom_proto::v1::ClientProblem;
 use strom_proto::v1::client_problem::Kind;

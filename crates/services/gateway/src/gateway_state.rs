@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use strom_grpc_client::{ControllerClient, MetadataCache};
-use strom_health::ClientEvent;
+use strom_history::ClientEvent;
 #[cfg(test)]
 use strom_locks::Mutex;
 use strom_proto::v1::client_problem::Kind;

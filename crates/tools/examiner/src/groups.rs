@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use strom_diagnosis::{Facts, GroupFacts, Owner};
-use strom_health::{GroupHistory, GroupSample, PartitionSample};
+use strom_history::{GroupHistory, GroupSample, PartitionSample};
 use strom_kafka_client::cluster::fetch_offsets;
 use strom_kafka_client::groups::streams::STREAMS;
 use strom_kafka_client::groups::{GroupView, ListedGroup, SHARE, describe_group};

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_diagnosis::{BalancerObstacle, Facts, Finding, GatewaySummary, Pace, Severity, diagnose, gateways};
-use strom_health::GroupHistory;
+use strom_history::GroupHistory;
 use strom_kafka_client::cluster::{
     Health, active_brokers, describe_balancer, describe_cluster, describe_quorum, groups_at, health_report,
 };

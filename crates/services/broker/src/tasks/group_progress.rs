@@ -7,7 +7,7 @@ use std::time::Duration;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::end_offsets::{EndOffsets, EndRequest};
 use strom_groups::GroupProgress;
-use strom_health::{GroupHistory, GroupSample, PartitionSample};
+use strom_history::{GroupHistory, GroupSample, PartitionSample};
 use strom_locks::Mutex;
 use strom_metadata::{HEALTH_LEVEL, Image};
 use strom_proto::v1;

@@ -2,7 +2,7 @@
 //!
 //! As in Kafka, a client that may not describe a topic cannot find out whether the topic exists.
 
-use strom_health::ClientEvent;
+use strom_history::ClientEvent;
 use strom_metadata::{Image, TopicImage};
 use strom_proto::v1::client_problem::Kind;
 use strom_security::acl::{CLUSTER_NAME, Operation, ResourceType};

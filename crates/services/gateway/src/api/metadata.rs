@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use itertools::Itertools;
-use strom_health::ClientEvent;
+use strom_history::ClientEvent;
 use strom_kafka_codec::messages::metadata_request::MetadataRequestTopic;
 use strom_kafka_codec::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,

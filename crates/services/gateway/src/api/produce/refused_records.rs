@@ -1,6 +1,6 @@
 //! Records the batches that were refused because of their records. Their producers do not retry them.
 
-use strom_health::ClientEvent;
+use strom_history::ClientEvent;
 use strom_kafka_codec::messages::ProduceResponse;
 use strom_proto::convert::error_code;
 use strom_proto::v1::client_problem::Kind;
