@@ -7,10 +7,10 @@ use strom_types::{LeaderEpoch, Offset};
 
 use crate::local_log::LocalLog;
 
-pub(crate) type EpochEntry = (LeaderEpoch, Offset);
+pub type EpochEntry = (LeaderEpoch, Offset);
 
 /// The epoch of the record at `offset`. [`LeaderEpoch::NONE`] before the first entry.
-pub(crate) fn epoch_at(history: &[EpochEntry], offset: Offset) -> LeaderEpoch {
+pub fn epoch_at(history: &[EpochEntry], offset: Offset) -> LeaderEpoch {
     let next = history.partition_point(|(_, start)| *start <= offset);
     let entry = next.checked_sub(1).and_then(|at| history.get(at));
     entry.map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
@@ -26,7 +26,7 @@ pub(crate) fn extend(history: &mut Vec<EpochEntry>, newer: &[EpochEntry]) {
 }
 
 /// The part of the history that has the epochs of these records, and of the one before them.
-pub(crate) fn covering(history: &[EpochEntry], offsets: &Range<Offset>) -> Vec<EpochEntry> {
+pub fn covering(history: &[EpochEntry], offsets: &Range<Offset>) -> Vec<EpochEntry> {
     let first = history.partition_point(|(_, start)| *start < offsets.start);
     let end = history.partition_point(|(_, start)| *start < offsets.end);
     let part = history.get(first.saturating_sub(1)..end);
@@ -81,7 +81,7 @@ pub(crate) fn first_difference(
         .min()
 }
 
-pub(crate) fn to_proto(history: &[EpochEntry]) -> Vec<LeaderEpochStart> {
+pub fn to_proto(history: &[EpochEntry]) -> Vec<LeaderEpochStart> {
     let entries = history.iter().map(|(epoch, start_offset)| LeaderEpochStart {
         epoch: epoch.get(),
         start_offset: *start_offset,
@@ -90,7 +90,7 @@ pub(crate) fn to_proto(history: &[EpochEntry]) -> Vec<LeaderEpochStart> {
 }
 
 /// `None` unless the entries ascend.
-pub(crate) fn from_proto(entries: &[LeaderEpochStart]) -> Option<Vec<EpochEntry>> {
+pub fn from_proto(entries: &[LeaderEpochStart]) -> Option<Vec<EpochEntry>> {
     let is_valid = entries.is_sorted_by(|a, b| a.epoch < b.epoch && a.start_offset < b.start_offset)
         && entries
             .first()

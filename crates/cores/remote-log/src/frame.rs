@@ -38,10 +38,10 @@ pub enum FormatError {
 
 /// A kind of stored message.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Format {
-    pub(crate) name: &'static str,
-    pub(crate) magic: [u8; 4],
-    pub(crate) bytes_max: u64,
+pub struct Format {
+    pub name: &'static str,
+    pub magic: [u8; 4],
+    pub bytes_max: u64,
 }
 
 pub(crate) const MANIFEST: Format = Format {
@@ -55,24 +55,8 @@ pub(crate) const FOOTER: Format = Format {
     bytes_max: FOOTER_BYTES_MAX,
 };
 
-pub(crate) const RESTORE_POINT: Format = Format {
-    name: "restore point",
-    magic: *b"SRRP",
-    bytes_max: 128 << 20,
-};
-pub(crate) const METADATA_COPY: Format = Format {
-    name: "copy of the metadata",
-    magic: *b"SRMD",
-    bytes_max: 256 << 20,
-};
-pub(crate) const INCREMENTS_INDEX: Format = Format {
-    name: "index of increments",
-    magic: *b"SRIX",
-    bytes_max: 64 << 20,
-};
-
 impl Format {
-    pub(crate) fn encode(&self, message: &impl Message) -> Vec<u8> {
+    pub fn encode(&self, message: &impl Message) -> Vec<u8> {
         let length = message.encoded_len();
         let mut out = Vec::with_capacity(HEAD_LEN + length);
         out.put_slice(&self.magic);
@@ -88,7 +72,7 @@ impl Format {
     }
 
     /// Byte fields of the message share the memory of `bytes`.
-    pub(crate) fn decode<M: Message + Default>(&self, bytes: &Bytes) -> Result<M, FormatError> {
+    pub fn decode<M: Message + Default>(&self, bytes: &Bytes) -> Result<M, FormatError> {
         let mut head = bytes.get(..HEAD_LEN).ok_or(FormatError::OtherObject(self.name))?;
         if head.get(..4) != Some(&self.magic) {
             return Err(FormatError::OtherObject(self.name));

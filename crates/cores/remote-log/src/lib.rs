@@ -8,7 +8,7 @@ mod cleanup;
 mod config;
 mod deletions;
 mod effect;
-mod epochs;
+pub mod epochs;
 mod event;
 mod footer;
 mod frame;
@@ -29,6 +29,8 @@ mod storing;
 mod uploading;
 mod written_manifests;
 
+#[cfg(any(test, feature = "model-store"))]
+pub mod model_store;
 #[cfg(test)]
 mod model_tests;
 #[cfg(test)]
@@ -38,11 +40,13 @@ pub use config::{Config, NeededSegments, RemoteMode};
 pub use effect::{Alarm, Effect, StoredRange};
 pub use event::{Event, LeaderTime, ListedObject, RequestKind};
 pub use footer::{AbortedTransaction, IndexEntry, SegmentFooter};
-pub use frame::{FOOTER_BYTES_MAX, FormatError, MANIFEST_BYTES_MAX};
+pub use frame::{FOOTER_BYTES_MAX, Format, FormatError, MANIFEST_BYTES_MAX};
 pub use indexer::{IndexError, SegmentIndexer, SegmentState};
 pub use local_log::{LocalLog, LocalSegment};
 pub use manifest::{Manifest, SEGMENTS_MAX};
-pub use names::{ManifestId, ObjectId, PartitionFolder, SegmentId, topic_folder};
+pub use names::{
+    ManifestId, OFFSET_DIGITS, ObjectId, PartitionFolder, SegmentId, parse_digits, topic_folder,
+};
 pub use queries::Lag;
 pub use remote_log::{Leadership, RemoteLog};
 pub use rules::Rules;

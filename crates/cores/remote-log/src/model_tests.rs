@@ -2,8 +2,7 @@
 //! record is lost and that nothing is left over, and must detect when a rule is switched off.
 
 mod broker;
-pub(crate) mod checks;
-pub(crate) mod store;
+mod checks;
 mod world;
 
 use crate::Rules;

@@ -13,7 +13,8 @@ use uuid::Uuid;
 
 const SEGMENTS: &str = "/segments/";
 const MANIFESTS: &str = "/manifests";
-pub(crate) const OFFSET_DIGITS: usize = 20;
+/// The digits of an offset in the name of an object.
+pub const OFFSET_DIGITS: usize = 20;
 const EPOCH_DIGITS: usize = 10;
 
 /// The object of a segment. No two uploads have the same id, so no object is ever overwritten.
@@ -97,21 +98,21 @@ impl PartitionFolder {
         if let Some(manifest) = name.strip_prefix(MANIFESTS) {
             let (epoch, sequence) = manifest.strip_prefix('/')?.split_once('-')?;
             return Some(ObjectId::Manifest(ManifestId {
-                leader_epoch: LeaderEpoch(number(epoch, EPOCH_DIGITS)?),
-                sequence: number(sequence, EPOCH_DIGITS)?,
+                leader_epoch: LeaderEpoch(parse_digits(epoch, EPOCH_DIGITS)?),
+                sequence: parse_digits(sequence, EPOCH_DIGITS)?,
             }));
         }
         let mut fields = name.strip_prefix(SEGMENTS)?.splitn(3, '-');
         Some(ObjectId::Segment(SegmentId {
-            base_offset: number(fields.next()?, OFFSET_DIGITS)?,
-            leader_epoch: LeaderEpoch(number(fields.next()?, EPOCH_DIGITS)?),
+            base_offset: parse_digits(fields.next()?, OFFSET_DIGITS)?,
+            leader_epoch: LeaderEpoch(parse_digits(fields.next()?, EPOCH_DIGITS)?),
             uuid: Uuid::try_parse(fields.next()?).ok()?,
         }))
     }
 }
 
 /// Reads a number with exactly this many digits.
-pub(crate) fn number<T: std::str::FromStr>(text: &str, digits: usize) -> Option<T> {
+pub fn parse_digits<T: std::str::FromStr>(text: &str, digits: usize) -> Option<T> {
     let is_number = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_digit());
     is_number.then(|| text.parse().ok())?
 }

@@ -103,7 +103,7 @@ impl RetiredSegment {
 
     /// Whether the segment may have been part of the log at this restore point, or at a later one. A restore point notes
     /// the log start just before its own record is committed, so the next index after the removal counts, too.
-    pub(crate) fn serves(&self, restore_point: MetadataOffset) -> bool {
+    pub fn serves(&self, restore_point: MetadataOffset) -> bool {
         let removed = self.removed_index;
         removed.is_none_or(|removed| removed.get().saturating_add(1) >= restore_point.get())
     }

@@ -12,7 +12,13 @@ use strom_proto::v1;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 
 use crate::epochs;
-use crate::frame::{FormatError, INCREMENTS_INDEX};
+use crate::frame::{Format, FormatError};
+
+const INCREMENTS_INDEX: Format = Format {
+    name: "index of increments",
+    magic: *b"SRIX",
+    bytes_max: 64 << 20,
+};
 
 /// Read this many bytes at the end of an object first. They usually contain the whole index.
 pub const INDEX_TAIL_BYTES: u64 = 64 << 10;

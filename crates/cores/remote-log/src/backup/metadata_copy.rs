@@ -5,7 +5,13 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::MetadataOffset;
 
-use crate::frame::{FormatError, METADATA_COPY};
+use crate::frame::{Format, FormatError};
+
+const METADATA_COPY: Format = Format {
+    name: "copy of the metadata",
+    magic: *b"SRMD",
+    bytes_max: 256 << 20,
+};
 
 /// The cluster's metadata at one index of the metadata log, as in a snapshot of the controllers.
 #[derive(Clone, PartialEq, Debug)]

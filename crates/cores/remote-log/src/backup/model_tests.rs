@@ -9,7 +9,7 @@ mod world;
 
 use std::collections::BTreeMap;
 
-use crate::model_tests::checks::Verdict;
+use checks::Verdict;
 use world::World;
 
 const SEEDS: u64 = 40;

@@ -19,7 +19,7 @@ use strom_proto::v1;
 use strom_types::{BrokerId, MetadataOffset, Offset, WallMs};
 use uuid::{Builder, Uuid, Version};
 
-use crate::names::{OFFSET_DIGITS, PartitionFolder, number};
+use crate::names::{OFFSET_DIGITS, PartitionFolder, parse_digits};
 
 const TIME_DIGITS: usize = 15;
 const TIME_MAX: i64 = 999_999_999_999_999;
@@ -180,15 +180,15 @@ impl BackupFolder {
     /// Reads a name back. `None` for objects that Strom has not written, which must be left alone.
     pub fn parse(&self, name: &str) -> Option<BackupObjectId> {
         let (folder, name) = name.strip_prefix(&self.0)?.strip_prefix('/')?.split_once('/')?;
-        let index = |text| number(text, OFFSET_DIGITS).map(MetadataOffset);
+        let index = |text| parse_digits(text, OFFSET_DIGITS).map(MetadataOffset);
         match folder {
             "points" => {
                 let mut fields = name.splitn(3, '-');
                 let [time, previous_until] = [fields.next()?, fields.next()?];
-                let previous_until = number(previous_until, TIME_DIGITS)?;
+                let previous_until = parse_digits(previous_until, TIME_DIGITS)?;
                 Some(BackupObjectId::RestorePoint(RestorePointId {
                     index: index(fields.next()?)?,
-                    time: WallMs(number(time, TIME_DIGITS)?),
+                    time: WallMs(parse_digits(time, TIME_DIGITS)?),
                     previous_until: (previous_until > 0).then_some(WallMs(previous_until)),
                 }))
             }
@@ -197,7 +197,7 @@ impl BackupFolder {
                 let mut fields = name.splitn(3, '-');
                 Some(BackupObjectId::Increments(IncrementsId {
                     index: index(fields.next()?)?,
-                    broker: BrokerId(number(fields.next()?, BROKER_DIGITS)?),
+                    broker: BrokerId(parse_digits(fields.next()?, BROKER_DIGITS)?),
                     uuid: Uuid::try_parse(fields.next()?).ok()?,
                     compacted: folder == "compacted",
                 }))
@@ -222,7 +222,7 @@ impl PartitionFolder {
         let name = name.strip_prefix(self.as_str())?.strip_prefix(COPIES)?;
         let (end_offset, uuid) = name.strip_prefix('/')?.split_once('-')?;
         Some(FullLogUploadId {
-            end_offset: number(end_offset, OFFSET_DIGITS)?,
+            end_offset: parse_digits(end_offset, OFFSET_DIGITS)?,
             uuid: Uuid::try_parse(uuid).ok()?,
         })
     }

@@ -10,7 +10,13 @@ use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs}
 use uuid::Uuid;
 
 use super::names::{FullLogUploadId, RestorePointId};
-use crate::frame::{FormatError, RESTORE_POINT};
+use crate::frame::{Format, FormatError};
+
+const RESTORE_POINT: Format = Format {
+    name: "restore point",
+    magic: *b"SRRP",
+    bytes_max: 128 << 20,
+};
 
 /// One moment of the whole cluster. It has everything that was visible before, and nothing that was appended later.
 #[derive(Clone, PartialEq, Eq, Debug)]

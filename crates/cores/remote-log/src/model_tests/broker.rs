@@ -2,7 +2,7 @@
 
 use strom_types::{LeaderEpoch, Mono, Offset};
 
-use super::store::{RECORD_BYTES, Record, epochs_of};
+use crate::model_store::{RECORD_BYTES, Record, epochs_of};
 use crate::{LocalLog, LocalSegment, RemoteLog};
 
 pub(super) const SEGMENT_RECORDS_MAX: i64 = 7;

@@ -1,14 +1,14 @@
 //! What the model must never lose, and how that is checked.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use strom_types::{Offset, WallMs};
 
 use super::broker::{Broker, SEGMENT_RECORDS_MAX};
-use super::store::{RECORD_BYTES, Record, Store};
-use crate::{Config, ObjectId, RemoteLog};
+use crate::model_store::{RECORD_BYTES, Record, Store};
+use crate::{Config, RemoteLog};
 
-pub(crate) type Verdict = Result<(), String>;
+pub(super) type Verdict = Result<(), String>;
 
 /// The committed records that must still exist.
 #[derive(Default)]
@@ -83,7 +83,7 @@ pub(super) fn nothing_is_lost(committed: &CommittedRecords, store: &Store, broke
 }
 
 /// Everything that the newest manifest names exists.
-pub(crate) fn manifest_is_complete(store: &Store) -> Verdict {
+pub(super) fn manifest_is_complete(store: &Store) -> Verdict {
     let Some(manifest) = store.newest() else {
         return Ok(());
     };
@@ -132,24 +132,4 @@ pub(super) fn clients_can_read(
         }
     }
     Ok(())
-}
-
-/// Only the newest two manifests remain, and what the newest one names.
-pub(crate) fn nothing_is_left_over(store: &Store) -> Verdict {
-    let manifests = store
-        .objects
-        .keys()
-        .filter(|id| matches!(id, ObjectId::Manifest(_)));
-    let named = store.newest().into_iter().flat_map(|manifest| &manifest.segments);
-    let needed: BTreeSet<ObjectId> = manifests
-        .copied()
-        .rev()
-        .take(2)
-        .chain(named.map(|segment| segment.id.into()))
-        .collect();
-    let left: Vec<_> = store.objects.keys().filter(|id| !needed.contains(id)).collect();
-    match left.as_slice() {
-        [] => Ok(()),
-        left => Err(format!("left over: {left:?}")),
-    }
 }

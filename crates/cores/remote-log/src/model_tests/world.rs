@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::broker::{Broker, Leading, SEGMENT_RECORDS_MAX};
 use super::checks::{self, CommittedRecords, Verdict};
-use super::store::{Record, Request, Store};
+use crate::model_store::{Record, Request, Store, nothing_is_left_over};
 use crate::{
     Config, Effect, Event, LeaderTime, Leadership, NeededSegments, RemoteLog, RemoteMode, RequestKind, Rules,
 };
@@ -158,7 +158,7 @@ impl World {
             self.turn_leader(self.leader);
         }
         self.check()?;
-        checks::nothing_is_left_over(&self.store)
+        nothing_is_left_over(&self.store)
     }
 
     /// Carries out what is due, in the order of time.

@@ -7,8 +7,9 @@ use strom_types::TopicIdPartition;
 use super::partition::{Records, Snapshot, is_tombstone, key_of, number_of};
 use super::world::World;
 use crate::backup::{LogKind, LogPiece, PieceObject, RestorePoint, StoredSection, assemble};
-use crate::model_tests::checks::{Verdict, nothing_is_left_over};
-use crate::model_tests::store::NO_RECORD;
+use crate::model_store::{NO_RECORD, nothing_is_left_over};
+
+pub(super) type Verdict = Result<(), String>;
 
 /// The last record of each key, unless it is a tombstone.
 fn last_values(records: Records) -> Records {

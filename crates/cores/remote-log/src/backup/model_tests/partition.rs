@@ -11,7 +11,7 @@ use super::restore_points::limits;
 use super::world::{STORE_CLOCK, World};
 use crate::backup::{FullLogUploadId, HeldLog, LogKind};
 use crate::epochs::{EpochEntry, epoch_at};
-use crate::model_tests::store::{NO_RECORD, RECORD_BYTES, Record, Request, Store};
+use crate::model_store::{NO_RECORD, RECORD_BYTES, Record, Request, Store};
 use crate::{
     Config, Effect, Event, LeaderTime, Leadership, LocalLog, LocalSegment, RemoteLog, RemoteMode, RequestKind,
 };

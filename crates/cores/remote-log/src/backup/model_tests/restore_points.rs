@@ -19,7 +19,7 @@ use crate::backup::{
     RestorePointHead, RestorePointId, TombstoneTimes,
 };
 use crate::epochs::EpochEntry;
-use crate::model_tests::store::RECORD_BYTES;
+use crate::model_store::RECORD_BYTES;
 use crate::{Event, RemoteLog};
 
 const RETENTION: Duration = Duration::from_secs(30);

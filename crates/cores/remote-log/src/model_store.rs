@@ -1,25 +1,25 @@
-//! The model's object store.
+//! An object store in memory for one partition, shared by the model tests of this crate and of `strom-backup`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use strom_types::{LeaderEpoch, Offset, WallMs};
 
 use crate::{Event, ListedObject, Manifest, ObjectId, RemoteSegment, Upload, UploadedSegment};
 
-pub(crate) const RECORD_BYTES: u64 = 10;
+pub const RECORD_BYTES: u64 = 10;
 /// In a segment, the value at an offset whose record compaction has removed.
-pub(crate) const NO_RECORD: u64 = u64::MAX;
+pub const NO_RECORD: u64 = u64::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Record {
-    pub(crate) epoch: LeaderEpoch,
-    pub(crate) value: u64,
-    pub(crate) written_ms: i64,
+pub struct Record {
+    pub epoch: LeaderEpoch,
+    pub value: u64,
+    pub written_ms: i64,
 }
 
 /// The leader epochs of the records, which begin at `start`.
-pub(super) fn epochs_of(start: Offset, records: &[Record]) -> Vec<(LeaderEpoch, Offset)> {
+pub(crate) fn epochs_of(start: Offset, records: &[Record]) -> Vec<(LeaderEpoch, Offset)> {
     let mut epochs = Vec::new();
     for (record, offset) in records.iter().zip(start..) {
         crate::epochs::extend(&mut epochs, &[(record.epoch, offset)]);
@@ -28,13 +28,13 @@ pub(super) fn epochs_of(start: Offset, records: &[Record]) -> Vec<(LeaderEpoch, 
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Content {
+pub enum Content {
     Records(Vec<Record>),
     Manifest(Manifest),
 }
 
 #[derive(Debug)]
-pub(crate) enum Request {
+pub enum Request {
     Read,
     Upload(Upload, Vec<Record>),
     Write(Manifest),
@@ -43,13 +43,13 @@ pub(crate) enum Request {
 }
 
 #[derive(Default)]
-pub(crate) struct Store {
-    pub(crate) objects: BTreeMap<ObjectId, (Content, WallMs)>,
+pub struct Store {
+    pub objects: BTreeMap<ObjectId, (Content, WallMs)>,
 }
 
 impl Store {
     /// Carries out a request and returns the answer.
-    pub(crate) fn apply(&mut self, request: Request, now: WallMs) -> Event {
+    pub fn apply(&mut self, request: Request, now: WallMs) -> Event {
         match request {
             Request::Read => Event::ManifestRead(self.newest().cloned()),
             Request::Upload(upload, records) => {
@@ -83,7 +83,7 @@ impl Store {
         }
     }
 
-    pub(crate) fn newest(&self) -> Option<&Manifest> {
+    pub fn newest(&self) -> Option<&Manifest> {
         // Manifests come after all segments.
         match self.objects.last_key_value()? {
             (_, (Content::Manifest(manifest), _)) => Some(manifest),
@@ -92,12 +92,32 @@ impl Store {
     }
 
     /// The record that a reader of the segment finds.
-    pub(crate) fn read(&self, segment: &RemoteSegment, offset: Offset) -> Option<Record> {
+    pub fn read(&self, segment: &RemoteSegment, offset: Offset) -> Option<Record> {
         let (Content::Records(records), _) = self.objects.get(&segment.id.into())? else {
             return None;
         };
         let at = usize::try_from(offset - segment.id.base_offset).ok()?;
         records.get(at).copied()
+    }
+}
+
+/// Only the newest two manifests remain, and what the newest one names.
+pub fn nothing_is_left_over(store: &Store) -> Result<(), String> {
+    let manifests = store
+        .objects
+        .keys()
+        .filter(|id| matches!(id, ObjectId::Manifest(_)));
+    let named = store.newest().into_iter().flat_map(|manifest| &manifest.segments);
+    let needed: BTreeSet<ObjectId> = manifests
+        .copied()
+        .rev()
+        .take(2)
+        .chain(named.map(|segment| segment.id.into()))
+        .collect();
+    let left: Vec<_> = store.objects.keys().filter(|id| !needed.contains(id)).collect();
+    match left.as_slice() {
+        [] => Ok(()),
+        left => Err(format!("left over: {left:?}")),
     }
 }
 
