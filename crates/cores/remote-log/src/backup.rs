@@ -30,7 +30,7 @@ pub use held_log::{HeldLog, LogDetails, LogKind};
 pub use increments::{INDEX_TAIL_BYTES, IncrementSection, IncrementsIndex};
 pub use log_copies::CopyJob;
 pub use metadata_copy::MetadataCopy;
-pub use names::{BackupFolder, BackupObjectId, FullLogUploadId, IncrementsId, RestorePointId};
+pub use names::{BackupFolder, BackupObjectId, CopyFolder, FullLogUploadId, IncrementsId, RestorePointId};
 pub use needs::{BackupNeeds, BackupUse, FrozenBackup};
 pub use participant::{Participant, PreviousPoint};
 pub use planner::{Backlog, BackupLimits, Increment, PlannedObject, PlannedPart, Planner};

@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_remote_log::backup::{
-    FullLogUploadId, LogPiece, PartitionEnd, PieceObject, StoredSection, assemble_existing,
+    CopyFolder, FullLogUploadId, LogPiece, PartitionEnd, PieceObject, StoredSection, assemble_existing,
 };
 use strom_remote_log::{
     MANIFEST_BYTES_MAX, Manifest, ManifestId, ObjectId, PartitionFolder, RemoteSegment, SegmentId,
@@ -162,6 +162,7 @@ struct StoredObjects {
 impl StoredObjects {
     async fn list(store: &ObjectStore, folder: &PartitionFolder) -> Result<Self, BackupError> {
         let mut objects = StoredObjects::default();
+        let copy_folder = CopyFolder::new(folder);
         let mut listing = store.list(folder.as_str());
         while let Some(page) = listing.next_page().await? {
             for object in page {
@@ -169,7 +170,7 @@ impl StoredObjects {
                     Some(ObjectId::Segment(id)) => drop(objects.segments.insert(id, object.bytes)),
                     Some(ObjectId::Manifest(id)) => drop(objects.manifests.insert(id)),
                     None => {
-                        let copy = folder.parse_copy(&object.name);
+                        let copy = copy_folder.parse(&object.name);
                         objects.copies.extend(copy.map(|id| (id, object.bytes)));
                     }
                 }

@@ -11,7 +11,7 @@ use std::ops::{Range, RangeInclusive};
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use super::increments::IncrementSection;
-use super::names::{BackupFolder, FullLogUploadId, IncrementsId};
+use super::names::{BackupFolder, CopyFolder, FullLogUploadId, IncrementsId};
 use super::restore_point::PartitionEnd;
 use crate::epochs::{EpochEntry, epoch_at};
 use crate::manifest::Manifest;
@@ -38,7 +38,7 @@ impl PieceObject {
         match self {
             PieceObject::Segment(segment) => partition.name(segment.id.into()),
             PieceObject::Increments(id) => backup.name((*id).into()),
-            PieceObject::Copy(id) => partition.copy_name(*id),
+            PieceObject::Copy(id) => CopyFolder::new(partition).name(*id),
         }
     }
 }

@@ -26,7 +26,6 @@ const TIME_MAX: i64 = 999_999_999_999_999;
 /// Restore points are missing if more than this many intervals have passed without one.
 const INTERVALS_MAX: i64 = 3;
 const BROKER_DIGITS: usize = 10;
-const COPIES: &str = "/copies";
 const COPY_INDEX_MASK: u64 = (1 << 56) - 1;
 
 /// Identifies a restore point. The order is that of the cluster's history, also if its clocks were wrong.
@@ -207,20 +206,27 @@ impl BackupFolder {
     }
 }
 
-impl PartitionFolder {
-    /// The folder of the copies of a compacted partition.
-    pub fn copies(&self) -> String {
-        format!("{}{COPIES}", self.as_str())
+/// The folder of the copies of a compacted partition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CopyFolder(String);
+
+impl CopyFolder {
+    pub fn new(partition: &PartitionFolder) -> Self {
+        CopyFolder(format!("{}/copies", partition.as_str()))
     }
 
-    pub fn copy_name(&self, id: FullLogUploadId) -> String {
-        format!("{}/{:020}-{}", self.copies(), id.end_offset, id.uuid)
+    /// Without a slash at the end.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    pub fn name(&self, id: FullLogUploadId) -> String {
+        format!("{}/{:020}-{}", self.0, id.end_offset, id.uuid)
     }
 
     /// Reads a name back. `None` for other objects.
-    pub fn parse_copy(&self, name: &str) -> Option<FullLogUploadId> {
-        let name = name.strip_prefix(self.as_str())?.strip_prefix(COPIES)?;
-        let (end_offset, uuid) = name.strip_prefix('/')?.split_once('-')?;
+    pub fn parse(&self, name: &str) -> Option<FullLogUploadId> {
+        let (end_offset, uuid) = name.strip_prefix(&self.0)?.strip_prefix('/')?.split_once('-')?;
         Some(FullLogUploadId {
             end_offset: parse_digits(end_offset, OFFSET_DIGITS)?,
             uuid: Uuid::try_parse(uuid).ok()?,
@@ -284,10 +290,11 @@ mod tests {
         assert_eq!(copy.index(), Some(MetadataOffset(1 << 40)));
         let uuid = Builder::from_random_bytes([8; 16]).into_uuid();
         assert_eq!(FullLogUploadId { uuid, ..copy }.index(), None);
-        let name = folder.copy_name(copy);
-        assert_eq!(folder.parse_copy(&name), Some(copy));
+        let copies = CopyFolder::new(&folder);
+        let name = copies.name(copy);
+        assert_eq!(copies.parse(&name), Some(copy));
         assert_eq!(folder.parse(&name), None);
-        assert_eq!(folder.parse_copy(&format!("{}/5-1", folder.copies())), None);
+        assert_eq!(copies.parse(&format!("{}/5-1", copies.as_str())), None);
     }
 
     #[test]

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use futures::{StreamExt, TryStreamExt, stream};
 use strom_metadata::{Image, TopicImage};
 use strom_remote_log::PartitionFolder;
-use strom_remote_log::backup::{Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
+use strom_remote_log::backup::{
+    CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId,
+};
 use strom_runtime::random_id;
 use strom_types::{MetadataOffset, TopicId, TopicIdPartition};
 use tokio::time::Instant;
@@ -170,11 +172,11 @@ async fn unneeded_copies(
     partitions: Vec<TopicIdPartition>,
 ) -> Result<Vec<String>, BackupError> {
     let listings = stream::iter(partitions).map(|key| async move {
-        let folder = PartitionFolder::new(&store.storage.cluster_id, key);
-        let listed = store.storage.requests().list_all(&folder.copies()).await?;
+        let folder = CopyFolder::new(&PartitionFolder::new(&store.storage.cluster_id, key));
+        let listed = store.storage.requests().list_all(folder.as_str()).await?;
         let is_unneeded = |name: &String| {
             folder
-                .parse_copy(name)
+                .parse(name)
                 .is_some_and(|copy| !needed.contain_copy(key, copy))
         };
         let names = listed.into_iter().map(|object| object.name);

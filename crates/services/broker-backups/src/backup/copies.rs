@@ -7,7 +7,7 @@ use strom_broker_core::partition::Partition;
 use strom_config::TieredStorageConfig;
 use strom_log::RecordHold;
 use strom_remote_log::PartitionFolder;
-use strom_remote_log::backup::{CopyJob, FullLogUpload, Increment};
+use strom_remote_log::backup::{CopyFolder, CopyJob, FullLogUpload, Increment};
 use strom_runtime::random_id;
 use tracing::{info, warn};
 
@@ -52,7 +52,7 @@ impl Backup {
         led_high_watermark(partition, job.leader_epoch)?;
         let (_tombstones, held) = (partition.hold_tombstones(), RecordHold::new(partition.log()));
         let (storage, id) = (&self.store()?.storage, job.upload_id(random_id()));
-        let name = PartitionFolder::new(&storage.cluster_id, job.partition).copy_name(id);
+        let name = CopyFolder::new(&PartitionFolder::new(&storage.cluster_id, job.partition)).name(id);
         let mut object = IncrementsObject::begin(&storage.uploads(), &name).with_rate_limit(self);
         let whole_log = Increment {
             partition: job.partition,
