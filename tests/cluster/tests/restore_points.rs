@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
+use strom_backup::{BackupFolder, BackupObjectId, IncrementsIndex, RestorePoint, StoredSection, assemble};
 use strom_cluster::codes::NONE;
 use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::{broker, wait_in_sync};
 use strom_cluster::requests::*;
 use strom_cluster::until;
 use strom_records::{BatchIter, MAX_DECOMPRESSED_BYTES};
-use strom_remote_log::backup::{
-    BackupFolder, BackupObjectId, IncrementsIndex, RestorePoint, StoredSection, assemble,
-};
 use strom_remote_log::{Manifest, ObjectId, PartitionFolder};
 use strom_testkit::{Cluster, Wiring};
 use strom_types::{TopicId, TopicIdPartition};

@@ -3,7 +3,6 @@
 //!
 //! [`RemoteLog`] is pure: it takes events and the time, and returns effects. See `OVERVIEW.md`.
 
-pub mod backup;
 mod cleanup;
 mod config;
 mod deletions;

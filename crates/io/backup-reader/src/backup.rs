@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_backup::{BackupFolder, BackupObjectId, MetadataCopy, RestorePoint, RestorePointId};
 use strom_metadata::Image;
 use strom_object_store::ObjectStore;
 use strom_remote_log::PartitionFolder;
-use strom_remote_log::backup::{BackupFolder, BackupObjectId, MetadataCopy, RestorePoint, RestorePointId};
 use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 
 use crate::error::BackupError;

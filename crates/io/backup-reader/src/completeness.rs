@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use strom_backup::RestorePoint;
 use strom_metadata::{Image, TopicImage};
-use strom_remote_log::backup::RestorePoint;
 use strom_types::{TopicId, TopicIdPartition};
 
 /// The copies of single topics that were still being restored. A restored cluster does not get them, because they would

@@ -1,6 +1,6 @@
 //! Reads the backup of a cluster from an object store: its restore points, metadata, and the logs of partitions.
 //!
-//! Restoring brokers and `strom backup` use it. It never writes. `strom-remote-log` defines the objects.
+//! Restoring brokers and `strom backup` use it. It never writes. `strom-backup` defines the objects.
 
 mod backup;
 mod completeness;

@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use strom_backup::PieceObject;
 use strom_object_store::ObjectStore;
-use strom_remote_log::backup::PieceObject;
 use strom_types::TopicIdPartition;
 
 use crate::error::BackupError;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use strom_object_store::{Error as StoreError, ObjectStore};
-use strom_remote_log::backup::{
+use strom_backup::{
     CopyFolder, FullLogUploadId, LogPiece, PartitionEnd, PieceObject, StoredSection, assemble_existing,
 };
+use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_remote_log::{
     MANIFEST_BYTES_MAX, Manifest, ManifestId, ObjectId, PartitionFolder, RemoteSegment, SegmentId,
 };

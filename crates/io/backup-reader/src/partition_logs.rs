@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use futures::{StreamExt, stream};
-use strom_object_store::{ObjectInfo, ObjectStore};
-use strom_remote_log::backup::{
+use strom_backup::{
     BackupObjectId, INDEX_TAIL_BYTES, IncrementsId, IncrementsIndex, RestorePoint, StoredSection,
 };
+use strom_object_store::{ObjectInfo, ObjectStore};
 use strom_types::{BrokerId, MetadataOffset, TopicIdPartition};
 use uuid::Uuid;
 

@@ -261,7 +261,7 @@ fn can_be_completed(beginning: &Bytes, remaining: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use strom_remote_log::backup::{IncrementsId, LogPiece, PieceObject};
+    use strom_backup::{IncrementsId, LogPiece, PieceObject};
     use strom_types::{BrokerId, MetadataOffset};
     use uuid::Uuid;
 

@@ -1,8 +1,8 @@
 //! Finds restore points near a known time, without listing all of them.
 
 use futures::future::join_all;
+use strom_backup::{BackupObjectId, RestorePoint, RestorePointId};
 use strom_object_store::{Listing, ObjectInfo};
-use strom_remote_log::backup::{BackupObjectId, RestorePoint, RestorePointId};
 use strom_types::{MetadataOffset, TopicId, TopicIdPartition, WallMs};
 
 use crate::backup::Backup;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strom_remote_log::backup::{IncrementsId, PieceObject};
+use strom_backup::{IncrementsId, PieceObject};
 use strom_types::{Offset, TopicIdPartition};
 
 use crate::error::BackupError;

@@ -8,14 +8,14 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use strom_backup::{
+    BackupObjectId, IncrementSection, IncrementsId, IncrementsIndex, MetadataCopy, PartitionEnd,
+    RestorePoint, RestorePointId,
+};
 use strom_object_store::ObjectStore;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_records::{BatchBuilder, NewRecord, patch_in_place};
-use strom_remote_log::backup::{
-    BackupObjectId, IncrementSection, IncrementsId, IncrementsIndex, MetadataCopy, PartitionEnd,
-    RestorePoint, RestorePointId,
-};
 use strom_remote_log::{Manifest, ManifestId, SegmentId, SegmentIndexer, SegmentState, Upload};
 use strom_types::{BrokerId, LeaderEpoch, MetadataOffset, Offset, TopicId, TopicIdPartition, WallMs};
 use tempfile::TempDir;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use strom_remote_log::backup::RestorePointId;
+use strom_backup::RestorePointId;
 use strom_types::WallMs;
 use strom_types::datetime::rfc3339;
 use thiserror::Error;

@@ -1,6 +1,6 @@
 //! Backups. The active controller stops the high watermarks of all brokers for a moment, which is a restore point. Then
 //! each leader uploads the records that are not in the object store yet, and one broker writes where all logs end.
-//! `strom-remote-log` has the formats and makes the decisions.
+//! `strom-backup` has the formats and makes the decisions.
 
 mod cleanup;
 mod controller_stream;
@@ -17,14 +17,14 @@ mod writer;
 
 use std::sync::Arc;
 
+use strom_backup::{
+    BackupFolder, BackupLimits, BackupUse, CollectedParts, Participant, RestorePoint, TombstoneTimes,
+};
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::Images;
 use strom_broker_core::remote_log::RemoteStorage;
 use strom_grpc_client::Peers;
 use strom_locks::Mutex;
-use strom_remote_log::backup::{
-    BackupFolder, BackupLimits, BackupUse, CollectedParts, Participant, RestorePoint, TombstoneTimes,
-};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use strom_backup::BackupNeeds;
 use strom_grpc_client::{MetadataCache, MetadataChange};
 use strom_locks::RwLock;
 use strom_metadata::{Image, RestorePointImage};
-use strom_remote_log::backup::BackupNeeds;
 use strom_replication::{IsrChange, Lease, TimeWithLease};
 use strom_runtime::Clock;
 use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition};

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use strom_remote_log::backup::{
-    BackupObjectId, FullLogUploadId, RestorePoint, RestorePointId, StoredSection,
-};
+use strom_backup::{BackupObjectId, FullLogUploadId, RestorePoint, RestorePointId, StoredSection};
 use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 
 use crate::disk::Entries;

@@ -1,7 +1,7 @@
 //! An object store. Its requests and answers are lost, late, repeated and out of order. A request may take effect after
 //! its sender has died.
 
-use strom_remote_log::backup::RestorePointId;
+use strom_backup::RestorePointId;
 
 use crate::bucket::Bucket;
 use crate::message::{Addr, Body, BucketAnswer, BucketRequest, Object, ObjectName};

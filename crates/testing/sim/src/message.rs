@@ -1,12 +1,10 @@
 //! Messages between processes: raft, calls to controllers, replication, and requests of clients.
 
 use bytes::Bytes;
+use strom_backup::{BackupObjectId, FullLogUploadId, IncrementSection, RestorePoint, RestorePointId};
 use strom_groups as groups;
 use strom_proto::v1;
 use strom_raft_node::{IncomingSnapshot, RaftId};
-use strom_remote_log::backup::{
-    BackupObjectId, FullLogUploadId, IncrementSection, RestorePoint, RestorePointId,
-};
 use strom_replication::{Acks, EpochEnd, FetchReply, FollowerFetch};
 use strom_transactions as transactions;
 use strom_types::{

@@ -6,11 +6,9 @@ mod copies;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use strom_backup::{MetadataCopy, PartitionEnd, PieceObject, RestorePoint, StoredSection, assemble};
 use strom_metadata::Image;
 use strom_proto::v1::metadata_record::Record;
-use strom_remote_log::backup::{
-    MetadataCopy, PartitionEnd, PieceObject, RestorePoint, StoredSection, assemble,
-};
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition};
 
 use crate::bucket::Bucket;

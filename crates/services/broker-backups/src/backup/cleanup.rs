@@ -5,11 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use strom_backup::{CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
 use strom_metadata::{Image, TopicImage};
 use strom_remote_log::PartitionFolder;
-use strom_remote_log::backup::{
-    CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId,
-};
 use strom_runtime::random_id;
 use strom_types::{MetadataOffset, TopicId, TopicIdPartition};
 use tokio::time::Instant;

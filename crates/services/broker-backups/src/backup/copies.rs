@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use strom_backup::{CopyFolder, CopyJob, FullLogUpload, Increment};
 use strom_broker_core::partition::Partition;
 use strom_config::TieredStorageConfig;
 use strom_log::RecordHold;
 use strom_remote_log::PartitionFolder;
-use strom_remote_log::backup::{CopyFolder, CopyJob, FullLogUpload, Increment};
 use strom_runtime::random_id;
 use tracing::{info, warn};
 

@@ -1,10 +1,10 @@
 //! Why a restore point cannot be stored. Operators see these errors in the health of the active controller.
 
+use strom_backup::CompositionError;
 use strom_broker_core::partition::Partition;
 use strom_log::{LogError, ReadError};
 use strom_object_store::Error as StoreError;
 use strom_remote_log::IndexError;
-use strom_remote_log::backup::CompositionError;
 use thiserror::Error;
 
 #[derive(Debug, Error)]

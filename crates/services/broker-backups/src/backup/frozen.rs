@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::future::pending;
 
-use strom_remote_log::backup::FrozenBackup;
+use strom_backup::FrozenBackup;
 use strom_types::MetadataOffset;
 use tokio::time::sleep;
 use tracing::warn;

@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use strom_backup::{HeldLog, LogDetails};
 use strom_broker_core::partition::{HeldEnd, Partition};
 use strom_log::{LogError, LogSegments};
-use strom_remote_log::backup::{HeldLog, LogDetails};
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use super::error::BackupError;

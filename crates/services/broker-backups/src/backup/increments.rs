@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use strom_backup::{Increment, IncrementSection, IncrementsIndex};
 use strom_broker_core::partition::Partition;
 use strom_log::RecordHold;
 use strom_object_store::{ObjectStore, Upload as ObjectUpload};
-use strom_remote_log::backup::{Increment, IncrementSection, IncrementsIndex};
 use strom_remote_log::{SegmentId, SegmentIndexer, Upload};
 use strom_runtime::join;
 use tokio::task::spawn_blocking;

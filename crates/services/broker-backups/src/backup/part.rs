@@ -5,13 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use strom_backup::{Backlog, Increment, IncrementsId, PlannedPart, Planner, PreviousPoint, RestorePointId};
 use strom_backup_reader::BackupError as ReaderError;
 use strom_proto::v1;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
 use strom_remote_log::FormatError;
-use strom_remote_log::backup::{
-    Backlog, Increment, IncrementsId, PlannedPart, Planner, PreviousPoint, RestorePointId,
-};
 use strom_runtime::{join, memory_limit, random_id};
 use strom_types::{BrokerId, TopicIdPartition};
 use tokio::task::spawn_blocking;

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use strom_backup::{
+    BackupObjectId, CompositionError, IncrementsId, MetadataCopy, PartReport, RestorePoint, RestorePointHead,
+    RestorePointId,
+};
 use strom_config::Effective;
 use strom_metadata::Image;
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_proto::v1;
-use strom_remote_log::backup::{
-    BackupObjectId, CompositionError, IncrementsId, MetadataCopy, PartReport, RestorePoint, RestorePointHead,
-    RestorePointId,
-};
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset};
 use tokio::time::timeout;
 

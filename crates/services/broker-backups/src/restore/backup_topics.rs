@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use strom_backup::{RestorePoint, RestorePointId};
 use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, Timeline};
 use strom_broker_core::broker::Broker;
 use strom_metadata::{BACKUP_DISABLE, ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
 use strom_proto::convert::{service_error, topic_id_bytes};
 use strom_proto::v1;
-use strom_remote_log::backup::{RestorePoint, RestorePointId};
 use strom_types::datetime::rfc3339;
 use strom_types::{ErrorCode, TopicId, TopicIdPartition, WallMs};
 use tokio::sync::Mutex;

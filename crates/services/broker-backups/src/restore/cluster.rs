@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use prost::Message;
+use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, BackupError, outdated_in_cluster, unfinished_copies};
 use strom_broker_core::config::restore_time;
 use strom_grpc_client::RetrySafety;
@@ -12,7 +13,6 @@ use strom_metadata::{ConfigResource, Image, RestoreOrigin};
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
-use strom_remote_log::backup::RestorePoint;
 use strom_types::datetime::rfc3339;
 use strom_types::{BrokerId, TopicId, WallMs, quantity};
 use tokio::time::{Instant, sleep};
@@ -263,11 +263,9 @@ fn parts(mut records: Vec<v1::MetadataRecord>) -> Vec<Vec<v1::MetadataRecord>> {
 
 #[cfg(test)]
 mod tests {
+    use strom_backup::{BackupFolder, BackupObjectId, MetadataCopy, PartitionEnd, RestorePointId};
     use strom_object_store::ObjectStore;
     use strom_proto::convert::topic_id_bytes;
-    use strom_remote_log::backup::{
-        BackupFolder, BackupObjectId, MetadataCopy, PartitionEnd, RestorePointId,
-    };
     use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
     use uuid::Uuid;
 

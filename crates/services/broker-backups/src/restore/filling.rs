@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use strom_backup::PartitionEnd;
 use strom_backup_reader::{PartitionLog, PartitionLogs, StoredRecords};
 use strom_broker_core::append_backpressure::AppendBackpressure;
 use strom_log::{AppendError, FollowerAppend, Log, LogError, Mutation, ProducerState};
 use strom_records::{ControlMarker, MarkerKind, empty_batch, patch_in_place, with_copied_producers};
-use strom_remote_log::backup::PartitionEnd;
 use strom_runtime::{Clock, join};
 use strom_types::{LeaderEpoch, Offset, WallMs};
 use tokio::task::spawn_blocking;

@@ -7,12 +7,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
 use strom_broker_core::transactions::LastTransactionStates;
 use strom_log::{Log, LogError, ProducerState};
 use strom_metadata::{Image, RestoreOrigin};
 use strom_records::{ControlMarker, MarkerKind, original_producer_id};
-use strom_remote_log::backup::RestorePoint;
 use strom_runtime::join;
 use strom_transactions::{
     Producer, RestoredCoordinators, RestoredOutcome, RestoredTransaction, TopicPartition,

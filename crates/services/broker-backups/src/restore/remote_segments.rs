@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
+use strom_backup::{SegmentEnd, reusable_segments};
 use strom_backup_reader::{PartitionLog, PartitionLogs, read_footer};
 use strom_log::snapshot_stable_offset;
 use strom_object_store::ObjectStore;
-use strom_remote_log::backup::{SegmentEnd, reusable_segments};
 use strom_remote_log::{Manifest, ManifestId, PartitionFolder, RemoteSegment, SegmentFooter};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tracing::info;

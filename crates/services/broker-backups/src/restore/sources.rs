@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, BackupError};
 use strom_broker_core::broker::Broker;
 use strom_broker_core::config::InvalidRestoreTime;
 use strom_grpc_client::CallError;
 use strom_log::{AppendError, LogError};
 use strom_metadata::RestoreOrigin;
-use strom_remote_log::backup::RestorePoint;
 use strom_types::Offset;
 use strom_types::datetime::rfc3339;
 use thiserror::Error;

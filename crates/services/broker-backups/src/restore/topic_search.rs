@@ -8,7 +8,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use strom_remote_log::backup::{RestorePoint, RestorePointId};
+use strom_backup::{RestorePoint, RestorePointId};
 use strom_types::{TopicId, TopicIdPartition, WallMs};
 
 /// The topics with the wanted name at one restore point.

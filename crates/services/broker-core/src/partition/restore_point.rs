@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use strom_backup::{HeldLog, LogKind, TombstoneTimes};
 use strom_config::TopicBackup;
 use strom_log::{Log, RecordHold};
 use strom_metadata::RestorePointImage;
 use strom_remote_log::RemoteLog;
-use strom_remote_log::backup::{HeldLog, LogKind, TombstoneTimes};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs};
 
 use super::compaction_holds::CompactionHold;

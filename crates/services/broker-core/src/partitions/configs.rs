@@ -6,12 +6,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_backup::BackupUse;
 use strom_config::{
     BalancerConfig, BrokerLayers, Durability, Effective, RemoteLogMode, TopicBackup, TopicConfig,
 };
 use strom_log::LogConfig;
 use strom_metadata::{BACKUP_LEVEL, ConfigResource, Delta, Image, TopicImage};
-use strom_remote_log::backup::BackupUse;
 use strom_types::TopicId;
 
 use super::Partitions;

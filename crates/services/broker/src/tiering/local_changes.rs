@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_backup::BackupUse;
 use strom_broker_core::partition::Partition;
 use strom_broker_core::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode};
 use strom_config::TopicConfig;
 use strom_log::LogError;
-use strom_remote_log::backup::BackupUse;
 use strom_remote_log::{Config, Event, Leadership, NeededSegments, RemoteLog, RemoteMode};
 use strom_runtime::{Shutdown, random_id};
 use strom_types::{LeaderEpoch, Offset};

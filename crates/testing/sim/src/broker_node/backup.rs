@@ -9,13 +9,13 @@ mod requests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use strom_backup::{
+    BackupLimits, BackupNeeds, CollectedParts, HeldLog, LogKind, PartReport, Participant, TombstoneTimes,
+};
 use strom_metadata::Image;
 use strom_proto::v1;
 use strom_proto::v1::restore_point_command::Command;
 use strom_proto::v1::restore_point_report::Report;
-use strom_remote_log::backup::{
-    BackupLimits, BackupNeeds, CollectedParts, HeldLog, LogKind, PartReport, Participant, TombstoneTimes,
-};
 use strom_types::{BrokerId, LeaderEpoch, Mono, Offset, TopicIdPartition, WallMs};
 
 use super::BrokerNode;

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 use std::time::Duration;
 
-use strom_remote_log::backup::BackupObjectId;
+use strom_backup::BackupObjectId;
 use strom_types::{BrokerEpoch, LeaderEpoch, MetadataOffset, TopicIdPartition};
 
 use super::{Moment, RestorePointFacts};

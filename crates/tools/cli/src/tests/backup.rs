@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::Value;
-use strom_proto::v1::{self, metadata_record::Record};
-use strom_remote_log::backup::{
+use strom_backup::{
     BackupFolder, BackupObjectId, IncrementsId, MetadataCopy, PartitionEnd, RestorePoint, RestorePointId,
 };
+use strom_proto::v1::{self, metadata_record::Record};
 use strom_remote_log::{ManifestId, PartitionFolder};
 use strom_types::{BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, WallMs};
 use tempfile::TempDir;

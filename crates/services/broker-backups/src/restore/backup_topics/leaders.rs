@@ -1,8 +1,8 @@
 //! What the restore of a topic does if partitions had no leader at the restore point.
 
+use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, BackupError, outdated_in_topic};
 use strom_metadata::Image;
-use strom_remote_log::backup::RestorePoint;
 use strom_types::datetime::rfc3339;
 use strom_types::{TopicId, WallMs};
 use tracing::warn;
@@ -71,10 +71,10 @@ fn led_until(point: &RestorePoint, topic: TopicId) -> Option<WallMs> {
 mod tests {
     use std::time::Duration;
 
+    use strom_backup::{BackupFolder, PartitionEnd, RestorePointId};
     use strom_object_store::ObjectStore;
     use strom_proto::convert::topic_id_bytes;
     use strom_proto::v1::{self, metadata_record::Record};
-    use strom_remote_log::backup::{BackupFolder, PartitionEnd, RestorePointId};
     use strom_types::{MetadataOffset, TopicIdPartition};
     use uuid::Uuid;
 

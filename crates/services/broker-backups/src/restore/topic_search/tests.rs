@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use strom_remote_log::backup::PartitionEnd;
+use strom_backup::PartitionEnd;
 use strom_types::MetadataOffset;
 use uuid::Uuid;
 

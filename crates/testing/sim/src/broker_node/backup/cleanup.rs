@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::mem::{replace, take};
 use std::time::Duration;
 
-use strom_remote_log::backup::{Expiry, ExpiryTerms, RestorePoint, RestorePointId};
+use strom_backup::{Expiry, ExpiryTerms, RestorePoint, RestorePointId};
 use strom_types::WallMs;
 
 use super::requests::BucketRequests;

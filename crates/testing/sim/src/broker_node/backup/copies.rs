@@ -2,7 +2,7 @@
 
 use std::mem::take;
 
-use strom_remote_log::backup::{CopyJob, FullLogUpload};
+use strom_backup::{CopyJob, FullLogUpload};
 use strom_types::{Offset, TopicIdPartition};
 use uuid::Uuid;
 

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::ops::Range;
 
-use strom_remote_log::backup::LogDetails;
+use strom_backup::LogDetails;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use crate::disk::{Entries, ModelLog};

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use strom_proto::v1;
-use strom_proto::v1::restore_point_report::Report;
-use strom_remote_log::backup::{
+use strom_backup::{
     BackupObjectId, IncrementSection, IncrementsId, MetadataCopy, PlannedPart, PreviousPoint, RestorePoint,
     RestorePointHead, RestorePointId,
 };
+use strom_proto::v1;
+use strom_proto::v1::restore_point_report::Report;
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono};
 use uuid::Uuid;
 

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strom_remote_log::NeededSegments;
 use strom_types::{MetadataOffset, Offset, TopicId, TopicIdPartition};
 
-use super::names::RestorePointId;
-use super::restore_point::RestorePoint;
-use crate::config::NeededSegments;
+use crate::names::RestorePointId;
+use crate::restore_point::RestorePoint;
 
 /// The backup of a cluster whose backups are disabled. It stays as it is, but needs nothing newer.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -146,7 +146,7 @@ mod tests {
     use strom_types::WallMs;
 
     use super::*;
-    use crate::backup::PartitionEnd;
+    use crate::PartitionEnd;
 
     const TOPICS: [TopicId; 3] = [
         TopicId::from_bytes([1; 16]),

@@ -4,7 +4,7 @@ use strom_types::WallMs;
 use uuid::Uuid;
 
 use super::*;
-use crate::backup::FullLogUploadId;
+use crate::FullLogUploadId;
 
 const HISTORY: [EpochEntry; 1] = [(LeaderEpoch(1), 0)];
 

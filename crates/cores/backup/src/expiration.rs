@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 
-use super::names::{BackupObjectId, FullLogUploadId, RestorePointId};
-use super::restore_point::{PartitionEnd, RestorePoint};
+use crate::names::{BackupObjectId, FullLogUploadId, RestorePointId};
+use crate::restore_point::{PartitionEnd, RestorePoint};
 
 /// Each cleanup lists the copies of one in this many partitions, and of about a thousand at most.
 const SAMPLE_STEP_MIN: usize = 24;

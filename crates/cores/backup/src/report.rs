@@ -7,8 +7,8 @@ use strom_proto::v1;
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition};
 use uuid::Uuid;
 
-use super::names::IncrementsId;
-use super::restore_point::PartitionEnd;
+use crate::names::IncrementsId;
+use crate::restore_point::PartitionEnd;
 
 /// Restore points whose parts are kept. Parts of a new one may arrive before the writer has given up the last one.
 const RESTORE_POINTS_MAX: usize = 2;

@@ -5,13 +5,13 @@ use std::fmt::Arguments;
 use std::rc::Rc;
 
 use strom_datadriven::Random;
+use strom_remote_log::Event;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, WallMs};
 use uuid::Uuid;
 
 use super::partition::{Partition, Records};
 use super::restore_points::{Broker, Controller, WrittenPoint};
-use crate::Event;
-use crate::backup::{IncrementSection, IncrementsId, RestorePointId};
+use crate::{IncrementSection, IncrementsId, RestorePointId};
 
 /// The clocks of brokers have their numbers.
 pub(super) const CONTROLLER_CLOCK: usize = 3;

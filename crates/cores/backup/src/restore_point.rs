@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use strom_proto::convert::{topic_id_bytes, topic_id_partition};
 use strom_proto::v1;
+use strom_remote_log::{Format, FormatError};
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
-use super::names::{FullLogUploadId, RestorePointId};
-use crate::frame::{Format, FormatError};
+use crate::names::{FullLogUploadId, RestorePointId};
 
 const RESTORE_POINT: Format = Format {
     name: "restore point",
@@ -92,7 +92,7 @@ impl RestorePoint {
     pub const BYTES_MAX: u64 = RESTORE_POINT.bytes_max;
 
     /// The first increments that these partitions need.
-    pub(super) fn first_increment(&self, counts: impl Fn(&PartitionEnd) -> bool) -> MetadataOffset {
+    pub(crate) fn first_increment(&self, counts: impl Fn(&PartitionEnd) -> bool) -> MetadataOffset {
         let ends = self.partitions.values().filter(|end| counts(end));
         ends.filter_map(|end| end.first_increment)
             .fold(self.id.index, Ord::min)
@@ -180,14 +180,14 @@ impl PartitionEnd {
     }
 
     /// When a leader's log ended here, if that is known. `id` is the restore point.
-    pub(super) fn led_at(&self, id: RestorePointId) -> Option<WallMs> {
+    pub(crate) fn led_at(&self, id: RestorePointId) -> Option<WallMs> {
         match self.is_outdated {
             true => self.outdated_since,
             false => Some(id.time),
         }
     }
 
-    pub(super) fn to_proto(&self, topic: usize, partition: i32) -> v1::RestorePointPartition {
+    pub(crate) fn to_proto(&self, topic: usize, partition: i32) -> v1::RestorePointPartition {
         v1::RestorePointPartition {
             topic: u32::try_from(topic).unwrap_or(u32::MAX),
             partition,
@@ -206,7 +206,7 @@ impl PartitionEnd {
     }
 
     /// `None` if the fields contradict each other.
-    pub(super) fn from_proto(partition: &v1::RestorePointPartition) -> Option<Self> {
+    pub(crate) fn from_proto(partition: &v1::RestorePointPartition) -> Option<Self> {
         let copy = partition.copy.as_ref().map(FullLogUpload::from_proto);
         let end = PartitionEnd {
             log_start: partition.log_start,

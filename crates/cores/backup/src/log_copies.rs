@@ -6,8 +6,8 @@ use std::time::Duration;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
-use super::names::{FullLogUploadId, RestorePointId};
-use super::restore_point::FullLogUpload;
+use crate::names::{FullLogUploadId, RestorePointId};
+use crate::restore_point::FullLogUpload;
 
 /// Copy a compacted log from its start up to `end`, while the broker leads it in this epoch. Compaction may go on
 /// meanwhile, but it must keep all tombstones.
@@ -39,18 +39,18 @@ enum CopyState {
 
 /// At most one copy for each partition.
 #[derive(Default, Debug)]
-pub(super) struct LogCopies(BTreeMap<TopicIdPartition, (CopyJob, CopyState)>);
+pub(crate) struct LogCopies(BTreeMap<TopicIdPartition, (CopyJob, CopyState)>);
 
 impl LogCopies {
     /// Whether there is a copy already, or one has failed for a restore point less than `pause` before `now`.
-    pub(super) fn has_any(&self, partition: TopicIdPartition, now: WallMs, pause: Duration) -> bool {
+    pub(crate) fn has_any(&self, partition: TopicIdPartition, now: WallMs, pause: Duration) -> bool {
         self.0.get(&partition).is_some_and(|(job, state)| {
             *state != CopyState::Failed || u128::from(now.0.abs_diff(job.at.time.0)) < pause.as_millis()
         })
     }
 
     /// Replaces any other copy, unless the same leadership is still making one. Returns whether to begin.
-    pub(super) fn begin(&mut self, job: CopyJob) -> bool {
+    pub(crate) fn begin(&mut self, job: CopyJob) -> bool {
         let is_awaited = self.0.get(&job.partition).is_some_and(|(other, state)| {
             other.leader_epoch == job.leader_epoch
                 && matches!(state, CopyState::Running | CopyState::Finished(_))
@@ -61,18 +61,18 @@ impl LogCopies {
         !is_awaited
     }
 
-    pub(super) fn is_running(&self, job: &CopyJob) -> bool {
+    pub(crate) fn is_running(&self, job: &CopyJob) -> bool {
         self.0.get(&job.partition) == Some(&(*job, CopyState::Running))
     }
 
-    pub(super) fn end(&mut self, job: &CopyJob, upload: Option<FullLogUpload>) {
+    pub(crate) fn end(&mut self, job: &CopyJob, upload: Option<FullLogUpload>) {
         if self.is_running(job) {
             let state = upload.map_or(CopyState::Failed, CopyState::Finished);
             self.0.insert(job.partition, (*job, state));
         }
     }
 
-    pub(super) fn begin_hold(&mut self) {
+    pub(crate) fn begin_hold(&mut self) {
         for (_, state) in self.0.values_mut() {
             if let CopyState::Finished(upload) = *state {
                 *state = CopyState::Usable(upload);
@@ -80,7 +80,7 @@ impl LogCopies {
         }
     }
 
-    pub(super) fn usable(&self) -> BTreeMap<TopicIdPartition, (CopyJob, FullLogUpload)> {
+    pub(crate) fn usable(&self) -> BTreeMap<TopicIdPartition, (CopyJob, FullLogUpload)> {
         let usable = self.0.iter().filter_map(|(key, (job, state))| match state {
             CopyState::Usable(upload) => Some((*key, (*job, *upload))),
             _ => None,
@@ -91,7 +91,7 @@ impl LogCopies {
     /// A restore point was stored after `previous`. It has used or refused the usable copies. Another one remains useful
     /// only if it ends at a stored restore point whose increments are still needed. `first_increment` returns the first
     /// needed one. The cleanup relies on this rule.
-    pub(super) fn follow(
+    pub(crate) fn follow(
         &mut self,
         previous: Option<MetadataOffset>,
         first_increment: impl Fn(&CopyJob) -> Option<MetadataOffset>,

@@ -6,7 +6,7 @@ use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicId};
 use uuid::Uuid;
 
 use super::*;
-use crate::backup::{Backlog, LogDetails, TombstoneTimes};
+use crate::{Backlog, LogDetails, TombstoneTimes};
 
 /// Each record has one byte.
 const LIMITS: BackupLimits = BackupLimits {

@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
+use strom_remote_log::{Format, FormatError};
 use strom_types::MetadataOffset;
-
-use crate::frame::{Format, FormatError};
 
 const METADATA_COPY: Format = Format {
     name: "copy of the metadata",

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use strom_remote_log::epochs::{EpochEntry, epoch_at};
+use strom_remote_log::model_store::{NO_RECORD, RECORD_BYTES, Record, Request, Store};
+use strom_remote_log::{
+    Config, Effect, Event, LeaderTime, Leadership, LocalLog, LocalSegment, RemoteLog, RemoteMode, RequestKind,
+};
 use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicId, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use super::restore_points::limits;
 use super::world::{STORE_CLOCK, World};
-use crate::backup::{FullLogUploadId, HeldLog, LogKind};
-use crate::epochs::{EpochEntry, epoch_at};
-use crate::model_store::{NO_RECORD, RECORD_BYTES, Record, Request, Store};
-use crate::{
-    Config, Effect, Event, LeaderTime, Leadership, LocalLog, LocalSegment, RemoteLog, RemoteMode, RequestKind,
-};
+use crate::{FullLogUploadId, HeldLog, LogKind};
 
 pub(super) type Records = Vec<(Offset, Record)>;
 

@@ -16,10 +16,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use strom_proto::v1;
+use strom_remote_log::{OFFSET_DIGITS, PartitionFolder, parse_digits};
 use strom_types::{BrokerId, MetadataOffset, Offset, WallMs};
 use uuid::{Builder, Uuid, Version};
-
-use crate::names::{OFFSET_DIGITS, PartitionFolder, parse_digits};
 
 const TIME_DIGITS: usize = 15;
 const TIME_MAX: i64 = 999_999_999_999_999;
@@ -62,7 +61,7 @@ impl From<RestorePointId> for v1::StoredRestorePoint {
 impl RestorePointId {
     /// The time before this restore point for which none exists, because no object could be written or a broker was
     /// away. `None` if there is no gap: the previous one was taken shortly before, or nothing had changed since.
-    /// `interval` is [`RestorePoint::interval`](super::RestorePoint::interval).
+    /// `interval` is [`RestorePoint::interval`](crate::RestorePoint::interval).
     pub fn gap_before(&self, interval: Duration) -> Option<Range<WallMs>> {
         let from = self.previous_until?;
         let interval = i64::try_from(interval.as_millis()).unwrap_or(i64::MAX);

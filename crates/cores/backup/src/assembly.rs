@@ -8,15 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
+use strom_remote_log::epochs::{EpochEntry, epoch_at};
+use strom_remote_log::{Manifest, PartitionFolder, RemoteSegment};
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
-use super::increments::IncrementSection;
-use super::names::{BackupFolder, CopyFolder, FullLogUploadId, IncrementsId};
-use super::restore_point::PartitionEnd;
-use crate::epochs::{EpochEntry, epoch_at};
-use crate::manifest::Manifest;
-use crate::names::PartitionFolder;
-use crate::segment::RemoteSegment;
+use crate::increments::IncrementSection;
+use crate::names::{BackupFolder, CopyFolder, FullLogUploadId, IncrementsId};
+use crate::restore_point::PartitionEnd;
 
 /// A section of the partition, and its object.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -9,10 +9,8 @@ use std::ops::Range;
 use bytes::{BufMut, Bytes};
 use strom_proto::convert::{topic_id_bytes, topic_id_partition};
 use strom_proto::v1;
+use strom_remote_log::{Format, FormatError, epochs};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
-
-use crate::epochs;
-use crate::frame::{Format, FormatError};
 
 const INCREMENTS_INDEX: Format = Format {
     name: "index of increments",

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use strom_types::{TopicIdPartition, WallMs};
 
-use super::held_log::{HeldLog, LogKind};
-use super::log_copies::{CopyJob, LogCopies};
-use super::names::RestorePointId;
-use super::planner::{BackupLimits, LedProgress, PlannedPart, Planner, PlannerBasis};
-use super::restore_point::{FullLogUpload, PartitionEnd, RestorePoint};
+use crate::held_log::{HeldLog, LogKind};
+use crate::log_copies::{CopyJob, LogCopies};
+use crate::names::RestorePointId;
+use crate::planner::{BackupLimits, LedProgress, PlannedPart, Planner, PlannerBasis};
+use crate::restore_point::{FullLogUpload, PartitionEnd, RestorePoint};
 
 /// A failed copy is repeated after this fraction of [`BackupLimits::copy_interval`].
 const COPY_RETRY_FRACTION: u32 = 100;
@@ -124,7 +124,7 @@ impl Participant {
         jobs
     }
 
-    /// Whether to begin a copy that a [`Backlog`](super::Backlog) asks for.
+    /// Whether to begin a copy that a [`Backlog`](crate::Backlog) asks for.
     pub fn begin_copy(&mut self, job: CopyJob) -> bool {
         Some(job.at) > self.stored && self.copies.begin(job)
     }

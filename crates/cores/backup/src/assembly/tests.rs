@@ -1,13 +1,12 @@
 //! Compares assembled logs with the log that a partition had.
 
 use strom_datadriven::Random;
+use strom_remote_log::{ManifestId, RetiredSegment, SegmentId};
 use strom_types::{BrokerId, TopicId, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use super::*;
-use crate::backup::restore_point::FullLogUpload;
-use crate::names::{ManifestId, SegmentId};
-use crate::segment::RetiredSegment;
+use crate::restore_point::FullLogUpload;
 
 const AT: MetadataOffset = MetadataOffset(100);
 

@@ -2,46 +2,46 @@
 
 use std::ops::Range;
 
+use strom_remote_log::epochs::{EpochEntry, epoch_at};
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
-use super::held_log::LogDetails;
-use super::names::RestorePointId;
-use super::restore_point::{FullLogUpload, PartitionEnd, SinceCopy};
-use crate::epochs::{EpochEntry, epoch_at};
+use crate::held_log::LogDetails;
+use crate::names::RestorePointId;
+use crate::restore_point::{FullLogUpload, PartitionEnd, SinceCopy};
 
 /// The leader's log at a restore point.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LogAtPoint<'a> {
-    pub(super) log_start: Offset,
-    pub(super) end: Offset,
-    pub(super) leader_epochs: &'a [EpochEntry],
+pub(crate) struct LogAtPoint<'a> {
+    pub(crate) log_start: Offset,
+    pub(crate) end: Offset,
+    pub(crate) leader_epochs: &'a [EpochEntry],
 }
 
 /// A copy of a compacted log that no restore point names yet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct FinishedCopy {
-    pub(super) upload: FullLogUpload,
+pub(crate) struct FinishedCopy {
+    pub(crate) upload: FullLogUpload,
     /// The restore point at which the log ended where the copy does.
-    pub(super) at: MetadataOffset,
+    pub(crate) at: MetadataOffset,
     /// The log still has all tombstones that were appended since.
-    pub(super) is_recent: bool,
+    pub(crate) is_recent: bool,
 }
 
 /// What belongs into a restore point.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct PartitionPlan {
+pub(crate) struct PartitionPlan {
     /// The records to upload. Empty if none are missing.
-    pub(super) increment: Range<Offset>,
+    pub(crate) increment: Range<Offset>,
     /// Segments will never have some records of the last restore point, so its increments must be kept.
-    pub(super) needs_old_increments: bool,
+    pub(crate) needs_old_increments: bool,
     /// Once the restore point is stored.
-    pub(super) progress: PartitionProgress,
+    pub(crate) progress: PartitionProgress,
 }
 
 /// What the leader remembers of the last restore point that was stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct PartitionProgress {
-    pub(super) stored: PartitionEnd,
+pub(crate) struct PartitionProgress {
+    pub(crate) stored: PartitionEnd,
     /// Increments up to this restore point have no records from this offset on.
     mark: (MetadataOffset, Offset),
     /// How far segments had the log then. `None` if another leader has planned that restore point.
@@ -49,7 +49,7 @@ pub(super) struct PartitionProgress {
 }
 
 impl PartitionProgress {
-    pub(super) fn after(index: MetadataOffset, stored: PartitionEnd) -> Self {
+    pub(crate) fn after(index: MetadataOffset, stored: PartitionEnd) -> Self {
         PartitionProgress {
             mark: (index, stored.end),
             stored,
@@ -129,7 +129,7 @@ impl LogAtPoint<'_> {
 }
 
 /// A partition whose owner does not want a backup. It is restored as an empty log.
-pub(super) fn plan_left_out(at: MetadataOffset, end: Offset) -> PartitionPlan {
+pub(crate) fn plan_left_out(at: MetadataOffset, end: Offset) -> PartitionPlan {
     PartitionPlan {
         increment: end..end,
         needs_old_increments: true,
@@ -138,7 +138,7 @@ pub(super) fn plan_left_out(at: MetadataOffset, end: Offset) -> PartitionPlan {
 }
 
 /// A partition whose segments are uploaded. `previous` has the index of its restore point.
-pub(super) fn plan_segmented(
+pub(crate) fn plan_segmented(
     previous: Option<(MetadataOffset, &PartitionProgress)>,
     at: MetadataOffset,
     log: &LogAtPoint<'_>,
@@ -182,7 +182,7 @@ pub(super) fn plan_segmented(
 
 /// A compacted partition, which has no segments. Its increment begins after the last restore point, or after a copy of
 /// the log. Pass `previous` only if the log has all tombstones since then.
-pub(super) fn plan_compacted(
+pub(crate) fn plan_compacted(
     previous: Option<&PartitionProgress>,
     id: RestorePointId,
     log: &LogAtPoint<'_>,

@@ -6,9 +6,9 @@ use std::time::Duration;
 use strom_types::{BrokerId, MetadataOffset, TopicIdPartition, WallMs};
 use thiserror::Error;
 
-use super::names::RestorePointId;
-use super::report::PartReport;
-use super::restore_point::{KeptIncrements, PartitionEnd, RestorePoint};
+use crate::names::RestorePointId;
+use crate::report::PartReport;
+use crate::restore_point::{KeptIncrements, PartitionEnd, RestorePoint};
 
 /// Each restore point lists the kept increments. With more ranges, the oldest ones are joined.
 const KEPT_RANGES_MAX: usize = 200;
@@ -32,7 +32,7 @@ pub struct RestorePointHead {
     pub interval: Duration,
     /// `strom.backup.retention.ms`.
     pub retention: Duration,
-    /// See [`BackupNeeds::first_increment`](super::BackupNeeds::first_increment).
+    /// See [`BackupNeeds::first_increment`](crate::BackupNeeds::first_increment).
     pub first_needed: MetadataOffset,
 }
 
@@ -136,7 +136,7 @@ mod tests {
     use strom_types::TopicId;
 
     use super::*;
-    use crate::backup::ReportedPartition;
+    use crate::ReportedPartition;
 
     fn key(topic: u8) -> TopicIdPartition {
         TopicIdPartition::new(TopicId::from_bytes([topic; 16]), 0)

@@ -4,7 +4,7 @@ use strom_types::{BrokerId, TopicId};
 use uuid::Uuid;
 
 use super::*;
-use crate::backup::{FullLogUpload, IncrementsId, KeptIncrements};
+use crate::{FullLogUpload, IncrementsId, KeptIncrements};
 
 const TERMS: ExpiryTerms = ExpiryTerms {
     retention: Duration::from_millis(35),

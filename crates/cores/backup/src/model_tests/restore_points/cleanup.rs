@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::RETENTION;
-use crate::backup::model_tests::partition::number_of;
-use crate::backup::model_tests::world::World;
-use crate::backup::{BackupObjectId, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
+use crate::model_tests::partition::number_of;
+use crate::model_tests::world::World;
+use crate::{BackupObjectId, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
 
 impl World {
     pub(super) fn expire(&mut self, broker: usize, newest: Arc<RestorePoint>) -> Option<()> {

@@ -6,18 +6,18 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_remote_log::epochs::EpochEntry;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 
-use super::held_log::{HeldLog, LogDetails, LogKind};
-use super::log_copies::CopyJob;
-use super::names::{IncrementsId, RestorePointId};
-use super::progress::{
+use crate::held_log::{HeldLog, LogDetails, LogKind};
+use crate::log_copies::CopyJob;
+use crate::names::{IncrementsId, RestorePointId};
+use crate::progress::{
     FinishedCopy, LogAtPoint, PartitionPlan, PartitionProgress, plan_compacted, plan_left_out, plan_segmented,
 };
-use super::report::{PartReport, ReportedPartition};
-use super::restore_point::{FullLogUpload, RestorePoint};
-use super::tombstones::TombstoneTimes;
-use crate::epochs::EpochEntry;
+use crate::report::{PartReport, ReportedPartition};
+use crate::restore_point::{FullLogUpload, RestorePoint};
+use crate::tombstones::TombstoneTimes;
 
 /// A backlog is reduced to this fraction of its limit, which leaves room for the records that arrive meanwhile.
 const BACKLOG_FRACTION: u64 = 8;
@@ -38,17 +38,17 @@ pub struct BackupLimits {
 
 /// What a leader remembers of its partition. It is valid in one leader epoch.
 #[derive(Debug)]
-pub(super) struct LedProgress {
-    pub(super) held: HeldLog,
-    pub(super) progress: PartitionProgress,
+pub(crate) struct LedProgress {
+    pub(crate) held: HeldLog,
+    pub(crate) progress: PartitionProgress,
 }
 
 /// The restore point that the plan continues. The default is none.
 #[derive(Default)]
-pub(super) struct PlannerBasis {
-    pub(super) stored: Option<RestorePointId>,
-    pub(super) progress: Arc<BTreeMap<TopicIdPartition, LedProgress>>,
-    pub(super) previous: Option<Arc<RestorePoint>>,
+pub(crate) struct PlannerBasis {
+    pub(crate) stored: Option<RestorePointId>,
+    pub(crate) progress: Arc<BTreeMap<TopicIdPartition, LedProgress>>,
+    pub(crate) previous: Option<Arc<RestorePoint>>,
 }
 
 #[derive(Debug)]
@@ -62,7 +62,7 @@ struct PlannedPartition {
     movable_bytes: u64,
 }
 
-/// Created by [`Participant::planner`](super::Participant::planner).
+/// Created by [`Participant::planner`](crate::Participant::planner).
 pub struct Planner {
     limits: BackupLimits,
     basis: PlannerBasis,
@@ -76,7 +76,7 @@ pub struct Backlog {
     pub bytes: u64,
     /// Upload the active segments of these partitions now.
     pub segments: Vec<TopicIdPartition>,
-    /// See [`Participant::begin_copy`](super::Participant::begin_copy).
+    /// See [`Participant::begin_copy`](crate::Participant::begin_copy).
     pub copies: Vec<CopyJob>,
 }
 
@@ -107,7 +107,7 @@ pub struct Increment {
 }
 
 impl Planner {
-    pub(super) fn new(
+    pub(crate) fn new(
         limits: BackupLimits,
         id: RestorePointId,
         basis: PlannerBasis,
@@ -329,7 +329,7 @@ impl PlannedPart {
         }
     }
 
-    pub(super) fn into_progress(self) -> BTreeMap<TopicIdPartition, LedProgress> {
+    pub(crate) fn into_progress(self) -> BTreeMap<TopicIdPartition, LedProgress> {
         let progress = self.partitions.into_iter().map(|(key, one)| {
             let (held, progress) = (one.held, one.plan.progress);
             (key, LedProgress { held, progress })

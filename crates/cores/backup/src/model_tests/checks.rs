@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use strom_remote_log::model_store::{NO_RECORD, nothing_is_left_over};
 use strom_types::TopicIdPartition;
 
 use super::partition::{Records, Snapshot, is_tombstone, key_of, number_of};
 use super::world::World;
-use crate::backup::{LogKind, LogPiece, PieceObject, RestorePoint, StoredSection, assemble};
-use crate::model_store::{NO_RECORD, nothing_is_left_over};
+use crate::{LogKind, LogPiece, PieceObject, RestorePoint, StoredSection, assemble};
 
 pub(super) type Verdict = Result<(), String>;
 

@@ -9,18 +9,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_remote_log::epochs::EpochEntry;
+use strom_remote_log::model_store::RECORD_BYTES;
+use strom_remote_log::{Event, RemoteLog};
 use strom_types::{BrokerId, MetadataOffset, Offset, TopicIdPartition, WallMs};
 
 use super::partition::{Partition, Snapshot, number_of};
 use super::world::{CONTROLLER_CLOCK, STORE_CLOCK, World};
-use crate::backup::{
+use crate::{
     Backlog, BackupLimits, BackupNeeds, BackupUse, CollectedParts, CopyJob, FullLogUpload, IncrementSection,
     IncrementsId, LogDetails, PartReport, Participant, PlannedPart, PreviousPoint, RestorePoint,
     RestorePointHead, RestorePointId, TombstoneTimes,
 };
-use crate::epochs::EpochEntry;
-use crate::model_store::RECORD_BYTES;
-use crate::{Event, RemoteLog};
 
 const RETENTION: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_secs(3);

@@ -36,10 +36,10 @@ pub trait LogDetails {
     fn bytes(&self, offsets: Range<Offset>) -> Result<u64, Self::Error>;
     /// Only the records below it can be uploaded as segments.
     fn last_stable_offset(&self) -> Offset;
-    /// See [`RemoteLog::segments_reach`](crate::RemoteLog::segments_reach).
+    /// See [`RemoteLog::segments_reach`](strom_remote_log::RemoteLog::segments_reach).
     fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset;
-    /// See [`RemoteLog::gaps_end`](crate::RemoteLog::gaps_end).
+    /// See [`RemoteLog::gaps_end`](strom_remote_log::RemoteLog::gaps_end).
     fn gaps_end(&self) -> Offset;
-    /// See [`LocalLog::compacted_end`](crate::LocalLog::compacted_end).
+    /// See [`LocalLog::compacted_end`](strom_remote_log::LocalLog::compacted_end).
     fn compacted_end(&self) -> Offset;
 }
