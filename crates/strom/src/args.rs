@@ -6,7 +6,7 @@ use clap::{Args, Parser, Subcommand};
 use strom_console::{
     Address, Bootstrap, ClientConfig, ClientSecurity, ClusterFile, ConnectAddress, Mask, Properties,
 };
-use strom_runtime::host_port::HostPort;
+use strom_settings::HostPort;
 
 use crate::completion::{CompleteArgs, CompletionArgs};
 

@@ -6,11 +6,10 @@ use std::net::SocketAddr;
 use strom_console::{
     Config, ConnectCluster, Console, Gateways, OidcConfig, Properties, SchemaRegistry, UserSecurity,
 };
-use strom_runtime::admin::GatewayReports;
-use strom_runtime::config::{Settings, Sources, load};
-use strom_runtime::host_port::HostPort;
-use strom_runtime::telemetry::{self, TelemetryConfig};
-use strom_runtime::{Clock, Listeners, SecurityProtocol, Shutdown, bind, shutdown};
+use strom_settings::{HostPort, Listeners, SecurityProtocol, Settings, Sources, load};
+use strom_tasks::{Clock, Shutdown};
+use strom_telemetry::{GatewayReports, TelemetryConfig};
+use strom_transport::bind;
 use tokio::net::TcpListener;
 use tracing::warn;
 
@@ -31,9 +30,9 @@ async fn serve(args: ConsoleArgs) -> Result<(), ProcessError> {
     // The console is configured by its flags only. RUST_LOG sets the log level.
     let defaults = load(&Sources::default())?;
     let telemetry = TelemetryConfig::from_settings(&defaults, &settings::environment(), "strom-console");
-    let _telemetry = telemetry::init(&telemetry)?;
+    let _telemetry = strom_telemetry::init(&telemetry)?;
     let shutdown = Shutdown::new();
-    shutdown::listen_for_signals(shutdown.clone())?;
+    strom_tasks::listen_for_signals(shutdown.clone())?;
     let listener = bind(&args.listen).await.map_err(|error| {
         let message = format!("{}: {error}; choose another address with --listen", args.listen);
         io::Error::new(error.kind(), message)

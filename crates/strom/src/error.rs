@@ -4,8 +4,7 @@ use std::io;
 use std::process::ExitCode;
 
 use strom_node::{ConfigError, NodeError};
-use strom_runtime::config::LoadError;
-use strom_runtime::telemetry;
+use strom_settings::LoadError;
 use thiserror::Error;
 
 /// `EX_USAGE` of sysexits.h: the configuration is wrong, so a restart does not help.
@@ -21,7 +20,7 @@ pub(crate) enum ProcessError {
     #[error("cannot start: {0}")]
     Io(#[from] io::Error),
     #[error(transparent)]
-    Telemetry(#[from] telemetry::AlreadySet),
+    Telemetry(#[from] strom_telemetry::AlreadySet),
     #[error(transparent)]
     Node(#[from] NodeError),
 }

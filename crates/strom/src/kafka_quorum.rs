@@ -1,8 +1,7 @@
 //! Configures a cluster from Kafka's own keys: its services find each other at the addresses of Kafka's controllers.
 
 use strom_node::ConfigError;
-use strom_runtime::host_port::HostPort;
-use strom_runtime::{Listeners, Settings};
+use strom_settings::{HostPort, Listeners, Settings};
 
 const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -82,7 +81,7 @@ fn host_between_brokers(settings: &Settings, listeners: &Listeners) -> String {
 
 #[cfg(test)]
 mod tests {
-    use strom_runtime::config::{Sources, load};
+    use strom_settings::{Sources, load};
 
     use super::*;
 

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use strom_cli::{CheckedKey, ConfigReport, KeyVerdict, LocalNode, LocalNodeExaminer, NamedFile, Secrets};
 use strom_node::NodeConfig;
-use strom_runtime::Settings;
-use strom_runtime::config::{Assignment, Sources, Verdict, examine, is_secret};
+use strom_settings::{Assignment, Settings, Sources, Verdict, examine, is_secret};
 
 use crate::settings;
 

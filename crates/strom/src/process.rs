@@ -4,8 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use strom_node::{Environment, Node, NodeConfig};
-use strom_runtime::shutdown;
-use strom_runtime::telemetry::{self, TelemetryConfig};
+use strom_telemetry::TelemetryConfig;
 use tokio::runtime::Handle;
 
 use crate::args::Role;
@@ -42,7 +41,7 @@ async fn serve(
     control: Handle,
 ) -> Result<(), ProcessError> {
     let telemetry = TelemetryConfig::from_settings(&config.settings, &settings::environment(), "strom");
-    let telemetry = telemetry::init(&telemetry)?;
+    let telemetry = strom_telemetry::init(&telemetry)?;
     config.settings.log();
     precedence.log();
     let environment = Environment {
@@ -51,7 +50,7 @@ async fn serve(
         metrics_exporter: telemetry.metrics_exporter(),
         ..Environment::new(config.roles(), control)
     };
-    shutdown::listen_for_signals(environment.shutdown.clone())?;
+    strom_tasks::listen_for_signals(environment.shutdown.clone())?;
     let prints_startup_message = config.alone && config.gateway.is_some();
     let node_id = config.settings.node_id();
     let data_dir = config.data_dir.clone();

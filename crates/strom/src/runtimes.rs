@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use strom_runtime::Settings;
+use strom_settings::Settings;
 use tokio::runtime::{Builder, Runtime};
 use tracing::{debug, warn};
 

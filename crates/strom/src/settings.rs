@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use strom_node::NodeConfig;
-use strom_runtime::config::{Sources, load};
+use strom_settings::{Sources, load};
 
 use crate::args::{BrokerArgs, CommonArgs, ControllerArgs, GatewayArgs, Role, ServerArgs, StandaloneArgs};
 use crate::error::ProcessError;

@@ -83,7 +83,7 @@ fn an_advertised_listener_without_a_host_gets_the_machine_name() {
         Node::try_start(&["server"], "", &environment)
     });
     let broker = &node.brokers()[0];
-    assert_eq!(broker["host"], strom_runtime::machine_name());
+    assert_eq!(broker["host"], strom_settings::machine_name());
     assert_eq!(broker["port"], port);
 }
 

@@ -47,7 +47,7 @@ const RESTRICTED: &[(&str, &[&str])] = &[
     ("object_store", &["io/object-store"]),
     ("kube", &["tools/operator"]),
     ("k8s-openapi", &["tools/operator"]),
-    ("axum", &["base/runtime", "tools/console"]),
+    ("axum", &["base/telemetry", "base/transport", "tools/console"]),
     (
         "strom-log",
         &[

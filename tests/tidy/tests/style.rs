@@ -13,9 +13,10 @@ const LINE_CHARS_MAX: usize = 140;
 const BANNED: &[(&str, &str, &[&str])] = &[
     (
         "Instant::now()",
-        "pass strom_types::Mono in, or use strom_runtime's Clock",
+        "pass strom_types::Mono in, or use strom_tasks::Clock",
         &[
-            "base/runtime",
+            "base/tasks",
+            "base/transport",
             "io/grpc-client",
             "io/kafka-client",
             "io/log",
@@ -31,8 +32,8 @@ const BANNED: &[(&str, &str, &[&str])] = &[
     // log: the age of what recovery finds is judged by the wall clock.
     (
         "SystemTime::now()",
-        "use strom_runtime's Clock",
-        &["base/runtime", "tools/cli", "io/log"],
+        "use strom_tasks::Clock",
+        &["base/tasks", "tools/cli", "io/log"],
     ),
     (
         "parking_lot",
@@ -43,7 +44,7 @@ const BANNED: &[(&str, &str, &[&str])] = &[
     (
         "process::exit",
         "return an error to main",
-        &["strom", "base/runtime"],
+        &["strom", "base/tasks"],
     ),
     (
         " println!",
@@ -53,7 +54,7 @@ const BANNED: &[(&str, &str, &[&str])] = &[
     (
         " eprintln!",
         "log, or write to the output passed in",
-        &["strom", "tools/cli", "base/runtime", "testing/sim"],
+        &["strom", "tools/cli", "testing/sim"],
     ),
 ];
 

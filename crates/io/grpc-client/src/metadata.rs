@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use strom_metadata::Image;
 use strom_proto::convert::error_code;
 use strom_proto::status::from_status;
-use strom_runtime::shutdown::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{BrokerEpoch, ErrorCode, MetadataOffset, Mono};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};

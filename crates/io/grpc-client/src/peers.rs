@@ -9,7 +9,8 @@ use std::task::{Context, Poll};
 use http::{Request, Response};
 use strom_locks::{Mutex, RwLock};
 use strom_proto::local_channel::LocalChannel;
-use strom_runtime::{ConnectionTimeouts, Connector, Endpoint, InternalTls, trace_context};
+use strom_telemetry::trace_context;
+use strom_transport::{ConnectionTimeouts, Connector, Endpoint, InternalTls};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tonic::body::Body;
@@ -211,7 +212,8 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
-    use strom_runtime::{GrpcListener, Services, Shutdown};
+    use strom_tasks::Shutdown;
+    use strom_transport::{GrpcListener, Services};
     use tokio::runtime::Builder;
     use tokio::sync::watch;
     use tokio::task::JoinSet;

@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use strom_runtime::Endpoint;
+use strom_transport::Endpoint;
 use strom_types::Mono;
 
 use crate::WrongNode;

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use strom_metadata::HEALTH_LEVEL;
 use strom_proto::v1;
-use strom_runtime::admin::CertificateExpiries;
-use strom_runtime::{Clock, Shutdown, machine_name, random_id};
+use strom_settings::machine_name;
+use strom_tasks::{Clock, Shutdown, random_id};
+use strom_telemetry::CertificateExpiries;
 use strom_types::Mono;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

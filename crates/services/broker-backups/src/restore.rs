@@ -22,7 +22,7 @@ use std::time::Duration;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::restore_progress::RestoreProgress;
 use strom_metadata::{Image, TopicRestore};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::TopicIdPartition;
 
 use sources::BackupSources;

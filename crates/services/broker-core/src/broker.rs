@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strom_grpc_client::{ControllerClient, MetadataCache};
 use strom_log::LogDirs;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset};
 use tokio::sync::watch;
 

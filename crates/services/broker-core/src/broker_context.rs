@@ -10,7 +10,7 @@ use strom_grpc_client::{MetadataCache, MetadataChange};
 use strom_locks::RwLock;
 use strom_metadata::{Image, RestorePointImage};
 use strom_replication::{IsrChange, Lease, TimeWithLease};
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition};
 use tokio::sync::{mpsc, watch};
 

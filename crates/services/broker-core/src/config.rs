@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use strom_config::{BrokerLayers, ConfigMap, RemoteLimits, Scope, registry};
-use strom_runtime::{Settings, memory_limit};
+use strom_settings::{Settings, memory_limit};
 use strom_types::datetime::parse;
 use strom_types::{BrokerId, WallMs};
 use thiserror::Error;
@@ -151,7 +151,7 @@ fn buffer_bytes(share: u64, least: u64, most: u64) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use strom_runtime::config::{Sources, load};
+    use strom_settings::{Sources, load};
 
     use super::*;
 

@@ -19,7 +19,7 @@ use std::thread::available_parallelism;
 
 use http::{Request, Response};
 use strom_proto::splice::{self, SplicedMethods};
-use strom_runtime::Caller;
+use strom_transport::Caller;
 use tokio::sync::Semaphore;
 use tonic::body::Body;
 

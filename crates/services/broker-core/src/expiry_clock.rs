@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use strom_locks::Mutex;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{Mono, WallMs};
 use tracing::{info, warn};
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use strom_groups::{Coordinator as Groups, Event, Reply, RequestId};
 use strom_locks::Mutex;
-use strom_runtime::Settings;
+use strom_settings::Settings;
 use strom_types::{BrokerId, ErrorCode, GROUP_METADATA_TOPIC, TopicIdPartition};
 
 use crate::broker_context::{Images, PartitionEvent};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use strom_locks::RwLock;
 use strom_log::{CompletedMutation, LogError, LogListener};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{Offset, TopicIdPartition};
 use tokio::sync::Notify;
 use tracing::error;

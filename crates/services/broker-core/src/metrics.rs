@@ -90,7 +90,7 @@ impl Default for HoldSeconds {
 }
 
 impl Metrics {
-    pub fn new(registry: &strom_runtime::Metrics) -> Self {
+    pub fn new(registry: &strom_telemetry::Metrics) -> Self {
         let metrics = Metrics::default();
         registry.register(|registry| metrics.inner.register(registry));
         // So that the series exist from the start.

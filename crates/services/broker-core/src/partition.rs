@@ -36,7 +36,7 @@ use strom_config::TopicConfig;
 use strom_locks::{Mutex, MutexGuard};
 use strom_log::{Log, LogError};
 use strom_replication::{Event, FetchAnswer, MovingLog, Replica, ReplicaConfig, TimeWithLease};
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition, WallMs};
 
 pub use compaction_holds::CompactionHold;

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use strom_grpc_client::Peers;
 use strom_metadata::TRANSACTIONS_LEVEL;
 use strom_records::Compression;
-use strom_runtime::Settings;
+use strom_settings::Settings;
 use strom_transactions::{Coordinator, Event, Reply};
 use strom_types::{BrokerId, ErrorCode, GROUP_METADATA_TOPIC, RequestId, TopicId, TopicIdPartition};
 use tokio::sync::mpsc;

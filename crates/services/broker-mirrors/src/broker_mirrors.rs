@@ -15,7 +15,7 @@ use strom_kafka_client::offsets::Offsets;
 use strom_metadata::MirrorImage;
 use strom_metadata::MirrorPartitionState::{Copying, Promoting};
 use strom_proto::v1;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{ErrorCode, Offset};
 use tokio::task::JoinSet;
 use tracing::info;
@@ -36,7 +36,7 @@ pub struct BrokerMirrors {
 }
 
 impl BrokerMirrors {
-    pub fn new(broker: Broker, ends: EndOffsets, metrics: &strom_runtime::Metrics) -> Self {
+    pub fn new(broker: Broker, ends: EndOffsets, metrics: &strom_telemetry::Metrics) -> Self {
         let running = RunningMirrors::default();
         let collector = MirrorCollector {
             running: Arc::clone(&running),

@@ -9,7 +9,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use strom_broker_core::broker_context::Images;
 use strom_metadata::{Image, MirrorPartitionState};
-use strom_runtime::admin::SeriesWriter;
+use strom_telemetry::SeriesWriter;
 use strom_types::BrokerId;
 
 use crate::running::RunningMirrors;

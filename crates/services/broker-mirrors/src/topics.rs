@@ -17,7 +17,7 @@ use strom_metadata::MirrorPartitionState::{Copying, Promoting};
 use strom_metadata::{ConfigResource, Image, MirrorTopicImage, STANDBY_MIRRORS_LEVEL, TopicImage};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_runtime::random_id;
+use strom_tasks::random_id;
 use strom_types::{Mono, TopicId};
 use tokio::time::sleep;
 

@@ -30,8 +30,8 @@ use strom_proto::v1::share_group_coordinator_server::ShareGroupCoordinatorServer
 use strom_proto::v1::share_leader_server::ShareLeaderServer;
 use strom_proto::v1::streams_group_coordinator_server::StreamsGroupCoordinatorServer;
 use strom_proto::v1::transaction_coordinator_server::TransactionCoordinatorServer;
-use strom_runtime::admin::{CertificateExpiries, Report};
-use strom_runtime::{Clock, Health, OnFailure, Shutdown, TaskGroup, join};
+use strom_tasks::{Clock, OnFailure, Shutdown, TaskGroup, join};
+use strom_telemetry::{CertificateExpiries, Health, Report};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -72,7 +72,7 @@ const CONTROL_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub struct Environment {
     pub clock: Clock,
     pub health: Health,
-    pub metrics: strom_runtime::Metrics,
+    pub metrics: strom_telemetry::Metrics,
     pub peers: Peers,
     pub controller: ControllerClient,
     /// A separate small runtime for heartbeats, metadata and ISR changes, so that they do not wait for client

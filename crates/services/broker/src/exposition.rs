@@ -21,7 +21,7 @@ use strom_broker_core::remote_log::RemoteStorage;
 use strom_broker_core::restore_progress::RestoreProgress;
 use strom_log::{LogDirs, LogExtent};
 use strom_metadata::{Image, PartitionState};
-use strom_runtime::admin::{DiskTraffic, IdleShare, SeriesWriter};
+use strom_telemetry::{DiskTraffic, IdleShare, SeriesWriter};
 use strom_types::{BrokerId, Offset};
 use tokio::runtime::Handle;
 
@@ -47,7 +47,7 @@ struct BrokerCollector {
 
 /// Registers the broker's metrics with the process.
 pub(crate) fn register(
-    registry: &strom_runtime::Metrics,
+    registry: &strom_telemetry::Metrics,
     broker: &Broker,
     groups: GroupMetrics,
     ends: EndOffsets,

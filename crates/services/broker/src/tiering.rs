@@ -20,7 +20,7 @@ use strom_broker_core::tick_queue::TickQueue;
 use strom_config::TieredStorageConfig;
 use strom_locks::Mutex;
 use strom_remote_log::{Effect, Event, LeaderTime};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{LeaderEpoch, TopicIdPartition};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;

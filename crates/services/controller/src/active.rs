@@ -17,7 +17,7 @@ use prost::Message;
 use strom_metadata::{Answer, CoreConfig, CoreEvent, RequestId, unconfirmed_heartbeat};
 use strom_proto::v1;
 use strom_raft_node::{ProposeError, RaftHandle, RaftRole, RaftStatus};
-use strom_runtime::{Clock, Shutdown};
+use strom_tasks::{Clock, Shutdown};
 use strom_types::Mono;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;

@@ -9,7 +9,9 @@ use strom_proto::v1::controller_server::ControllerServer;
 use strom_proto::v1::security_server::SecurityServer;
 use strom_raft_node::transport::grpc::{GrpcTransport, service as raft_service};
 use strom_raft_node::{RaftConfig, RaftHandle, RaftNode};
-use strom_runtime::{Clock, Health, InternalTls, Shutdown, TaskGroup};
+use strom_tasks::{Clock, Shutdown, TaskGroup};
+use strom_telemetry::Health;
+use strom_transport::InternalTls;
 use strom_types::NodeId;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -41,7 +43,7 @@ const STREAMS_END_MAX: Duration = Duration::from_secs(1);
 pub struct Environment {
     pub clock: Clock,
     pub health: Health,
-    pub metrics: strom_runtime::Metrics,
+    pub metrics: strom_telemetry::Metrics,
     /// TLS for connections to the other controllers.
     pub tls: Option<InternalTls>,
 }

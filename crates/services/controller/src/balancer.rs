@@ -12,7 +12,7 @@ use strom_locks::Mutex;
 use strom_metadata::{Balancer, BalancerMove, Command, ControllerSettings, Image};
 use strom_proto::v1;
 use strom_raft_node::{RaftHandle, RaftRole, RaftStatus};
-use strom_runtime::{Clock, Shutdown};
+use strom_tasks::{Clock, Shutdown};
 use strom_types::{BrokerId, Mono};
 use tokio::sync::watch;
 use tokio::task::{JoinError, spawn_blocking};
@@ -34,7 +34,7 @@ pub(crate) struct BalancerHandle {
 }
 
 impl BalancerHandle {
-    pub(crate) fn new(registry: &strom_runtime::Metrics) -> Self {
+    pub(crate) fn new(registry: &strom_telemetry::Metrics) -> Self {
         let handle = BalancerHandle {
             reports: Arc::default(),
             status: watch::Sender::new(None),

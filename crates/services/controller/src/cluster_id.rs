@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-use strom_runtime::random_id;
+use strom_tasks::random_id;
 use strom_types::kafka_uuid;
 
 use crate::error::BuildError;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use strom_metadata::{ControllerSettings, CoreConfig, FeatureRange, SUPPORTED_FEATURES};
-use strom_runtime::Settings;
+use strom_settings::Settings;
 use strom_types::NodeId;
 
 /// Settings of one controller. `docs/reference/configuration.md` lists the keys.

@@ -35,7 +35,7 @@ use strom_proto::convert::{error_code, service_error};
 use strom_proto::status::to_status;
 use strom_proto::v1;
 use strom_raft_node::RaftHandle;
-use strom_runtime::{Clock, TaskGroup};
+use strom_tasks::{Clock, TaskGroup};
 use strom_types::{ErrorCode, NodeId};
 use tonic::{Response, Status};
 

@@ -8,7 +8,7 @@ use strom_proto::v1;
 use strom_proto::v1::change_quorum_request::Kind;
 use strom_raft_node::transport::grpc::GrpcTransport;
 use strom_raft_node::{QuorumDescription, RaftHandle, RaftId};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::NodeId;
 use tracing::{info, warn};
 

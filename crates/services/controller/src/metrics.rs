@@ -13,8 +13,8 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use strom_metadata::{Image, RestorePointStatus};
 use strom_raft_node::{QuorumDescription, RaftHandle, RaftRole, RaftStatus};
-use strom_runtime::Clock;
-use strom_runtime::admin::{GrowthRate, SeriesWriter};
+use strom_tasks::Clock;
+use strom_telemetry::{GrowthRate, SeriesWriter};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -45,7 +45,7 @@ struct Commits {
 
 impl Metrics {
     pub(crate) fn new(
-        registry: &strom_runtime::Metrics,
+        registry: &strom_telemetry::Metrics,
         log: MetadataLog,
         raft: RaftHandle,
         clock: Clock,

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use strom_metadata::RestorePointStatus;
 use strom_raft_node::RaftHandle;
-use strom_runtime::{Health, Shutdown};
+use strom_tasks::Shutdown;
+use strom_telemetry::Health;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -112,7 +113,7 @@ mod tests {
 
     use strom_raft_node::transport::NoPeers;
     use strom_raft_node::{RaftConfig, RaftNode};
-    use strom_runtime::Clock;
+    use strom_tasks::Clock;
     use strom_types::NodeId;
 
     use super::*;

@@ -15,8 +15,9 @@ use strom_grpc_client::{
 };
 use strom_metadata::{CoreConfig, SUPPORTED_FEATURES};
 use strom_proto::v1;
-use strom_runtime::admin::BuildInfo;
-use strom_runtime::{Clock, Health, Metrics, Settings, Shutdown};
+use strom_settings::Settings;
+use strom_tasks::{Clock, Shutdown};
+use strom_telemetry::{BuildInfo, Health, Metrics};
 use strom_types::{BrokerId, ErrorCode, NodeId};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};

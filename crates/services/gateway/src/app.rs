@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use futures::future::try_join;
 use strom_grpc_client::{ControllerClient, MetadataCache, MetadataWatcher, Peers, StreamLimits};
-use strom_runtime::admin::{CertificateExpiries, GatewayReports};
-use strom_runtime::telemetry::{MetricsExporter, PastTraces};
-use strom_runtime::{Clock, Health, SecurityProtocol, Shutdown};
+use strom_settings::SecurityProtocol;
+use strom_tasks::{Clock, Shutdown};
+use strom_telemetry::{CertificateExpiries, GatewayReports, Health, MetricsExporter, PastTraces};
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
@@ -36,7 +36,7 @@ const COMPONENT: &str = "gateway";
 pub struct Environment {
     pub clock: Clock,
     pub health: Health,
-    pub metrics: strom_runtime::Metrics,
+    pub metrics: strom_telemetry::Metrics,
     /// Receives the gateway's reports.
     pub reports: GatewayReports,
     /// Where the admin server offers them.
@@ -256,7 +256,7 @@ fn register_reports(reports: &GatewayReports, gateway: &Arc<GatewayState>) {
     reports.backup.answer_later(move || backup_report(reader.clone()));
 }
 
-fn register_metrics(metrics: &strom_runtime::Metrics, gateway: &GatewayState) {
+fn register_metrics(metrics: &strom_telemetry::Metrics, gateway: &GatewayState) {
     let schemas = gateway.schema_registry();
     metrics.register(|registry| schemas.metrics.register(registry, schemas.topic.clone()));
     if gateway.config().reads_from_own_rack {
@@ -310,7 +310,7 @@ fn can_serve(metadata: &MetadataCache) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use strom_runtime::config::{Sources, load};
+    use strom_settings::{Sources, load};
 
     use super::*;
 

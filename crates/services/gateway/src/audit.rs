@@ -1,5 +1,5 @@
 //! The audit log: refused requests, failed logins, and changes of users, ACLs, quotas, configurations and schemas. Each
-//! event is one line of JSON (`strom_runtime::telemetry`) without secrets.
+//! event is one line of JSON (`strom-telemetry`) without secrets.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use strom_locks::Mutex;
 use strom_proto::v1;
-use strom_runtime::Clock;
-use strom_runtime::telemetry::AUDIT;
 use strom_security::acl::{Operation, ResourceType};
 use strom_security::authorizer::Client;
+use strom_tasks::Clock;
+use strom_telemetry::AUDIT;
 use strom_types::Mono;
 use tracing::info;
 

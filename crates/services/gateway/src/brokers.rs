@@ -23,7 +23,7 @@ use strom_proto::v1::share_leader_client::ShareLeaderClient;
 use strom_proto::v1::streams_group_coordinator_client::StreamsGroupCoordinatorClient;
 use strom_proto::v1::transaction_coordinator_client::TransactionCoordinatorClient;
 use strom_proto::v1::{DescribeGroupProgressReply, DescribeGroupProgressRequest};
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, Mono};
 use tonic::{Code, Response, Status};
 

@@ -4,8 +4,8 @@ use strom_history::{ClientEvent, ClientProblems};
 use strom_locks::Mutex;
 use strom_proto::v1::ClientProblem;
 use strom_proto::v1::client_problem::Kind;
-use strom_runtime::Clock;
 use strom_security::acl::Operation;
+use strom_tasks::Clock;
 
 use crate::login::LoginFailure;
 use crate::net::ConnectionInfo;

@@ -17,8 +17,8 @@ use strom_kafka_codec::messages::PushTelemetryRequest;
 use strom_locks::Mutex;
 use strom_metadata::Image;
 use strom_records::{Codec, CompressionError, decompress};
-use strom_runtime::Clock;
-use strom_runtime::telemetry::MetricsExporter;
+use strom_tasks::Clock;
+use strom_telemetry::MetricsExporter;
 use strom_types::{ErrorCode, kafka_uuid};
 use tokio::time::sleep;
 use tracing::debug;
@@ -57,7 +57,7 @@ impl ClientTelemetry {
         clock: Clock,
         bytes_max: usize,
         exporter: MetricsExporter,
-        registry: &strom_runtime::Metrics,
+        registry: &strom_telemetry::Metrics,
     ) -> Self {
         let tracked = Gauge::default();
         registry.register(|registry| {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use strom_config::{BrokerLayers, Effective};
 use strom_metadata::{ConfigResource, Image};
-use strom_runtime::Settings;
 use strom_security::InvalidPrincipal;
 use strom_security::authorizer::{Authorizer, parse_super_users};
+use strom_settings::Settings;
 
 const MIB: usize = 1024 * 1024;
 /// Clients' requests and replies may use the process's memory divided by this number.
@@ -102,7 +102,7 @@ impl GatewayConfig {
                 .unwrap_or(Duration::MAX / 4),
             partial_frame_grace: PARTIAL_FRAME_GRACE,
             send_timeout: SEND_TIMEOUT,
-            memory_bytes: share_of(strom_runtime::memory_limit()),
+            memory_bytes: share_of(strom_settings::memory_limit()),
             auto_create_topics: settings.bool("auto.create.topics.enable"),
             legacy_requests: settings.bool("strom.legacy.requests.enable"),
             telemetry_bytes_max: settings.size("telemetry.max.bytes"),
@@ -184,7 +184,7 @@ fn share_of(limit_bytes: u64) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use strom_runtime::config::{Sources, load};
+    use strom_settings::{Sources, load};
 
     use super::*;
 

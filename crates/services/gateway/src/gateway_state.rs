@@ -12,13 +12,13 @@ use strom_history::ClientEvent;
 #[cfg(test)]
 use strom_locks::Mutex;
 use strom_proto::v1::client_problem::Kind;
-use strom_runtime::SecurityProtocol;
-use strom_runtime::clock::Clock;
-use strom_runtime::telemetry::PastTraces;
 #[cfg(test)]
 use strom_security::acl::{Operation, ResourceType};
 use strom_security::authorizer::Authorizer;
 use strom_security::quota::QuotaKey;
+use strom_settings::SecurityProtocol;
+use strom_tasks::Clock;
+use strom_telemetry::PastTraces;
 use tokio::sync::Semaphore;
 
 use crate::audit::Audit;

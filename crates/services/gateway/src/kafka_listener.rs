@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use strom_metadata::DirectAddress;
-use strom_runtime::host_port::HostPort;
-use strom_runtime::{SecurityProtocol, Settings};
+use strom_settings::{HostPort, SecurityProtocol, Settings};
 use strom_types::BrokerId;
 use tokio::net::TcpListener;
 

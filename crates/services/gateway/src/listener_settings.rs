@@ -4,7 +4,7 @@
 #[cfg(test)]
 use std::{cell::RefCell, collections::BTreeSet, rc::Rc};
 
-use strom_runtime::{SecurityProtocol, Settings};
+use strom_settings::{SecurityProtocol, Settings};
 
 #[derive(Clone)]
 pub(crate) struct ListenerSettings<'a> {
@@ -122,7 +122,7 @@ pub(crate) fn keys_of_unknown_listeners<'a>(settings: &'a Settings, listeners: &
 
 #[cfg(test)]
 mod tests {
-    use strom_runtime::config::{Sources, load};
+    use strom_settings::{Sources, load};
 
     use super::*;
 

@@ -18,9 +18,9 @@ use strom_certificates::former_subject;
 use strom_kafka_codec::ApiKey;
 use strom_locks::Mutex;
 use strom_metadata::Image;
-use strom_runtime::Clock;
 use strom_security::Principal;
 use strom_security::authorizer::{Client, FormerName};
+use strom_tasks::Clock;
 use strom_types::{ErrorCode, Mono, WallMs};
 use thiserror::Error;
 

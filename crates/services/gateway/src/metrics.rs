@@ -18,8 +18,8 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use strom_kafka_codec::ApiKey;
 use strom_locks::Mutex;
-use strom_runtime::Clock;
-use strom_runtime::admin::{GrowthRate, IdleShare};
+use strom_tasks::Clock;
+use strom_telemetry::{GrowthRate, IdleShare};
 use strom_types::Mono;
 use tokio::runtime::Handle;
 use tracing::warn;
@@ -114,7 +114,7 @@ impl Inner {
 }
 
 impl Metrics {
-    pub(crate) fn new(registry: &strom_runtime::Metrics, clock: Clock) -> Self {
+    pub(crate) fn new(registry: &strom_telemetry::Metrics, clock: Clock) -> Self {
         let inner = Arc::new(Inner {
             request_bytes: Counter::default(),
             reply_bytes: Counter::default(),

@@ -9,8 +9,8 @@ use std::time::Duration;
 use strom_locks::Mutex;
 use strom_metadata::Image;
 use strom_proto::v1;
-use strom_runtime::Settings;
 use strom_security::quota::{Limit, QuotaKey, QuotaScope, Rate, TokenBucket, Windows};
+use strom_settings::Settings;
 use strom_types::Mono;
 
 /// Maximum number of quotas in a report. The most used ones are reported.

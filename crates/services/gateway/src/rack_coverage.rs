@@ -7,7 +7,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use strom_grpc_client::MetadataCache;
 use strom_metadata::{GatewayImage, Image};
-use strom_runtime::admin::SeriesWriter;
+use strom_telemetry::SeriesWriter;
 
 /// The gateways behind the bootstrap address. Those with a direct address count only if the cluster has no others.
 pub(crate) fn bootstrap_gateways(image: &Image) -> impl Iterator<Item = &GatewayImage> {

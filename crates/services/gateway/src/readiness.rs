@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::select_ok;
 use strom_proto::v1;
-use strom_runtime::Health;
+use strom_telemetry::Health;
 use tokio::time::sleep;
 
 use crate::gateway_state::GatewayState;

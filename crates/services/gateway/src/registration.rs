@@ -101,7 +101,7 @@ async fn hold_registration(
 
 #[cfg(test)]
 mod tests {
-    use strom_runtime::{SecurityProtocol, Settings};
+    use strom_settings::{SecurityProtocol, Settings};
     use tokio::net::TcpListener;
 
     use super::*;

@@ -7,7 +7,7 @@ mod topic;
 
 use std::sync::Arc;
 
-use strom_runtime::SecurityProtocol;
+use strom_settings::SecurityProtocol;
 
 use self::metrics::SchemaMetrics;
 use self::parsed_schemas::ParsedSchemas;

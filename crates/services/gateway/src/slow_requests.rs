@@ -16,8 +16,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use strom_kafka_codec::ApiKey;
 use strom_locks::Mutex;
-use strom_runtime::Clock;
-use strom_runtime::telemetry::PastTraces;
+use strom_tasks::Clock;
+use strom_telemetry::PastTraces;
 use strom_types::Mono;
 
 pub(crate) use peer_clock::PeerClock;

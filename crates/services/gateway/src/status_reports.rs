@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use strom_grpc_client::StatusReporter;
 use strom_proto::v1;
-use strom_runtime::Shutdown;
-use strom_runtime::admin::CertificateExpiries;
+use strom_tasks::Shutdown;
+use strom_telemetry::CertificateExpiries;
 
 use crate::gateway_state::GatewayState;
 

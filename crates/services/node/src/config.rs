@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use strom_broker::BrokerConfig;
 use strom_controller::ControllerConfig;
 use strom_gateway::{GatewayConfig, ListenerSecurityError, check_listener};
-use strom_runtime::endpoint::EndpointError;
-use strom_runtime::host_port::{AddressError, HostPort};
-use strom_runtime::listeners::{DIRECT_LISTENERS, ListenerError, SCHEMA_REGISTRY_LISTENER};
-use strom_runtime::tls::TlsError;
-use strom_runtime::{Endpoint, InternalTls, Listener, Listeners, SecurityProtocol, Settings};
+use strom_settings::{
+    AddressError, DIRECT_LISTENERS, HostPort, Listener, ListenerError, Listeners, SCHEMA_REGISTRY_LISTENER,
+    SecurityProtocol, Settings,
+};
+use strom_transport::{Endpoint, EndpointError, InternalTls, TlsError};
 use strom_types::{BrokerId, NodeId};
 use thiserror::Error;
 
@@ -291,7 +291,7 @@ fn set_node_id(settings: &mut Settings, controller_dir: &Path) {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use strom_runtime::config::{Sources, load};
+    use strom_settings::{Sources, load};
 
     use super::*;
 

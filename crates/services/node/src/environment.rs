@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use strom_runtime::admin::{BuildInfo, GatewayReports, Report};
-use strom_runtime::telemetry::{LogFilter, MetricsExporter, PastTraces};
-use strom_runtime::{Clock, Health, Metrics, Shutdown};
+use strom_tasks::{Clock, Shutdown};
+use strom_telemetry::{
+    BuildInfo, GatewayReports, Health, LogFilter, Metrics, MetricsExporter, PastTraces, Report,
+};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 

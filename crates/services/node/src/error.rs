@@ -3,7 +3,7 @@
 use std::io;
 
 use strom_broker::BrokerError;
-use strom_runtime::supervisor::SupervisorError;
+use strom_tasks::SupervisorError;
 use thiserror::Error;
 
 #[derive(Debug, Error)]

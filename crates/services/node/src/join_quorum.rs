@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strom_controller::Admission;
 use strom_grpc_client::{CallError, ControllerClient, Peers, RetrySafety};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::ErrorCode;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use strom_grpc_client::ControllerClient;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use tokio::time::sleep;
 use tracing::warn;
 

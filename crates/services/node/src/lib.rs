@@ -6,6 +6,19 @@
 //!                                                       and stop in the reverse one
 //! ```
 //! Roles in the same process call each other directly, and those in other processes by gRPC.
+//!
+//! A process starts like this:
+//!
+//! ```text
+//! settings = strom_settings::load(sources)?   fails with all mistakes and their sources
+//! guard    = strom_telemetry::init(..)?       sets the only global state, the tracing subscriber
+//! settings.log()                              logs what is set and what has no effect
+//! shutdown = Shutdown::new(); listen_for_signals(shutdown.clone())?
+//! bind all listeners, then
+//! supervisor.stage("gateway") / ("broker") / ("controller") / ("grpc") / ("admin")   stop in this order
+//! health.set_started()
+//! supervisor.run(deadline)                    waits for the shutdown, then stops the stages
+//! ```
 
 mod config;
 mod environment;

@@ -5,10 +5,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use strom_gateway::{KafkaListener, SchemaRegistryListener};
-use strom_runtime::admin::Admin;
-use strom_runtime::host_port::HostPort;
-use strom_runtime::listeners::SCHEMA_REGISTRY_LISTENER;
-use strom_runtime::{GrpcListener, OnFailure, Supervisor, TaskGroup};
+use strom_settings::{HostPort, SCHEMA_REGISTRY_LISTENER};
+use strom_tasks::{OnFailure, Supervisor, TaskGroup};
+use strom_telemetry::Admin;
+use strom_transport::GrpcListener;
 use tokio::net::TcpListener;
 use tracing::{info, warn};
 
@@ -215,7 +215,7 @@ async fn bind_or_move(
 }
 
 async fn bind(address: &HostPort) -> Result<TcpListener, NodeError> {
-    let bound = strom_runtime::bind(address).await;
+    let bound = strom_transport::bind(address).await;
     bound.map_err(|source| NodeError::Bind {
         address: address.to_string(),
         source,
@@ -227,7 +227,7 @@ mod tests {
     use std::convert::Infallible;
     use std::sync::mpsc::channel;
 
-    use strom_runtime::Shutdown;
+    use strom_tasks::Shutdown;
 
     use super::*;
     use crate::config::tests::config;

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use strom_gateway::GatewayConfig;
-use strom_runtime::Endpoint;
-use strom_runtime::listeners::{DIRECT_LISTENERS, SCHEMA_REGISTRY_LISTENER};
+use strom_settings::{DIRECT_LISTENERS, SCHEMA_REGISTRY_LISTENER};
+use strom_transport::Endpoint;
 use strom_types::{BrokerId, NodeId};
 use tempfile::TempDir;
 

@@ -4,8 +4,8 @@ use std::fs::write;
 use std::path::{Path, PathBuf};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType};
-use strom_runtime::InternalTls;
-use strom_runtime::config::{Sources, load};
+use strom_settings::{Sources, load};
+use strom_transport::InternalTls;
 use strom_types::Identity;
 
 /// A certificate authority, which writes its certificates to one directory.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use strom_gateway::GatewayConfig;
 use strom_node::{ConfigError, Environment, Node, NodeConfig, NodeError};
-use strom_runtime::Endpoint;
-use strom_runtime::config::{LoadError, Sources, load};
+use strom_settings::{LoadError, Sources, load};
+use strom_transport::Endpoint;
 use strom_types::{BrokerId, Identity, NodeId};
 use thiserror::Error;
 

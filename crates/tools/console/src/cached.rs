@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_locks::Mutex;
-use strom_runtime::{Clock, join};
+use strom_tasks::{Clock, join};
 use strom_types::Mono;
 use tokio::time::timeout;
 

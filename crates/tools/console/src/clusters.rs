@@ -8,7 +8,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use strom_runtime::{Clock, Shutdown};
+use strom_tasks::{Clock, Shutdown};
 use tower::ServiceExt;
 
 use crate::app::App;

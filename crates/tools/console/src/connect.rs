@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_http_clients::RestError;
 use strom_http_clients::connect::{ConnectCluster, ConnectOverview};
 use strom_locks::Mutex;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use tokio::time::timeout;
 
 use crate::cached::Cached;

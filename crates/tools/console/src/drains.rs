@@ -8,7 +8,7 @@ use serde::Serialize;
 use strom_kafka_client::reassign::{Obstacle, Plan, ROUND, cordon, drain, survey};
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_locks::Mutex;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::ErrorCode;
 use tokio::time::sleep;
 

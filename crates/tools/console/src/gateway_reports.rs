@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use strom_http_clients::Limits;
 use strom_http_clients::admin::{self, AdminError};
 use strom_kafka_client::Address;
-use strom_runtime::admin::{GatewayReports, Report};
+use strom_telemetry::{GatewayReports, Report};
 use tokio::net::lookup_host;
 
 use crate::error::{ApiError, ErrorKind};

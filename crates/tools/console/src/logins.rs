@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use strom_locks::Mutex;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::Mono;
 use uuid::Uuid;
 

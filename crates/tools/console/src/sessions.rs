@@ -7,7 +7,7 @@ use std::time::Duration;
 use strom_examiner::{Examination, Examiner};
 use strom_kafka_client::cluster::QUORUM_TIMEOUT;
 use strom_kafka_client::{Client, ClientSecurity, Options};
-use strom_runtime::{Clock, Shutdown};
+use strom_tasks::{Clock, Shutdown};
 use strom_types::ErrorCode;
 use tokio::sync::Semaphore;
 

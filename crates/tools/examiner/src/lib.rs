@@ -24,7 +24,7 @@ use strom_kafka_client::cluster::{
 };
 use strom_kafka_client::{Client, KafkaError, Options, TopicView};
 use strom_proto::v1::HealthReport;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use tokio::sync::Mutex;
 
 use self::connections::Connections;

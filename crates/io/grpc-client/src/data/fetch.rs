@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use strom_proto::splice::{Payload, SplicedMessage};
 use strom_proto::v1::{FetchHead, FetchQuery, FetchRequestHead, fetch_request_head::Request};
-use strom_runtime::trace_context;
+use strom_telemetry::trace_context;
 use tokio::sync::{Mutex, oneshot};
 use tonic::metadata::MetadataMap;
 

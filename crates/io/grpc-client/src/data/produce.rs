@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use strom_proto::splice::{self, Payload, SplicedMessage};
 use strom_proto::v1::{ProduceHead, ProduceReplyHead};
-use strom_runtime::trace_context;
+use strom_telemetry::trace_context;
 use tokio::sync::{Mutex, oneshot};
 use tonic::metadata::MetadataMap;
 use uuid::Uuid;

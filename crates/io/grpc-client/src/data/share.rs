@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use strom_proto::splice::{Payload, SplicedMessage};
 use strom_proto::v1::{ShareReplyHead, ShareRequestHead, ShareSessionEnd};
-use strom_runtime::trace_context;
+use strom_telemetry::trace_context;
 use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinHandle;
 use tonic::metadata::MetadataMap;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use strom_proto::v1::RaftEnvelope;
 use strom_proto::v1::raft_client::RaftClient;
-use strom_runtime::Connector;
+use strom_transport::Connector;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -8,7 +8,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use strom_backup::{CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
 use strom_metadata::{Image, TopicImage};
 use strom_remote_log::PartitionFolder;
-use strom_runtime::random_id;
+use strom_tasks::random_id;
 use strom_types::{MetadataOffset, TopicId, TopicIdPartition};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use strom_proto::v1;
 use strom_proto::v1::restore_point_command::Command;
 use strom_proto::v1::restore_point_report::Report;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;

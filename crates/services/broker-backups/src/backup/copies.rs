@@ -8,7 +8,7 @@ use strom_broker_core::partition::Partition;
 use strom_config::TieredStorageConfig;
 use strom_log::RecordHold;
 use strom_remote_log::PartitionFolder;
-use strom_runtime::random_id;
+use strom_tasks::random_id;
 use tracing::{info, warn};
 
 use super::Backup;

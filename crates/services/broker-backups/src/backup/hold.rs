@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_metadata::restore_point_hold_max;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_runtime::join;
+use strom_tasks::join;
 use strom_types::{MetadataOffset, Mono, TopicId, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;

@@ -7,7 +7,7 @@ use strom_broker_core::partition::Partition;
 use strom_log::RecordHold;
 use strom_object_store::{ObjectStore, Upload as ObjectUpload};
 use strom_remote_log::{SegmentId, SegmentIndexer, Upload};
-use strom_runtime::join;
+use strom_tasks::join;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, BackupError, PartitionLogs};
-use strom_runtime::random_id;
+use strom_tasks::random_id;
 use strom_types::TopicIdPartition;
 use strom_types::datetime::rfc3339;
 use tracing::{debug, error};

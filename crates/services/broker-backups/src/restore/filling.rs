@@ -9,7 +9,7 @@ use strom_backup_reader::{PartitionLog, PartitionLogs, StoredRecords};
 use strom_broker_core::append_backpressure::AppendBackpressure;
 use strom_log::{AppendError, FollowerAppend, Log, LogError, Mutation, ProducerState};
 use strom_records::{ControlMarker, MarkerKind, empty_batch, patch_in_place, with_copied_producers};
-use strom_runtime::{Clock, join};
+use strom_tasks::{Clock, join};
 use strom_types::{LeaderEpoch, Offset, WallMs};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;

@@ -15,7 +15,7 @@ use strom_log::Log;
 use strom_metadata::TopicRestore;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_runtime::join;
+use strom_tasks::join;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TRANSACTION_STATE_TOPIC, TopicIdPartition};
 use tokio::sync::OnceCell;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};

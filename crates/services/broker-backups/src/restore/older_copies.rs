@@ -10,7 +10,7 @@ use strom_broker_core::partition::{Ack, Partition, TxnMarker};
 use strom_log::ProducerState;
 use strom_metadata::{Image, TopicRestore};
 use strom_records::{ControlMarker, original_producer_id};
-use strom_runtime::join;
+use strom_tasks::join;
 use strom_types::{LeaderEpoch, TopicId, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};

@@ -13,7 +13,7 @@ use strom_broker_core::transactions::LastTransactionStates;
 use strom_log::{Log, LogError, ProducerState};
 use strom_metadata::{Image, RestoreOrigin};
 use strom_records::{ControlMarker, MarkerKind, original_producer_id};
-use strom_runtime::join;
+use strom_tasks::join;
 use strom_transactions::{
     Producer, RestoredCoordinators, RestoredOutcome, RestoredTransaction, TopicPartition,
 };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use strom_records::{BatchBuilder, BuildError, Compression, NO_SEQUENCE, NewRecord};
 use strom_replication::AcksState;
-use strom_runtime::LazySleep;
+use strom_tasks::LazySleep;
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use strom_runtime::join;
+use strom_tasks::join;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 

@@ -8,7 +8,7 @@ use strom_proto::local_channel::LocalChannel;
 use strom_proto::splice::{SplicedMessage, SplicedSender, SplicedStream};
 use strom_proto::v1::{FetchHead, FetchRequestHead, fetch_request_head::Request};
 use strom_replication::FetchBounds;
-use strom_runtime::LazySleep;
+use strom_tasks::LazySleep;
 use strom_types::{ErrorCode, Mono};
 use tokio::sync::mpsc;
 use tokio::time::Instant;

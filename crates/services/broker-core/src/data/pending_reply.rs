@@ -8,7 +8,7 @@ use strom_proto::splice::{Payload, SplicedMessage, SplicedSender};
 use strom_proto::v1::{
     LeaderHint, ProduceHead, ProducePartitionReply, ProduceReplyHead, ProduceTimes, RecordError,
 };
-use strom_runtime::{continued_span, trace_context};
+use strom_telemetry::{continued_span, trace_context};
 use strom_types::{BrokerId, ErrorCode, Mono};
 use tracing::Span;
 

@@ -12,7 +12,7 @@ use strom_proto::v1::{
 };
 use strom_records::ReceivedBatch;
 use strom_replication::Acks;
-use strom_runtime::Caller;
+use strom_transport::Caller;
 use strom_types::{ErrorCode, ProducerBatch, Role, TopicIdPartition};
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::{debug, warn};
@@ -37,7 +37,7 @@ pub(super) async fn serve(
     sender: SplicedSender<ProduceReplyHead>,
 ) {
     let fence = match stream_id.map(|stream_id| context.produce_streams.open(stream_id)) {
-        None => strom_runtime::Shutdown::new(),
+        None => strom_tasks::Shutdown::new(),
         Some(Some(fence)) => fence,
         Some(None) => return,
     };

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use http::HeaderMap;
 use strom_locks::Mutex;
 use strom_proto::splice::PRODUCE_STREAM_HEADER;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use uuid::Uuid;
 
 /// Number of senders to remember. Each gateway that was ever connected leaves one.

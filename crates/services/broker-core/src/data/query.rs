@@ -12,7 +12,7 @@ use strom_proto::v1::{
     LeaderHint,
 };
 use strom_replication::FetchBounds;
-use strom_runtime::continued_span;
+use strom_telemetry::continued_span;
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, TopicIdPartition};
 use tracing::Span;
 

@@ -4,7 +4,7 @@ use strom_groups::{
     Assignor, BoundedSetting, Config, ConsumerConfig, MigrationPolicy, ShareConfig, StreamsConfig,
 };
 use strom_records::{Codec, Compression};
-use strom_runtime::Settings;
+use strom_settings::Settings;
 
 use crate::config::deletes_old_data;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use strom_config::RemoteLimits;
 use strom_locks::Mutex;
 use strom_object_store::{Error, ErrorKind, ObjectStore};
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{LeaderEpoch, Mono, TopicIdPartition};
 use tokio::time::sleep;
 use tracing::{info, warn};

@@ -10,7 +10,7 @@ use strom_proto::splice::{self, Payload, SplicedMessage, SplicedSender, SplicedS
 use strom_proto::v1::{
     FollowerHead, FollowerHello, FollowerPosition, FollowerPositions, LeaderHead, follower_head::Message,
 };
-use strom_runtime::{LazySleep, Shutdown, join};
+use strom_tasks::{LazySleep, Shutdown, join};
 use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 use thiserror::Error;
 use tokio::sync::Notify;

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use strom_proto::splice::{Payload, SplicedMessage, SplicedSender};
 use strom_proto::v1::{LeaderHead, LeaderPartition};
 use strom_replication::{FollowerRead, SendAction, SendPosition};
-use strom_runtime::LazySleep;
+use strom_tasks::LazySleep;
 use strom_types::BrokerId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use strom_locks::Mutex;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{BrokerEpoch, BrokerId};
 use tokio::sync::OwnedMutexGuard;
 

@@ -9,7 +9,7 @@ use http::{Request, Response};
 use strom_grpc_client::{ControllerClient, Peers};
 use strom_metadata::ConfigResource;
 use strom_proto::splice::{self, SplicedMethods};
-use strom_runtime::{LazySleep, Shutdown};
+use strom_tasks::{LazySleep, Shutdown};
 use strom_types::BrokerId;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use strom_proto::splice::{Payload, SplicedMessage, SplicedSender, SplicedStream};
 use strom_proto::v1::{ShareReplyHead, ShareRequestHead, ShareSessionEnd};
-use strom_runtime::LazySleep;
 use strom_share_partitions::SessionEnd;
+use strom_tasks::LazySleep;
 use strom_types::{ErrorCode, Mono};
 use tokio::sync::mpsc;
 use tokio::time::Instant;

@@ -1,6 +1,6 @@
 //! Reads the transaction coordinators' configuration from the broker's settings.
 
-use strom_runtime::Settings;
+use strom_settings::Settings;
 use strom_transactions::Config;
 
 use crate::config::deletes_old_data;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_grpc_client::Peers;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_transactions::Event;
 use strom_types::{ProducerId, TopicIdPartition};
 use tokio::sync::mpsc;

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use strom_broker_core::broker::Broker;
 use strom_log::{LogDir, LogError};
 use strom_replication::Event;
-use strom_runtime::join;
+use strom_tasks::join;
 use strom_types::BrokerEpoch;
 use tokio::time::sleep;
 

@@ -24,7 +24,7 @@ use strom_broker_mirrors::BrokerMirrors;
 use strom_grpc_client::{MetadataWatcher, Peers};
 use strom_log::{LogDirConfig, LogDirs};
 use strom_object_store::ObjectStore;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::BrokerEpoch;
 use tokio::sync::{Notify, mpsc};
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use prometheus_client::metrics::gauge::Gauge;
 use strom_broker_core::metrics::Traffic;
 use strom_metadata::PartitionState;
-use strom_runtime::admin::MetricValue::{self, Counter, Share, Unknown};
-use strom_runtime::admin::{DiskTraffic, MetricRow, SeriesWriter};
+use strom_telemetry::MetricValue::{Counter, Share, Unknown};
+use strom_telemetry::{DiskTraffic, MetricRow, MetricValue, SeriesWriter};
 
 use super::{BrokerSnapshot, REPLICAS_MAX, Replica};
 

@@ -16,8 +16,8 @@ use strom_broker_core::end_offsets::{EndOffsets, EndRequest};
 use strom_broker_core::groups::Coordinators;
 use strom_groups::GroupProgress;
 use strom_proto::v1;
-use strom_runtime::Clock;
-use strom_runtime::admin::SeriesWriter;
+use strom_tasks::Clock;
+use strom_telemetry::SeriesWriter;
 use strom_types::Offset;
 use tokio::time::timeout;
 

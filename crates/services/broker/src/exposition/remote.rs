@@ -6,7 +6,7 @@ use std::fmt;
 use strom_broker_core::metrics::Traffic;
 use strom_object_store::{ErrorKind, RequestKind, StoreMetrics};
 use strom_remote_log::{Lag, RemoteLog};
-use strom_runtime::admin::SeriesWriter;
+use strom_telemetry::SeriesWriter;
 
 use super::{BrokerSnapshot, Replica};
 

@@ -12,7 +12,7 @@ use strom_proto::convert::{partition_key, service_error, topic_id_partition};
 use strom_proto::status::to_status;
 use strom_proto::v1::broker_control_server::BrokerControl;
 use strom_proto::v1::{self, PartitionKey};
-use strom_runtime::Caller;
+use strom_transport::Caller;
 use strom_types::{BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, Offset};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};

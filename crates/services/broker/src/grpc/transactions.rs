@@ -6,7 +6,7 @@ use strom_broker_core::transactions::Coordinators;
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::transaction_coordinator_server::TransactionCoordinator;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_transactions::{
     AddOffsetsToTxn, AddPartitionsToTxn, EndTxn, Event, IdPattern, InitProducerId, Partitions, Producer,
     Reply as CoreReply, TopicPartition, TransactionDescription, TransactionFilter, TransactionVersion,

@@ -7,7 +7,7 @@ use strom_grpc_client::{ALTER_PARTITION, ControllerClient, alter_partition_outco
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_replication::{Event, IsrChange, RecoveryState};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::ErrorCode;
 use tokio::sync::mpsc;
 

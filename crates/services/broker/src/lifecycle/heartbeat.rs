@@ -12,7 +12,7 @@ use strom_grpc_client::{
 use strom_log::LogDir;
 use strom_metadata::SUPPORTED_FEATURES;
 use strom_proto::v1;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{ErrorCode, MetadataOffset, Mono, NodeId};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};

@@ -25,7 +25,7 @@ use strom_log::LogDir;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_replication::MoveState;
-use strom_runtime::{Shutdown, join};
+use strom_tasks::{Shutdown, join};
 use strom_types::{Offset, TopicIdPartition};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};

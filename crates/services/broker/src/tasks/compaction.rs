@@ -17,7 +17,7 @@ use strom_log::{
     CompactionConfig, CompactionControl, CompactionError, CompactionMemory, CompactionStats, CompactionTerms,
 };
 use strom_metadata::COMPACTION_LEVEL;
-use strom_runtime::{Shutdown, join};
+use strom_tasks::{Shutdown, join};
 use strom_types::{Mono, TopicIdPartition};
 use tokio::task::{Id, JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};

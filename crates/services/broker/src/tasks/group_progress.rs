@@ -12,7 +12,7 @@ use strom_locks::Mutex;
 use strom_metadata::{HEALTH_LEVEL, Image};
 use strom_proto::v1;
 use strom_proto::v1::broker_group_progress_server::BrokerGroupProgress;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{Offset, TopicPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_metadata::{Image, PartitionState, replica_is_online};
-use strom_runtime::{Health, Shutdown};
+use strom_tasks::Shutdown;
+use strom_telemetry::Health;
 use strom_types::BrokerId;
 use tokio::sync::watch;
 use tokio::time::sleep;

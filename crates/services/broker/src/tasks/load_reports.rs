@@ -9,7 +9,7 @@ use strom_log::LogDir;
 use strom_metadata::BALANCER_LEVEL;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::debug;

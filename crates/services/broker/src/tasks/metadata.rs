@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_grpc_client::MetadataChange;
-use strom_runtime::{Shutdown, join};
+use strom_tasks::{Shutdown, join};
 use strom_types::MetadataOffset;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;

@@ -4,7 +4,7 @@
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::PartitionEvent;
 use strom_replication::IsrChange;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use tokio::sync::mpsc;
 
 use crate::tiering::RemoteLogs;

@@ -8,7 +8,7 @@ use strom_broker_core::broker::Broker;
 use strom_broker_core::partition::Partition;
 use strom_log::{Log, LogDirs, LogError};
 use strom_metadata::RETENTION_LEVEL;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::WallMs;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};

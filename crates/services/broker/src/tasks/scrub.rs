@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use strom_broker_core::broker::Broker;
 use strom_log::{LogDir, ScrubStep, Scrubber};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 

@@ -8,8 +8,8 @@ use strom_broker_core::broker::Broker;
 use strom_grpc_client::StatusReporter;
 use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::{NodeProblem, NodeStatus};
-use strom_runtime::Shutdown;
-use strom_runtime::admin::CertificateExpiries;
+use strom_tasks::Shutdown;
+use strom_telemetry::CertificateExpiries;
 
 /// The limit of the alert StromFsyncSlow.
 const SLOW_SYNC: Duration = Duration::from_millis(250);

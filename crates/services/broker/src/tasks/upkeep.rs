@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::partition::TICK;
 use strom_log::LogDir;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use tokio::task::yield_now;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;

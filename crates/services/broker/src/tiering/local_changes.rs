@@ -9,7 +9,7 @@ use strom_broker_core::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode}
 use strom_config::TopicConfig;
 use strom_log::LogError;
 use strom_remote_log::{Config, Event, Leadership, NeededSegments, RemoteLog, RemoteMode};
-use strom_runtime::{Shutdown, random_id};
+use strom_tasks::{Shutdown, random_id};
 use strom_types::{LeaderEpoch, Offset};
 use tracing::{debug, warn};
 

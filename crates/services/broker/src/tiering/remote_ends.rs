@@ -11,7 +11,7 @@ use strom_broker_core::partition::Partition;
 use strom_metadata::PartitionState;
 use strom_object_store::{ErrorKind, ObjectStore};
 use strom_remote_log::{PartitionFolder, RemoteSegment};
-use strom_runtime::join;
+use strom_tasks::join;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};

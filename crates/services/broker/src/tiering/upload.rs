@@ -9,7 +9,8 @@ use strom_broker_core::partition::Partition;
 use strom_locks::Mutex;
 use strom_log::RecordHold;
 use strom_remote_log::{AbortedTransaction, Event, FOOTER_BYTES_MAX, SegmentIndexer, SegmentState, Upload};
-use strom_runtime::{join, memory_limit};
+use strom_settings::memory_limit;
+use strom_tasks::join;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 

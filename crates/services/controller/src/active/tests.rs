@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use strom_metadata::Command;
 use strom_raft_node::{ScriptedProposal, ScriptedRaft, StateMachine};
-use strom_runtime::admin::BuildInfo;
+use strom_telemetry::BuildInfo;
 use strom_types::{MetadataOffset, NodeId};
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -46,7 +46,7 @@ async fn the_outcome_of_an_earlier_term_does_not_end_the_current_leadership() {
         version: "test",
         roles: "controller".into(),
     };
-    let metrics = strom_runtime::Metrics::new(&clock, build);
+    let metrics = strom_telemetry::Metrics::new(&clock, build);
     let (active_loop, active) = ActiveController::new(Dependencies {
         core: CoreConfig::default(),
         raft: handle.clone(),

@@ -4,11 +4,11 @@ use std::fmt;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
-use strom_runtime::admin::SeriesWriter;
+use strom_telemetry::SeriesWriter;
 
 use super::BalancerHandle;
 
-pub(super) fn register(registry: &strom_runtime::Metrics, balancer: BalancerHandle) {
+pub(super) fn register(registry: &strom_telemetry::Metrics, balancer: BalancerHandle) {
     registry.register(|registry| registry.register_collector(Box::new(BalancerMetrics(balancer))));
 }
 

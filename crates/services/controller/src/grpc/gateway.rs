@@ -6,7 +6,7 @@ use strom_metadata::{Command, Reply};
 use strom_proto::convert::service_error;
 use strom_proto::v1;
 use strom_raft_node::{RaftRole, RaftStatus};
-use strom_runtime::{OnFailure, Shutdown};
+use strom_tasks::{OnFailure, Shutdown};
 use strom_types::ErrorCode;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;

@@ -6,7 +6,8 @@ use std::net::IpAddr;
 
 use strom_proto::v1;
 use strom_raft_node::{RaftRole, RaftStatus};
-use strom_runtime::{Caller, OnFailure, Shutdown};
+use strom_tasks::{OnFailure, Shutdown};
+use strom_transport::Caller;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

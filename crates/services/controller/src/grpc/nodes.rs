@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use strom_history::{NodeHistory, NodeName};
 use strom_proto::v1;
-use strom_runtime::Caller;
+use strom_transport::Caller;
 use strom_types::{BrokerId, Mono};
 use tonic::{Status, Streaming};
 

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use strom_raft_node::RaftHandle;
-use strom_runtime::{OnFailure, Shutdown, TaskGroup};
+use strom_tasks::{OnFailure, Shutdown, TaskGroup};
 use strom_types::Mono;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};

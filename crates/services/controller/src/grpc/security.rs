@@ -3,7 +3,7 @@
 use strom_metadata::{Command, DelegationTokenChange, Reply};
 use strom_proto::v1;
 use strom_proto::v1::security_server::Security;
-use strom_runtime::random_id;
+use strom_tasks::random_id;
 use tonic::{Request, Response};
 
 use super::{Answer, Service, mismatch};

@@ -8,7 +8,7 @@ use strom_proto::convert::service_error;
 use strom_proto::status::to_status;
 use strom_proto::v1;
 use strom_proto::v1::metadata_update::Update;
-use strom_runtime::{OnFailure, Shutdown};
+use strom_tasks::{OnFailure, Shutdown};
 use strom_types::{ErrorCode, MetadataOffset};
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};

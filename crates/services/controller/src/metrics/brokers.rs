@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use strom_metadata::Image;
-use strom_runtime::admin::SeriesWriter;
+use strom_telemetry::SeriesWriter;
 use strom_types::BrokerId;
 
 pub(super) fn write(image: &Image, out: &mut SeriesWriter<'_>) -> fmt::Result {

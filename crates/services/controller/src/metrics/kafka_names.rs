@@ -4,8 +4,8 @@ use std::fmt;
 
 use strom_metadata::PartitionState;
 use strom_raft_node::{QuorumDescription, RaftRole};
-use strom_runtime::admin::MetricValue::{Counter, Gauge};
-use strom_runtime::admin::{MetricRow, MetricValue, SeriesWriter};
+use strom_telemetry::MetricValue::{Counter, Gauge};
+use strom_telemetry::{MetricRow, MetricValue, SeriesWriter};
 use strom_types::{BrokerId, NodeId};
 
 use super::{ClusterNow, QuorumNow};

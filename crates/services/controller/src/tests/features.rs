@@ -6,7 +6,7 @@ use strom_grpc_client::{CallError, ControllerClient, MetadataCache, MetadataWatc
 use strom_metadata::{FeatureRange, STROM_VERSION, SUPPORTED_FEATURES};
 use strom_proto::v1;
 use strom_proto::v1::feature_update::UpgradeType;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{BrokerId, ErrorCode, MetadataOffset};
 use tokio::time::{Instant, sleep};
 

@@ -8,7 +8,7 @@ use strom_grpc_client::{ControllerClient, MetadataWatcher, Peers, RetrySafety};
 use strom_proto::status::from_status;
 use strom_proto::v1;
 use strom_proto::v1::controller_client::ControllerClient as Stub;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{ErrorCode, MetadataOffset, NodeId};
 use tokio::net::UnixListener;
 use tokio::task::JoinHandle;

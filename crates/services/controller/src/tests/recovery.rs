@@ -6,7 +6,7 @@ use std::fs;
 use bytes::Bytes;
 use strom_grpc_client::{ControllerClient, MetadataCache, MetadataWatcher, Peers, RetrySafety};
 use strom_proto::v1;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{BrokerId, MetadataOffset};
 
 use super::quorum::{Member, start, start_with, stop};

@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use strom_proto::convert::error_code;
 use strom_proto::v1;
-use strom_runtime::{Settings, random_id};
+use strom_settings::Settings;
+use strom_tasks::random_id;
 use strom_types::{
     ErrorCode, GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic, validate_topic_name,
 };

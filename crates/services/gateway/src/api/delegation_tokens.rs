@@ -15,10 +15,11 @@ use strom_kafka_codec::messages::{
 };
 use strom_proto::v1;
 use strom_proto::v1::security_client::SecurityClient;
-use strom_runtime::{SecurityProtocol, random_id};
 use strom_security::Principal;
 use strom_security::acl::{Operation, ResourceType};
 use strom_security::delegation_token::{DelegationToken, TokenSecret};
+use strom_settings::SecurityProtocol;
+use strom_tasks::random_id;
 use strom_types::ErrorCode;
 use tonic::{Response, Status};
 

@@ -16,8 +16,8 @@ use strom_kafka_codec::messages::{DescribeConfigsRequest, DescribeConfigsRespons
 use strom_kafka_codec::{ByteStr, Decoder};
 use strom_metadata::{ConfigResource, Image};
 use strom_proto::v1;
-use strom_runtime::telemetry::DEFAULT_FILTER;
 use strom_security::acl::Operation;
+use strom_telemetry::DEFAULT_FILTER;
 use strom_types::{BrokerId, ErrorCode, validate_topic_name};
 
 use super::admin::ApiError;

@@ -10,7 +10,7 @@ use strom_kafka_codec::messages::describe_quorum_response::{
 use strom_kafka_codec::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
 use strom_proto::v1;
-use strom_runtime::Endpoint;
+use strom_transport::Endpoint;
 use strom_types::ErrorCode;
 use uuid::Uuid;
 

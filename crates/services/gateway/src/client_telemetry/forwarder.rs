@@ -12,7 +12,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use strom_locks::Mutex;
-use strom_runtime::telemetry::MetricsExporter;
+use strom_telemetry::MetricsExporter;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
@@ -78,7 +78,7 @@ pub(super) struct Forwarder {
 }
 
 impl Forwarder {
-    pub(super) fn new(exporter: MetricsExporter, registry: &strom_runtime::Metrics) -> Self {
+    pub(super) fn new(exporter: MetricsExporter, registry: &strom_telemetry::Metrics) -> Self {
         let (queue, queued) = unbounded_channel();
         let counters = Counters::default();
         registry.register(|registry| {

@@ -3,9 +3,9 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use strom_metadata::Image;
-use strom_runtime::random_id;
 use strom_security::Principal;
 use strom_security::scram::ClientExchange;
+use strom_tasks::random_id;
 use strom_types::WallMs;
 
 use super::Sasl;

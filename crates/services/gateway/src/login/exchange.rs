@@ -1,11 +1,11 @@
 //! The SASL exchange of one login.
 
 use strom_metadata::Image;
-use strom_runtime::random_id;
 use strom_security::Principal;
 use strom_security::oauth_bearer::{BearerMessage, INVALID_TOKEN};
 use strom_security::plain::PlainMessage;
 use strom_security::scram::{ClientFirst, ScramCredential, ScramError, ScramMechanism, ServerExchange};
+use strom_tasks::random_id;
 use strom_types::WallMs;
 
 use super::Sasl;

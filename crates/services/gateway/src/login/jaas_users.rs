@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
-use strom_runtime::random_id;
 use strom_security::jaas::{self, LoginModule};
 use strom_security::scram::{self, ITERATIONS, ScramCredential, ScramMechanism};
+use strom_tasks::random_id;
 use strom_text_file::read_text;
 use tracing::warn;
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use strom_locks::Mutex;
 use strom_metadata::Image;
-use strom_runtime::Shutdown;
 use strom_security::delegation_token::TokenSecret;
 use strom_security::jaas::JaasError;
 use strom_security::oauth_bearer::{Token, TokenError};
 use strom_security::plain::PlainUsers;
 use strom_security::scram::{ScramCredential, ScramMechanism};
 use strom_security::{Principal, SASL_MESSAGE_BYTES_MAX};
+use strom_tasks::Shutdown;
 use thiserror::Error;
 
 use super::bearer::Bearer;

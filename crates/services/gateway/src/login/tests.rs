@@ -9,11 +9,10 @@ use ring::signature::{Ed25519KeyPair, KeyPair};
 use ring::{digest, hmac};
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
-use strom_runtime::SecurityProtocol;
-use strom_runtime::clock::ManualClock;
-use strom_runtime::config::{Sources, load};
 use strom_security::delegation_token::TokenSecret;
 use strom_security::scram::{ScramCredential, ScramMechanism};
+use strom_settings::{SecurityProtocol, Sources, load};
+use strom_tasks::ManualClock;
 use strom_types::MetadataOffset;
 
 use super::*;

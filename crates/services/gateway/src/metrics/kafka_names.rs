@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
-use strom_runtime::admin::SeriesWriter;
+use strom_telemetry::SeriesWriter;
 
 use super::Inner;
 use crate::net::ConnectionCounts;

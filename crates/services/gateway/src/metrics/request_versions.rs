@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use strom_kafka_codec::ApiKey;
-use strom_runtime::admin::SeriesWriter;
+use strom_telemetry::SeriesWriter;
 
 /// The highest version in Kafka 4.3 is 18.
 const VERSIONS: usize = 32;

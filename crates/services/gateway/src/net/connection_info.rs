@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use strom_kafka_codec::FrameError;
-use strom_runtime::{SecurityProtocol, Shutdown};
+use strom_settings::SecurityProtocol;
+use strom_tasks::Shutdown;
 use strom_types::{BrokerId, Mono};
 use thiserror::Error;
 

@@ -21,7 +21,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use strom_grpc_client::MetadataCache;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_schema_registry::{RegistryError, Request};
 use strom_security::authorizer::Authorizer;
 use tokio::sync::{Notify, OwnedSemaphorePermit};

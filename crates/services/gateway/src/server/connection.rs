@@ -17,8 +17,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use strom_kafka_codec::{FrameError, FrameReader};
-use strom_runtime::{Shutdown, request_span, trace_context};
 use strom_security::quota::QuotaKey;
+use strom_tasks::Shutdown;
+use strom_telemetry::{request_span, trace_context};
 use strom_types::Mono;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until};

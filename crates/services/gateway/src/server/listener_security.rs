@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use futures::future::join;
 use strom_certificates::former_subject;
-use strom_runtime::{SecurityProtocol, Settings, Shutdown};
 use strom_security::Principal;
 use strom_security::authorizer::{Client, FormerName};
 use strom_security::principal_rules::{InvalidRule, PrincipalRules};
+use strom_settings::{SecurityProtocol, Settings};
+use strom_tasks::Shutdown;
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio::time::timeout;

@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use itertools::Itertools;
-use strom_runtime::SecurityProtocol;
-use strom_runtime::host_port::HostPort;
-use strom_runtime::shutdown::Shutdown;
+use strom_settings::{HostPort, SecurityProtocol};
+use strom_tasks::Shutdown;
 use strom_types::BrokerId;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -161,7 +160,7 @@ impl Listeners {
                 }
                 let (_, port) = bootstrap.address.of_broker(broker.id);
                 let host = bind.to_string();
-                match strom_runtime::bind(&HostPort { host, port }).await {
+                match strom_transport::bind(&HostPort { host, port }).await {
                     Ok(socket) => {
                         info!(broker = broker.id.get(), port, "opened a broker's port");
                         taken.remove(&broker.id);

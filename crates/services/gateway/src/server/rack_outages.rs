@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_metadata::Image;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::Mono;
 use tokio::time::sleep;
 use tracing::info;

@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::Mono;
 
 /// If the round trip takes no longer than this, half of it is a good estimate of one way (Cristian's algorithm). The

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use strom_kafka_codec::ApiKey;
-use strom_runtime::telemetry::PastSpan;
+use strom_telemetry::PastSpan;
 use strom_types::{ErrorCode, WallMs};
 
 use super::phases::{Phase, PhaseKind};

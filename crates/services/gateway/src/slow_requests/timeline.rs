@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use strom_proto::v1::{FetchTimes, ProduceTimes};
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{BrokerId, Mono};
 
 use super::PeerClock;

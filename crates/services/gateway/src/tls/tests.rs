@@ -7,8 +7,7 @@ use rcgen::{
 };
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
-use strom_runtime::SecurityProtocol;
-use strom_runtime::config::{Sources, load};
+use strom_settings::{SecurityProtocol, Sources, load};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsConnector;
 

@@ -1,6 +1,6 @@
 //! Reads and validates the configured controllers.
 
-use strom_runtime::Settings;
+use strom_settings::Settings;
 use strom_types::NodeId;
 
 use super::{ConfigError, LOCAL_CONTROLLER, Roles};

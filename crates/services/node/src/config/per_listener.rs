@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use strom_runtime::Settings;
+use strom_settings::Settings;
 
 #[derive(Debug)]
 pub struct PerListener<T>(Vec<(Option<String>, T)>);

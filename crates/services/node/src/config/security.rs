@@ -1,6 +1,6 @@
 //! Configures TLS between the services, and rejects plain text unless it is configured explicitly.
 
-use strom_runtime::{Endpoint, InternalTls};
+use strom_transport::{Endpoint, InternalTls};
 use strom_types::Identity;
 
 use super::controllers::Voter;
@@ -40,7 +40,7 @@ impl NodeConfig {
 
 #[cfg(test)]
 mod tests {
-    use strom_runtime::tls::TlsError;
+    use strom_transport::TlsError;
 
     use super::super::tests::config;
     use super::*;

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use strom_kafka_client::TopicPartition;
 use strom_record_filter::Filter;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::Offset;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;

@@ -7,7 +7,7 @@ use axum::extract::State;
 use serde::Deserialize;
 use strom_kafka_client::Deadline;
 use strom_kafka_client::redrive::{LetterPositions, Redrive, RedriveError, RedriveOptions, RedriveReport};
-use strom_runtime::join;
+use strom_tasks::join;
 
 use crate::app::App;
 use crate::error::{ApiError, ErrorKind, Json};

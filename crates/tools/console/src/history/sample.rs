@@ -11,7 +11,7 @@ use strom_kafka_client::cluster::{
 };
 use strom_kafka_client::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicView};
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{Mono, Offset, WallMs};
 
 use super::cross_rack::{CrossRackTotals, GatewayRackBytes};

@@ -2,7 +2,7 @@
 
 use strom_kafka_client::BearerToken;
 use strom_locks::Mutex;
-use strom_runtime::{Clock, Shutdown};
+use strom_tasks::{Clock, Shutdown};
 use uuid::Uuid;
 
 use super::identity_provider::{IdentityProvider, Tokens};

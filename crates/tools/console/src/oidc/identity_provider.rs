@@ -9,8 +9,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strom_runtime::Clock;
 use strom_security::oauth_bearer::{KeySet, TokenVerifier, code_challenge};
+use strom_tasks::Clock;
 use tokio::time::timeout;
 use uuid::Uuid;
 

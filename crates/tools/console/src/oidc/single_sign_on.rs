@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use axum::http::HeaderMap;
 use futures::{StreamExt, stream};
 use serde::Deserialize;
-use strom_runtime::{Clock, Shutdown};
+use strom_tasks::{Clock, Shutdown};
 
 use super::account::Account;
 use super::identity_provider::{IdentityProvider, LoginSecrets};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_http_clients::registry::SchemaRegistry;
 use strom_kafka_client::Client;
 use strom_kafka_client::schema_registry::registry_listener;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 
 use super::store::Schemas;
 use crate::cached::Cached;

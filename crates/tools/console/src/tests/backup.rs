@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::describe_backup_response::DeletedTopic;
 use strom_kafka_codec::messages::{DescribeBackupResponse, DescribeBalancerResponse};
-use strom_runtime::admin::GatewayReports;
+use strom_telemetry::GatewayReports;
 
 use super::fake_broker::{FakeBroker, api_versions};
 use super::fake_cluster::{Records, answer, start};

@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use serde_json::json;
-use strom_runtime::admin::{Admin, BuildInfo, GatewayReports, Report};
-use strom_runtime::{Clock, Health, Metrics, Shutdown};
+use strom_tasks::{Clock, Shutdown};
+use strom_telemetry::{Admin, BuildInfo, GatewayReports, Health, Metrics, Report};
 use tokio::net::TcpListener;
 
 use super::fake_cluster::{Records, start};

@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
 use serde_json::json;
-use strom_runtime::{Clock, Shutdown};
+use strom_tasks::{Clock, Shutdown};
 use tower::ServiceExt;
 
 use super::fake_broker::{Answer, FakeBroker};

@@ -16,8 +16,8 @@ use ring::rand::SystemRandom;
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
 use strom_locks::Mutex;
-use strom_runtime::Clock;
 use strom_security::oauth_bearer::code_challenge;
+use strom_tasks::Clock;
 use tokio::net::TcpListener;
 
 use crate::error::Json;

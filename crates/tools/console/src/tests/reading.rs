@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use strom_kafka_codec::messages::{MetadataRequest, MetadataResponse};
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{Mono, WallMs};
 
 use super::fake_broker::{Answer, Call, FakeBroker};

@@ -14,7 +14,7 @@ use futures::stream;
 use serde_json::json;
 use strom_kafka_client::Properties;
 use strom_records::{Batch, BatchBuilder, MAX_DECOMPRESSED_BYTES, NewRecord};
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::{Mono, WallMs};
 use tokio::net::TcpListener;
 use tokio::time::sleep;

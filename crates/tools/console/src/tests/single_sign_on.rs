@@ -8,8 +8,8 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse};
-use strom_runtime::Clock;
 use strom_security::oauth_bearer::{ACKNOWLEDGEMENT, BearerMessage, INVALID_TOKEN};
+use strom_tasks::Clock;
 use strom_types::{ErrorCode, Mono, WallMs};
 
 use super::fake_broker::{Answer, Call, FakeBroker};

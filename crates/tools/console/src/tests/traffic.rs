@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use strom_runtime::Clock;
-use strom_runtime::admin::{GatewayReports, Report};
+use strom_tasks::Clock;
+use strom_telemetry::{GatewayReports, Report};
 use strom_types::{Mono, WallMs};
 
 use super::clients::admin_server;

@@ -10,7 +10,8 @@ use strom_log::{FaultStorage, LogDir, LogDirConfig, LogDirs, Mutation};
 use strom_metadata::Image;
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_replication::{MoveState, RoleKind};
-use strom_runtime::{Clock, Shutdown, Sources};
+use strom_settings::Sources;
+use strom_tasks::{Clock, Shutdown};
 use strom_types::{
     BrokerEpoch, BrokerId, DirectoryIndex, ErrorCode, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition,
 };
@@ -97,7 +98,7 @@ impl Drop for RunningBroker {
 impl RunningBroker {
     /// Starts the broker with the available disks.
     fn begin(disks: [Option<&FaultStorage>; 2], epoch: i64) -> RunningBroker {
-        let settings = strom_runtime::config::load(&Sources {
+        let settings = strom_settings::load(&Sources {
             flags: vec![("log.segment.delete.delay.ms".into(), "0".into())],
             ..Sources::default()
         });

@@ -8,7 +8,8 @@ use strom_log::{FaultStorage, LogDir, LogDirConfig, Storage};
 use strom_metadata::{Image, STROM_VERSION, SUPPORTED_FEATURES};
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_replication::RoleKind;
-use strom_runtime::{Clock, Shutdown, Sources};
+use strom_settings::Sources;
+use strom_tasks::{Clock, Shutdown};
 use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition};
 use tokio::sync::Notify;
 
@@ -65,7 +66,7 @@ fn image(cluster: &str, index: u64, topics: &[(u8, &[i32])]) -> Image {
 
 impl RunningBroker {
     fn begin(disk: &FaultStorage, epoch: i64, delay_ms: i64) -> RunningBroker {
-        let settings = strom_runtime::config::load(&Sources {
+        let settings = strom_settings::load(&Sources {
             flags: vec![("log.segment.delete.delay.ms".into(), delay_ms.to_string())],
             ..Sources::default()
         })

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 use strom_proto::convert::error_code;
 use strom_proto::splice::{Payload, SplicedMessage};
 use strom_proto::v1::LeaderHead;
-use strom_runtime::continued_span;
+use strom_telemetry::continued_span;
 use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 
 use super::super::wire::{self, MalformedMessage};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use strom_records::{Batch, BatchBuilder, Codec, Compression, NewRecord, Record, RecordHeader};
-use strom_runtime::join;
 use strom_share_partitions::{DeadLetter, DeadLetterReason};
+use strom_tasks::join;
 use strom_types::{ErrorCode, Offset};
 use tokio::task::spawn_blocking;
 

@@ -8,7 +8,7 @@ use strom_grpc_client::{RetrySafety, StreamFailure};
 use strom_metadata::{BrokerImage, ConfigResource, Image};
 use strom_proto::convert::{error_code, topic_id_bytes};
 use strom_proto::v1::{self, ProduceHead, ProducePartition};
-use strom_runtime::random_id;
+use strom_tasks::random_id;
 use strom_types::{ErrorCode, TopicIdPartition};
 use thiserror::Error;
 use tokio::time::sleep;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_config::OffsetReset;
-use strom_runtime::join;
 use strom_share_partitions::{LogOffsets, PartitionState};
+use strom_tasks::join;
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;

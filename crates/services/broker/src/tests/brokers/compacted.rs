@@ -7,7 +7,7 @@ use strom_log::FaultStorage;
 use strom_metadata::COMPACTION_LEVEL;
 use strom_records::{BatchBuilder, NewRecord};
 use strom_replication::Acks;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 
 use super::cluster::{Cluster, Settings, eventually, read_all};
 use super::writing::Writer;

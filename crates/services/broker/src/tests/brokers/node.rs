@@ -30,7 +30,8 @@ use strom_proto::splice::SplicedServer;
 use strom_proto::v1::broker_control_server::BrokerControlServer;
 use strom_proto::v1::share_group_coordinator_server::ShareGroupCoordinatorServer;
 use strom_proto::v1::transaction_coordinator_server::TransactionCoordinatorServer;
-use strom_runtime::{Clock, Shutdown, Sources};
+use strom_settings::Sources;
+use strom_tasks::{Clock, Shutdown};
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset};
 use tempfile::TempDir;
 use tokio::runtime::Handle;
@@ -98,7 +99,7 @@ impl Node {
         let flags = flags
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let settings = strom_runtime::config::load(&Sources {
+        let settings = strom_settings::load(&Sources {
             flags: flags.collect(),
             ..Sources::default()
         });
@@ -253,11 +254,11 @@ impl Node {
             Transactions::new(self.broker.transactions().clone(), self.context.clock().clone());
         let images = images(self.broker.metadata());
         let ends = EndOffsets::new(images.clone(), self.peers.clone());
-        let build = strom_runtime::admin::BuildInfo {
+        let build = strom_telemetry::BuildInfo {
             version: "test",
             roles: "broker".into(),
         };
-        let metrics = strom_runtime::Metrics::new(self.context.clock(), build);
+        let metrics = strom_telemetry::Metrics::new(self.context.clock(), build);
         let mirrors = BrokerMirrors::new(self.broker.clone(), ends, &metrics);
         let backup = Backup::new(self.broker.clone(), images, self.peers.clone(), None);
         let mut routes = Routes::builder();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use strom_log::{Scrubber, Storage};
 use strom_metadata::COMPACTION_LEVEL;
 use strom_replication::{Acks, RoleKind};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::WallMs;
 use tokio::time::{sleep, timeout};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_log::{FaultStorage, LogDirConfig};
-use strom_runtime::{Clock, ManualClock};
+use strom_tasks::{Clock, ManualClock};
 use strom_types::{Mono, WallMs};
 
 use super::client::{Client, OK};

@@ -19,7 +19,8 @@ use strom_log::{FaultStorage, LogDir, LogDirConfig, Storage};
 use strom_metadata::Image;
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_replication::Event;
-use strom_runtime::{Clock, Shutdown, Sources};
+use strom_settings::Sources;
+use strom_tasks::{Clock, Shutdown};
 use strom_types::{
     BrokerEpoch, BrokerId, ErrorCode, GROUP_METADATA_TOPIC, MetadataOffset, TopicId, TopicIdPartition,
 };
@@ -136,7 +137,7 @@ impl Node {
         leads: &[Lead],
         topic_configs: &[(&str, &str)],
     ) -> Node {
-        let settings = strom_runtime::config::load(&Sources {
+        let settings = strom_settings::load(&Sources {
             flags: vec![
                 ("group.initial.rebalance.delay.ms".into(), "0".into()),
                 ("group.min.session.timeout.ms".into(), "1".into()),

@@ -8,7 +8,7 @@ use strom_log::{AppendInfo, DiskStorage, FaultStorage};
 use strom_metadata::STROM_VERSION;
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_records::{BatchBuilder, NewRecord};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{ErrorCode, LeaderEpoch};
 use tokio::sync::mpsc;
 

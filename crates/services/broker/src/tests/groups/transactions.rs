@@ -8,7 +8,7 @@ use strom_log::FaultStorage;
 use strom_proto::convert::partition_key;
 use strom_proto::v1;
 use strom_proto::v1::group_coordinator_server::GroupCoordinator;
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use strom_types::{ErrorCode, ProducerEpoch, ProducerId};
 use tonic::Request;
 

@@ -18,11 +18,11 @@ use strom_proto::v1::security_server::SecurityServer;
 use strom_proto::v1::share_group_coordinator_server::ShareGroupCoordinatorServer;
 use strom_proto::v1::streams_group_coordinator_server::StreamsGroupCoordinatorServer;
 use strom_proto::v1::transaction_coordinator_server::TransactionCoordinatorServer;
-use strom_runtime::admin::BuildInfo;
-use strom_runtime::config::{Sources, load};
-use strom_runtime::{Clock, SecurityProtocol, Shutdown};
 use strom_security::Principal;
 use strom_security::authorizer::Client;
+use strom_settings::{SecurityProtocol, Sources, load};
+use strom_tasks::{Clock, Shutdown};
+use strom_telemetry::BuildInfo;
 use strom_types::{BrokerId, MetadataOffset, Mono, TopicId};
 use tonic::service::Routes;
 use uuid::Uuid;
@@ -269,12 +269,12 @@ impl Cluster {
         let mut config = GatewayConfig::from_settings(&settings.unwrap());
         tuned(&mut config);
         let authorizer = config.authorizer().unwrap();
-        let metrics = strom_runtime::Metrics::new(&clock, build);
+        let metrics = strom_telemetry::Metrics::new(&clock, build);
         // A listener with TLS exists if the presets have a keystore for it.
         let tls = ListenerTls::from_settings(&ListenerSettings::new(
             &config.settings,
             "SSL",
-            strom_runtime::SecurityProtocol::Ssl,
+            strom_settings::SecurityProtocol::Ssl,
         ));
         let gateway = Arc::new(GatewayState::new(GatewayParts {
             schema_registry: None,

@@ -3,7 +3,7 @@
 use strom_metadata::{Command, DelegationTokenChange, Reply};
 use strom_proto::v1;
 use strom_proto::v1::security_server::Security;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use tonic::{Request, Response, Status};
 
 use super::controller::{FakeController, change};

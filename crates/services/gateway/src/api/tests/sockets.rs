@@ -8,7 +8,7 @@ use strom_kafka_codec::messages::{
     ApiVersionsRequest, ApiVersionsResponse, ListOffsetsRequest, MetadataRequest, MetadataResponse,
 };
 use strom_kafka_codec::{Request, decode_response_frame, encode_request_frame};
-use strom_runtime::Shutdown;
+use strom_tasks::Shutdown;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;

@@ -6,8 +6,8 @@ use std::task::{Context, Poll};
 use futures::stream;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use strom_runtime::Clock;
-use strom_runtime::admin::BuildInfo;
+use strom_tasks::Clock;
+use strom_telemetry::BuildInfo;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::body::Body;
@@ -88,7 +88,7 @@ fn forwarder_to(endpoint: &str) -> Arc<Forwarder> {
         version: "test",
         roles: "gateway".into(),
     };
-    let registry = strom_runtime::Metrics::new(&Clock::system(), build);
+    let registry = strom_telemetry::Metrics::new(&Clock::system(), build);
     let forwarder = Arc::new(Forwarder::new(
         MetricsExporter::new(channel, Default::default()),
         &registry,

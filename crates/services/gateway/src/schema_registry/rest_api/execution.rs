@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_runtime::random_id;
 use strom_schema_registry::{Caller, Change, Decision, RegistryError, Request, decide, is_known};
 use strom_security::authorizer::Client;
+use strom_tasks::random_id;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep, timeout_at};
 

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use futures::poll;
 use futures::stream::{FuturesOrdered, StreamExt};
 use strom_kafka_codec::ApiKey;
-use strom_runtime::Clock;
+use strom_tasks::Clock;
 use strom_types::Mono;
 
 use crate::api::Concurrency;

@@ -1,7 +1,7 @@
 //! Which settings a listener reads, and how it names clients with certificates.
 
 use strom_config::{Granularity, Key, Scope, Verdict, judge, registry};
-use strom_runtime::config::{Sources, load};
+use strom_settings::{Sources, load};
 
 use super::*;
 

@@ -1,0 +1,236 @@
+//! Connects to internal gRPC servers over TCP, with TLS if it is configured, or over a unix socket.
+
+use std::time::Duration;
+
+use http::Uri;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioIo;
+use strom_settings::memory_limit;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tonic::transport::{Channel, Endpoint as Http2};
+use tower::{Service, ServiceExt, service_fn};
+
+use crate::endpoint::EndpointError;
+use crate::resolved_socket::ResolvedSocket;
+use crate::{Endpoint, InternalTls, UnixSocket};
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+const MIB: u32 = 1024 * 1024;
+/// Large frames for the data path, on both sides of a connection.
+pub(crate) const FRAME_BYTES_MAX: u32 = MIB;
+
+/// HTTP/2 flow control: how much a peer may send before it is read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct FlowControlWindows {
+    pub(crate) stream: u32,
+    pub(crate) connection: u32,
+}
+
+impl FlowControlWindows {
+    /// Containers with little memory get small windows, since each peer may fill its own.
+    pub(crate) fn of_memory(limit_bytes: u64) -> Self {
+        let share = u32::try_from(limit_bytes / 16).unwrap_or(u32::MAX);
+        let connection = share.clamp(8 * MIB, 64 * MIB);
+        FlowControlWindows {
+            stream: connection / 4,
+            connection,
+        }
+    }
+}
+
+/// Timeouts for establishing a connection, and for a peer that no longer responds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ConnectionTimeouts {
+    pub connect: Duration,
+    pub keep_alive_interval: Duration,
+    pub keep_alive_timeout: Duration,
+}
+
+impl ConnectionTimeouts {
+    /// For connections between services.
+    pub const SERVICES: ConnectionTimeouts = ConnectionTimeouts {
+        connect: Duration::from_secs(3),
+        keep_alive_interval: Duration::from_secs(5),
+        keep_alive_timeout: Duration::from_secs(5),
+    };
+    /// For connections between quorum members. They are short, so that an election does not wait for a dead host.
+    pub const QUORUM: ConnectionTimeouts = ConnectionTimeouts {
+        connect: Duration::from_secs(1),
+        keep_alive_interval: Duration::from_secs(1),
+        keep_alive_timeout: Duration::from_secs(2),
+    };
+}
+
+/// Creates channels to one address. Cheap to clone. Each new connection resolves the host name again and tries all of
+/// its addresses. A connection breaks when the name has moved to another server.
+#[derive(Clone, Debug)]
+pub struct Connector {
+    address: Endpoint,
+    tls: Option<InternalTls>,
+    connect_timeout: Duration,
+    tcp: HttpConnector,
+    http2: Http2,
+}
+
+impl Connector {
+    /// Connects in plain text without `tls`, and always on a unix socket.
+    pub fn new(
+        address: Endpoint,
+        tls: Option<InternalTls>,
+        timeouts: ConnectionTimeouts,
+    ) -> Result<Self, EndpointError> {
+        let authority = match &address {
+            Endpoint::Tcp(address) => address.to_string(),
+            Endpoint::Unix(_) => "localhost".to_owned(),
+        };
+        let windows = FlowControlWindows::of_memory(memory_limit());
+        let http2 = Http2::from_shared(format!("http://{authority}"))
+            .map_err(|_| EndpointError(address.to_string()))?
+            .connect_timeout(timeouts.connect)
+            .max_frame_size(FRAME_BYTES_MAX)
+            .initial_stream_window_size(windows.stream)
+            .initial_connection_window_size(windows.connection)
+            .http2_keep_alive_interval(timeouts.keep_alive_interval)
+            .keep_alive_timeout(timeouts.keep_alive_timeout)
+            .keep_alive_while_idle(true);
+        let mut tcp = HttpConnector::new();
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(timeouts.connect));
+        Ok(Connector {
+            address,
+            tls,
+            connect_timeout: timeouts.connect,
+            tcp,
+            http2,
+        })
+    }
+
+    /// Returns a channel that connects at the first call, and reconnects when the connection breaks.
+    pub fn lazy(&self) -> Channel {
+        self.http2.connect_with_connector_lazy(self.dialer())
+    }
+
+    /// Returns a connected channel.
+    pub async fn connect(&self) -> Result<Channel, tonic::transport::Error> {
+        self.http2.connect_with_connector(self.dialer()).await
+    }
+
+    fn dialer(
+        &self,
+    ) -> impl Service<Uri, Response = TokioIo<Box<dyn Socket>>, Error = BoxError, Future: Send> + Send + 'static
+    {
+        let this = self.clone();
+        service_fn(move |uri| this.clone().dial(uri))
+    }
+
+    async fn dial(self, uri: Uri) -> Result<TokioIo<Box<dyn Socket>>, BoxError> {
+        let socket: Box<dyn Socket> = match self.address {
+            Endpoint::Unix(path) => Box::new(UnixSocket::connect(&path).await?),
+            Endpoint::Tcp(name) => {
+                let socket = self.tcp.oneshot(uri).await?.into_inner();
+                let peer = socket.peer_addr()?.ip();
+                let socket = ResolvedSocket::new(socket, name, peer, self.connect_timeout);
+                match &self.tls {
+                    Some(tls) => Box::new(tls.connect(socket).await?),
+                    None => Box::new(socket),
+                }
+            }
+        };
+        Ok(TokioIo::new(socket))
+    }
+}
+
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
+
+#[cfg(test)]
+mod tests {
+    use http::Request;
+    use strom_tasks::Shutdown;
+    use tokio::net::TcpListener;
+    use tokio::task::JoinHandle;
+    use tonic::body::Body;
+
+    use super::*;
+    use crate::{GrpcListener, Services};
+
+    #[test]
+    fn small_containers_have_small_windows() {
+        let of = |mib: u64| FlowControlWindows::of_memory(mib << 20).connection / MIB;
+        assert_eq!([64, 512, 1 << 20].map(of), [8, 32, 64]);
+    }
+
+    struct Server {
+        stop: Shutdown,
+        task: JoinHandle<()>,
+    }
+
+    impl Server {
+        fn start(listener: GrpcListener) -> Self {
+            let stop = Shutdown::new();
+            let stopped = stop.clone();
+            let task = tokio::spawn(async move {
+                listener.serve(&Services::default(), None, stopped).await.unwrap();
+            });
+            Server { stop, task }
+        }
+
+        async fn end(self) {
+            self.stop.trigger("the test ends it");
+            self.task.await.unwrap();
+        }
+    }
+
+    /// Whether the server responds. It has no services, so it returns an error status.
+    async fn answers(channel: &mut Channel) -> bool {
+        let request = Request::builder()
+            .method("POST")
+            .uri("/strom.v1.Nothing/Here")
+            .body(Body::empty())
+            .unwrap();
+        match channel.ready().await {
+            Ok(channel) => channel.call(request).await.is_ok(),
+            Err(_) => false,
+        }
+    }
+
+    #[tokio::test]
+    async fn every_kind_of_address_is_reached_also_after_a_server_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let port = TcpListener::bind("127.0.0.1:0")
+            .await
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
+        let socket = format!("unix://{}/s", dir.path().display());
+        for (bound, called) in [
+            (format!("127.0.0.1:{port}"), format!("localhost:{port}")),
+            (format!("127.0.0.1:{port}"), format!("http://127.0.0.1:{port}")),
+            (socket.clone(), socket),
+        ] {
+            let bound: Endpoint = bound.parse().unwrap();
+            let connector =
+                Connector::new(called.parse().unwrap(), None, ConnectionTimeouts::SERVICES).unwrap();
+            assert!(connector.connect().await.is_err(), "{called}");
+            let mut lazy = connector.lazy();
+            assert!(!answers(&mut lazy).await, "{called}");
+            for _ in 0..2 {
+                let server = Server::start(GrpcListener::bind(&bound).await.unwrap());
+                assert!(answers(&mut connector.connect().await.unwrap()).await, "{called}");
+                let reached = async {
+                    // The channel may not have noticed yet that its connection is broken.
+                    while !answers(&mut lazy).await {
+                        tokio::task::yield_now().await;
+                    }
+                };
+                tokio::time::timeout(Duration::from_secs(20), reached)
+                    .await
+                    .expect(&called);
+                server.end().await;
+            }
+        }
+    }
+}
