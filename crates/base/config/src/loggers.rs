@@ -177,15 +177,27 @@ const CRATES: &[&str] = &[
     "strom_node",
     "strom_object_store",
     "strom_raft_node",
-    "strom_runtime",
 ];
+
+/// One logger for the crates that every process uses. Its own name comes first, because log filters accept it too.
+const RUNTIME: (&str, &[&str]) = (
+    "strom_runtime",
+    &[
+        "strom_runtime",
+        "strom_settings",
+        "strom_tasks",
+        "strom_telemetry",
+        "strom_transport",
+    ],
+);
 
 /// The name and the modules of each logger.
 fn loggers() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
     let of_kafka = KAFKA_LOGGERS
         .iter()
         .flat_map(|&(names, modules)| names.iter().map(move |name| (*name, modules)));
-    of_kafka.chain(CRATES.iter().map(|name| (*name, std::slice::from_ref(name))))
+    let of_crates = CRATES.iter().map(|name| (*name, std::slice::from_ref(name)));
+    of_kafka.chain(of_crates).chain([RUNTIME])
 }
 
 /// Checks the name of a logger, and its new level unless the level is removed. The messages are Kafka's.
@@ -291,6 +303,14 @@ mod tests {
             log_directives(&[one, two]),
             ",error,strom_controller=trace,strom_log=debug"
         );
+    }
+
+    #[test]
+    fn the_runtime_logger_stands_for_several_crates() {
+        let directives = log_directives(&[stored(&[("strom_runtime", "DEBUG")])]);
+        for name in ["settings", "tasks", "telemetry", "transport"] {
+            assert_eq!(level_in(&directives, &format!("strom_{name}")), "DEBUG", "{name}");
+        }
     }
 
     #[test]

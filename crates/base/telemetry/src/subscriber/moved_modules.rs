@@ -17,6 +17,13 @@ const MOVED: &[(&str, &str)] = &[
     ),
     // A filter matches every name that begins like it, so `strom_broker` alone covers all crates of the broker.
     ("strom_broker::", "strom_broker_core::"),
+    ("strom_runtime", "strom_settings"),
+    ("strom_runtime", "strom_tasks"),
+    ("strom_runtime", "strom_telemetry"),
+    ("strom_runtime", "strom_transport"),
+    ("strom_runtime::config", "strom_settings::settings"),
+    ("strom_runtime::config::settings", "strom_settings::settings"),
+    ("strom_runtime::telemetry", "strom_telemetry::subscriber"),
 ];
 
 /// Repeats the directives for moved modules with their current names. The filter's own directives come last, so that
@@ -49,6 +56,16 @@ mod tests {
             ("strom_broker::mirror::copier", "strom_broker_mirrors::copier"),
             ("strom_broker::restore", "strom_broker_backups::restore::cluster"),
             ("strom_broker::partition", "strom_broker_core::partition::produce"),
+            ("strom_runtime", "strom_settings::settings"),
+            ("strom_runtime", "strom_tasks::shutdown"),
+            ("strom_runtime::admin", "strom_telemetry::admin"),
+            ("strom_runtime::tls", "strom_transport::tls"),
+            ("strom_runtime::config", "strom_settings::settings"),
+            ("strom_runtime::config::settings", "strom_settings::settings"),
+            (
+                "strom_runtime::telemetry",
+                "strom_telemetry::subscriber::log_filter",
+            ),
         ] {
             let filter = with_current_names(&format!("info,{earlier}=debug"));
             let targets: Targets = filter.parse().unwrap();
