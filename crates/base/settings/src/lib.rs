@@ -8,6 +8,7 @@ mod machine_name;
 mod memory;
 mod settings;
 mod sources;
+mod text_file;
 
 pub use host_port::{AddressError, HostPort};
 pub use listeners::{
@@ -18,3 +19,4 @@ pub use memory::memory_limit;
 pub use settings::{Setting, Settings, is_secret};
 pub use sources::{Assignment, LoadError, Mistake, Sources, examine, load};
 pub use strom_config::Verdict;
+pub use text_file::read_text;

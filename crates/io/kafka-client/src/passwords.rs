@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use strom_text_file::read_text;
+use strom_settings::read_text;
 use thiserror::Error;
 use uuid::Uuid;
 

@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use strom_config::{format_properties, nearest};
-use strom_text_file::read_text;
+use strom_settings::read_text;
 use thiserror::Error;
 
 use super::{Address, Bootstrap, ClientSecurity, Properties};

@@ -4,7 +4,7 @@ mod lines;
 
 use std::path::Path;
 
-use strom_text_file::read_text;
+use strom_settings::read_text;
 
 pub(crate) use self::lines::{Content, Lines};
 use crate::exit::Error;

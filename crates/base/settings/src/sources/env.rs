@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use strom_config::{ConfigError, Kind, Scope, Verdict, registry, suggest};
-use strom_text_file::read_text;
 
 use super::{Assignment, image_keystores, image_users, service_links};
+use crate::text_file::read_text;
 
 /// Variables of the images' scripts that contain the cluster id.
 const CLUSTER_ID_NAMES: [&str; 3] = ["KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID", "CLUSTER_ID"];

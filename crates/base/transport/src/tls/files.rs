@@ -6,8 +6,7 @@ use std::sync::Arc;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use strom_settings::Settings;
-use strom_text_file::read_text;
+use strom_settings::{Settings, read_text};
 
 use super::TlsError;
 

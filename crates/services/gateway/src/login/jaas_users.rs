@@ -8,8 +8,8 @@ use std::io::ErrorKind;
 
 use strom_security::jaas::{self, LoginModule};
 use strom_security::scram::{self, ITERATIONS, ScramCredential, ScramMechanism};
+use strom_settings::read_text;
 use strom_tasks::random_id;
-use strom_text_file::read_text;
 use tracing::warn;
 
 use super::SaslError;

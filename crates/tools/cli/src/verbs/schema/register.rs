@@ -10,7 +10,7 @@ use strom_http_clients::registry::{
     NewSchema, Reference, SCHEMA_BYTES_MAX, SchemaKind, SchemaRegistry, Verdict,
 };
 use strom_schemas::without_comments;
-use strom_text_file::read_text;
+use strom_settings::read_text;
 
 use super::registry_error;
 use crate::args::Confirmation;
