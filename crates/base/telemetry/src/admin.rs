@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 pub use report::{GatewayReports, Report};
 
 use crate::metrics::Metrics;
-use crate::probes::Health;
+use crate::probes::Probes;
 
 const OPEN_METRICS: &str = "application/openmetrics-text";
 const OPEN_METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -29,7 +29,7 @@ const PROMETHEUS_TEXT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The admin HTTP server.
 #[derive(Clone)]
 pub struct Admin {
-    pub health: Health,
+    pub probes: Probes,
     pub metrics: Metrics,
     /// Empty if no gateway runs in this process.
     pub gateway: GatewayReports,
@@ -88,15 +88,15 @@ async fn check_token(State(admin): State<Admin>, request: Request, next: Next) -
 }
 
 async fn livez(State(admin): State<Admin>) -> Response {
-    probe(&admin.health.live(), &[])
+    probe(&admin.probes.live(), &[])
 }
 
 async fn readyz(State(admin): State<Admin>) -> Response {
-    probe(&admin.health.ready(), &admin.health.degraded())
+    probe(&admin.probes.ready(), &admin.probes.degraded())
 }
 
 async fn startupz(State(admin): State<Admin>) -> Response {
-    probe(&admin.health.started(), &[])
+    probe(&admin.probes.started(), &[])
 }
 
 /// Returns 200 and `ok`, or 503 and one reason per line. The lines after that are problems of degraded components.
@@ -130,12 +130,12 @@ async fn metrics(State(admin): State<Admin>, headers: HeaderMap) -> Response {
 async fn status(State(admin): State<Admin>) -> Response {
     let reasons = |result: Result<(), Vec<String>>| serde_json::json!(result.err().unwrap_or_default());
     let body = serde_json::json!({
-        "live": admin.health.live().is_ok(),
-        "ready": admin.health.ready().is_ok(),
-        "started": admin.health.started().is_ok(),
-        "not_live": reasons(admin.health.live()),
-        "not_ready": reasons(admin.health.ready()),
-        "degraded": admin.health.degraded(),
+        "live": admin.probes.live().is_ok(),
+        "ready": admin.probes.ready().is_ok(),
+        "started": admin.probes.started().is_ok(),
+        "not_live": reasons(admin.probes.live()),
+        "not_ready": reasons(admin.probes.ready()),
+        "degraded": admin.probes.degraded(),
     });
     json(&body)
 }

@@ -17,7 +17,7 @@ pub use metrics::{
 };
 pub use metrics_exporter::MetricsExporter;
 pub use past_traces::{PastSpan, PastTraces};
-pub use probes::{Health, LivenessProbe};
+pub use probes::{LivenessProbe, Probes};
 pub use subscriber::{
     AUDIT, AlreadySet, DEFAULT_FILTER, LogFilter, LogFormat, TelemetryConfig, TelemetryGuard, init,
 };

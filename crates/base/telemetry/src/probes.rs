@@ -11,7 +11,7 @@ use strom_types::Mono;
 
 /// Components report their state here, and the admin server reads it. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Health(Arc<Inner>);
+pub struct Probes(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -54,9 +54,9 @@ impl LivenessProbe {
     }
 }
 
-impl Health {
+impl Probes {
     pub fn new(clock: Clock) -> Self {
-        Health(Arc::new(Inner {
+        Probes(Arc::new(Inner {
             clock,
             started: AtomicBool::new(false),
             components: Mutex::default(),
@@ -181,45 +181,45 @@ mod tests {
 
     #[test]
     fn the_process_is_ready_when_it_has_started_and_all_components_are_ready() {
-        let health = Health::new(Clock::system());
-        health.set_not_ready("broker", "recovering 3 of 9 partitions");
-        assert_eq!(health.ready(), Err(vec!["starting".to_owned()]));
-        health.set_started();
+        let probes = Probes::new(Clock::system());
+        probes.set_not_ready("broker", "recovering 3 of 9 partitions");
+        assert_eq!(probes.ready(), Err(vec!["starting".to_owned()]));
+        probes.set_started();
         assert_eq!(
-            health.ready(),
+            probes.ready(),
             Err(vec!["broker: recovering 3 of 9 partitions".to_owned()])
         );
-        health.set_ready("broker");
-        assert_eq!(health.ready(), Ok(()));
-        health.set_not_ready("gateway", "no controller");
-        assert!(health.ready().is_err());
-        assert_eq!(health.live(), Ok(()));
+        probes.set_ready("broker");
+        assert_eq!(probes.ready(), Ok(()));
+        probes.set_not_ready("gateway", "no controller");
+        assert!(probes.ready().is_err());
+        assert_eq!(probes.live(), Ok(()));
     }
 
     #[test]
     fn a_degraded_component_is_ready_and_reports_its_problem() {
-        let health = Health::new(Clock::system());
-        health.set_started();
-        health.set_degraded("broker", "the disk is full");
-        assert_eq!(health.ready(), Ok(()));
-        assert_eq!(health.degraded(), ["broker: the disk is full"]);
-        health.set_ready("broker");
-        assert_eq!(health.degraded(), [""; 0]);
+        let probes = Probes::new(Clock::system());
+        probes.set_started();
+        probes.set_degraded("broker", "the disk is full");
+        assert_eq!(probes.ready(), Ok(()));
+        assert_eq!(probes.degraded(), ["broker: the disk is full"]);
+        probes.set_ready("broker");
+        assert_eq!(probes.degraded(), [""; 0]);
     }
 
     #[test]
     fn hanging_loops_are_detected() {
         let (clock, hand) = Clock::manual(Mono(0), WallMs(0));
-        let health = Health::new(clock);
-        let liveness_probe = health.liveness_probe("raft", Duration::from_secs(5));
+        let probes = Probes::new(clock);
+        let liveness_probe = probes.liveness_probe("raft", Duration::from_secs(5));
         hand.advance(Duration::from_secs(5));
-        assert_eq!(health.live(), Ok(()));
+        assert_eq!(probes.live(), Ok(()));
         hand.advance(Duration::from_millis(1));
         assert_eq!(
-            health.live(),
+            probes.live(),
             Err(vec!["raft: no sign of life for 5001 ms".to_owned()])
         );
         liveness_probe.beat();
-        assert_eq!(health.live(), Ok(()));
+        assert_eq!(probes.live(), Ok(()));
     }
 }

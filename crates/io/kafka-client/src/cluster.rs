@@ -17,7 +17,7 @@ pub use self::brokers::{
 };
 pub use self::eligible_leaders::eligible_leaders;
 pub use self::group_offsets::{GroupOffsets, ends_of_groups, fetch_offsets, groups_at, groups_with_offsets};
-pub use self::health::{Health, QUORUM_TIMEOUT};
+pub use self::health::{ClusterHealth, QUORUM_TIMEOUT};
 pub use self::health_report::{admin_addresses, health_report};
 pub use self::quorum::{METADATA_TOPIC, describe, describe_quorum, silent_voters, state_of};
 pub use self::unhealthy_partitions::{UnhealthyPartitions, is_under_replicated};

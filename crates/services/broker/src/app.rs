@@ -31,7 +31,7 @@ use strom_proto::v1::share_leader_server::ShareLeaderServer;
 use strom_proto::v1::streams_group_coordinator_server::StreamsGroupCoordinatorServer;
 use strom_proto::v1::transaction_coordinator_server::TransactionCoordinatorServer;
 use strom_tasks::{Clock, OnFailure, Shutdown, TaskGroup, join};
-use strom_telemetry::{CertificateExpiries, Health, Report};
+use strom_telemetry::{CertificateExpiries, Probes, Report};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -71,7 +71,7 @@ const CONTROL_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// What a broker needs from its process.
 pub struct Environment {
     pub clock: Clock,
-    pub health: Health,
+    pub probes: Probes,
     pub metrics: strom_telemetry::Metrics,
     pub peers: Peers,
     pub controller: ControllerClient,
@@ -83,7 +83,7 @@ pub struct Environment {
 /// A broker that has opened its directories, is registered, and is ready to run.
 pub struct App {
     broker: Broker,
-    health: Health,
+    probes: Probes,
     controller: ControllerClient,
     control: Handle,
     watcher: MetadataWatcher,
@@ -162,7 +162,7 @@ impl App {
     pub async fn run(self, shutdown: Shutdown) -> Result<(), BrokerError> {
         let App {
             broker,
-            health,
+            probes,
             controller,
             control,
             watcher,
@@ -212,7 +212,7 @@ impl App {
         spawn_upkeep(&tasks, &broker, mirrors, group_sampler);
         let reports = control.spawn(report_status(broker.clone(), certificates, shutdown.clone()));
         spawn(&tasks, "health", |stop| {
-            report_health(COMPONENT, broker.clone(), health, status_rx.clone(), stop)
+            report_health(COMPONENT, broker.clone(), probes, status_rx.clone(), stop)
         });
         let heartbeat_stop = Shutdown::new();
         let mut heartbeat = control.spawn(heartbeat.run(heartbeat_stop.clone()));

@@ -10,7 +10,7 @@ use strom_proto::v1::security_server::SecurityServer;
 use strom_raft_node::transport::grpc::{GrpcTransport, service as raft_service};
 use strom_raft_node::{RaftConfig, RaftHandle, RaftNode};
 use strom_tasks::{Clock, Shutdown, TaskGroup};
-use strom_telemetry::Health;
+use strom_telemetry::Probes;
 use strom_transport::InternalTls;
 use strom_types::NodeId;
 use tokio::runtime::Handle;
@@ -42,7 +42,7 @@ const STREAMS_END_MAX: Duration = Duration::from_secs(1);
 /// What the process provides to a controller.
 pub struct Environment {
     pub clock: Clock,
-    pub health: Health,
+    pub probes: Probes,
     pub metrics: strom_telemetry::Metrics,
     /// TLS for connections to the other controllers.
     pub tls: Option<InternalTls>,
@@ -61,7 +61,7 @@ pub struct App {
     admission: Admission,
     configured: BTreeMap<NodeId, String>,
     tasks: TaskGroup,
-    health: Health,
+    probes: Probes,
     restore_points: watch::Receiver<RestorePointStatus>,
 }
 
@@ -79,11 +79,11 @@ impl App {
     pub fn build(config: ControllerConfig, environment: Environment) -> Result<Self, BuildError> {
         let Environment {
             clock,
-            health,
+            probes,
             metrics,
             tls,
         } = environment;
-        health.set_not_ready(COMPONENT, "opening its storage");
+        probes.set_not_ready(COMPONENT, "opening its storage");
         let alone = config.voters.iter().all(|(node, _)| *node == config.node_id);
         let cluster_id = cluster_id::resolve(config.cluster_id.as_deref(), alone, &config.data_dir)?;
         let (machine, log) = MetadataStateMachine::new(LogLimits::default());
@@ -93,7 +93,7 @@ impl App {
         let mut core = config.core;
         core.handover_grace = handover_grace(&config.endpoint, &raft_config);
         let (node, raft) = RaftNode::open(&raft_config, machine, transport.clone())?;
-        health.set_not_ready(COMPONENT, "waiting for the quorum's leader");
+        probes.set_not_ready(COMPONENT, "waiting for the quorum's leader");
         let balancer = BalancerHandle::new(&metrics);
         let settings = core.settings.clone();
         let metrics = Arc::new(Metrics::new(&metrics, log.clone(), raft.clone(), clock.clone()));
@@ -141,7 +141,7 @@ impl App {
             admission,
             configured,
             tasks,
-            health,
+            probes,
             restore_points,
         })
     }
@@ -191,7 +191,7 @@ impl App {
             admission,
             configured,
             tasks,
-            health,
+            probes,
             restore_points,
         } = self;
         info!(node = node_id.get(), cluster = cluster_id, "controller starts");
@@ -213,7 +213,7 @@ impl App {
                 members::follow(node_id, configured, transport, log.clone(), stop_work.clone()),
                 report(
                     COMPONENT,
-                    health.clone(),
+                    probes.clone(),
                     raft.clone(),
                     log.clone(),
                     restore_points,
@@ -225,7 +225,7 @@ impl App {
         tokio::select! {
             biased;
             outcome = &mut running => return outcome.map_err(RunError::Raft).inspect_err(|error| {
-                health.set_not_ready(COMPONENT, error.to_string());
+                probes.set_not_ready(COMPONENT, error.to_string());
             }),
             () = work => {}
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use strom_metadata::RestorePointStatus;
 use strom_raft_node::RaftHandle;
 use strom_tasks::Shutdown;
-use strom_telemetry::Health;
+use strom_telemetry::Probes;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -28,7 +28,7 @@ enum RaftAnswer {
 /// A controller is ready if its disk answers, it is a member, the quorum has a leader, and the metadata has arrived.
 pub(crate) async fn report(
     component: &'static str,
-    health: Health,
+    probes: Probes,
     raft: RaftHandle,
     log: MetadataLog,
     restore_points: watch::Receiver<RestorePointStatus>,
@@ -38,13 +38,13 @@ pub(crate) async fn report(
     tokio::select! {
         () = stop.cancelled() => {}
         () = watch_raft(&raft, &answers) => {}
-        () = update_health(component, &health, &raft, &log, answer, restore_points) => {}
+        () = update_probes(component, &probes, &raft, &log, answer, restore_points) => {}
     }
 }
 
-async fn update_health(
+async fn update_probes(
     component: &'static str,
-    health: &Health,
+    probes: &Probes,
     raft: &RaftHandle,
     log: &MetadataLog,
     mut answer: watch::Receiver<RaftAnswer>,
@@ -58,20 +58,20 @@ async fn update_health(
         let obstacle = restore_points.borrow_and_update().obstacle.clone();
         if answered == RaftAnswer::Silent {
             let silence = SILENCE_MAX.as_secs();
-            health.set_not_ready(
+            probes.set_not_ready(
                 component,
                 format!("its disk hangs: raft has not answered for {silence} s"),
             );
         } else if answered == RaftAnswer::Removed {
-            health.set_not_ready(component, "it is not a member of the quorum");
+            probes.set_not_ready(component, "it is not a member of the quorum");
         } else if leader.is_none() {
-            health.set_not_ready(component, "the quorum has no leader");
+            probes.set_not_ready(component, "the quorum has no leader");
         } else if log.image().cluster_id().is_empty() {
-            health.set_not_ready(component, "the metadata has not arrived yet");
+            probes.set_not_ready(component, "the metadata has not arrived yet");
         } else if let Some(obstacle) = obstacle {
-            health.set_degraded(component, format!("there are no new restore points: {obstacle}"));
+            probes.set_degraded(component, format!("there are no new restore points: {obstacle}"));
         } else {
-            health.set_ready(component);
+            probes.set_ready(component);
         }
         tokio::select! {
             Ok(()) = restore_points.changed() => {}
@@ -125,19 +125,19 @@ mod tests {
         let (machine, log) = MetadataStateMachine::new(LogLimits::default());
         let config = RaftConfig::new(NodeId(1), "test", dir.path(), vec![(NodeId(1), "here".into())]);
         let (node, raft) = RaftNode::open(&config, machine, Arc::new(NoPeers)).expect("opens");
-        let (health, stop) = (Health::new(Clock::system()), Shutdown::new());
+        let (probes, stop) = (Probes::new(Clock::system()), Shutdown::new());
         let (_status, restore_points) = watch::channel(RestorePointStatus::default());
-        health.set_started();
+        probes.set_started();
         let reporting = tokio::spawn(report(
             "controller",
-            health.clone(),
+            probes.clone(),
             raft,
             log,
             restore_points,
             stop.clone(),
         ));
         let wait_reported = async |what: &str| {
-            while !health.ready().is_err_and(|why| why[0].contains(what)) {
+            while !probes.ready().is_err_and(|why| why[0].contains(what)) {
                 sleep(Duration::from_millis(100)).await;
             }
         };

@@ -17,7 +17,7 @@ use strom_metadata::{CoreConfig, SUPPORTED_FEATURES};
 use strom_proto::v1;
 use strom_settings::Settings;
 use strom_tasks::{Clock, Shutdown};
-use strom_telemetry::{BuildInfo, Health, Metrics};
+use strom_telemetry::{BuildInfo, Metrics, Probes};
 use strom_types::{BrokerId, ErrorCode, NodeId};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -52,7 +52,7 @@ fn environment() -> Environment {
         roles: "controller".into(),
     };
     Environment {
-        health: Health::new(clock.clone()),
+        probes: Probes::new(clock.clone()),
         metrics: Metrics::new(&clock, build),
         clock,
         tls: None,
@@ -73,7 +73,7 @@ fn config(node: i32, data_dir: &Path, voters: Vec<(NodeId, String)>) -> Controll
 struct Node {
     client: ControllerClient,
     metadata: MetadataCache,
-    health: Health,
+    probes: Probes,
     metrics: Metrics,
     shutdown: Shutdown,
     running: JoinHandle<Result<(), RunError>>,
@@ -87,8 +87,8 @@ impl Node {
 
     fn start_with(config: ControllerConfig) -> Node {
         let environment = environment();
-        let (health, metrics) = (environment.health.clone(), environment.metrics.clone());
-        health.set_started();
+        let (probes, metrics) = (environment.probes.clone(), environment.metrics.clone());
+        probes.set_started();
         let app = App::build(config, environment).expect("builds");
         let peers = Peers::new();
         peers.serve_local(LOCAL, app.routes());
@@ -98,7 +98,7 @@ impl Node {
         Node {
             client,
             metadata,
-            health,
+            probes,
             metrics,
             running: tokio::spawn(app.run(shutdown.clone())),
             watching: tokio::spawn(watcher.run(shutdown.clone())),

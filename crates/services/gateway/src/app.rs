@@ -10,7 +10,7 @@ use futures::future::try_join;
 use strom_grpc_client::{ControllerClient, MetadataCache, MetadataWatcher, Peers, StreamLimits};
 use strom_settings::SecurityProtocol;
 use strom_tasks::{Clock, Shutdown};
-use strom_telemetry::{CertificateExpiries, GatewayReports, Health, MetricsExporter, PastTraces};
+use strom_telemetry::{CertificateExpiries, GatewayReports, MetricsExporter, PastTraces, Probes};
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
@@ -35,7 +35,7 @@ const COMPONENT: &str = "gateway";
 /// What a gateway needs from its process.
 pub struct Environment {
     pub clock: Clock,
-    pub health: Health,
+    pub probes: Probes,
     pub metrics: strom_telemetry::Metrics,
     /// Receives the gateway's reports.
     pub reports: GatewayReports,
@@ -54,7 +54,7 @@ pub struct App {
     watcher: MetadataWatcher,
     admin_address: SocketAddr,
     certificates: CertificateExpiries,
-    health: Health,
+    probes: Probes,
     listeners: Vec<BoundListener>,
 }
 
@@ -70,7 +70,7 @@ impl App {
         }
         let Environment {
             clock,
-            health,
+            probes,
             metrics,
             reports,
             admin_address,
@@ -79,7 +79,7 @@ impl App {
             peers,
             controller,
         } = environment;
-        health.set_not_ready(COMPONENT, "waiting for the metadata");
+        probes.set_not_ready(COMPONENT, "waiting for the metadata");
         let (watcher, metadata) = MetadataWatcher::new(controller.clone(), COMPONENT.into());
         let listeners = bind_security(&config, listeners, schema_registry)?;
         warn_of_ineffective_keys(&config, &listeners);
@@ -121,7 +121,7 @@ impl App {
             watcher,
             admin_address,
             certificates: metrics.certificates().clone(),
-            health,
+            probes,
             listeners,
         })
     }
@@ -137,7 +137,7 @@ impl App {
             watcher,
             admin_address,
             certificates,
-            health,
+            probes,
             listeners,
         } = self;
         let request = registration::request(gateway.config(), &listeners);
@@ -162,7 +162,7 @@ impl App {
         };
         // The watch does not stop at shutdown, because requests in flight still need the metadata.
         let watch = watcher.run(Shutdown::new());
-        let serve = serve(&gateway, listeners, &health, &prepared, &shutdown);
+        let serve = serve(&gateway, listeners, &probes, &prepared, &shutdown);
         let statuses = async {
             status_reports::report(
                 &gateway,
@@ -189,7 +189,7 @@ impl App {
 async fn serve(
     gateway: &Arc<GatewayState>,
     listeners: Vec<BoundListener>,
-    health: &Health,
+    probes: &Probes,
     prepared: &Notify,
     shutdown: &Shutdown,
 ) -> Result<(), RunError> {
@@ -213,10 +213,10 @@ async fn serve(
     let mut served = pin!(Listeners::new(gateway.clone(), shutdown.clone()).run(listeners));
     tokio::select! {
         () = &mut served => return Ok(()),
-        () = wait_for_broker(gateway, health, COMPONENT) => {}
+        () = wait_for_broker(gateway, probes, COMPONENT) => {}
     }
     info!("gateway is ready");
-    health.set_ready(COMPONENT);
+    probes.set_ready(COMPONENT);
     served.await;
     Ok(())
 }

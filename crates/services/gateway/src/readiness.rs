@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::select_ok;
 use strom_proto::v1;
-use strom_telemetry::Health;
+use strom_telemetry::Probes;
 use tokio::time::sleep;
 
 use crate::gateway_state::GatewayState;
@@ -15,7 +15,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Waits for the first reply of a broker. Until then, the readiness probe shows the reason.
-pub(crate) async fn wait_for_broker(gateway: &GatewayState, health: &Health, component: &'static str) {
+pub(crate) async fn wait_for_broker(gateway: &GatewayState, probes: &Probes, component: &'static str) {
     loop {
         let image = gateway.metadata().image();
         let live = image.live_brokers();
@@ -42,7 +42,7 @@ pub(crate) async fn wait_for_broker(gateway: &GatewayState, health: &Health, com
                 Err(reason) => reason,
             }
         };
-        health.set_not_ready(component, reason);
+        probes.set_not_ready(component, reason);
         sleep(PAUSE).await;
     }
 }

@@ -1,10 +1,10 @@
-//! The clock, health, metrics and shutdown that a node shares with the rest of its process.
+//! The clock, probes, metrics and shutdown that a node shares with the rest of its process.
 
 use std::time::Duration;
 
 use strom_tasks::{Clock, Shutdown};
 use strom_telemetry::{
-    BuildInfo, GatewayReports, Health, LogFilter, Metrics, MetricsExporter, PastTraces, Report,
+    BuildInfo, GatewayReports, LogFilter, Metrics, MetricsExporter, PastTraces, Probes, Report,
 };
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -16,7 +16,7 @@ const READY_POLL_MAX: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug)]
 pub struct Environment {
     pub clock: Clock,
-    pub health: Health,
+    pub probes: Probes,
     pub metrics: Metrics,
     pub gateway_reports: GatewayReports,
     pub replication_report: Report,
@@ -40,7 +40,7 @@ impl Environment {
             roles,
         };
         Environment {
-            health: Health::new(clock.clone()),
+            probes: Probes::new(clock.clone()),
             metrics: Metrics::new(&clock, build),
             gateway_reports: GatewayReports::default(),
             replication_report: Report::default(),
@@ -56,7 +56,7 @@ impl Environment {
     /// Waits until the node is ready. Returns `false` if it is to stop instead.
     pub async fn ready(&self) -> bool {
         let started = Instant::now();
-        while self.health.ready().is_err() {
+        while self.probes.ready().is_err() {
             // A quick start is noticed at once, and a long wait for a quorum costs little.
             let pause = (started.elapsed() / 10).clamp(READY_POLL_MIN, READY_POLL_MAX);
             tokio::select! {

@@ -16,7 +16,7 @@
 //! shutdown = Shutdown::new(); listen_for_signals(shutdown.clone())?
 //! bind all listeners, then
 //! supervisor.stage("gateway") / ("broker") / ("controller") / ("grpc") / ("admin")   stop in this order
-//! health.set_started()
+//! probes.set_started()
 //! supervisor.run(deadline)                    waits for the shutdown, then stops the stages
 //! ```
 

@@ -115,7 +115,7 @@ impl Node {
             admin,
             admin_address,
         } = self;
-        let (shutdown, health) = (environment.shutdown.clone(), environment.health.clone());
+        let (shutdown, probes) = (environment.shutdown.clone(), environment.probes.clone());
         let deadline = config.settings.millis("strom.shutdown.timeout.ms");
         let deadline = deadline.unwrap_or(Duration::from_secs(5));
         let mut supervisor = Supervisor::new(shutdown.clone());
@@ -123,7 +123,7 @@ impl Node {
         let admin_stage = supervisor.stage("admin");
         let token = config.settings.text("strom.admin.token");
         serve_admin(&admin_stage, admin, &environment, token);
-        health.watch_runtime(&admin_stage);
+        probes.watch_runtime(&admin_stage);
         let start = RoleStarter::new(config, environment, admin_address);
         let _local_services = start.local_services();
         let started = tokio::select! {
@@ -136,7 +136,7 @@ impl Node {
             let _ = supervisor.run(deadline).await;
             return Err(error);
         }
-        health.set_started();
+        probes.set_started();
         let outcome = supervisor.run(deadline).await;
         info!(reason = shutdown.reason().unwrap_or_default(), "stopped");
         Ok(outcome?)
@@ -165,7 +165,7 @@ fn stages(supervisor: &mut Supervisor, config: &NodeConfig, deadline: Duration) 
 
 fn serve_admin(stage: &TaskGroup, listener: TcpListener, environment: &Environment, token: Option<String>) {
     let admin = Admin {
-        health: environment.health.clone(),
+        probes: environment.probes.clone(),
         metrics: environment.metrics.clone(),
         gateway: environment.gateway_reports.clone(),
         replication: environment.replication_report.clone(),

@@ -116,7 +116,7 @@ impl RoleStarter {
         let app = loop {
             let environment = strom_controller::Environment {
                 clock: self.environment.clock.clone(),
-                health: self.environment.health.clone(),
+                probes: self.environment.probes.clone(),
                 metrics: self.environment.metrics.clone(),
                 tls: self.config.tls.clone(),
             };
@@ -174,7 +174,7 @@ impl RoleStarter {
         }
         let environment = strom_broker::Environment {
             clock: self.environment.clock.clone(),
-            health: self.environment.health.clone(),
+            probes: self.environment.probes.clone(),
             metrics: self.environment.metrics.clone(),
             peers: self.peers.clone(),
             controller,
@@ -202,7 +202,7 @@ impl RoleStarter {
     ) -> Result<(), NodeError> {
         let environment = strom_gateway::Environment {
             clock: self.environment.clock.clone(),
-            health: self.environment.health.clone(),
+            probes: self.environment.probes.clone(),
             metrics: self.environment.metrics.clone(),
             reports: self.environment.gateway_reports.clone(),
             admin_address: self.admin_address,

@@ -182,7 +182,7 @@ impl Cluster {
     /// The problems that a member's process reports although it is ready.
     pub fn degraded(&self, member: Member) -> Vec<String> {
         let environment = self.process(member).environment();
-        environment.map_or_else(Vec::new, |environment| environment.health.degraded())
+        environment.map_or_else(Vec::new, |environment| environment.probes.degraded())
     }
 
     /// Kills a member's process as abruptly as SIGKILL.

@@ -46,7 +46,7 @@ impl Process {
         self.running.is_some()
     }
 
-    /// The health and metrics of the process, while it is running.
+    /// The probes and metrics of the process, while it is running.
     pub(crate) fn environment(&self) -> Option<&Environment> {
         self.running.as_ref().map(|running| &running.environment)
     }
@@ -104,7 +104,7 @@ impl Process {
             None => {}
         }
         let named = |reason: String| format!("{name}: {reason}");
-        let ready = running.environment.health.ready();
+        let ready = running.environment.probes.ready();
         ready.map_err(|reasons| reasons.into_iter().map(named).collect())
     }
 

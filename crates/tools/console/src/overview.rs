@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 use strom_kafka_client::cluster::{
-    BrokerSummary, Health, LogDirs, active_brokers, describe_cluster, describe_log_dirs, describe_quorum,
-    partition_sizes, summarize_brokers,
+    BrokerSummary, ClusterHealth, LogDirs, active_brokers, describe_cluster, describe_log_dirs,
+    describe_quorum, partition_sizes, summarize_brokers,
 };
 use strom_kafka_client::topics::PartitionView;
 use strom_kafka_client::{Client, TopicView};
@@ -24,7 +24,7 @@ pub(crate) const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(4);
 pub(crate) struct Overview {
     /// In milliseconds.
     pub(crate) as_of: i64,
-    pub(crate) health: Health,
+    pub(crate) health: ClusterHealth,
     /// The problems of the controllers, which are also part of `health`.
     pub(crate) quorum_problems: Vec<String>,
     /// Number of partitions with a replica that is not in sync although its broker is up.
@@ -96,12 +96,12 @@ impl Overview {
         let active = active_brokers(&cluster);
         let (quorum, min_isr, log_dirs) = tokio::join!(
             describe_quorum(quorum_client),
-            Health::fetch_min_isr(client, &topics),
+            ClusterHealth::fetch_min_isr(client, &topics),
             describe_log_dirs(client, &active, LOG_DIRS_TIMEOUT),
         );
-        let mut health = Health {
+        let mut health = ClusterHealth {
             cluster_id: Some(cluster.cluster_id.to_string()),
-            ..Health::default()
+            ..ClusterHealth::default()
         };
         health.add_quorum(&quorum, &cluster);
         health.add_balancer(quorum_client).await;

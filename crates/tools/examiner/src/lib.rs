@@ -20,7 +20,8 @@ use std::time::Duration;
 use strom_diagnosis::{BalancerObstacle, Facts, Finding, GatewaySummary, Pace, Severity, diagnose, gateways};
 use strom_history::GroupHistory;
 use strom_kafka_client::cluster::{
-    Health, active_brokers, describe_balancer, describe_cluster, describe_quorum, groups_at, health_report,
+    ClusterHealth, active_brokers, describe_balancer, describe_cluster, describe_quorum, groups_at,
+    health_report,
 };
 use strom_kafka_client::{Client, KafkaError, Options, TopicView};
 use strom_proto::v1::HealthReport;
@@ -40,7 +41,7 @@ pub struct Examination {
     /// The worst is first.
     pub findings: Vec<Finding>,
     /// Not healthy if a finding is a failure, and also while a node restarts.
-    pub health: Health,
+    pub health: ClusterHealth,
     pub gateways: Vec<GatewaySummary>,
     pub paces: BTreeMap<String, Pace>,
     /// Uses only the bootstrap servers that have answered.
@@ -106,7 +107,7 @@ impl Examiner {
         let connections =
             Connections::without(&facts.address_faults, &self.options, state.connections.take());
         state.connections = Some(connections.clone());
-        let mut health = Health::default();
+        let mut health = ClusterHealth::default();
         let all_hang =
             facts.address_faults.iter().filter(|fault| fault.hangs).count() == self.options.bootstrap.0.len();
         facts.unreachable = match all_hang {
@@ -147,7 +148,7 @@ impl Examiner {
         connections: &Connections,
         history: &mut GroupHistory,
         facts: &mut Facts,
-        health: &mut Health,
+        health: &mut ClusterHealth,
     ) -> Result<(), KafkaError> {
         let Connections {
             metadata,
@@ -177,7 +178,7 @@ impl Examiner {
                 self.answer_max
             ),
             replicas::directories(brokers, &up),
-            Health::fetch_min_isr(metadata, &topics),
+            ClusterHealth::fetch_min_isr(metadata, &topics),
             transactions::open_for_long(brokers, &up, &topics),
             mirrors::fetch(&connections.mirrors),
         );

@@ -10,11 +10,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
-use crate::{Admin, BuildInfo, GatewayReports, Health, Metrics, Report};
+use crate::{Admin, BuildInfo, GatewayReports, Metrics, Probes, Report};
 
 struct Server {
     address: SocketAddr,
-    health: Health,
+    probes: Probes,
     metrics: Metrics,
     gateway: GatewayReports,
     replication: Report,
@@ -34,9 +34,9 @@ async fn server_with(token: Option<&str>) -> Server {
         roles: "broker,gateway".to_owned(),
     };
     let (gateway, replication) = (GatewayReports::default(), Report::default());
-    let (health, metrics) = (Health::new(clock.clone()), Metrics::new(&clock, build));
+    let (probes, metrics) = (Probes::new(clock.clone()), Metrics::new(&clock, build));
     let admin = Admin {
-        health: health.clone(),
+        probes: probes.clone(),
         metrics: metrics.clone(),
         gateway: gateway.clone(),
         replication: replication.clone(),
@@ -48,7 +48,7 @@ async fn server_with(token: Option<&str>) -> Server {
     let task = tokio::spawn(admin.run(listener, shutdown.clone()));
     Server {
         address,
-        health,
+        probes,
         metrics,
         gateway,
         replication,
@@ -89,21 +89,21 @@ async fn probes_return_the_reported_health() {
     };
     assert_eq!(probe("/livez").await, (200, "ok\n".to_owned()));
     assert_eq!(probe("/startupz").await, (503, "starting\n".to_owned()));
-    server.health.set_not_ready("broker", "no controller");
-    server.health.set_started();
+    server.probes.set_not_ready("broker", "no controller");
+    server.probes.set_started();
     assert_eq!(probe("/startupz").await.0, 200);
     assert_eq!(
         probe("/readyz").await,
         (503, "broker: no controller\n".to_owned())
     );
-    server.health.set_ready("broker");
+    server.probes.set_ready("broker");
     assert_eq!(probe("/readyz").await, (200, "ok\n".to_owned()));
-    server.health.set_degraded("broker", "the disk is full");
+    server.probes.set_degraded("broker", "the disk is full");
     assert_eq!(
         probe("/readyz").await,
         (200, "ok\nbroker: the disk is full\n".to_owned())
     );
-    server.health.liveness_probe("raft", Duration::from_secs(1));
+    server.probes.liveness_probe("raft", Duration::from_secs(1));
     server.hand.advance(Duration::from_secs(2));
     assert_eq!(
         probe("/livez").await,
@@ -175,9 +175,9 @@ async fn metrics_are_open_metrics_text_for_clients_that_accept_it() {
 #[tokio::test]
 async fn status_is_json() {
     let server = server().await;
-    server.health.set_started();
-    server.health.set_degraded("broker", "the disk is full");
-    server.health.set_not_ready("controller", "no leader");
+    server.probes.set_started();
+    server.probes.set_degraded("broker", "the disk is full");
+    server.probes.set_not_ready("controller", "no leader");
     let (status, head, body) = fetch(server.address, "/status").await;
     assert_eq!(status, 200);
     assert!(head.contains("content-type: application/json"));
@@ -206,7 +206,7 @@ async fn only_a_gateway_reports_slow_requests() {
 #[tokio::test]
 async fn only_probes_need_no_token() {
     let server = server_with(Some("secret")).await;
-    server.health.set_started();
+    server.probes.set_started();
     for path in ["/livez", "/readyz", "/startupz"] {
         assert_eq!(fetch(server.address, path).await.0, 200, "{path}");
     }

@@ -17,7 +17,7 @@ use crate::{Client, KafkaError, TopicView};
 pub const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Health {
+pub struct ClusterHealth {
     pub healthy: bool,
     /// Descriptions of all problems.
     pub reasons: Vec<String>,
@@ -34,7 +34,7 @@ pub struct Health {
     pub balancer: Option<BalancerStatus>,
 }
 
-impl Health {
+impl ClusterHealth {
     /// `min.insync.replicas` of the topics with under-replicated partitions, for
     /// [`add_partitions`](Self::add_partitions).
     pub async fn fetch_min_isr(

@@ -61,7 +61,7 @@ impl App {
         environment: Environment,
         shutdown: Shutdown,
     ) -> Result<Self, BrokerError> {
-        environment.health.set_not_ready(COMPONENT, "starting");
+        environment.probes.set_not_ready(COMPONENT, "starting");
         restore_time(&config.settings)?;
         let object_store = open_object_store(&config)?;
         let metrics = Metrics::new(&environment.metrics);
@@ -163,7 +163,7 @@ impl OpenedBroker {
             broker,
             remote_logs,
             backup,
-            health: environment.health,
+            probes: environment.probes,
             controller,
             control: environment.control,
             watcher,

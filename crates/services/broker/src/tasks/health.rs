@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_broker_core::broker::Broker;
 use strom_metadata::{Image, PartitionState, replica_is_online};
 use strom_tasks::Shutdown;
-use strom_telemetry::Health;
+use strom_telemetry::Probes;
 use strom_types::BrokerId;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -88,7 +88,7 @@ fn catching_up(image: &Image, id: BrokerId) -> Option<String> {
 pub(crate) async fn report_health(
     component: &'static str,
     broker: Broker,
-    health: Health,
+    probes: Probes,
     mut status: watch::Receiver<BrokerStatus>,
     stop: Shutdown,
 ) {
@@ -96,21 +96,21 @@ pub(crate) async fn report_health(
     loop {
         let mut next_check = DISK_CHECK_INTERVAL;
         if !status.borrow_and_update().unfenced {
-            health.set_not_ready(component, "fenced by the controllers");
+            probes.set_not_ready(component, "fenced by the controllers");
         } else if let Some(trouble) = disk_trouble(&broker)
             .or_else(|| store_trouble(&broker))
             .or_else(|| restore_state(&broker))
         {
-            health.set_degraded(component, trouble);
+            probes.set_degraded(component, trouble);
         } else if let Some(lag) = (!has_caught_up)
             .then(|| catching_up(&broker.metadata().image(), broker.id()))
             .flatten()
         {
-            health.set_not_ready(component, lag);
+            probes.set_not_ready(component, lag);
             next_check = SYNC_CHECK_INTERVAL;
         } else {
             has_caught_up = true;
-            health.set_ready(component);
+            probes.set_ready(component);
         }
         tokio::select! {
             () = stop.cancelled() => break,
@@ -118,7 +118,7 @@ pub(crate) async fn report_health(
             () = sleep(next_check) => {}
         }
     }
-    health.set_not_ready(component, "stopping");
+    probes.set_not_ready(component, "stopping");
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ async fn acls_and_tokens_reach_watchers() {
 async fn registered_gateways_share_quotas() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = Node::start(dir.path());
-    eventually("a leader", || node.health.ready().ok()).await;
+    eventually("a leader", || node.probes.ready().ok()).await;
     let id = Uuid::new_v4();
     let unknown = share(&node, id).await.expect_err("not registered");
     assert_eq!(unknown.code(), ErrorCode::InvalidRequest);

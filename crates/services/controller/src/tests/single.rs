@@ -27,7 +27,7 @@ async fn a_topic_reaches_watchers_and_survives_a_restart() {
     let topic = image.topic_by_name("t").expect("watched").clone();
     assert_eq!(topic.id.as_bytes().as_slice(), reply.results[0].topic_id.as_ref());
     assert!(topic.partitions.values().all(|state| state.leader.is_some()));
-    eventually("ready", || node.health.ready().ok()).await;
+    eventually("ready", || node.probes.ready().ok()).await;
     node.stop().await;
 
     let node = Node::start(dir.path());

@@ -113,7 +113,7 @@ async fn a_gateway_is_registered_while_its_stream_is_open() {
         features: Some(strom_metadata::SUPPORTED_FEATURES.to_proto()),
         ..Default::default()
     };
-    eventually("a leader", || node.health.ready().ok()).await;
+    eventually("a leader", || node.probes.ready().ok()).await;
     let (requests, stream) = tokio::sync::mpsc::channel(1);
     let stream = tokio_stream::wrappers::ReceiverStream::new(stream);
     let mut stub = node.client.stub().expect("a stub");

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use serde_json::json;
 use strom_tasks::{Clock, Shutdown};
-use strom_telemetry::{Admin, BuildInfo, GatewayReports, Health, Metrics, Report};
+use strom_telemetry::{Admin, BuildInfo, GatewayReports, Metrics, Probes, Report};
 use tokio::net::TcpListener;
 
 use super::fake_cluster::{Records, start};
@@ -37,7 +37,7 @@ pub(super) async fn admin_server(reports: GatewayReports, replication: Report) -
         roles: "gateway".into(),
     };
     let admin = Admin {
-        health: Health::new(clock.clone()),
+        probes: Probes::new(clock.clone()),
         metrics: Metrics::new(&clock, build),
         gateway: reports,
         replication,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use strom_kafka_client::cluster::{
-    Health, active_brokers, describe_cluster, describe_quorum, eligible_leaders,
+    ClusterHealth, active_brokers, describe_cluster, describe_quorum, eligible_leaders,
 };
 use strom_kafka_client::{Client, KafkaError};
 
@@ -88,7 +88,7 @@ pub(super) async fn replicas(kafka: &Client) -> Result<Replicas, KafkaError> {
     kafka.check_all_topics_visible().await?;
     let brokers = describe_cluster(kafka).await?.brokers;
     let topics = kafka.all_topics().await?;
-    let min_isr = Health::fetch_min_isr(kafka, &topics).await?.into_iter();
+    let min_isr = ClusterHealth::fetch_min_isr(kafka, &topics).await?.into_iter();
     let fenced = brokers.iter().filter(|broker| broker.is_fenced);
     Ok(Replicas {
         fenced_brokers: fenced.map(|broker| broker.broker_id).collect(),

@@ -8,7 +8,7 @@ use strom_examiner::{Examination, Examiner};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
-use crate::kafka::cluster::{BalancerStatus, Health};
+use crate::kafka::cluster::{BalancerStatus, ClusterHealth};
 use crate::output::{Block, Output, View, finding_blocks, human_bytes, human_duration, or_dash};
 
 /// Check whether the cluster is healthy; if not, show the reasons and exit with code 3
@@ -28,7 +28,7 @@ pub(crate) struct HealthArgs {
 #[derive(Serialize)]
 struct HealthReport {
     #[serde(flatten)]
-    health: Health,
+    health: ClusterHealth,
     gateways: Vec<GatewaySummary>,
     findings: Vec<Finding>,
 }

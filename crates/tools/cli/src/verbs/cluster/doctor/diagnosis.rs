@@ -5,7 +5,7 @@ use strom_examiner::Examination;
 use strom_types::quantity;
 
 use super::{CheckResult, Findings, Verdict};
-use crate::kafka::cluster::Health;
+use crate::kafka::cluster::ClusterHealth;
 use crate::kafka::partition_names::{counted, named};
 
 impl Findings {
@@ -74,7 +74,7 @@ impl Findings {
     }
 
     /// Scripts read the check `partitions`, and wait with the doctor until a restart has ended.
-    fn add_health(&mut self, health: &Health, findings: &[Finding]) {
+    fn add_health(&mut self, health: &ClusterHealth, findings: &[Finding]) {
         let has_failure = findings
             .iter()
             .any(|finding| finding.severity == Severity::Failure);
