@@ -3,7 +3,7 @@
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::{DescribeBackupRequest, DescribeBackupResponse};
 
-use super::supported_level::supports_level;
+use super::cluster::supports_level;
 use super::{Client, Deadline, KafkaError, Target};
 
 const DESCRIBE_BACKUP_LEVEL: i16 = 9;

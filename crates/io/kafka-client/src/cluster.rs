@@ -1,30 +1,17 @@
-//! The cluster as a whole: its brokers, controllers, groups and health.
+//! The cluster as a whole: its brokers, controllers and balancer.
 
 mod balancer;
-mod brokers;
 mod eligible_leaders;
-mod group_offsets;
-mod health;
-mod health_report;
 mod quorum;
-mod unhealthy_partitions;
+mod supported_level;
 
 use strom_kafka_codec::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
 pub use self::balancer::{BalancerObstacle, BalancerStatus, describe_balancer};
-pub use self::brokers::{
-    BrokerSummary, LogDirs, active_brokers, describe_log_dirs, partition_sizes, summarize_brokers,
-};
 pub use self::eligible_leaders::eligible_leaders;
-pub use self::group_offsets::{GroupOffsets, ends_of_groups, fetch_offsets, groups_at, groups_with_offsets};
-pub use self::health::{Health, QUORUM_TIMEOUT};
-pub use self::health_report::{admin_addresses, health_report};
-pub use self::quorum::{METADATA_TOPIC, describe, describe_quorum, silent_voters, state_of};
-pub use self::unhealthy_partitions::{UnhealthyPartitions, is_under_replicated};
+pub use self::quorum::{METADATA_TOPIC, describe, describe_quorum, state_of};
+pub use self::supported_level::supports_level;
 use super::{Client, Deadline, KafkaError, Target};
-
-/// The topic config that decides whether a partition has too few in-sync replicas.
-pub const MIN_ISR: &str = "min.insync.replicas";
 
 /// Describes the cluster, with fenced brokers if the server supports that, and with the caller's authorized operations.
 pub async fn describe_cluster(client: &Client) -> Result<DescribeClusterResponse, KafkaError> {

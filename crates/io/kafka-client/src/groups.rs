@@ -1,5 +1,6 @@
 //! Groups of all types with their members and assignments.
 
+mod deletion;
 pub mod streams;
 
 use futures::future::try_join_all;
@@ -19,6 +20,7 @@ use strom_kafka_codec::messages::{
 };
 use strom_types::ErrorCode;
 
+pub use self::deletion::delete_group;
 use super::membership::decode_assignment;
 use super::{Client, Deadline, KafkaError, Target, TopicPartition};
 use streams::{MemberTasks, SubtopologyView, describe_streams};

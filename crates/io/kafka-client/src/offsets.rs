@@ -1,6 +1,7 @@
 //! Start and end offsets of partitions, and committed offsets of groups.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use futures::future::join_all;
@@ -238,6 +239,28 @@ impl Client {
         let response = self.request(Target::Group(group), &subject, build, first).await?;
         first(&response).map_or(Ok(()), Err)
     }
+}
+
+/// The offset of one partition for a timestamp of ListOffsets.
+pub async fn offset_at(
+    client: &Client,
+    key: &TopicPartition,
+    timestamp: i64,
+    read_committed: bool,
+) -> Result<Offset, KafkaError> {
+    let wanted = OffsetSpecs::from([(key.clone(), timestamp)]);
+    let offsets = client.list_offsets(&wanted, read_committed).await?;
+    offsets
+        .get(key)
+        .copied()
+        .ok_or_else(|| no_leader("offsets", &wanted))
+}
+
+/// The offsets from the start of a partition to its high watermark.
+pub async fn stored_range(client: &Client, key: &TopicPartition) -> Result<Range<Offset>, KafkaError> {
+    let start = offset_at(client, key, EARLIEST, false).await?;
+    let end = offset_at(client, key, LATEST, false).await?;
+    Ok(start..end.max(start))
 }
 
 pub(super) fn listed(

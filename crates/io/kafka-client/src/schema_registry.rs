@@ -2,7 +2,7 @@
 
 use strom_kafka_codec::messages::{DescribeSchemaRegistryRequest, DescribeSchemaRegistryResponse};
 
-use super::supported_level::supports_level;
+use super::cluster::supports_level;
 use super::{Address, Client, KafkaError};
 
 const DESCRIBE_SCHEMA_REGISTRY_LEVEL: i16 = 9;

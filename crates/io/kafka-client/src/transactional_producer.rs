@@ -20,7 +20,7 @@ use super::{Client, Deadline, KafkaError, Target, TopicPartition};
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
 const ACKS_ALL: i16 = -1;
 
-pub(crate) struct TransactionalProducer<'a> {
+pub struct TransactionalProducer<'a> {
     client: &'a Client,
     transactional_id: String,
     id: i64,
@@ -31,7 +31,7 @@ pub(crate) struct TransactionalProducer<'a> {
 
 impl<'a> TransactionalProducer<'a> {
     /// Fences earlier producers with this transactional id, and waits until their last transaction has ended.
-    pub(crate) async fn start(client: &'a Client, transactional_id: String) -> Result<Self, KafkaError> {
+    pub async fn start(client: &'a Client, transactional_id: String) -> Result<Self, KafkaError> {
         let subject = format!("transactional id {transactional_id}");
         let build = |_: i16, _: Deadline| InitProducerIdRequest {
             transactional_id: Some(ByteStr::from(transactional_id.clone())),
@@ -52,20 +52,17 @@ impl<'a> TransactionalProducer<'a> {
     }
 
     /// The producer id of the next transaction. It changes when its epochs are exhausted.
-    pub(crate) fn id(&self) -> i64 {
+    pub fn id(&self) -> i64 {
         self.id
     }
 
     /// The epoch of the next transaction. A commit increases it by one, unless the producer id changes.
-    pub(crate) fn epoch(&self) -> i16 {
+    pub fn epoch(&self) -> i16 {
         self.epoch
     }
 
     /// Writes the batches in this order, in one transaction. After an error, the producer cannot be used any more.
-    pub(crate) async fn commit(
-        &mut self,
-        batches: Vec<(TopicPartition, BatchBuilder)>,
-    ) -> Result<(), KafkaError> {
+    pub async fn commit(&mut self, batches: Vec<(TopicPartition, BatchBuilder)>) -> Result<(), KafkaError> {
         for (key, batch) in batches {
             if let Err(error) = self.write(&key, batch).await {
                 // If the abort fails as well, the transaction times out.

@@ -11,8 +11,8 @@ use strom_kafka_codec::messages::{
     DescribeUserScramCredentialsResponse,
 };
 use strom_security::scram::{self, ScramMechanism};
+use uuid::Uuid;
 
-use super::passwords::random_bytes;
 use super::{Client, Deadline, KafkaError, Target};
 
 /// A SCRAM credential, without its secret part.
@@ -55,6 +55,12 @@ pub fn mechanism_name(mechanism: i8) -> String {
 
 fn subject(user: &str) -> String {
     format!("user {user}")
+}
+
+/// Bytes of random UUIDs, for salts and passwords. Each UUID has 122 random bits.
+pub fn random_bytes<const N: usize>() -> [u8; N] {
+    let mut bytes = std::iter::repeat_with(Uuid::new_v4).flat_map(Uuid::into_bytes);
+    std::array::from_fn(|_| bytes.next().unwrap_or_default())
 }
 
 impl Client {

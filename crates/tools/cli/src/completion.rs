@@ -11,8 +11,8 @@ use crate::args::ConnectionArgs;
 use crate::exit::{Error, ExitCode};
 use crate::hints::similar_name::{group_names, topic_names, user_names};
 use crate::kafka::Client;
-use crate::kafka::profiles::Profiles;
 use crate::output::Output;
+use crate::profiles::Profiles;
 
 /// A person waits for the names.
 const CLUSTER_TIMEOUT: Duration = Duration::from_millis(1000);

@@ -2,11 +2,11 @@
 
 use std::io;
 
+use strom_operations::passwords::PasswordFileError;
 use thiserror::Error;
 
 use crate::kafka::KafkaError;
-use crate::kafka::passwords::PasswordFileError;
-use crate::kafka::profiles::ProfileError;
+use crate::profiles::ProfileError;
 
 /// The exit codes of all commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

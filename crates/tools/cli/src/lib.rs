@@ -29,6 +29,7 @@ mod json_text;
 mod kafka_tools;
 mod local_node;
 mod output;
+mod profiles;
 mod progress;
 mod text_file;
 mod usage_error;

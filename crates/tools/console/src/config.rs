@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use strom_http_clients::connect::ConnectCluster;
 use strom_http_clients::registry::SchemaRegistry;
-use strom_kafka_client::profiles::{ADMIN_SERVERS, ADMIN_TOKEN, BOOTSTRAP_SERVERS};
 use strom_kafka_client::{Address, Bootstrap, ClientSecurity, Properties, UserSecurity};
+use strom_operations::client_properties::{ADMIN_SERVERS, ADMIN_TOKEN, BOOTSTRAP_SERVERS};
 
 use crate::gateway_reports::Gateways;
 

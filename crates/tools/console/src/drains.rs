@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use strom_kafka_client::reassign::{Obstacle, Plan, ROUND, cordon, drain, survey};
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_locks::Mutex;
+use strom_operations::reassign::{Obstacle, Plan, ROUND, cordon, drain, survey};
 use strom_runtime::Shutdown;
 use strom_types::ErrorCode;
 use tokio::time::sleep;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use strom_kafka_client::Client;
-use strom_kafka_client::mirror_status::TopicStatus;
 use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorTopic};
+use strom_operations::mirror_status::TopicStatus;
 
 use crate::error::ApiError;
 

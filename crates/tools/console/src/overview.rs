@@ -4,14 +4,15 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use strom_kafka_client::cluster::{
-    BrokerSummary, Health, LogDirs, active_brokers, describe_cluster, describe_log_dirs, describe_quorum,
-    partition_sizes, summarize_brokers,
-};
+use strom_kafka_client::cluster::{describe_cluster, describe_quorum};
 use strom_kafka_client::topics::PartitionView;
 use strom_kafka_client::{Client, TopicView};
 use strom_kafka_codec::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use strom_kafka_codec::messages::describe_quorum_response::{PartitionData as QuorumState, ReplicaState};
+use strom_operations::brokers::{
+    BrokerSummary, LogDirs, active_brokers, describe_log_dirs, partition_sizes, summarize_brokers,
+};
+use strom_operations::health::Health;
 use strom_types::ErrorCode;
 
 use crate::error::ApiError;

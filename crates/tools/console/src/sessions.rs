@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use strom_examiner::{Examination, Examiner};
-use strom_kafka_client::cluster::QUORUM_TIMEOUT;
 use strom_kafka_client::{Client, ClientSecurity, Options};
+use strom_operations::examiner::{Examination, Examiner};
+use strom_operations::health::QUORUM_TIMEOUT;
 use strom_runtime::{Clock, Shutdown};
 use strom_types::ErrorCode;
 use tokio::sync::Semaphore;

@@ -1,7 +1,7 @@
 //! The errors of this crate.
 
 use strom_kafka_client::KafkaError;
-use strom_kafka_client::passwords::PasswordFileError;
+use strom_operations::passwords::PasswordFileError;
 
 /// Why declarations cannot be read or applied.
 #[derive(Debug, thiserror::Error)]

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use strom_kafka_codec::messages::{DescribeBalancerRequest, DescribeBalancerResponse};
 
-use crate::supported_level::supports_level;
+use super::supports_level;
 use crate::{Client, Deadline, KafkaError, Target};
 
 const DESCRIBE_BALANCER_LEVEL: i16 = 9;

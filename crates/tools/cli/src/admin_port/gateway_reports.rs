@@ -6,12 +6,12 @@ use std::time::Duration;
 use clap::Args;
 use serde::de::DeserializeOwned;
 use strom_http_clients::admin::AdminReply;
+use strom_operations::health::admin_addresses;
 
 use super::servers::{AdminArgs, AdminServers, NodeReply, default_admin};
 use crate::args::LazyConnectionArgs;
 use crate::exit::{Error, ExitCode};
 use crate::kafka::Address;
-use crate::kafka::cluster::admin_addresses;
 use crate::output::{Output, joined};
 
 /// A gateway describes a few thousand requests, or tens of thousands of clients.

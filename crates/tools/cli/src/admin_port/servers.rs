@@ -13,7 +13,7 @@ use crate::args::{Addresses, ChosenProfile, CommandLineOptions};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::kafka::Address;
-use crate::kafka::profiles::Profile;
+use crate::profiles::Profile;
 
 /// Servers that are asked at the same time.
 const CONCURRENT_REQUESTS: usize = 16;

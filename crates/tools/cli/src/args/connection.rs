@@ -7,9 +7,9 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Id};
 
 use super::{Addresses, CommandLineOptions, TimeSpan};
 use crate::exit::Error;
-use crate::kafka::profiles::{Profile, ProfileError, Profiles};
 use crate::kafka::{Address, Bootstrap, Client, ClientSecurity, Options, Properties};
 use crate::output::{Format, Output};
+use crate::profiles::{Profile, ProfileError, Profiles};
 
 /// The `client.id` of the CLI.
 pub(crate) const CLIENT_ID: &str = "strom-cli";
@@ -319,7 +319,7 @@ impl Args for ConnectionArgs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::profiles::BOOTSTRAP_SERVERS;
+    use strom_operations::client_properties::BOOTSTRAP_SERVERS;
 
     fn resolved(line: &str, profiles: &Profiles) -> Result<String, String> {
         let command = ConnectionFlags::augment_args(Command::new("strom"));

@@ -7,4 +7,4 @@ mod throttle;
 pub(crate) use self::planned::{PlannedMove, confirm_moves};
 pub(crate) use self::rounds::{End, Rounds};
 pub(crate) use self::throttle::Throttle;
-pub(crate) use crate::kafka::reassign::{Move, Obstacle, Plan, ROUND, Survey, drain, rebalance, survey};
+pub(crate) use strom_operations::reassign::{Move, Obstacle, Plan, ROUND, Survey, drain, rebalance, survey};

@@ -2,10 +2,12 @@
 //! (KIP-714).
 
 use clap::{Args, Subcommand};
+use strom_operations::gateway_reports::connected_clients::{
+    ClientInstance, ConnectedClient, ConnectedClients,
+};
 
 use crate::admin_port::gateway_reports::GatewayArgs;
 use crate::exit::Error;
-use crate::kafka::connected_clients::{ClientInstance, ConnectedClient, ConnectedClients};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
 
 const PATH: &str = "/clients";

@@ -4,15 +4,14 @@ use std::path::{self, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use strom_operations::client_properties::{ADMIN_SERVERS, ADMIN_TOKEN, BOOTSTRAP_SERVERS};
 
 use crate::admin_port::token;
 use crate::args::Addresses;
 use crate::exit::Error;
-use crate::kafka::profiles::{
-    ADMIN_SERVERS, ADMIN_TOKEN, BOOTSTRAP_SERVERS, Profile, ProfileError, Profiles,
-};
 use crate::kafka::{Address, Bootstrap, ClientSecurity, Properties};
 use crate::output::{Block, Format, Output, View, joined, or_dash};
+use crate::profiles::{Profile, ProfileError, Profiles};
 
 /// The end of the keys that name a file, such as `ssl.truststore.location`.
 const FILE_KEY: &str = ".location";

@@ -11,7 +11,7 @@ mod traffic;
 use std::time::Duration;
 
 use clap::Args;
-use strom_examiner::Examiner;
+use strom_operations::examiner::Examiner;
 use tokio::time::Instant;
 
 use self::sample::ClusterSample;

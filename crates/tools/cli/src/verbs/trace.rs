@@ -2,11 +2,11 @@
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use strom_operations::gateway_reports::slow_requests::{SlowRequest, SlowRequests, human_ms};
 
 use crate::admin_port::gateway_reports::GatewayArgs;
 use crate::datetime::rfc3339;
 use crate::exit::Error;
-use crate::kafka::slow_requests::{SlowRequest, SlowRequests, human_ms};
 use crate::output::{Block, Output, Table, View, human_bytes, joined};
 
 const PATH: &str = "/slow-requests";

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use strom_config::decode_text;
+use strom_operations::passwords::{generate_password, read_password};
 use strom_security::scram::{ITERATIONS, ScramMechanism};
 
 use crate::args::ConnectionArgs;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::hints::similar_name::with_similar_name;
-use crate::kafka::passwords::{generate_password, read_password};
 use crate::kafka::users::{Credential, NewCredential, mechanism_name};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View, one_line};

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::cluster::{active_brokers, describe_cluster, describe_log_dirs, partition_sizes};
-use strom_kafka_client::reassign::{cordon, uncordon};
+use strom_kafka_client::cluster::describe_cluster;
+use strom_operations::brokers::{active_brokers, describe_log_dirs, partition_sizes};
+use strom_operations::reassign::{cordon, uncordon};
 
 use crate::app::App;
 use crate::error::{ApiError, Json};

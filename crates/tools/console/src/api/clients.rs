@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::Serialize;
-use strom_kafka_client::connected_clients::{ClientInstance, ConnectedClient, ConnectedClients};
+use strom_operations::gateway_reports::connected_clients::{
+    ClientInstance, ConnectedClient, ConnectedClients,
+};
 
 use crate::app::App;
 use crate::error::{ApiError, Json};

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::group_changes::{
-    ResetTo, delete_group, leave_out_internal_topics, partitions_of_topics, reset_destinations,
-};
-use strom_kafka_client::group_lag::{
-    PartitionLag, UncommittedRecords, dead_letter_failures, partition_lags, sum_of_lags,
-};
 use strom_kafka_client::groups::streams::{MemberTasks, SubtopologyView};
-use strom_kafka_client::groups::{GroupView, describe_group};
+use strom_kafka_client::groups::{GroupView, delete_group, describe_group};
 use strom_kafka_client::offsets::Offsets;
 use strom_kafka_client::share_groups::{store_offsets, stored_offsets};
 use strom_kafka_client::{Client, TopicPartition};
+use strom_operations::groups::lag::{
+    PartitionLag, UncommittedRecords, dead_letter_failures, partition_lags, sum_of_lags,
+};
+use strom_operations::groups::reset::{
+    ResetTo, leave_out_internal_topics, partitions_of_topics, reset_destinations,
+};
 use strom_types::{ErrorCode, Offset};
 
 use crate::app::App;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::reassign::{Move, Plan, drain, survey};
 use strom_kafka_client::reassignments::Reassignment;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
+use strom_operations::reassign::{Move, Plan, drain, survey};
 
 use super::partitions::{largest, sizes};
 use crate::app::App;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::State;
 use serde::Deserialize;
 use strom_kafka_client::Deadline;
-use strom_kafka_client::redrive::{LetterPositions, Redrive, RedriveError, RedriveOptions, RedriveReport};
+use strom_operations::redrive::{LetterPositions, Redrive, RedriveError, RedriveOptions, RedriveReport};
 use strom_runtime::join;
 
 use crate::app::App;

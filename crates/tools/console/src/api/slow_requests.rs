@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::Serialize;
-use strom_kafka_client::slow_requests::{SlowRequest, SlowRequests};
+use strom_operations::gateway_reports::slow_requests::{SlowRequest, SlowRequests};
 
 use crate::app::App;
 use crate::error::{ApiError, Json};

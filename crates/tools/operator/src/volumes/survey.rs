@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use strom_kafka_client::cluster::{
-    Health, active_brokers, describe_cluster, describe_quorum, eligible_leaders,
-};
+use strom_kafka_client::cluster::{describe_cluster, describe_quorum, eligible_leaders};
 use strom_kafka_client::{Client, KafkaError};
+use strom_operations::brokers::active_brokers;
+use strom_operations::health::Health;
 
 use super::VolumePolicy;
 use super::broker_pod::{BrokerPod, VolumeNode, is_unscheduled, only_node};

@@ -1,10 +1,10 @@
 //! Planned moves of replicas, which commands show before they start.
 
 use serde::Serialize;
+use strom_operations::partition_names::{counted, named};
 
 use super::Plan;
 use crate::exit::Error;
-use crate::kafka::partition_names::{counted, named};
 use crate::output::{Block, Output, human_bytes, joined};
 
 #[derive(Debug, Serialize)]

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use strom_operations::partition_names::counted;
 use strom_types::ErrorCode;
 use tokio::time::sleep;
 
@@ -10,7 +11,6 @@ use super::{Move, ROUND, Throttle};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::kafka::cluster::describe_cluster;
-use crate::kafka::partition_names::counted;
 use crate::kafka::reassignments::Reassignment;
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::Output;

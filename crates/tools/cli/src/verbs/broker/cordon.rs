@@ -1,6 +1,7 @@
 //! `strom broker cordon` and `uncordon`: control whether a broker gets replicas of new partitions (KIP-1066).
 
 use clap::Args;
+use strom_operations::reassign::{CORDONED as KEY, cordon, uncordon};
 
 use super::{named_brokers, registered};
 use crate::args::node_ids::{NodeIds, Nodes, resolve};
@@ -9,7 +10,6 @@ use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::configs::Resource;
-use crate::kafka::reassign::{CORDONED as KEY, cordon, uncordon};
 use crate::output::Output;
 
 #[derive(Args, Clone, Debug)]

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use serde::Serialize;
+use strom_operations::partition_names::counted;
+use strom_operations::reassign::cordon;
 
 use super::{assigned, registered};
 use crate::args::node_ids::{NodeIds, Nodes, resolve};
@@ -14,8 +16,6 @@ use crate::changes::reassign::{
 };
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::partition_names::counted;
-use crate::kafka::reassign::cordon;
 use crate::output::{Block, Output, View, joined};
 
 #[derive(Args, Clone, Debug)]

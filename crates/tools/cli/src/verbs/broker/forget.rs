@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use strom_kafka_codec::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use strom_operations::partition_names::{counted, named};
 use strom_types::ErrorCode;
 use tokio::time::sleep;
 
@@ -13,7 +14,6 @@ use crate::args::node_ids::{NodeIds, Nodes, resolve};
 use crate::args::{Confirmation, ConnectionArgs};
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
-use crate::kafka::partition_names::{counted, named};
 use crate::kafka::{Client, Deadline, KafkaError, Target};
 use crate::output::Output;
 

@@ -8,13 +8,13 @@ use strom_kafka_codec::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };
 use strom_kafka_codec::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
+use strom_operations::partition_names::counted;
 
 use crate::args::partition_selection::{Selection, resolve};
 use crate::args::{Confirmation, ConnectionArgs};
 use crate::changes::outcome::report_failures;
 use crate::exit::Error;
 use crate::kafka::KafkaError;
-use crate::kafka::partition_names::counted;
 use crate::output::{Block, Output, View, or_dash};
 
 #[derive(Args, Clone, Debug)]

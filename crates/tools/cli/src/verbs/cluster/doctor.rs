@@ -25,7 +25,7 @@ use clap::Args;
 use futures::future::join_all;
 use serde::Serialize;
 use strom_diagnosis::Finding;
-use strom_examiner::Examiner;
+use strom_operations::examiner::Examiner;
 use strom_types::{ErrorCode, quantity};
 
 use self::addresses::AdvertisedCluster;

@@ -3,12 +3,13 @@
 use clap::Args;
 use serde::Serialize;
 use strom_diagnosis::{Finding, GatewaySummary};
-use strom_examiner::{Examination, Examiner};
+use strom_operations::examiner::{Examination, Examiner};
+use strom_operations::health::Health;
 
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
-use crate::kafka::cluster::{BalancerStatus, Health};
+use crate::kafka::cluster::BalancerStatus;
 use crate::output::{Block, Output, View, finding_blocks, human_bytes, human_duration, or_dash};
 
 /// Check whether the cluster is healthy; if not, show the reasons and exit with code 3

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use serde::Serialize;
+use strom_operations::partition_names::counted;
 
 use crate::args::{ByteSize, Confirmation, ConnectionArgs};
 use crate::changes::outcome::report_failures;
@@ -11,7 +12,6 @@ use crate::changes::reassign::{
     self, End, Plan, PlannedMove, Rounds, Survey, Throttle, confirm_moves, rebalance, survey,
 };
 use crate::exit::Error;
-use crate::kafka::partition_names::counted;
 use crate::output::{Block, Output, View, human_bytes, or_dash};
 use crate::verbs::topic::prefer_leaders;
 

@@ -5,16 +5,16 @@ use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use serde::Serialize;
 use strom_diagnosis::{Finding, Pace};
-use strom_examiner::Examiner;
+use strom_operations::examiner::Examiner;
+use strom_operations::groups::lag::{
+    PartitionLag, UncommittedRecords, dead_letter_failures, partition_lags, sum_of_lags,
+};
+use strom_operations::partition_names::counted;
 use strom_types::{ErrorCode, quantity};
 
 use crate::exit::Error;
-use crate::kafka::group_lag::{
-    PartitionLag, UncommittedRecords, dead_letter_failures, partition_lags, sum_of_lags,
-};
 use crate::kafka::groups::streams::{MemberTasks, STREAMS, SubtopologyView};
 use crate::kafka::groups::{SHARE, describe_group, list_groups};
-use crate::kafka::partition_names::counted;
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
 

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 
 use clap::Args;
 use serde::Serialize;
+use strom_operations::groups::offsets::{GroupOffsets, ends_of_groups, fetch_offsets};
 
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::cluster::{GroupOffsets, ends_of_groups, fetch_offsets};
 use crate::kafka::groups::{ListedGroup, list_groups};
 use crate::kafka::offsets::Offsets;
 use crate::output::{Block, Output, Table, Tone, View, or_dash};

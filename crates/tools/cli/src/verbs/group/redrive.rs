@@ -2,13 +2,13 @@
 
 use clap::Args;
 use futures::FutureExt;
+use strom_operations::redrive::{Redrive, RedriveError, RedriveOptions, RedriveReport, TopicReport};
 use strom_types::{WallMs, quantity};
 
 use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::kafka::Client;
-use crate::kafka::redrive::{Redrive, RedriveError, RedriveOptions, RedriveReport, TopicReport};
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;
 

@@ -2,17 +2,17 @@
 
 use clap::Args;
 use serde::Serialize;
+use strom_operations::groups::reset::{
+    ResetTo, leave_out_internal_topics, partitions_of_topics, reset_destinations,
+};
+use strom_operations::partition_names::named;
 use strom_types::{ErrorCode, Offset, quantity};
 
 use crate::args::partition_selection::{Selection, resolve};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
-use crate::kafka::group_changes::{
-    ResetTo, leave_out_internal_topics, partitions_of_topics, reset_destinations,
-};
 use crate::kafka::groups::{GroupView, SHARE, describe_group};
 use crate::kafka::offsets::Offsets;
-use crate::kafka::partition_names::named;
 use crate::kafka::share_groups::{store_offsets, stored_offsets};
 use crate::kafka::{Client, TopicPartition};
 use crate::output::{Block, Output, View, or_dash};

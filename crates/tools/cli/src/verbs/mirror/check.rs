@@ -11,6 +11,7 @@ mod topics;
 use clap::Args;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
+use strom_operations::partition_names::named;
 use strom_types::quantity;
 
 use self::obstacles::{CheckScope, Obstacle, ObstacleKind, Obstacles};
@@ -19,7 +20,6 @@ use super::names::{NameFilter, TopicFilter};
 use super::source::{SourceArgs, SourceCluster, foreign_internal_topics, is_internal, is_same_cluster};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
-use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
 

@@ -3,16 +3,16 @@
 use clap::Args;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorGroup};
+use strom_operations::mirror_status::{
+    TopicStatus, is_copied, lag_of, state_name, state_of, topics, written_directly,
+};
+use strom_operations::partition_names::named;
 use strom_types::quantity;
 
 use super::topic_table::topic_table;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirror_status::{
-    TopicStatus, is_copied, lag_of, state_name, state_of, topics, written_directly,
-};
 use crate::kafka::mirrors::CopyState;
-use crate::kafka::partition_names::named;
 use crate::output::{Block, Output, View, or_dash};
 
 /// Show the topics, groups and problems of mirrors

@@ -2,12 +2,12 @@
 
 use clap::Args;
 use serde::Serialize;
+use strom_operations::mirror_status::TopicStatus;
 use strom_types::quantity;
 
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirror_status::TopicStatus;
 use crate::kafka::mirrors::MirrorAction;
 use crate::output::{Block, Output, View, or_dash};
 

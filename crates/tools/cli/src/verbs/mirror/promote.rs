@@ -2,13 +2,13 @@
 
 use clap::Args;
 use strom_kafka_codec::messages::describe_mirrors_response::MirrorTopic;
+use strom_operations::mirror_status::written_directly;
+use strom_operations::partition_names::named;
 
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirror_status::written_directly;
 use crate::kafka::mirrors::MirrorAction;
-use crate::kafka::partition_names::named;
 use crate::output::Output;
 
 /// Make copies ordinary topics, once they have all records of the source cluster

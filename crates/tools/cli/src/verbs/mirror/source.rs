@@ -11,9 +11,9 @@ use strom_types::ErrorCode;
 
 use crate::args::{CLIENT_ID, ConnectionArgs};
 use crate::exit::Error;
-use crate::kafka::profiles::Profiles;
 use crate::kafka::transactions::ListedTransaction;
 use crate::kafka::{Client, KafkaError, Options, Properties, TopicView};
+use crate::profiles::Profiles;
 
 /// Where brokers look for the file by default.
 const FOLDER: &str = "/etc/strom/mirrors";

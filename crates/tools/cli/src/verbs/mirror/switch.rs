@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorPartition, MirrorTopic};
+use strom_operations::mirror_status::{TopicStatus, lag_of, state_of};
 use strom_types::quantity;
 
 use super::names::TopicChoice;
 use super::topic_table::topic_table;
 use crate::args::TimeSpan;
 use crate::exit::Error;
-use crate::kafka::mirror_status::{TopicStatus, lag_of, state_of};
 use crate::kafka::mirrors::{CopyState, MirrorAction, MirroredNames};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};

@@ -1,6 +1,7 @@
 //! The table with the progress of a mirror's topics.
 
-use crate::kafka::mirror_status::TopicStatus;
+use strom_operations::mirror_status::TopicStatus;
+
 use crate::output::{Block, or_dash};
 
 pub(super) fn topic_table(topics: &[TopicStatus]) -> Block {

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use strom_examiner::Examiner;
+use strom_operations::examiner::Examiner;
 use strom_types::quantity;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};

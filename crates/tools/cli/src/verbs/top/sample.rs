@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use strom_diagnosis::{Finding, Pace};
-use strom_examiner::{Examination, Examiner};
+use strom_operations::brokers::{
+    BrokerSummary, LogDirs, active_brokers, describe_log_dirs, partition_sizes, summarize_brokers,
+};
+use strom_operations::examiner::{Examination, Examiner};
+use strom_operations::groups::offsets::{GroupOffsets, groups_with_offsets};
 use strom_types::Offset;
 use tokio::time::Instant;
 
-use crate::kafka::cluster::{
-    BrokerSummary, GroupOffsets, LogDirs, active_brokers, describe_cluster, describe_log_dirs,
-    groups_with_offsets, partition_sizes, summarize_brokers,
-};
+use crate::kafka::cluster::describe_cluster;
 use crate::kafka::log_dirs::LOG_DIRS_TIMEOUT;
 use crate::kafka::offsets::Offsets;
 use crate::kafka::{KafkaError, TopicPartition, TopicView};

@@ -2,13 +2,13 @@
 
 use clap::Args;
 use serde::Serialize;
+use strom_operations::partition_names::counted;
 use strom_types::kafka_uuid;
 
 use crate::args::TopicNames;
 use crate::exit::Error;
 use crate::kafka::configs::Resource;
 use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
-use crate::kafka::partition_names::counted;
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde::Serialize;
+use strom_operations::partition_names::counted;
 
 use super::open::{CoordinatedTransactions, OpenTransaction, open};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
-use crate::kafka::partition_names::counted;
 use crate::kafka::units::milliseconds;
 use crate::kafka::{Client, TopicPartition, TopicView};
 use crate::output::{Block, Output, View};

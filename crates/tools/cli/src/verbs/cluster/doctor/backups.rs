@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use strom_operations::partition_names::named;
+
 use super::{Findings, Verdict};
 use crate::admin_port::servers::value;
 use crate::kafka::configs::ConfigEntry;
-use crate::kafka::partition_names::named;
 
 const RESTORE_FROM: &str = "strom.restore.from";
 const INTERVAL: &str = "strom.backup.interval.ms";

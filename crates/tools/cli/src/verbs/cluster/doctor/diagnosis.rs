@@ -1,12 +1,12 @@
 //! Puts the findings of the shared diagnosis before the doctor's own checks.
 
 use strom_diagnosis::{Finding, FindingKind as Kind, Severity, Subject};
-use strom_examiner::Examination;
+use strom_operations::examiner::Examination;
+use strom_operations::health::Health;
+use strom_operations::partition_names::{counted, named};
 use strom_types::quantity;
 
 use super::{CheckResult, Findings, Verdict};
-use crate::kafka::cluster::Health;
-use crate::kafka::partition_names::{counted, named};
 
 impl Findings {
     pub(super) fn add_diagnosis(&mut self, examination: Examination) {

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use strom_kafka_codec::messages::DescribeClusterResponse;
+use strom_operations::partition_names::counted;
 
 use super::{Findings, Verdict};
 use crate::kafka::TopicView;
-use crate::kafka::partition_names::counted;
 
 const ELECT: &str = "`strom topic elect-leader` restores the preferred leaders; `strom cluster rebalance` spreads replicas and leaders";
 

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strom_operations::health::MIN_ISR;
+use strom_operations::partition_names::named;
+
 use super::{Findings, Verdict};
-use crate::kafka::cluster::MIN_ISR;
 use crate::kafka::configs::ConfigEntry;
-use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError, TopicView};
 
 const UNCLEAN: &str = "unclean.leader.election.enable";

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use strom_operations::partition_names::{counted, named};
+
 use super::{Findings, Verdict};
 use crate::exit::Error;
-use crate::kafka::partition_names::{counted, named};
 use crate::kafka::{Client, TopicPartition, TopicView};
 use crate::verbs::txn::hanging;
 

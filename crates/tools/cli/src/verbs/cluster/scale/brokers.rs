@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use strom_operations::reassign::{CORDONED, uncordon};
 use strom_types::ErrorCode;
 
 use super::{ScaleArgs, ScaleIn, Scaling, TargetIds};
 use crate::changes::reassign::Throttle;
 use crate::exit::Error;
 use crate::kafka::configs::{ConfigChange, Resource};
-use crate::kafka::reassign::{CORDONED, uncordon};
 use crate::kafka::reassignments::Reassignment;
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use strom_kafka_codec::messages::describe_producers_response::ProducerState;
+use strom_operations::mirror_status::written_directly;
 use strom_types::ProducerId;
 
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
 use crate::datetime::Timestamp;
-use crate::kafka::mirror_status::written_directly;
 use crate::kafka::transactions::OPEN_STATES;
 use crate::kafka::{KafkaError, TopicPartition};
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use strom_operations::health::is_under_replicated;
+use strom_operations::mirror_status::{TopicStatus, state_of};
+
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
-use crate::kafka::cluster::is_under_replicated;
 use crate::kafka::leader_offsets::LeaderOffsets;
-use crate::kafka::mirror_status::{TopicStatus, state_of};
 use crate::kafka::mirrors::CopyState;
 use crate::kafka::{KafkaError, TopicPartition, TopicView};
 

@@ -1,7 +1,8 @@
 //! The sentences at the end of a plan.
 
+use strom_operations::partition_names::named;
+
 use crate::kafka::KafkaError;
-use crate::kafka::partition_names::named;
 
 #[derive(Default)]
 pub(super) struct Advice {

@@ -6,12 +6,12 @@ use futures::future::join_all;
 use serde::Serialize;
 use strom_config::{BrokerLayers, ConfigMap, Effective, validate_group};
 use strom_kafka_codec::ApiKey;
+use strom_operations::partition_names::named;
 use strom_types::{ErrorCode, quantity};
 
 use super::advice::Advice;
 use crate::kafka::configs::{Resource, ResourceKind};
 use crate::kafka::groups::{ListedGroup, SHARE, list_groups};
-use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError};
 use crate::verbs::features;
 use crate::verbs::mirror::source::{CONCURRENT_MAX, SourceCluster};

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use strom_config::{BrokerLayers, ConfigCopy, ConfigMap, Effective, Omission, SourceConfig, copy_configs};
+use strom_operations::health::{MIN_ISR, UnhealthyPartitions};
+use strom_operations::partition_names::named;
 
 use super::advice::Advice;
 use super::storage::topic_bytes;
 use crate::changes::config_plan::or_empty;
-use crate::kafka::cluster::{MIN_ISR, UnhealthyPartitions};
 use crate::kafka::configs::ConfigEntry;
-use crate::kafka::partition_names::named;
 use crate::kafka::{Client, KafkaError, TopicView};
 
 /// Values of `message.format.version` from before record batches (KIP-98).

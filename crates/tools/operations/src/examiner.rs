@@ -1,0 +1,252 @@
+//! Fetches the facts about a cluster, and has `strom-diagnosis` name its problems.
+//!
+//! It must work when the cluster does not. So it first finds the servers that answer, every request has a short time
+//! limit, and a request that fails only leaves a gap. With Kafka, or before feature level 9, nodes do not report, and
+//! the examiner measures the progress of groups itself from one examination to the next.
+
+mod addresses;
+mod connections;
+mod groups;
+mod mirrors;
+mod replicas;
+mod restore;
+mod transactions;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_diagnosis::{BalancerObstacle, Facts, Finding, GatewaySummary, Pace, Severity, diagnose, gateways};
+use strom_health::GroupHistory;
+use strom_kafka_client::cluster::{describe_balancer, describe_cluster, describe_quorum};
+use strom_kafka_client::{Client, KafkaError, Options, TopicView};
+use strom_proto::v1::HealthReport;
+use strom_runtime::Clock;
+use tokio::sync::Mutex;
+
+use self::connections::Connections;
+use self::groups::ConsumerFacts;
+use crate::brokers::active_brokers;
+use crate::groups::offsets::groups_at;
+use crate::health::{Health, health_report};
+
+/// How long a server may take to answer a request that needs no other server.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub struct Examination {
+    /// When it began, in milliseconds since the Unix epoch.
+    pub as_of: i64,
+    /// The worst is first.
+    pub findings: Vec<Finding>,
+    /// Not healthy if a finding is a failure, and also while a node restarts.
+    pub health: Health,
+    pub gateways: Vec<GatewaySummary>,
+    pub paces: BTreeMap<String, Pace>,
+    /// Uses only the bootstrap servers that have answered.
+    pub client: Arc<Client>,
+}
+
+#[derive(Debug)]
+pub struct Examiner {
+    options: Options,
+    clock: Clock,
+    answer_max: Duration,
+    /// `None` = all.
+    groups: Option<BTreeSet<String>>,
+    state: Mutex<ExaminerState>,
+}
+
+#[derive(Debug, Default)]
+struct ExaminerState {
+    connections: Option<Arc<Connections>>,
+    groups: GroupHistory,
+}
+
+impl Examiner {
+    /// Has the options of the client, and opens its own connections.
+    pub fn new(client: &Client) -> Self {
+        Examiner {
+            options: client.options().clone(),
+            clock: Clock::system(),
+            answer_max: ANSWER_MAX.min(client.options().timeout),
+            groups: None,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Sets the time after which a server that does not answer counts as hanging.
+    #[must_use]
+    pub fn waiting(self, answer_max: Duration) -> Self {
+        Examiner { answer_max, ..self }
+    }
+
+    /// Leaves out all other groups.
+    #[must_use]
+    pub fn of_groups(self, groups: BTreeSet<String>) -> Self {
+        Examiner {
+            groups: Some(groups),
+            ..self
+        }
+    }
+
+    pub async fn examine(&self) -> Examination {
+        let mut state = self.state.lock().await;
+        let mut facts = Facts {
+            now_ms: self.clock.wall().0,
+            ..Facts::default()
+        };
+        let bootstrap = self
+            .options
+            .bootstrap
+            .0
+            .iter()
+            .map(|address| (address.clone(), None));
+        facts.address_faults = addresses::faults(&self.options, bootstrap.collect(), self.answer_max).await;
+        let connections =
+            Connections::without(&facts.address_faults, &self.options, state.connections.take());
+        state.connections = Some(connections.clone());
+        let mut health = Health::default();
+        let all_hang =
+            facts.address_faults.iter().filter(|fault| fault.hangs).count() == self.options.bootstrap.0.len();
+        facts.unreachable = match all_hang {
+            true => Some("no bootstrap server answers".to_owned()),
+            false => {
+                let fetched =
+                    Box::pin(self.fetch(&connections, &mut state.groups, &mut facts, &mut health)).await;
+                fetched.err().map(|error| error.to_string())
+            }
+        };
+        health.reasons.extend(facts.unreachable.clone());
+        let findings = diagnose(&facts);
+        if health.reasons.is_empty() {
+            let failures = findings
+                .iter()
+                .filter(|finding| finding.severity == Severity::Failure);
+            health
+                .reasons
+                .extend(failures.map(|finding| finding.cause.clone()));
+        }
+        health.healthy = health.reasons.is_empty();
+        Examination {
+            as_of: facts.now_ms,
+            findings,
+            health,
+            gateways: gateways(&facts),
+            paces: facts
+                .groups
+                .iter()
+                .map(|group| (group.progress.group_id.clone(), group.pace()))
+                .collect(),
+            client: connections.metadata.clone(),
+        }
+    }
+
+    async fn fetch(
+        &self,
+        connections: &Connections,
+        history: &mut GroupHistory,
+        facts: &mut Facts,
+        health: &mut Health,
+    ) -> Result<(), KafkaError> {
+        let Connections {
+            metadata,
+            controllers,
+            reports,
+            brokers,
+            ..
+        } = connections;
+        let cluster = describe_cluster(metadata).await?;
+        let (topics, up) = (metadata.all_topics().await?, active_brokers(&cluster));
+        let of_controllers = async {
+            let quorum = describe_quorum(controllers).await;
+            let balancer = if quorum.is_ok() {
+                describe_balancer(controllers).await.ok().flatten()
+            } else {
+                None
+            };
+            (quorum, balancer)
+        };
+        let of_groups = self.fetch_groups(reports, &up, &topics, history);
+        let ((quorum, balancer), (report, groups), faults, directories, min_isr, transactions, mirrors) = tokio::join!(
+            of_controllers,
+            of_groups,
+            addresses::faults(
+                &self.options,
+                addresses::of_brokers(&cluster, &self.options),
+                self.answer_max
+            ),
+            replicas::directories(brokers, &up),
+            Health::fetch_min_isr(metadata, &topics),
+            transactions::open_for_long(brokers, &up, &topics),
+            mirrors::fetch(&connections.mirrors),
+        );
+        health.cluster_id = Some(cluster.cluster_id.to_string());
+        health.add_quorum(&quorum, &cluster);
+        health.add_brokers(&cluster, &topics);
+        let min_isr = or_gap(min_isr, &mut health.reasons);
+        health.add_partitions(&topics, &min_isr);
+        facts.quorum = replicas::quorum(&quorum, &report, &mut facts.gaps);
+        let report = or_gap(report, &mut facts.gaps).unwrap_or_default();
+        let silent = report.silent_brokers.iter();
+        facts
+            .gaps
+            .extend(silent.map(|id| format!("broker {id} did not report the progress of its groups")));
+        facts.nodes = report.nodes.unwrap_or_default();
+        facts.address_faults.extend(faults);
+        facts.brokers = replicas::brokers(&health.brokers_down, directories, &mut facts.gaps);
+        let moves = health.controller.map(|_| controllers);
+        facts.partitions = replicas::partitions(moves, &topics, &up, &health.unhealthy).await;
+        groups.add_to(facts);
+        facts.transactions = or_gap(transactions, &mut facts.gaps);
+        facts.mirrors = or_gap(mirrors, &mut facts.gaps);
+        let obstacles = balancer.iter().flat_map(|balancer| balancer.obstacles.clone());
+        facts.balancer = obstacles
+            .map(|one| BalancerObstacle {
+                reason: one.reason,
+                broker: one.broker,
+                message: one.message,
+            })
+            .collect();
+        health.balancer = balancer;
+        // A restore point may have no topics.
+        facts.waits_for_backup = topics.is_empty() && restore::waits_for_topics(metadata, &up).await;
+        Ok(())
+    }
+
+    async fn fetch_groups(
+        &self,
+        client: &Client,
+        up: &[i32],
+        topics: &[TopicView],
+        history: &mut GroupHistory,
+    ) -> (Result<Option<HealthReport>, KafkaError>, ConsumerFacts) {
+        let is_wanted = |id: &String| self.groups.as_ref().is_none_or(|groups| groups.contains(id));
+        let mut report = health_report(client).await;
+        let progress = async {
+            match &mut report {
+                Ok(Some(report)) => Ok(report
+                    .groups
+                    .drain(..)
+                    .filter(|group| is_wanted(&group.group_id))
+                    .collect()),
+                Ok(None) => {
+                    let mut listed = groups_at(client, up).await?;
+                    listed.retain(|group| is_wanted(&group.group));
+                    groups::sample(client, listed, topics, history, self.clock.mono()).await
+                }
+                Err(_) => Ok(Vec::new()),
+            }
+        };
+        let progress = Box::pin(progress).await;
+        (report, Box::pin(groups::complete(client, topics, progress)).await)
+    }
+}
+
+/// A user without permissions gets the findings about what it may see.
+fn or_gap<T: Default>(fetched: Result<T, KafkaError>, gaps: &mut Vec<String>) -> T {
+    fetched.unwrap_or_else(|error| {
+        gaps.extend((!error.is_denied()).then(|| error.to_string()));
+        T::default()
+    })
+}

@@ -1,0 +1,211 @@
+//! The facts about consumer groups. Only groups that do not keep up cost further requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, stream};
+use strom_diagnosis::{Facts, GroupFacts, Owner};
+use strom_health::{GroupHistory, GroupSample, PartitionSample};
+use strom_kafka_client::groups::streams::STREAMS;
+use strom_kafka_client::groups::{GroupView, ListedGroup, SHARE, describe_group};
+use strom_kafka_client::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::share_groups::share_progress;
+use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
+use strom_proto::v1::{GroupProgress, PartitionProgress};
+use strom_types::Mono;
+
+use super::or_gap;
+use crate::groups::offsets::fetch_offsets;
+
+/// Each group needs a few requests.
+const DESCRIBED_MAX: usize = 200;
+const CONCURRENT_REQUESTS: usize = 16;
+const STREAMS_COMMIT_INTERVAL_MS: u64 = 30_000;
+const CONNECT_COMMIT_INTERVAL_MS: u64 = 60_000;
+
+#[derive(Default)]
+pub(super) struct ConsumerFacts {
+    groups: Vec<GroupFacts>,
+    start_offsets: Offsets,
+    stable_offsets: Offsets,
+    gaps: Vec<String>,
+}
+
+impl ConsumerFacts {
+    pub(super) fn add_to(self, facts: &mut Facts) {
+        facts.groups = self.groups;
+        facts.start_offsets = self.start_offsets;
+        facts.stable_offsets = self.stable_offsets;
+        facts.gaps.extend(self.gaps);
+    }
+}
+
+/// For servers that do not measure the progress. They do not list the number of members or the epoch either.
+pub(super) async fn sample(
+    client: &Client,
+    groups: Vec<ListedGroup>,
+    topics: &[TopicView],
+    history: &mut GroupHistory,
+    now: Mono,
+) -> Result<Vec<GroupProgress>, KafkaError> {
+    let groups = fetch_offsets(client, groups.into_iter()).await;
+    let committed = groups
+        .values()
+        .flat_map(|group| group.committed.iter().flat_map(BTreeMap::keys));
+    let read = with_leaders(topics, committed.cloned().collect(), LATEST);
+    let ends = client.list_offsets(&read, false).await?;
+    let known = groups.into_iter().filter(|(_, group)| group.committed.is_some());
+    let samples = known.map(|(id, group)| {
+        let partitions = group
+            .committed
+            .into_iter()
+            .flatten()
+            .map(|(key, committed)| PartitionSample {
+                end: ends.get(&key).copied(),
+                committed: Some(committed),
+                key,
+            });
+        GroupSample {
+            id: id.into(),
+            is_share_group: group.group.group_type() == SHARE,
+            members: u32::from(group.group.has_members().unwrap_or(true)),
+            epoch: 0,
+            partitions: partitions.collect(),
+        }
+    });
+    history.record(now, samples.collect());
+    Ok(history.progress().collect())
+}
+
+/// Adds the members, the start offsets and the last stable offsets.
+pub(super) async fn complete(
+    client: &Client,
+    topics: &[TopicView],
+    progress: Result<Vec<GroupProgress>, KafkaError>,
+) -> ConsumerFacts {
+    let mut gaps = Vec::new();
+    let (mut described, mut groups) = (Vec::new(), Vec::new());
+    let mut lagging = BTreeSet::new();
+    for progress in or_gap(progress, &mut gaps) {
+        let group = GroupFacts {
+            progress,
+            ..GroupFacts::default()
+        };
+        let has_members = group.progress.members > 0 || group.progress.is_share_group;
+        if group.needs_details() {
+            let waiting = group.progress.partitions.iter().filter(|one| one.stalled_ms > 0);
+            let behind = group
+                .progress
+                .partitions
+                .iter()
+                .filter(|one| one.committed.is_some() && one.committed < one.end);
+            lagging.extend(waiting.chain(behind).map(key_of));
+        }
+        match has_members && group.needs_details() {
+            true => described.push(group.progress),
+            false => groups.push(group),
+        }
+    }
+    if described.len() > DESCRIBED_MAX {
+        gaps.push(format!(
+            "only {DESCRIBED_MAX} of {} groups with lag were checked",
+            described.len()
+        ));
+        described.truncate(DESCRIBED_MAX);
+    }
+    let described = stream::iter(described).map(|progress| describe(client, progress));
+    let (earliest, latest) = (
+        with_leaders(topics, lagging.clone(), EARLIEST),
+        with_leaders(topics, lagging, LATEST),
+    );
+    let (described, starts, stables) = tokio::join!(
+        described.buffered(CONCURRENT_REQUESTS).collect::<Vec<_>>(),
+        client.list_offsets(&earliest, false),
+        client.list_offsets(&latest, true),
+    );
+    groups.extend(
+        described
+            .into_iter()
+            .filter_map(|group| or_gap(group.map(Some), &mut gaps)),
+    );
+    let start_offsets = or_gap(starts, &mut gaps);
+    confirm_losses(client, &mut groups, &start_offsets).await;
+    ConsumerFacts {
+        groups,
+        start_offsets,
+        stable_offsets: or_gap(stables, &mut gaps),
+        gaps,
+    }
+}
+
+fn key_of(partition: &PartitionProgress) -> TopicPartition {
+    TopicPartition::new(&partition.topic, partition.partition)
+}
+
+/// The committed offsets are older than the start offsets, and Kafka Streams deletes records right after a commit.
+async fn confirm_losses(client: &Client, groups: &mut [GroupFacts], starts: &Offsets) {
+    let is_lost = |one: &PartitionProgress| {
+        one.committed.is_some() && one.committed < starts.get(&key_of(one)).copied()
+    };
+    let running = groups
+        .iter_mut()
+        .map(|group| &mut group.progress)
+        .filter(|group| group.members > 0 && !group.is_share_group);
+    for group in running.filter(|group| group.partitions.iter().any(is_lost)) {
+        let committed = client.committed(&group.group_id).await.unwrap_or_default();
+        for partition in group.partitions.iter_mut().filter(|partition| is_lost(partition)) {
+            partition.committed = committed.get(&key_of(partition)).copied();
+        }
+    }
+}
+
+fn with_leaders(topics: &[TopicView], keys: BTreeSet<TopicPartition>, timestamp: i64) -> OffsetSpecs {
+    let by_name = BTreeMap::from_iter(topics.iter().map(|topic| (topic.name.as_str(), topic)));
+    let has_leader = |key: &TopicPartition| {
+        let partition = by_name
+            .get(&*key.topic)
+            .and_then(|topic| topic.partitions.get(&key.partition));
+        partition.is_some_and(|partition| partition.leader >= 0)
+    };
+    keys.into_iter()
+        .filter(has_leader)
+        .map(|key| (key, timestamp))
+        .collect()
+}
+
+async fn describe(client: &Client, mut progress: GroupProgress) -> Result<GroupFacts, KafkaError> {
+    let group = describe_group(client, &progress.group_id).await?;
+    progress.members = u32::try_from(group.members.len()).unwrap_or(u32::MAX);
+    let shares = match progress.is_share_group {
+        true => share_progress(client, &progress.group_id).await?,
+        false => BTreeMap::new(),
+    };
+    Ok(GroupFacts {
+        is_rebalancing: !group.is_idle() && group.state != "Stable",
+        default_commit_interval_ms: match group.assignor.as_str() {
+            assignor if assignor == "stream" || group.kind == STREAMS => STREAMS_COMMIT_INTERVAL_MS,
+            _ if group.group.starts_with("connect-") => CONNECT_COMMIT_INTERVAL_MS,
+            _ => 0,
+        },
+        owners: (group.is_assigned() && !progress.is_share_group).then(|| owners(&group)),
+        dead_letter_failures: shares
+            .into_values()
+            .filter_map(|share| share.dead_letter_failure)
+            .collect(),
+        progress,
+    })
+}
+
+fn owners(group: &GroupView) -> BTreeMap<TopicPartition, Owner> {
+    let owners = group.members.iter().flat_map(|member| {
+        let owner = Owner {
+            member_id: member.id.clone(),
+            client_id: member.client_id.clone(),
+            host: member.host.clone(),
+        };
+        member
+            .assignment
+            .iter()
+            .map(move |key| (key.clone(), owner.clone()))
+    });
+    owners.collect()
+}

@@ -1,0 +1,166 @@
+//! The facts about controllers, brokers and partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use strom_diagnosis::{BrokerFacts, DirectoryFacts, PartitionFacts, QuorumFacts};
+use strom_kafka_client::configs::Resource;
+use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
+use strom_kafka_codec::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use strom_kafka_codec::messages::describe_quorum_response::PartitionData as QuorumState;
+use strom_proto::v1::HealthReport;
+
+use super::or_gap;
+use crate::health::{UnhealthyPartitions, is_under_replicated, silent_voters};
+
+type Directories = Vec<(i32, Result<Vec<DirectoryFacts>, KafkaError>)>;
+
+const RESERVE: &str = "strom.disk.reserve.bytes";
+/// The default reserve is at most this share of a disk.
+const DEFAULT_RESERVE_DIVISOR: u64 = 10;
+/// The reserve is only fetched for a disk with less than this share free.
+const TIGHT_DIVISOR: u64 = 5;
+
+/// A request without an answer means a lost quorum only if the server has answered another one at the same time.
+pub(super) fn quorum(
+    answer: &Result<QuorumState, KafkaError>,
+    report: &Result<Option<HealthReport>, KafkaError>,
+    gaps: &mut Vec<String>,
+) -> QuorumFacts {
+    let reaches_no_controller = report
+        .as_ref()
+        .is_ok_and(|report| report.iter().all(|report| report.nodes.is_none()));
+    match answer {
+        Ok(state) if state.leader_id >= 0 => QuorumFacts::Active {
+            voters: state.current_voters.len(),
+            silent: silent_voters(state)
+                .into_iter()
+                .map(|id| (id, silent_ms(state, id)))
+                .collect(),
+        },
+        Ok(_) => QuorumFacts::NoLeader("the quorum has no leader".to_owned()),
+        Err(error) if error.is_denied() || matches!(error, KafkaError::Unsupported { .. }) => {
+            QuorumFacts::Unknown
+        }
+        Err(error) if reaches_no_controller => QuorumFacts::NoLeader(error.to_string()),
+        Err(error) => {
+            gaps.push(error.to_string());
+            QuorumFacts::Unknown
+        }
+    }
+}
+
+/// By the leader's clock.
+fn silent_ms(state: &QuorumState, id: i32) -> Option<u64> {
+    let now = state
+        .current_voters
+        .iter()
+        .map(|voter| voter.last_fetch_timestamp)
+        .max()?;
+    let voter = state.current_voters.iter().find(|voter| voter.replica_id == id)?;
+    let heard = Some(voter.last_fetch_timestamp).filter(|heard| *heard > 0)?;
+    u64::try_from(now - heard).ok()
+}
+
+pub(super) async fn directories(client: &Client, brokers: &[i32]) -> Directories {
+    join_all(
+        brokers
+            .iter()
+            .map(|&id| async move { (id, directories_of(client, id).await) }),
+    )
+    .await
+}
+
+async fn directories_of(client: &Client, broker: i32) -> Result<Vec<DirectoryFacts>, KafkaError> {
+    let directory = |dir: DescribeLogDirsResult| DirectoryFacts {
+        path: dir.log_dir.to_string(),
+        error: KafkaError::from_code("it is offline", dir.error_code, None).map(|error| error.to_string()),
+        space: u64::try_from(dir.usable_bytes)
+            .ok()
+            .zip(u64::try_from(dir.total_bytes).ok()),
+        reserve: 0,
+    };
+    // The empty list asks for the directories without their replicas.
+    let described = client.log_dirs_with(broker, Some(Vec::new())).await?;
+    let mut dirs = Vec::from_iter(described.into_iter().map(directory));
+    if dirs
+        .iter()
+        .filter_map(|dir| dir.space)
+        .any(|(free, total)| free < total / TIGHT_DIVISOR)
+    {
+        let configs = client
+            .describe_configs(&Resource::broker(broker))
+            .await
+            .unwrap_or_default();
+        let reserve = configs.into_iter().find(|entry| entry.key == RESERVE);
+        let divisor = if reserve.as_ref().is_some_and(|entry| entry.is_default) {
+            DEFAULT_RESERVE_DIVISOR
+        } else {
+            1
+        };
+        let reserve = reserve.and_then(|entry| entry.value?.parse().ok()).unwrap_or(0);
+        for dir in &mut dirs {
+            dir.reserve = dir.space.map_or(0, |(_, total)| (total / divisor).min(reserve));
+        }
+    }
+    Ok(dirs)
+}
+
+pub(super) fn brokers(
+    down: &[i32],
+    directories: Directories,
+    gaps: &mut Vec<String>,
+) -> BTreeMap<i32, BrokerFacts> {
+    let up = directories.into_iter().map(|(id, dirs)| {
+        let directories = or_gap(dirs, gaps);
+        (
+            id,
+            BrokerFacts {
+                is_up: true,
+                directories,
+            },
+        )
+    });
+    up.chain(down.iter().map(|id| (*id, BrokerFacts::default())))
+        .collect()
+}
+
+/// `controllers` is asked for the reassignments, whose new replicas are not missing.
+pub(super) async fn partitions(
+    controllers: Option<&Client>,
+    topics: &[TopicView],
+    up: &[i32],
+    unhealthy: &UnhealthyPartitions,
+) -> BTreeMap<TopicPartition, PartitionFacts> {
+    let moves = match controllers.filter(|_| !unhealthy.under_replicated.is_empty()) {
+        Some(client) => client.reassignments().await.unwrap_or_default(),
+        None => BTreeMap::new(),
+    };
+    let under_min_isr = BTreeSet::from_iter(&unhealthy.under_min_isr);
+    let all = topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
+    let troubled = all.filter(|(_, (_, partition))| partition.leader < 0 || is_under_replicated(partition));
+    let facts = troubled.map(|(topic, (&index, partition))| {
+        let key = TopicPartition::new(&topic.name, index);
+        let is_added = |id: &i32| {
+            moves
+                .get(&key)
+                .is_some_and(|reassignment| reassignment.adding.contains(id))
+        };
+        let is_missing =
+            |id: &i32| !partition.isr.contains(id) || !up.contains(id) || partition.offline.contains(id);
+        let facts = PartitionFacts {
+            has_leader: partition.leader >= 0,
+            is_under_min_isr: under_min_isr.contains(&key.to_string()),
+            missing: partition
+                .replicas
+                .iter()
+                .filter(|id| is_missing(id) && !is_added(id))
+                .copied()
+                .collect(),
+        };
+        (key, facts)
+    });
+    facts.collect()
+}

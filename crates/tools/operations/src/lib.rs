@@ -1,0 +1,14 @@
+//! What the tools do with a cluster beyond single requests: judge its health, measure it, move replicas and send dead
+//! letters back. It works with any Kafka cluster.
+
+pub mod brokers;
+pub mod client_properties;
+pub mod examiner;
+pub mod gateway_reports;
+pub mod groups;
+pub mod health;
+pub mod mirror_status;
+pub mod partition_names;
+pub mod passwords;
+pub mod reassign;
+pub mod redrive;

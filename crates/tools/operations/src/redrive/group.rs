@@ -1,0 +1,90 @@
+//! Which records in the original topics the share group is sure to get.
+
+use std::collections::BTreeMap;
+
+use strom_kafka_client::TopicPartition;
+use strom_kafka_client::share_groups::SharePosition;
+use strom_types::Offset;
+
+use super::outbox::OriginalTopic;
+
+pub(super) struct ReceivingGroup {
+    /// Whether `share.isolation.level` is `read_uncommitted`.
+    pub(super) reads_aborted: bool,
+    /// Whether `share.auto.offset.reset` is `earliest`.
+    pub(super) starts_at_earliest: bool,
+    /// From before the run reads the original topics. So the group has got the earlier records that the run finds.
+    pub(super) positions: BTreeMap<TopicPartition, SharePosition>,
+}
+
+impl ReceivingGroup {
+    /// Whether the group gets a record that is appended now. Otherwise it may start behind the record.
+    pub(super) fn gets_new_records(&self, key: &TopicPartition, topic: OriginalTopic) -> bool {
+        self.starts_at_earliest || self.start_offset(key, topic).is_some()
+    }
+
+    /// The offset below which a group with `read_uncommitted` gets the aborted records that the partition has now.
+    pub(super) fn aborted_end(&self, key: &TopicPartition, topic: OriginalTopic) -> Offset {
+        // Compaction removes aborted records, whether the group has read them or not.
+        match self.gets_new_records(key, topic) && topic.is_compacted == Some(false) {
+            true => Offset::MAX,
+            false => self.start_offset(key, topic).unwrap_or(0),
+        }
+    }
+
+    fn start_offset(&self, key: &TopicPartition, topic: OriginalTopic) -> Option<Offset> {
+        let position = self.positions.get(key)?;
+        (position.topic_id == topic.id).then_some(position.start_offset)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    /// A group at offset 7 of partition 0.
+    fn group(starts_at_earliest: bool) -> ReceivingGroup {
+        let position = SharePosition {
+            topic_id: Uuid::nil(),
+            start_offset: 7,
+            lag: None,
+        };
+        ReceivingGroup {
+            reads_aborted: true,
+            starts_at_earliest,
+            positions: BTreeMap::from([(key(0), position)]),
+        }
+    }
+
+    fn key(partition: i32) -> TopicPartition {
+        TopicPartition::new("jobs", partition)
+    }
+
+    #[test]
+    fn a_group_without_a_start_offset_gets_new_records_only_with_earliest() {
+        let topic = OriginalTopic::default();
+        let recreated = OriginalTopic {
+            id: Uuid::from_u128(1),
+            ..topic
+        };
+        assert!(group(false).gets_new_records(&key(0), topic));
+        assert!(!group(false).gets_new_records(&key(1), topic));
+        assert!(!group(false).gets_new_records(&key(0), recreated));
+        assert!(group(true).gets_new_records(&key(0), recreated));
+    }
+
+    #[test]
+    fn aborted_records_in_a_compacted_topic_count_only_if_the_group_has_passed_them() {
+        let [unknown, topic, compacted] = [None, Some(false), Some(true)].map(|is_compacted| OriginalTopic {
+            is_compacted,
+            ..OriginalTopic::default()
+        });
+        assert_eq!(group(true).aborted_end(&key(0), unknown), 7);
+        assert_eq!(group(true).aborted_end(&key(0), compacted), 7);
+        assert_eq!(group(true).aborted_end(&key(1), compacted), 0);
+        assert_eq!(group(true).aborted_end(&key(1), topic), Offset::MAX);
+        assert_eq!(group(false).aborted_end(&key(1), topic), 0);
+    }
+}

@@ -1,0 +1,137 @@
+//! Stores checkpoints in a compacted topic beside the dead-letter topic.
+//!
+//! Committed offsets would expire after a week without a run. The next run would then send all letters again.
+
+use std::time::Duration;
+
+use strom_kafka_client::offsets::{LATEST, offset_at, stored_range};
+use strom_kafka_client::topic_changes::{NewTopic, create_topic};
+use strom_kafka_client::{Client, Deadline, KafkaError, TopicPartition, TopicView};
+use strom_records::{BatchBuilder, Codec, Compression, NewRecord};
+use strom_types::{ErrorCode, Offset};
+use tokio::time::sleep;
+
+use super::error::RedriveError;
+use super::progress::{Checkpoint, RedriveProgress};
+use super::record_reader::RecordReader;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a preview waits for open transactions. Only a run can abort that of a killed run.
+const PREVIEW_WAIT: Duration = Duration::from_secs(2);
+
+pub(super) struct ProgressTopic {
+    key: TopicPartition,
+    /// The keys of a group's checkpoints are `SLOT/OWNER`. A new dead-letter topic with the same name has other keys.
+    owner: String,
+}
+
+impl ProgressTopic {
+    pub(super) fn new(dead_letters: &TopicView, group: &str) -> Self {
+        ProgressTopic {
+            key: TopicPartition::new(&format!("{}.strom-redrive", dead_letters.name), 0),
+            owner: format!("{}/{group}", dead_letters.id),
+        }
+    }
+
+    /// Creates the topic unless it exists.
+    pub(super) async fn create(&self, client: &Client) -> Result<(), RedriveError> {
+        let names = [self.key.topic.to_string()];
+        if client.existing_topics(&names).await?.is_empty() {
+            let topic = NewTopic {
+                name: &self.key.topic,
+                partitions: Some(1),
+                replication_factor: None,
+                // The active segment is not compacted, and every run reads it.
+                configs: vec![("cleanup.policy", "compact"), ("segment.bytes", "4194304")],
+                validate_only: false,
+            };
+            if let Err(error) = create_topic(client, &topic).await
+                && error.code() != Some(ErrorCode::TopicAlreadyExists)
+            {
+                return Err(error.into());
+            }
+        }
+        let policies = client.topics_config(&names, "cleanup.policy").await?;
+        match policies.values().all(|policy| policy == "compact") {
+            true => Ok(()),
+            false => Err(RedriveError::NotCompacted(self.key.topic.to_string())),
+        }
+    }
+
+    /// The progress for a preview. It may lack the last checkpoints.
+    pub(super) async fn peek(&self, client: &Client) -> Result<RedriveProgress, RedriveError> {
+        match client.topic(&self.key.topic).await {
+            Err(error) if error.is_unknown_topic() => return Ok(RedriveProgress::default()),
+            topic => topic?,
+        };
+        let (progress, _) = self.read(client, Deadline::after(PREVIEW_WAIT)).await?;
+        Ok(progress)
+    }
+
+    /// The progress with all committed checkpoints. Earlier runs must have been fenced.
+    pub(super) async fn load(&self, client: &Client) -> Result<RedriveProgress, RedriveError> {
+        match self.read(client, client.deadline()).await? {
+            (progress, true) => Ok(progress),
+            (_, false) => Err(RedriveError::OpenTransaction(self.key.topic.to_string())),
+        }
+    }
+
+    /// Also returns whether the open transactions have ended before the deadline. They hide later checkpoints.
+    async fn read(
+        &self,
+        client: &Client,
+        deadline: Deadline,
+    ) -> Result<(RedriveProgress, bool), RedriveError> {
+        let stored = stored_range(client, &self.key).await?;
+        let stable = self.wait_until_stable(client, stored.end, deadline).await?;
+        let mut reader = RecordReader::new(client, self.key.clone(), stored.start..stable, true);
+        let mut progress = RedriveProgress::default();
+        while let Some(next) = reader.next_record().await? {
+            let next = next.map_err(|unreadable| self.invalid(&unreadable.reason))?;
+            let key = String::from_utf8_lossy(next.record.key.as_deref().unwrap_or_default());
+            if key.split_once('/').is_some_and(|(_, owner)| owner == self.owner) {
+                let checkpoint = serde_json::from_slice(next.record.value.as_deref().unwrap_or_default());
+                progress.apply(checkpoint.map_err(|error| self.invalid(&error))?);
+            }
+        }
+        Ok((progress, stable >= stored.end))
+    }
+
+    async fn wait_until_stable(
+        &self,
+        client: &Client,
+        end: Offset,
+        deadline: Deadline,
+    ) -> Result<Offset, KafkaError> {
+        loop {
+            let stable = offset_at(client, &self.key, LATEST, true).await?;
+            if stable >= end || deadline.has_passed() {
+                return Ok(stable);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// The batch that stores a checkpoint, and its partition.
+    pub(super) fn batch(
+        &self,
+        checkpoint: &Checkpoint,
+        timestamp: i64,
+    ) -> Result<(TopicPartition, BatchBuilder), RedriveError> {
+        let key = format!("{}/{}", checkpoint.slot(), self.owner);
+        let value = serde_json::to_vec(checkpoint).map_err(|error| self.invalid(&error))?;
+        let record = NewRecord {
+            timestamp,
+            key: Some(key.as_bytes()),
+            value: Some(value.as_slice()),
+            headers: &[],
+        };
+        let mut batch = BatchBuilder::new().compression(Compression::of(Codec::Lz4));
+        batch.push(&record).map_err(|error| self.invalid(&error))?;
+        Ok((self.key.clone(), batch))
+    }
+
+    fn invalid(&self, error: &impl ToString) -> RedriveError {
+        RedriveError::InvalidCheckpoint(self.key.topic.to_string(), error.to_string())
+    }
+}
