@@ -1,5 +1,9 @@
 //! Finds the broker for each request, and retries until a deadline.
 
+pub(crate) mod leaders;
+pub(crate) mod metadata_request;
+pub(crate) mod topics;
+
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,8 +16,8 @@ use strom_kafka_codec::{ByteStr, Request};
 use strom_types::ErrorCode;
 use tokio::time::timeout;
 
-use super::metadata_request::metadata_request;
-use super::repeatable::may_repeat;
+use self::metadata_request::metadata_request;
+use super::connection::repeatable::may_repeat;
 use super::{Address, Bootstrap, ClientSecurity, Connection, Deadline, KafkaError, Properties};
 
 /// The pause after the first failure. It doubles with each retry, up to [`PAUSE_MAX`].

@@ -1,6 +1,11 @@
 //! One connection to a broker. Requests are pipelined, and replies are matched by order and correlation id.
 
 mod authentication;
+pub(crate) mod properties;
+pub(crate) mod repeatable;
+pub(crate) mod sasl_credentials;
+pub(crate) mod security;
+pub(crate) mod versions;
 mod watch;
 
 use std::collections::VecDeque;
@@ -23,9 +28,9 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use super::repeatable::may_repeat;
-use super::security::{Reader, SecuredStream, Writer};
-use super::versions::{ServedVersions, supported_versions};
+use self::repeatable::may_repeat;
+use self::security::{Reader, SecuredStream, Writer};
+use self::versions::{ServedVersions, supported_versions};
 use super::{Address, ClientSecurity, Deadline, KafkaError, OtherProtocol};
 
 /// The largest reply that is accepted. Fetch requests ask for far less.

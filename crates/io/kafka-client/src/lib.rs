@@ -1,59 +1,22 @@
-//! A small Kafka client for operators' tools. It works with any Kafka cluster, and contains what these tools have in
-//! common.
+//! A small Kafka client for the tools and for mirrors. It works with any Kafka cluster.
 
-pub mod acls;
 pub mod address;
-mod backup;
+pub mod admin;
 mod client;
-pub mod cluster;
-pub mod configs;
 mod connection;
+pub mod consume;
 mod deadline;
-mod delete_records;
 pub mod error;
-pub mod fetch;
-pub mod groups;
-pub mod isolation;
-pub mod leader_offsets;
-mod leaders;
-pub mod log_dirs;
-pub mod membership;
-mod metadata_request;
-pub mod mirrors;
-pub mod offsets;
-pub mod partitioner;
-pub mod producer;
-mod properties;
-pub mod quotas;
-mod range_assignor;
-pub mod reassignments;
-mod repeatable;
-mod replies;
-mod sasl_credentials;
-pub mod schema_registry;
-mod security;
-mod sender;
-pub mod share_groups;
-pub mod share_state;
-pub mod stable_offsets;
-mod stored_batches;
-pub mod topic_changes;
-pub mod topics;
-mod transactional_producer;
-pub mod transactions;
-pub mod units;
-pub mod users;
-mod versions;
+pub mod produce;
 
 pub use address::{Address, Bootstrap};
+pub use client::topics::{PartitionView, TopicView};
 pub use client::{Client, ClusterCheck, Options, Target};
+pub use connection::properties::Properties;
+pub use connection::sasl_credentials::BearerToken;
+pub use connection::security::{ClientSecurity, UserSecurity};
+pub use connection::versions::supported_versions;
 pub use connection::{Connection, Reply};
 pub use deadline::Deadline;
 pub use error::{CertificateFault, KafkaError, OtherProtocol};
-pub use properties::Properties;
-pub use sasl_credentials::BearerToken;
-pub use security::{ClientSecurity, UserSecurity};
 pub use strom_types::TopicPartition;
-pub use topics::TopicView;
-pub use transactional_producer::TransactionalProducer;
-pub use versions::supported_versions;

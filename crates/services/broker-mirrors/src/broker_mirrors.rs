@@ -11,7 +11,7 @@ use strom_broker_core::groups::GroupAdmission;
 use strom_broker_core::partition::Partition;
 use strom_groups::Coordinator;
 use strom_kafka_client::TopicPartition;
-use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_metadata::MirrorImage;
 use strom_metadata::MirrorPartitionState::{Copying, Promoting};
 use strom_proto::v1;

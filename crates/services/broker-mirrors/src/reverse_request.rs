@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use strom_broker_core::partition::{MirrorLog, Partition, batch_identity};
 use strom_kafka_client::TopicPartition;
-use strom_kafka_client::leader_offsets::LeaderOffsets;
+use strom_kafka_client::consume::leader_offsets::LeaderOffsets;
 use strom_locks::Mutex;
 use strom_mirror::{
     BatchIdentity, MirrorFailure, ReversePipeline, ReverseReply, ReverseRequest, SourceExtent, SourceHistory,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use strom_kafka_client::transactions::{MarkedProducer, abort_markers, marker_failure};
+use strom_kafka_client::admin::transactions::{MarkedProducer, abort_markers, marker_failure};
 use strom_kafka_client::{Client, Connection, Deadline, KafkaError, Reply, TopicPartition};
 use strom_kafka_codec::messages::{ApiVersionsRequest, ProduceResponse, WriteTxnMarkersResponse};
 use strom_locks::Mutex;

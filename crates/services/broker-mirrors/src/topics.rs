@@ -11,7 +11,7 @@ use bytes::Bytes;
 use strom_broker_core::broker::Broker;
 use strom_config::{ConfigMap, Effective};
 use strom_grpc_client::RetrySafety;
-use strom_kafka_client::configs::ConfigEntry;
+use strom_kafka_client::admin::configs::ConfigEntry;
 use strom_kafka_client::{Client, TopicView};
 use strom_metadata::MirrorPartitionState::{Copying, Promoting};
 use strom_metadata::{ConfigResource, Image, MirrorTopicImage, STANDBY_MIRRORS_LEVEL, TopicImage};

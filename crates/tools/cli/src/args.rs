@@ -23,7 +23,7 @@ pub(crate) use self::registry::RegistryArgs;
 pub(crate) use self::service::ServiceArgs;
 use crate::exit::Error;
 use crate::kafka::address::AddressError;
-use crate::kafka::units::{bytes, milliseconds};
+use crate::kafka::admin::units::{bytes, milliseconds};
 use crate::kafka::{Address, Bootstrap, Client};
 
 /// 30 days.

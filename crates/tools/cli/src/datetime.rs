@@ -7,7 +7,7 @@ use strom_types::datetime::parse;
 pub(crate) use strom_types::datetime::rfc3339;
 use thiserror::Error;
 
-use crate::kafka::units::milliseconds;
+use crate::kafka::admin::units::milliseconds;
 
 /// Milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use strom_kafka_client::Client;
-use strom_kafka_client::cluster::describe_cluster;
-use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::admin::cluster::describe_cluster;
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_operations::brokers::active_brokers;
 use strom_operations::groups::offsets::{GroupOffsets, ends_of_groups, groups_with_offsets};
 

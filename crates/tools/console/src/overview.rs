@@ -4,9 +4,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use strom_kafka_client::cluster::{describe_cluster, describe_quorum};
-use strom_kafka_client::topics::PartitionView;
-use strom_kafka_client::{Client, TopicView};
+use strom_kafka_client::admin::cluster::{describe_cluster, describe_quorum};
+use strom_kafka_client::{Client, PartitionView, TopicView};
 use strom_kafka_codec::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use strom_kafka_codec::messages::describe_quorum_response::{PartitionData as QuorumState, ReplicaState};
 use strom_operations::brokers::{

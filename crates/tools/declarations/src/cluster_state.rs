@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use strom_config::{Scope, SourceConfig, registry};
-use strom_kafka_client::configs::ConfigEntry;
-use strom_kafka_client::quotas::QuotaEntity;
-use strom_kafka_client::users::Credential;
+use strom_kafka_client::admin::configs::ConfigEntry;
+use strom_kafka_client::admin::quotas::QuotaEntity;
+use strom_kafka_client::admin::users::Credential;
 use strom_kafka_client::{Client, KafkaError, TopicView};
 use strom_security::acl::{AclBinding, AclFilter};
 use strom_types::ErrorCode;

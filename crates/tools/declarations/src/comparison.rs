@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use strom_config::SCHEMA_REGISTRY;
-use strom_kafka_client::acls::name_of;
-use strom_kafka_client::configs::{Alteration, ConfigChange};
-use strom_kafka_client::quotas::{IP, QuotaEntity, entity_name};
+use strom_kafka_client::admin::acls::name_of;
+use strom_kafka_client::admin::configs::{Alteration, ConfigChange};
+use strom_kafka_client::admin::quotas::{IP, QuotaEntity, entity_name};
 use strom_security::acl::{AclBinding, WILDCARD};
 use strom_security::scram::ScramMechanism;
 

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use strom_kafka_client::quotas::{QuotaEntity, entity_name};
+use strom_kafka_client::admin::quotas::{QuotaEntity, entity_name};
 use strom_security::acl::AclBinding;
 use strom_security::scram::ScramMechanism;
 

@@ -1,8 +1,8 @@
 //! Lets the cluster validate the steps of a plan, and then executes them.
 
-use strom_kafka_client::configs::Resource;
-use strom_kafka_client::topic_changes::{NewTopic, create_topic, delete_topic, set_partition_count};
-use strom_kafka_client::users::NewCredential;
+use strom_kafka_client::admin::configs::Resource;
+use strom_kafka_client::admin::topic_changes::{NewTopic, create_topic, delete_topic, set_partition_count};
+use strom_kafka_client::admin::users::NewCredential;
 use strom_kafka_client::{Client, KafkaError};
 use strom_operations::passwords::read_password;
 use strom_security::acl::AclFilter;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
-use strom_kafka_client::quotas::{self, QuotaEntity};
+use strom_kafka_client::admin::quotas::{self, QuotaEntity};
 use strom_security::Principal;
 use strom_security::acl::{AclBinding, CLUSTER_NAME, PatternType, Permission, ResourceType, WILDCARD};
 use strom_security::scram::ScramMechanism;

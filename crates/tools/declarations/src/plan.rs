@@ -1,8 +1,8 @@
 //! The changes to make in the cluster, as they are shown and as they are executed.
 
 use serde::Serialize;
-use strom_kafka_client::configs::Alteration;
-use strom_kafka_client::quotas::QuotaEntity;
+use strom_kafka_client::admin::configs::Alteration;
+use strom_kafka_client::admin::quotas::QuotaEntity;
 use strom_security::acl::AclBinding;
 use strom_security::scram::ScramMechanism;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strom_kafka_client::units::config_value;
+use strom_kafka_client::admin::units::config_value;
 use strom_kafka_client::{Client, Deadline, Target};
 use strom_kafka_codec::messages::CreateTopicsRequest;
 use strom_kafka_codec::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};

@@ -3,7 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{HeaderValue, StatusCode};
 use strom_kafka_client::ClientSecurity;
-use strom_kafka_client::schema_registry::RegistryListener;
+use strom_kafka_client::admin::schema_registry::RegistryListener;
 use strom_types::root_cause;
 
 use crate::error::{ErrorBody, RestError};

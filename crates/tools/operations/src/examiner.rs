@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use strom_diagnosis::{BalancerObstacle, Facts, Finding, GatewaySummary, Pace, Severity, diagnose, gateways};
 use strom_health::GroupHistory;
-use strom_kafka_client::cluster::{describe_balancer, describe_cluster, describe_quorum};
+use strom_kafka_client::admin::cluster::{describe_balancer, describe_cluster, describe_quorum};
 use strom_kafka_client::{Client, KafkaError, Options, TopicView};
 use strom_proto::v1::HealthReport;
 use strom_runtime::Clock;

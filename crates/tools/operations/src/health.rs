@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
-use strom_kafka_client::cluster::{BalancerStatus, describe_balancer};
+use strom_kafka_client::admin::cluster::{BalancerStatus, describe_balancer};
 use strom_kafka_client::{Client, KafkaError, TopicView};
 use strom_kafka_codec::messages::DescribeClusterResponse;
 use strom_kafka_codec::messages::describe_quorum_response::PartitionData as QuorumState;

@@ -1,7 +1,7 @@
 //! The progress of a mirror's topics, summed up over their partitions.
 
 use serde::Serialize;
-use strom_kafka_client::mirrors::CopyState;
+use strom_kafka_client::admin::mirrors::CopyState;
 use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorPartition, MirrorTopic};
 
 /// Copies that had everything this recently count as complete.

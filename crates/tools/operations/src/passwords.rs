@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use strom_kafka_client::users::random_bytes;
+use strom_kafka_client::admin::users::random_bytes;
 use strom_text_file::read_text;
 use thiserror::Error;
 

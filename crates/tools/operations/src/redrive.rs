@@ -20,10 +20,11 @@ mod report;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
-use strom_kafka_client::configs::{Resource, ResourceKind};
-use strom_kafka_client::offsets::stored_range;
-use strom_kafka_client::share_groups::share_positions;
-use strom_kafka_client::{Client, TopicPartition, TopicView, TransactionalProducer};
+use strom_kafka_client::admin::configs::{Resource, ResourceKind};
+use strom_kafka_client::admin::share_groups::share_positions;
+use strom_kafka_client::consume::offsets::stored_range;
+use strom_kafka_client::produce::transactional_producer::TransactionalProducer;
+use strom_kafka_client::{Client, TopicPartition, TopicView};
 use strom_types::{ErrorCode, WallMs};
 use uuid::Uuid;
 

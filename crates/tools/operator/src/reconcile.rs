@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::json;
 use strom_declarations::{ClusterState, Declarations, ExportedKind, Plan};
-use strom_kafka_client::mirrors::CopyState;
+use strom_kafka_client::admin::mirrors::CopyState;
 use strom_kafka_client::{Client, KafkaError};
 use strom_operations::mirror_status::state_of;
 use strom_operations::passwords::generate_password;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 use strom_declarations::{ClusterState, Comparison, Declarations, Plan, PruneKind, user_names};
-use strom_kafka_client::quotas::USER;
+use strom_kafka_client::admin::quotas::USER;
 use strom_security::Principal;
 
 use crate::kind::ResourceKind;

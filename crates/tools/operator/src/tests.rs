@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use strom_declarations::{Change, ClusterState, Declarations, Plan, TopicState};
-use strom_kafka_client::users::Credential;
+use strom_kafka_client::admin::users::Credential;
 use strom_security::Principal;
 use strom_security::acl::{AclBinding, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use strom_security::scram::ScramMechanism;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Connection;
-use crate::sasl_credentials::{Password, PasswordMechanism, SaslCredentials};
+use super::sasl_credentials::{Password, PasswordMechanism, SaslCredentials};
 use crate::{Deadline, KafkaError};
 
 fn subject(credentials: &SaslCredentials) -> String {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_kafka_client::leader_offsets::LeaderOffsets;
+use strom_kafka_client::consume::leader_offsets::LeaderOffsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_mirror::{SourceExtent, SourceLeader, SourceOffsets};
 use strom_types::{Offset, TopicIdPartition};

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use strom_kafka_client::Client;
-use strom_kafka_client::offsets::{LATEST, OffsetSpecs};
+use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs};
 use strom_mirror::{GroupStep, GroupWait, SourceSilence, TopicRole};
 use tracing::info;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_config::ConfigMap;
 use strom_grpc_client::RetrySafety;
 use strom_kafka_client::Client;
-use strom_kafka_client::configs::{Resource, ResourceKind};
+use strom_kafka_client::admin::configs::{Resource, ResourceKind};
 use strom_metadata::{ConfigResource, Image};
 use strom_proto::v1;
 use strom_proto::v1::config_op::Kind;

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use strom_broker_core::groups::Coordinators;
 use strom_groups::{Coordinator, GroupFilter};
 use strom_kafka_client::TopicPartition;
-use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_mirror::GroupHere;
 use strom_types::TopicIdPartition;
 

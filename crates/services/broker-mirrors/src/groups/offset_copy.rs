@@ -5,7 +5,7 @@ use strom_groups::{
     Event, OffsetCommit, OffsetCommitPartition, Reply, RequestId, ShareGroupRequest, ShareOffset,
 };
 use strom_kafka_client::TopicPartition;
-use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_mirror::{GroupFacts, GroupTracker, OffsetCopy};
 use strom_types::{ErrorCode, LeaderEpoch, TopicId};
 

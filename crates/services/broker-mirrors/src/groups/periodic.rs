@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use strom_kafka_client::groups::{ListedGroup, list_groups};
+use strom_kafka_client::admin::groups::{ListedGroup, list_groups};
 use strom_kafka_client::{Client, KafkaError};
 use strom_mirror::{GroupStep, TopicRole};
 use strom_types::{GROUP_METADATA_TOPIC, GroupSide};

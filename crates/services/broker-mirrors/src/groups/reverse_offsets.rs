@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use strom_kafka_client::groups::SHARE;
-use strom_kafka_client::offsets::Offsets;
-use strom_kafka_client::share_groups::store_offsets;
+use strom_kafka_client::admin::groups::SHARE;
+use strom_kafka_client::admin::share_groups::store_offsets;
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_mirror::GroupHere;
 use strom_types::{ErrorCode, Mono};

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_kafka_client::groups::{GroupView, ListedGroup, SHARE, describe_group, list_groups_at};
-use strom_kafka_client::offsets::{LATEST, OffsetSpecs, Offsets};
-use strom_kafka_client::share_groups::share_positions;
-use strom_kafka_client::share_state::stored_share_states;
-use strom_kafka_client::stable_offsets::StableOffsets;
+use strom_kafka_client::admin::groups::{GroupView, ListedGroup, SHARE, describe_group, list_groups_at};
+use strom_kafka_client::admin::share_groups::share_positions;
+use strom_kafka_client::admin::share_state::stored_share_states;
+use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::consume::stable_offsets::StableOffsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_mirror::{GroupTracker, ShareStart};
 use strom_types::ErrorCode;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strom_kafka_client::TopicPartition;
-use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_metadata::{Image, MirrorPartitionState, MirrorTopicImage};
 use strom_mirror::{GroupTopics, PartitionRole, SourceCommit, TopicRole};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use strom_config::{ConfigMap, SourceConfig, copy_configs};
-use strom_kafka_client::configs::ConfigEntry;
+use strom_kafka_client::admin::configs::ConfigEntry;
 
 /// A topic with an empty `cleanup.policy` keeps all records. Values are trimmed when they are parsed, so this sets such a
 /// list, while an empty value would remove the config.

@@ -5,7 +5,7 @@ use strom_http_clients::registry::SchemaRegistry;
 
 use super::ConnectionArgs;
 use crate::exit::Error;
-use crate::kafka::schema_registry::registry_listener;
+use crate::kafka::admin::schema_registry::registry_listener;
 use crate::kafka::{Client, Properties};
 
 #[derive(Args, Clone, Debug)]

@@ -2,8 +2,8 @@
 
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::configs::{Alteration, ConfigChange, ConfigEntry, Resource};
-use crate::kafka::units::config_value;
+use crate::kafka::admin::configs::{Alteration, ConfigChange, ConfigEntry, Resource};
+use crate::kafka::admin::units::config_value;
 use crate::output::with_unit;
 
 /// The lines of a plan, such as `  retention.ms: 86400000 → 604800000`. Fails if the cluster rejects a change.

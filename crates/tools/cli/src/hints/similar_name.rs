@@ -4,7 +4,7 @@ use strom_config::nearest;
 use strom_types::ErrorCode;
 
 use crate::exit::Error;
-use crate::kafka::groups::list_groups;
+use crate::kafka::admin::groups::list_groups;
 use crate::kafka::{Client, KafkaError};
 
 /// Adds the most similar name to the error.

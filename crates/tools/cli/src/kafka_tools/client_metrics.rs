@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::configs::{Alteration, ConfigChange, Resource, ResourceKind};
+use crate::kafka::admin::configs::{Alteration, ConfigChange, Resource, ResourceKind};
 use crate::output::{Block, Output};
 
 #[derive(Args, Clone, Debug)]

@@ -6,7 +6,7 @@ use clap::Args;
 use strom_java_regex::{BacktrackLimit, JavaRegex};
 
 use crate::exit::Error;
-use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs};
+use crate::kafka::consume::offsets::{EARLIEST, LATEST, OffsetSpecs};
 use crate::kafka::{Client, TopicPartition};
 use crate::output::{Block, Output};
 

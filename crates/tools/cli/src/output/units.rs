@@ -1,6 +1,6 @@
 //! Adds units to the values of configs and quotas.
 
-use crate::kafka::units::config_value;
+use crate::kafka::admin::units::config_value;
 
 /// The largest of each kind first.
 const UNITS: [(&str, u64); 8] = [

@@ -11,7 +11,7 @@ use strom_types::ErrorCode;
 
 use super::fake_broker::FakeBroker;
 use super::security;
-use crate::kafka::cluster::eligible_leaders;
+use crate::kafka::admin::cluster::eligible_leaders;
 use crate::kafka::{Client, ClientSecurity, Options, TopicPartition};
 
 fn client_of(broker: &FakeBroker) -> Client {

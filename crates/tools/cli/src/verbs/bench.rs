@@ -12,7 +12,7 @@ use strom_types::ErrorCode;
 
 use crate::args::{ConnectionArgs, KeyValue, NoConfirmation};
 use crate::exit::Error;
-use crate::kafka::topic_changes::{NewTopic, create_topic, delete_topic};
+use crate::kafka::admin::topic_changes::{NewTopic, create_topic, delete_topic};
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
 

@@ -21,7 +21,7 @@ use self::list::BrokerListArgs;
 use self::move_replicas::MoveReplicasArgs;
 
 use crate::exit::Error;
-pub(crate) use crate::kafka::cluster::describe_cluster;
+pub(crate) use crate::kafka::admin::cluster::describe_cluster;
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
 

@@ -12,7 +12,7 @@ use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::hints::similar_name::with_similar_name;
 use crate::kafka::Client;
-use crate::kafka::configs::{Alteration, ConfigChange, ConfigEntry, Resource, ResourceKind};
+use crate::kafka::admin::configs::{Alteration, ConfigChange, ConfigEntry, Resource, ResourceKind};
 use crate::local_node::LocalNodeExaminer;
 use crate::output::{Block, Output, Table, View, or_dash};
 

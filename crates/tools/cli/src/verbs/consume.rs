@@ -23,8 +23,8 @@ use crate::args::{ConnectionArgs, RegistryArgs, TimeSpan, TopicNames};
 use crate::exit::Error;
 use crate::hints::similar_name::with_similar_name;
 use crate::interrupt::Interrupts;
-use crate::kafka::fetch::{FetchSettings, FetchedPartition, Fetcher};
-use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use crate::kafka::consume::fetch::{FetchSettings, FetchedPartition, Fetcher};
+use crate::kafka::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Format, Output};
 

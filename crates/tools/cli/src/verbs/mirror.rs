@@ -19,7 +19,7 @@ use clap::{Args, Subcommand};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
+use crate::kafka::admin::mirrors::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
 use crate::output::Output;
 use crate::verbs::features::{self, STROM_VERSION};
 

@@ -21,7 +21,7 @@ use crate::args::{ByteSize, ConnectionArgs, Delay, KeyValue, NoConfirmation, Top
 use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::hints::similar_name::with_similar_name;
-use crate::kafka::producer::{DeliveredBatch, Producer, ProducerSettings};
+use crate::kafka::produce::producer::{DeliveredBatch, Producer, ProducerSettings};
 use crate::output::Output;
 use crate::progress::Progress;
 

@@ -8,8 +8,8 @@ use crate::args::{Confirmation, ConnectionArgs, KeyValue};
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::quotas::{CLIENT_ID, IP, QuotaEntity, USER, entity_name};
-use crate::kafka::units::QuotaValue;
+use crate::kafka::admin::quotas::{CLIENT_ID, IP, QuotaEntity, USER, entity_name};
+use crate::kafka::admin::units::QuotaValue;
 use crate::output::{Block, Output, Table, View, or_dash};
 
 const OF_CLIENTS: [&str; 4] = [

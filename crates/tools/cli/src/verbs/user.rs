@@ -12,7 +12,7 @@ use crate::args::ConnectionArgs;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::hints::similar_name::with_similar_name;
-use crate::kafka::users::{Credential, NewCredential, mechanism_name};
+use crate::kafka::admin::users::{Credential, NewCredential, mechanism_name};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View, one_line};
 use crate::text_file::{Content, Lines};

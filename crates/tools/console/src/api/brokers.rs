@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::cluster::describe_cluster;
+use strom_kafka_client::admin::cluster::describe_cluster;
 use strom_operations::brokers::{active_brokers, describe_log_dirs, partition_sizes};
 use strom_operations::reassign::{cordon, uncordon};
 

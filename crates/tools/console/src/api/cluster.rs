@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::Serialize;
-use strom_kafka_client::cluster::BalancerStatus;
+use strom_kafka_client::admin::cluster::BalancerStatus;
 
 use crate::app::App;
 use crate::error::{ApiError, Json};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::Path;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::configs::{Alteration, ConfigChange, ConfigEntry, Resource};
+use strom_kafka_client::admin::configs::{Alteration, ConfigChange, ConfigEntry, Resource};
 
 use super::ChangeResult;
 use crate::error::{ApiError, Json};

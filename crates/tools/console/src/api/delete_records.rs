@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::Path;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, TopicPartition};
 use strom_types::Offset;
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::groups::streams::{MemberTasks, SubtopologyView};
-use strom_kafka_client::groups::{GroupView, delete_group, describe_group};
-use strom_kafka_client::offsets::Offsets;
-use strom_kafka_client::share_groups::{store_offsets, stored_offsets};
+use strom_kafka_client::admin::groups::streams::{MemberTasks, SubtopologyView};
+use strom_kafka_client::admin::groups::{GroupView, delete_group, describe_group};
+use strom_kafka_client::admin::share_groups::{store_offsets, stored_offsets};
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, TopicPartition};
 use strom_operations::groups::lag::{
     PartitionLag, UncommittedRecords, dead_letter_failures, partition_lags, sum_of_lags,

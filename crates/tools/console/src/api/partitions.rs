@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use futures::future::join_all;
 use serde::Serialize;
-use strom_kafka_client::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, TopicPartition, TopicView};
 use strom_kafka_codec::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use strom_types::Offset;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::partitioner::partition_of;
+use strom_kafka_client::produce::partitioner::partition_of;
 use strom_kafka_client::{Client, Deadline, KafkaError, Target};
 use strom_kafka_codec::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use strom_kafka_codec::messages::{ProduceRequest, ProduceResponse};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::quotas::{CLIENT_ID, IP, QuotaEntity, USER};
+use strom_kafka_client::admin::quotas::{CLIENT_ID, IP, QuotaEntity, USER};
 
 use crate::app::App;
 use crate::error::{ApiError, Json};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::reassignments::Reassignment;
+use strom_kafka_client::admin::reassignments::Reassignment;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_operations::reassign::{Move, Plan, drain, survey};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::topic_changes::{NewTopic, create_topic, delete_topic, set_partition_count};
+use strom_kafka_client::admin::topic_changes::{NewTopic, create_topic, delete_topic, set_partition_count};
 use strom_kafka_client::{Client, KafkaError, Target};
 use strom_kafka_codec::messages::metadata_request::MetadataRequestTopic;
 use strom_kafka_codec::messages::{MetadataRequest, MetadataResponse};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::Serialize;
-use strom_kafka_client::cluster::describe_cluster;
-use strom_kafka_client::transactions::open_transactions;
+use strom_kafka_client::admin::cluster::describe_cluster;
+use strom_kafka_client::admin::transactions::open_transactions;
 use strom_kafka_codec::messages::describe_transactions_response::TransactionState;
 use strom_operations::brokers::active_brokers;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::users::NewCredential;
+use strom_kafka_client::admin::users::NewCredential;
 use strom_security::scram::{ITERATIONS, ScramMechanism};
 
 use crate::app::App;

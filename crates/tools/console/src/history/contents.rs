@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use strom_kafka_client::offsets::EARLIEST;
+use strom_kafka_client::consume::offsets::EARLIEST;
 use strom_kafka_client::{Client, KafkaError, TopicView};
 
 /// Topics whose newest timestamp is read at the same time, since this may need the disk.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
-use strom_kafka_client::cluster::describe_cluster;
-use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::admin::cluster::describe_cluster;
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicView};
 use strom_operations::brokers::{active_brokers, describe_log_dirs, partition_sizes};
 use strom_operations::groups::offsets::{GroupOffsets, groups_with_offsets};

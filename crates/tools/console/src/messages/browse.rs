@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use strom_kafka_client::fetch::{FetchSettings, FetchedPartition, Fetcher};
-use strom_kafka_client::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::consume::fetch::{FetchSettings, FetchedPartition, Fetcher};
+use strom_kafka_client::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, Deadline, TopicPartition};
 use strom_records::{BatchHeader, MAX_DECOMPRESSED_BYTES, Record};
 use strom_types::{ErrorCode, Offset};

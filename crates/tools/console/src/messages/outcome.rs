@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use strom_kafka_client::fetch::{FetchSettings, Fetcher};
-use strom_kafka_client::offsets::{LATEST, OffsetSpecs};
+use strom_kafka_client::consume::fetch::{FetchSettings, Fetcher};
+use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs};
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_records::BatchHeader;
 use strom_types::Offset;

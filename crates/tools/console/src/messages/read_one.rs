@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use strom_kafka_client::fetch::{FetchSettings, Fetcher};
-use strom_kafka_client::offsets::{LATEST, OffsetSpecs};
+use strom_kafka_client::consume::fetch::{FetchSettings, Fetcher};
+use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs};
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_records::{BatchHeader, MAX_DECOMPRESSED_BYTES, Record};
 use strom_types::Offset;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use strom_kafka_client::fetch::{FetchSettings, FetchedPartition, Fetcher};
-use strom_kafka_client::offsets::{LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::consume::fetch::{FetchSettings, FetchedPartition, Fetcher};
+use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, Deadline, TopicPartition};
 use strom_records::MAX_DECOMPRESSED_BYTES;
 use tokio::sync::mpsc;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use strom_http_clients::registry::SchemaRegistry;
 use strom_kafka_client::Client;
-use strom_kafka_client::schema_registry::registry_listener;
+use strom_kafka_client::admin::schema_registry::registry_listener;
 use strom_runtime::Clock;
 
 use super::store::Schemas;

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use strom_kafka_client::partitioner::partition_of;
+use strom_kafka_client::produce::partitioner::partition_of;
 use strom_kafka_codec::ApiKey;
 
 use super::fake_cluster::{Records, start};

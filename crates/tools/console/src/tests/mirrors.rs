@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use serde_json::json;
-use strom_kafka_client::mirrors::{CopyState, MIRRORS_LEVEL};
+use strom_kafka_client::admin::mirrors::{CopyState, MIRRORS_LEVEL};
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::DescribeMirrorsResponse;
 use strom_kafka_codec::messages::describe_mirrors_response::{

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use strom_config::{SCHEMA_REGISTRY, SCHEMAS_TOPIC};
-use strom_kafka_client::quotas::{USER, entity_name};
-use strom_kafka_client::users::mechanism_name;
+use strom_kafka_client::admin::quotas::{USER, entity_name};
+use strom_kafka_client::admin::users::mechanism_name;
 
 use super::{Comparison, change, rule, same_entity};
 use crate::cluster_state::{ClusterState, ExportedKind, TopicState};

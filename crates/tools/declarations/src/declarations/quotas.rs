@@ -1,7 +1,7 @@
 //! Quotas of users, clients and IP addresses.
 
-use strom_kafka_client::quotas::{CLIENT_ID, IP, USER};
-use strom_kafka_client::units::QuotaValue;
+use strom_kafka_client::admin::quotas::{CLIENT_ID, IP, USER};
+use strom_kafka_client::admin::units::QuotaValue;
 
 use super::values::whole_number;
 use super::{Declarations, Limits};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use strom_kafka_client::quotas::USER;
+use strom_kafka_client::admin::quotas::USER;
 use strom_security::Principal;
 use strom_security::acl::{
     AclBinding, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType, WILDCARD,

@@ -1,7 +1,7 @@
 //! Numbers and booleans in the spellings that Kubernetes accepts, and that tools such as Helm write.
 
 use strom_config::{Kind, Scope, registry};
-use strom_kafka_client::units::config_value;
+use strom_kafka_client::admin::units::config_value;
 
 /// Parses `604800000`, `604_800_000`, `604800000.0`, `6.048e+08` and `0x240c8400`.
 pub(super) fn whole_number(text: &str) -> Option<i64> {

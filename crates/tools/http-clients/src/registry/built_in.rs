@@ -3,7 +3,7 @@
 use rustls::ClientConfig;
 use strom_certificates::{client_config, without_authorities};
 use strom_kafka_client::ClientSecurity;
-use strom_kafka_client::schema_registry::RegistryListener;
+use strom_kafka_client::admin::schema_registry::RegistryListener;
 
 use super::settings::SchemaRegistry;
 use crate::client::{RestClient, direct};

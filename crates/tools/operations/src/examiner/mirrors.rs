@@ -1,7 +1,7 @@
 //! The facts about mirrors.
 
 use strom_diagnosis::MirrorFacts;
-use strom_kafka_client::mirrors::CopyState;
+use strom_kafka_client::admin::mirrors::CopyState;
 use strom_kafka_client::{Client, KafkaError};
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 

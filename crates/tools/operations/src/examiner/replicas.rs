@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use strom_diagnosis::{BrokerFacts, DirectoryFacts, PartitionFacts, QuorumFacts};
-use strom_kafka_client::configs::Resource;
+use strom_kafka_client::admin::configs::Resource;
 use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
 use strom_kafka_codec::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use strom_kafka_codec::messages::describe_quorum_response::PartitionData as QuorumState;

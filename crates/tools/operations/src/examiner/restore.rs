@@ -1,8 +1,8 @@
 //! Whether a cluster that was started from a backup still waits for its topics.
 
 use strom_kafka_client::Client;
-use strom_kafka_client::configs::Resource;
-use strom_kafka_client::topic_changes::{NewTopic, create_topic};
+use strom_kafka_client::admin::configs::Resource;
+use strom_kafka_client::admin::topic_changes::{NewTopic, create_topic};
 
 const RESTORE_FROM: &str = "strom.restore.from";
 

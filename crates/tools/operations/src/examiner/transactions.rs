@@ -1,7 +1,7 @@
 //! The transactions that have been open for longer than usual.
 
 use strom_diagnosis::OpenTransaction;
-use strom_kafka_client::transactions::open_transactions;
+use strom_kafka_client::admin::transactions::open_transactions;
 use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
 use strom_types::TRANSACTION_STATE_TOPIC;
 

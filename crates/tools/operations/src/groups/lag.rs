@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use strom_kafka_client::groups::{GroupView, MemberView, SHARE};
-use strom_kafka_client::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
-use strom_kafka_client::share_groups::share_progress;
+use strom_kafka_client::admin::groups::{GroupView, MemberView, SHARE};
+use strom_kafka_client::admin::share_groups::share_progress;
+use strom_kafka_client::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
 use strom_types::Offset;
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
-use strom_kafka_client::groups::{ListedGroup, list_groups_at};
-use strom_kafka_client::offsets::Offsets;
-use strom_kafka_client::share_groups::stored_offsets;
+use strom_kafka_client::admin::groups::{ListedGroup, list_groups_at};
+use strom_kafka_client::admin::share_groups::stored_offsets;
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 
 use super::lag::{lag_between, topic_names};

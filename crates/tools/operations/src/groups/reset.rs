@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_kafka_client::groups::GroupView;
-use strom_kafka_client::groups::streams::STREAMS;
-use strom_kafka_client::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::admin::groups::GroupView;
+use strom_kafka_client::admin::groups::streams::STREAMS;
+use strom_kafka_client::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
 use strom_types::Offset;
 

@@ -4,7 +4,7 @@ use std::iter::once;
 use std::net::{IpAddr, SocketAddr};
 
 use prost::Message;
-use strom_kafka_client::cluster::supports_level;
+use strom_kafka_client::admin::cluster::supports_level;
 use strom_kafka_client::{Address, Client, Deadline, KafkaError, Target};
 use strom_kafka_codec::messages::{DescribeHealthRequest, DescribeHealthResponse};
 use strom_proto::v1::node_description::State;

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use strom_kafka_client::topics::PartitionView;
-use strom_kafka_client::{TopicPartition, TopicView};
+use strom_kafka_client::{PartitionView, TopicPartition, TopicView};
 
 /// Names of partitions by problem. A partition may have more than one problem.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -1,6 +1,6 @@
 //! Cordons brokers, which then get no replicas of new partitions (KIP-1066).
 
-use strom_kafka_client::configs::{ConfigChange, Resource};
+use strom_kafka_client::admin::configs::{ConfigChange, Resource};
 use strom_kafka_client::{Client, KafkaError};
 
 /// The config with the log directories that get no new replicas.

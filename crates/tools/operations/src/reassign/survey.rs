@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_kafka_client::cluster::describe_cluster;
-use strom_kafka_client::log_dirs::LOG_DIRS_TIMEOUT;
-use strom_kafka_client::reassignments::Reassignment;
+use strom_kafka_client::admin::cluster::describe_cluster;
+use strom_kafka_client::admin::log_dirs::LOG_DIRS_TIMEOUT;
+use strom_kafka_client::admin::reassignments::Reassignment;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_planner::{Broker, Mobility, Partition, Plan};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use strom_kafka_client::TopicPartition;
-use strom_kafka_client::share_groups::SharePosition;
+use strom_kafka_client::admin::share_groups::SharePosition;
 use strom_types::Offset;
 
 use super::outbox::OriginalTopic;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use strom_kafka_client::offsets::stored_range;
+use strom_kafka_client::consume::offsets::stored_range;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_types::Offset;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use strom_kafka_client::TopicPartition;
-use strom_kafka_client::offsets::{LATEST, OffsetSpecs, Offsets};
+use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, Offsets};
 use strom_records::{BatchBuilder, Compression, HEADER_LEN, NewRecord, decompressed_bytes_max};
 use uuid::Uuid;
 

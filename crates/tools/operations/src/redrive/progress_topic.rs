@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use strom_kafka_client::offsets::{LATEST, offset_at, stored_range};
-use strom_kafka_client::topic_changes::{NewTopic, create_topic};
+use strom_kafka_client::admin::topic_changes::{NewTopic, create_topic};
+use strom_kafka_client::consume::offsets::{LATEST, offset_at, stored_range};
 use strom_kafka_client::{Client, Deadline, KafkaError, TopicPartition, TopicView};
 use strom_records::{BatchBuilder, Codec, Compression, NewRecord};
 use strom_types::{ErrorCode, Offset};

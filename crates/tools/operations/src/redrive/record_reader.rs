@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use strom_kafka_client::fetch::{FetchSettings, Fetcher};
-use strom_kafka_client::offsets::Offsets;
+use strom_kafka_client::consume::fetch::{FetchSettings, Fetcher};
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_records::{Batch, BatchHeader, Codec, Record, RecordError, RecordIter, decompressed_bytes_max};
 use strom_types::Offset;

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use strom_kafka_client::reassignments::Reassignment;
+use strom_kafka_client::admin::reassignments::Reassignment;
 use strom_kafka_client::{TopicPartition, TopicView};
 use strom_types::Mono;
 
@@ -160,7 +160,7 @@ impl Replicas {
 
 #[cfg(test)]
 mod tests {
-    use strom_kafka_client::topics::PartitionView;
+    use strom_kafka_client::PartitionView;
 
     use super::super::broker_pod::tests::broker;
     use super::*;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use strom_kafka_client::cluster::{describe_cluster, describe_quorum, eligible_leaders};
+use strom_kafka_client::admin::cluster::{describe_cluster, describe_quorum, eligible_leaders};
 use strom_kafka_client::{Client, KafkaError};
 use strom_operations::brokers::active_brokers;
 use strom_operations::health::Health;

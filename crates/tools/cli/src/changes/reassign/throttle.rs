@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::kafka::configs::{Alteration, ConfigChange, Resource};
+use crate::kafka::admin::configs::{Alteration, ConfigChange, Resource};
 use crate::kafka::{Client, KafkaError};
 
 const RATES: [&str; 2] = [

@@ -11,7 +11,7 @@ use crate::args::NoConfirmation;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::acls::name_of;
+use crate::kafka::admin::acls::name_of;
 use crate::output::Output;
 
 /// Add ACLs; existing ones stay unchanged

@@ -7,7 +7,7 @@ use super::list::find;
 use super::selection::{Rules, Selection, pattern_filter};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::acls::name_of;
+use crate::kafka::admin::acls::name_of;
 use crate::output::Output;
 
 /// Remove the ACLs that match all options

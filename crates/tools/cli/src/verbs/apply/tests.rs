@@ -10,8 +10,8 @@ use strom_security::acl::{AclBinding, CLUSTER_NAME, Operation, PatternType, Perm
 use strom_security::scram::ScramMechanism;
 
 use super::*;
-use crate::kafka::quotas::{CLIENT_ID, IP, USER};
-use crate::kafka::users::Credential;
+use crate::kafka::admin::quotas::{CLIENT_ID, IP, USER};
+use crate::kafka::admin::users::Credential;
 use crate::tests::CapturedOutput;
 
 /// Names that have a meaning in YAML, in JSON or in declarations.

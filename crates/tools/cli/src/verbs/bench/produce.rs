@@ -18,7 +18,7 @@ use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::kafka::KafkaError;
-use crate::kafka::producer::{DeliveredBatch, Producer, ProducerSettings};
+use crate::kafka::produce::producer::{DeliveredBatch, Producer, ProducerSettings};
 use crate::output::Output;
 use crate::progress::Progress;
 use crate::verbs::produce::{Acks, codec};

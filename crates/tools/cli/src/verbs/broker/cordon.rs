@@ -9,7 +9,7 @@ use crate::args::{Confirmation, ConnectionArgs};
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::configs::Resource;
+use crate::kafka::admin::configs::Resource;
 use crate::output::Output;
 
 #[derive(Args, Clone, Debug)]

@@ -34,7 +34,7 @@ use crate::admin_port::servers::{AdminArgs, AdminServers};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::kafka::KafkaError;
-use crate::kafka::configs::Resource;
+use crate::kafka::admin::configs::Resource;
 use crate::local_node::{LocalNode, LocalNodeArgs, LocalNodeExaminer};
 use crate::output::{Block, Output, Table, Tone, View, finding_details};
 

@@ -9,7 +9,7 @@ use strom_operations::health::Health;
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
-use crate::kafka::cluster::BalancerStatus;
+use crate::kafka::admin::cluster::BalancerStatus;
 use crate::output::{Block, Output, View, finding_blocks, human_bytes, human_duration, or_dash};
 
 /// Check whether the cluster is healthy; if not, show the reasons and exit with code 3
@@ -177,7 +177,7 @@ fn show(health: &HealthReport, watching: bool, output: &mut Output) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::cluster::BalancerObstacle;
+    use crate::kafka::admin::cluster::BalancerObstacle;
 
     #[test]
     fn the_balancer_has_a_line_and_each_obstacle_another() {

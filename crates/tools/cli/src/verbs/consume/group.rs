@@ -8,9 +8,9 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::{ConsumeArgs, Printer, ends_of, fetcher, reset_positions};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
-use crate::kafka::fetch::Fetcher;
-use crate::kafka::membership::{HEARTBEAT_INTERVAL, Member, needs_rejoin};
-use crate::kafka::offsets::Offsets;
+use crate::kafka::consume::fetch::Fetcher;
+use crate::kafka::consume::membership::{HEARTBEAT_INTERVAL, Member, needs_rejoin};
+use crate::kafka::consume::offsets::Offsets;
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
 

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use strom_types::Offset;
 
 use crate::datetime::Timestamp;
-use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use crate::kafka::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 
 /// The value of `--from`.

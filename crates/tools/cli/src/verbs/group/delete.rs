@@ -7,7 +7,7 @@ use crate::args::GroupNames;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::groups::delete_group;
+use crate::kafka::admin::groups::delete_group;
 use crate::output::Output;
 
 /// Delete groups without members, and their committed offsets

@@ -5,7 +5,7 @@ use clap::Args;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::share_groups::delete_share_offsets;
+use crate::kafka::admin::share_groups::delete_share_offsets;
 use crate::output::Output;
 
 /// Delete the offsets of a share group without members in some topics

@@ -13,8 +13,8 @@ use strom_operations::partition_names::counted;
 use strom_types::{ErrorCode, quantity};
 
 use crate::exit::Error;
-use crate::kafka::groups::streams::{MemberTasks, STREAMS, SubtopologyView};
-use crate::kafka::groups::{SHARE, describe_group, list_groups};
+use crate::kafka::admin::groups::streams::{MemberTasks, STREAMS, SubtopologyView};
+use crate::kafka::admin::groups::{SHARE, describe_group, list_groups};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
 

@@ -8,8 +8,8 @@ use strom_operations::groups::offsets::{GroupOffsets, ends_of_groups, fetch_offs
 
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::groups::{ListedGroup, list_groups};
-use crate::kafka::offsets::Offsets;
+use crate::kafka::admin::groups::{ListedGroup, list_groups};
+use crate::kafka::consume::offsets::Offsets;
 use crate::output::{Block, Output, Table, Tone, View, or_dash};
 
 /// Kafka's `GroupState`, for all types of groups.

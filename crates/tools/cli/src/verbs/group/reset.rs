@@ -11,9 +11,9 @@ use strom_types::{ErrorCode, Offset, quantity};
 use crate::args::partition_selection::{Selection, resolve};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
-use crate::kafka::groups::{GroupView, SHARE, describe_group};
-use crate::kafka::offsets::Offsets;
-use crate::kafka::share_groups::{store_offsets, stored_offsets};
+use crate::kafka::admin::groups::{GroupView, SHARE, describe_group};
+use crate::kafka::admin::share_groups::{store_offsets, stored_offsets};
+use crate::kafka::consume::offsets::Offsets;
 use crate::kafka::{Client, TopicPartition};
 use crate::output::{Block, Output, View, or_dash};
 

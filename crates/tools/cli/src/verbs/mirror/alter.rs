@@ -5,7 +5,7 @@ use clap::{ArgAction, Args};
 use crate::args::NoConfirmation;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::{MirrorAction, MirroredNames};
+use crate::kafka::admin::mirrors::{MirrorAction, MirroredNames};
 use crate::output::Output;
 
 /// Change whether a mirror is a standby

@@ -6,7 +6,7 @@ use super::names::MirroredArgs;
 use crate::args::NoConfirmation;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::MirrorAction;
+use crate::kafka::admin::mirrors::MirrorAction;
 use crate::output::Output;
 
 /// Begin to copy topics and groups of another cluster

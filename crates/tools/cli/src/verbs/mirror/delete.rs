@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::{MirrorAction, MirroredNames};
+use crate::kafka::admin::mirrors::{MirrorAction, MirroredNames};
 use crate::output::Output;
 
 /// End a mirror whose topics are promoted; the topics stay

@@ -12,7 +12,7 @@ use strom_types::quantity;
 use super::topic_table::topic_table;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::CopyState;
+use crate::kafka::admin::mirrors::CopyState;
 use crate::output::{Block, Output, View, or_dash};
 
 /// Show the topics, groups and problems of mirrors

@@ -8,7 +8,7 @@ use strom_types::quantity;
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::MirrorAction;
+use crate::kafka::admin::mirrors::MirrorAction;
 use crate::output::{Block, Output, View, or_dash};
 
 /// Make copies ordinary topics without the source cluster, with the records that are here

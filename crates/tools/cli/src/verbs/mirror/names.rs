@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::exit::Error;
-use crate::kafka::mirrors::MirroredNames;
+use crate::kafka::admin::mirrors::MirroredNames;
 
 /// What a mirror copies.
 #[derive(Args, Clone, Debug)]

@@ -22,8 +22,8 @@ use super::names::MirroredArgs;
 use super::source::{SourceArgs, foreign_internal_topics, is_internal};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
-use crate::kafka::configs::Resource;
-use crate::kafka::groups::list_groups;
+use crate::kafka::admin::configs::Resource;
+use crate::kafka::admin::groups::list_groups;
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View, human_bytes};
 

@@ -8,7 +8,7 @@ use strom_operations::partition_names::named;
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::MirrorAction;
+use crate::kafka::admin::mirrors::MirrorAction;
 use crate::output::Output;
 
 /// Make copies ordinary topics, once they have all records of the source cluster

@@ -5,7 +5,7 @@ use clap::Args;
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::mirrors::MirrorAction;
+use crate::kafka::admin::mirrors::MirrorAction;
 use crate::output::Output;
 
 /// Make promoted topics follow the source cluster again, once it has all their records

@@ -11,7 +11,7 @@ use strom_types::ErrorCode;
 
 use crate::args::{CLIENT_ID, ConnectionArgs};
 use crate::exit::Error;
-use crate::kafka::transactions::ListedTransaction;
+use crate::kafka::admin::transactions::ListedTransaction;
 use crate::kafka::{Client, KafkaError, Options, Properties, TopicView};
 use crate::profiles::Profiles;
 

@@ -12,7 +12,7 @@ use super::names::TopicChoice;
 use super::topic_table::topic_table;
 use crate::args::TimeSpan;
 use crate::exit::Error;
-use crate::kafka::mirrors::{CopyState, MirrorAction, MirroredNames};
+use crate::kafka::admin::mirrors::{CopyState, MirrorAction, MirroredNames};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;

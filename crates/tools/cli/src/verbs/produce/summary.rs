@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use strom_types::quantity;
 
-use crate::kafka::producer::DeliveredBatch;
+use crate::kafka::produce::producer::DeliveredBatch;
 use crate::output::{Block, View, human_bytes};
 
 #[derive(Debug, Default, Serialize)]

@@ -6,7 +6,7 @@ use strom_types::kafka_uuid;
 
 use crate::datetime::Timestamp;
 use crate::exit::Error;
-use crate::kafka::cluster::describe_quorum;
+use crate::kafka::admin::cluster::describe_quorum;
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, Table, View, or_dash};
 

@@ -16,7 +16,7 @@ use crate::args::Confirmation;
 use crate::args::node_ids::{NodeIds, Nodes, resolve};
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
-use crate::kafka::cluster::{METADATA_TOPIC, describe, state_of};
+use crate::kafka::admin::cluster::{METADATA_TOPIC, describe, state_of};
 use crate::kafka::{Client, Deadline, KafkaError, Target};
 use crate::output::Output;
 

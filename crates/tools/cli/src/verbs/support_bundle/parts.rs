@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 use crate::exit::Error;
-use crate::kafka::cluster::describe_cluster;
-use crate::kafka::configs::{ConfigEntry, Resource};
-use crate::kafka::groups::list_groups;
+use crate::kafka::admin::cluster::describe_cluster;
+use crate::kafka::admin::configs::{ConfigEntry, Resource};
+use crate::kafka::admin::groups::list_groups;
 use crate::kafka::{Client, Deadline, KafkaError, TopicView};
 use crate::verbs::{features, group, quorum};
 

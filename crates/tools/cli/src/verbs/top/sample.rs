@@ -12,9 +12,9 @@ use strom_operations::groups::offsets::{GroupOffsets, groups_with_offsets};
 use strom_types::Offset;
 use tokio::time::Instant;
 
-use crate::kafka::cluster::describe_cluster;
-use crate::kafka::log_dirs::LOG_DIRS_TIMEOUT;
-use crate::kafka::offsets::Offsets;
+use crate::kafka::admin::cluster::describe_cluster;
+use crate::kafka::admin::log_dirs::LOG_DIRS_TIMEOUT;
+use crate::kafka::consume::offsets::Offsets;
 use crate::kafka::{KafkaError, TopicPartition, TopicView};
 
 #[derive(Clone, Debug, Default)]

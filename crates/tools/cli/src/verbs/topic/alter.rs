@@ -6,8 +6,8 @@ use crate::args::{Confirmation, KeyValue, TopicNames};
 use crate::changes::config_plan::config_plan;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
-use crate::kafka::configs::{Alteration, ConfigChange, Resource};
-use crate::kafka::topic_changes::set_partition_count;
+use crate::kafka::admin::configs::{Alteration, ConfigChange, Resource};
+use crate::kafka::admin::topic_changes::set_partition_count;
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
 

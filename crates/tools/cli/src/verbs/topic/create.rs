@@ -7,7 +7,7 @@ use strom_types::{ErrorCode, kafka_uuid};
 use crate::args::{KeyValue, NoConfirmation, TopicNames};
 use crate::changes::outcome::report_failures;
 use crate::exit::Error;
-use crate::kafka::topic_changes::{NewTopic, create_topic};
+use crate::kafka::admin::topic_changes::{NewTopic, create_topic};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, Table, View, or_dash};
 

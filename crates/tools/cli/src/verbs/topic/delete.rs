@@ -7,7 +7,7 @@ use crate::args::TopicNames;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::topic_changes::delete_topic;
+use crate::kafka::admin::topic_changes::delete_topic;
 use crate::output::Output;
 
 /// Delete topics and all their records

@@ -9,7 +9,7 @@ use crate::args::partition_selection::{Selection, resolve};
 use crate::changes::outcome::report_failures;
 use crate::datetime::Timestamp;
 use crate::exit::Error;
-use crate::kafka::offsets::{LATEST, OffsetSpecs, Offsets};
+use crate::kafka::consume::offsets::{LATEST, OffsetSpecs, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Block, Output, View, or_dash};
 use crate::text_file;

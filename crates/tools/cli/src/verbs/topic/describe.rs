@@ -7,8 +7,8 @@ use strom_types::kafka_uuid;
 
 use crate::args::TopicNames;
 use crate::exit::Error;
-use crate::kafka::configs::Resource;
-use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
+use crate::kafka::admin::configs::Resource;
+use crate::kafka::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
 

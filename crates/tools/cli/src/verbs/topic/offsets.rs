@@ -7,7 +7,7 @@ use crate::args::partition_selection::{Selection, resolve};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::kafka::Client;
-use crate::kafka::offsets::{EARLIEST, LATEST, OffsetSpecs};
+use crate::kafka::consume::offsets::{EARLIEST, LATEST, OffsetSpecs};
 use crate::output::{Block, Output, View, or_dash};
 
 /// Show the start and end offsets of partitions

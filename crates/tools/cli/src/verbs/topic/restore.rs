@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::args::{KeyValue, NoConfirmation, TimeSpan};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
-use crate::kafka::topic_changes::{NewTopic, create_topic};
+use crate::kafka::admin::topic_changes::{NewTopic, create_topic};
 use crate::kafka::{Client, KafkaError, TopicView};
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;

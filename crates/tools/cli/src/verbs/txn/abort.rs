@@ -7,7 +7,7 @@ use super::open::{CoordinatedTransactions, OpenTransaction, open};
 use crate::args::partition_selection::no_partition;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
-use crate::kafka::transactions::MarkedProducer;
+use crate::kafka::admin::transactions::MarkedProducer;
 use crate::kafka::{Client, TopicPartition};
 use crate::output::Output;
 

@@ -9,7 +9,7 @@ use strom_operations::partition_names::counted;
 use super::open::{CoordinatedTransactions, OpenTransaction, open};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
-use crate::kafka::units::milliseconds;
+use crate::kafka::admin::units::milliseconds;
 use crate::kafka::{Client, TopicPartition, TopicView};
 use crate::output::{Block, Output, View};
 

@@ -8,8 +8,8 @@ use strom_kafka_codec::messages::ListTransactionsRequest;
 
 use crate::datetime::Timestamp;
 use crate::exit::Error;
-use crate::kafka::transactions::{ListedTransaction, OPEN_STATES};
-use crate::kafka::units::milliseconds;
+use crate::kafka::admin::transactions::{ListedTransaction, OPEN_STATES};
+use crate::kafka::admin::units::milliseconds;
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View, human_duration, or_dash};
 use crate::verbs::broker::describe_cluster;

@@ -7,7 +7,7 @@ use strom_operations::partition_names::named;
 
 use super::{Findings, Verdict};
 use crate::admin_port::servers::value;
-use crate::kafka::configs::ConfigEntry;
+use crate::kafka::admin::configs::ConfigEntry;
 
 const RESTORE_FROM: &str = "strom.restore.from";
 const INTERVAL: &str = "strom.backup.interval.ms";

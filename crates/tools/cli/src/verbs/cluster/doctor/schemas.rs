@@ -5,7 +5,7 @@ use strom_types::quantity;
 
 use super::{Findings, Verdict};
 use crate::kafka::Client;
-use crate::kafka::schema_registry::registry_health;
+use crate::kafka::admin::schema_registry::registry_health;
 
 const CHECK: &str = "schemas";
 const SUBJECT: &str = "schema registry";

@@ -6,7 +6,7 @@ use strom_operations::health::MIN_ISR;
 use strom_operations::partition_names::named;
 
 use super::{Findings, Verdict};
-use crate::kafka::configs::ConfigEntry;
+use crate::kafka::admin::configs::ConfigEntry;
 use crate::kafka::{Client, KafkaError, TopicView};
 
 const UNCLEAN: &str = "unclean.leader.election.enable";

@@ -7,7 +7,7 @@ use strom_types::ErrorCode;
 
 use super::{ScaleArgs, Scaling, TargetIds};
 use crate::exit::Error;
-use crate::kafka::cluster::{describe, describe_quorum, state_of};
+use crate::kafka::admin::cluster::{describe, describe_quorum, state_of};
 use crate::kafka::{Client, KafkaError};
 use crate::verbs::broker::registered;
 use crate::verbs::quorum::{add_voter, remove_voter};

@@ -6,9 +6,9 @@ use futures::future::join_all;
 use strom_types::ErrorCode;
 
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
-use crate::kafka::groups::{ListedGroup, describe_group, list_groups};
-use crate::kafka::offsets::Offsets;
-use crate::kafka::share_groups::stored_offsets;
+use crate::kafka::admin::groups::{ListedGroup, describe_group, list_groups};
+use crate::kafka::admin::share_groups::stored_offsets;
+use crate::kafka::consume::offsets::Offsets;
 use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::verbs::mirror::source::CONCURRENT_MAX;
 

@@ -8,7 +8,7 @@ use strom_types::ProducerId;
 
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
 use crate::datetime::Timestamp;
-use crate::kafka::transactions::OPEN_STATES;
+use crate::kafka::admin::transactions::OPEN_STATES;
 use crate::kafka::{KafkaError, TopicPartition};
 
 /// Producers that wrote this recently are probably still running.

@@ -9,7 +9,7 @@ use strom_types::Offset;
 
 use super::comparison::{Comparison, compare};
 use crate::exit::Error;
-use crate::kafka::offsets::{EARLIEST, Offsets};
+use crate::kafka::consume::offsets::{EARLIEST, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
 use crate::output::Output;
 use crate::progress::Progress;

@@ -6,8 +6,8 @@ use strom_security::Principal;
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
 use crate::changes::config_plan::or_empty;
 use crate::kafka::KafkaError;
-use crate::kafka::acls::name_of;
-use crate::kafka::configs::ConfigEntry;
+use crate::kafka::admin::acls::name_of;
+use crate::kafka::admin::configs::ConfigEntry;
 use crate::verbs::mirror::source::acls;
 
 pub(super) async fn check_configs(

@@ -6,8 +6,8 @@ use strom_operations::health::is_under_replicated;
 use strom_operations::mirror_status::{TopicStatus, state_of};
 
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
-use crate::kafka::leader_offsets::LeaderOffsets;
-use crate::kafka::mirrors::CopyState;
+use crate::kafka::admin::mirrors::CopyState;
+use crate::kafka::consume::leader_offsets::LeaderOffsets;
 use crate::kafka::{KafkaError, TopicPartition, TopicView};
 
 pub(super) fn check_states(scope: &CheckScope<'_>, obstacles: &mut Obstacles) {

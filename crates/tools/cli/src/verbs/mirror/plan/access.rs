@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strom_types::{ErrorCode, quantity};
 
 use super::advice::Advice;
-use crate::kafka::quotas::{CLIENT_ID, QuotaEntity, USER, entity_name};
+use crate::kafka::admin::quotas::{CLIENT_ID, QuotaEntity, USER, entity_name};
 use crate::kafka::{Client, KafkaError};
 use crate::verbs::mirror::source::{SourceCluster, acls};
 use strom_security::acl::AclFilter;

@@ -10,8 +10,8 @@ use strom_operations::partition_names::named;
 use strom_types::{ErrorCode, quantity};
 
 use super::advice::Advice;
-use crate::kafka::configs::{Resource, ResourceKind};
-use crate::kafka::groups::{ListedGroup, SHARE, list_groups};
+use crate::kafka::admin::configs::{Resource, ResourceKind};
+use crate::kafka::admin::groups::{ListedGroup, SHARE, list_groups};
 use crate::kafka::{Client, KafkaError};
 use crate::verbs::features;
 use crate::verbs::mirror::source::{CONCURRENT_MAX, SourceCluster};

@@ -4,8 +4,8 @@ use strom_kafka_codec::ApiKey;
 use strom_security::acl::Operation;
 
 use super::advice::Advice;
-use crate::kafka::cluster::describe_cluster;
-use crate::kafka::leader_offsets::LeaderOffsets;
+use crate::kafka::admin::cluster::describe_cluster;
+use crate::kafka::consume::leader_offsets::LeaderOffsets;
 use crate::kafka::{Client, KafkaError, TopicView};
 use crate::verbs::mirror::source::{cluster_id, is_same_cluster};
 

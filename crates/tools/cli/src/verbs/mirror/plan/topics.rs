@@ -10,7 +10,7 @@ use strom_operations::partition_names::named;
 use super::advice::Advice;
 use super::storage::topic_bytes;
 use crate::changes::config_plan::or_empty;
-use crate::kafka::configs::ConfigEntry;
+use crate::kafka::admin::configs::ConfigEntry;
 use crate::kafka::{Client, KafkaError, TopicView};
 
 /// Values of `message.format.version` from before record batches (KIP-98).

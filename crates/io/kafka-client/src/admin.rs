@@ -1,0 +1,19 @@
+//! Requests that describe and change a cluster, with one or two APIs in each module.
+
+pub mod acls;
+mod backup;
+pub mod cluster;
+pub mod configs;
+mod delete_records;
+pub mod groups;
+pub mod log_dirs;
+pub mod mirrors;
+pub mod quotas;
+pub mod reassignments;
+pub mod schema_registry;
+pub mod share_groups;
+pub mod share_state;
+pub mod topic_changes;
+pub mod transactions;
+pub mod units;
+pub mod users;

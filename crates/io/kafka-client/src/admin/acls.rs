@@ -1,0 +1,174 @@
+//! ACLs: DescribeAcls, CreateAcls and DeleteAcls.
+
+use strom_kafka_codec::ByteStr;
+use strom_kafka_codec::messages::create_acls_request::AclCreation;
+use strom_kafka_codec::messages::delete_acls_request::DeleteAclsFilter;
+use strom_kafka_codec::messages::{
+    CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
+    DescribeAclsResponse,
+};
+use strom_security::acl::{
+    AclBinding, AclFilter, Operation, PatternType, Permission, ResourceType, filter_code,
+};
+use strom_types::ErrorCode;
+
+use crate::{Client, Deadline, KafkaError, Target};
+
+impl Client {
+    /// The ACLs that match the filter, sorted.
+    pub async fn describe_acls(&self, filter: &AclFilter) -> Result<Vec<AclBinding>, KafkaError> {
+        let subject = "access rules";
+        let text = |text: &Option<String>| text.clone().map(ByteStr::from);
+        let build = |_: i16, _: Deadline| DescribeAclsRequest {
+            resource_type_filter: filter_code(filter.resource_type, ResourceType::code),
+            resource_name_filter: text(&filter.resource_name),
+            pattern_type_filter: filter.pattern.code(),
+            principal_filter: text(&filter.principal),
+            host_filter: text(&filter.host),
+            operation: filter_code(filter.operation, Operation::code),
+            permission_type: filter_code(filter.permission, Permission::code),
+        };
+        let failure = |response: &DescribeAclsResponse| {
+            KafkaError::from_code(subject, response.error_code, response.error_message.as_deref())
+        };
+        let response = self.request_ok(Target::Any, subject, build, failure).await?;
+        let mut found = Vec::new();
+        for resource in &response.resources {
+            for acl in &resource.acls {
+                found.push(acl_binding(&RawAcl {
+                    resource_type: resource.resource_type,
+                    resource_name: &resource.resource_name,
+                    pattern_type: resource.pattern_type,
+                    principal: &acl.principal,
+                    host: &acl.host,
+                    operation: acl.operation,
+                    permission: acl.permission_type,
+                })?);
+            }
+        }
+        found.sort();
+        Ok(found)
+    }
+
+    /// Creates these ACLs. An ACL that exists already counts as created.
+    pub async fn create_acls(&self, acls: &[AclBinding]) -> Result<Vec<Result<(), KafkaError>>, KafkaError> {
+        let subject = "creating access rules";
+        let build = |_: i16, _: Deadline| CreateAclsRequest {
+            creations: acls
+                .iter()
+                .map(|acl| AclCreation {
+                    resource_type: acl.resource_type.code(),
+                    resource_name: ByteStr::from(acl.resource_name.clone()),
+                    resource_pattern_type: acl.pattern_type.code(),
+                    principal: ByteStr::from(acl.principal.to_string()),
+                    host: ByteStr::from(acl.host.clone()),
+                    operation: acl.operation.code(),
+                    permission_type: acl.permission.code(),
+                })
+                .collect(),
+        };
+        let failure = |response: &CreateAclsResponse| {
+            let mut results = response.results.iter();
+            results.find_map(|result| KafkaError::from_code(subject, result.error_code, None))
+        };
+        let response = self.request(Target::Any, subject, build, failure).await?;
+        let results = acls.iter().zip(&response.results).map(|(acl, result)| {
+            KafkaError::check(name_of(acl), result.error_code, result.error_message.as_deref())
+        });
+        Ok(results.collect())
+    }
+
+    /// Deletes all ACLs that match one of the filters, and returns them.
+    pub async fn delete_acls(&self, filters: &[AclFilter]) -> Result<Vec<AclBinding>, KafkaError> {
+        let subject = "deleting access rules";
+        let text = |text: &Option<String>| text.clone().map(ByteStr::from);
+        let build = |_: i16, _: Deadline| DeleteAclsRequest {
+            filters: filters
+                .iter()
+                .map(|filter| DeleteAclsFilter {
+                    resource_type_filter: filter_code(filter.resource_type, ResourceType::code),
+                    resource_name_filter: text(&filter.resource_name),
+                    pattern_type_filter: filter.pattern.code(),
+                    principal_filter: text(&filter.principal),
+                    host_filter: text(&filter.host),
+                    operation: filter_code(filter.operation, Operation::code),
+                    permission_type: filter_code(filter.permission, Permission::code),
+                })
+                .collect(),
+        };
+        let failure = |response: &DeleteAclsResponse| {
+            let mut results = response.filter_results.iter();
+            results.find_map(|result| {
+                let message = result.error_message.as_deref();
+                let mut inner = result.matching_acls.iter();
+                KafkaError::from_code(subject, result.error_code, message).or_else(|| {
+                    inner.find_map(|acl| {
+                        KafkaError::from_code(subject, acl.error_code, acl.error_message.as_deref())
+                    })
+                })
+            })
+        };
+        let response = self.request_ok(Target::Any, subject, build, failure).await?;
+        let mut deleted = Vec::new();
+        for acl in response
+            .filter_results
+            .iter()
+            .flat_map(|result| &result.matching_acls)
+        {
+            deleted.push(acl_binding(&RawAcl {
+                resource_type: acl.resource_type,
+                resource_name: &acl.resource_name,
+                pattern_type: acl.pattern_type,
+                principal: &acl.principal,
+                host: &acl.host,
+                operation: acl.operation,
+                permission: acl.permission_type,
+            })?);
+        }
+        deleted.sort();
+        deleted.dedup();
+        Ok(deleted)
+    }
+}
+
+/// For messages: `ALLOW User:alice READ on TOPIC orders`.
+pub fn name_of(acl: &AclBinding) -> String {
+    let prefix = match acl.pattern_type {
+        PatternType::Literal => "",
+        PatternType::Prefixed => "*",
+    };
+    format!(
+        "{} {} {} on {} {}{prefix}",
+        acl.permission, acl.principal, acl.operation, acl.resource_type, acl.resource_name
+    )
+}
+
+/// An ACL as responses contain it.
+struct RawAcl<'a> {
+    resource_type: i8,
+    resource_name: &'a str,
+    pattern_type: i8,
+    principal: &'a str,
+    host: &'a str,
+    operation: i8,
+    permission: i8,
+}
+
+fn acl_binding(raw: &RawAcl<'_>) -> Result<AclBinding, KafkaError> {
+    let known = || {
+        Some(AclBinding {
+            resource_type: ResourceType::from_code(raw.resource_type)?,
+            resource_name: raw.resource_name.to_owned(),
+            pattern_type: PatternType::from_code(raw.pattern_type)?,
+            principal: raw.principal.parse().ok()?,
+            host: raw.host.to_owned(),
+            operation: Operation::from_code(raw.operation)?,
+            permission: Permission::from_code(raw.permission)?,
+        })
+    };
+    known().ok_or_else(|| KafkaError::Server {
+        subject: format!("access rule of {}", raw.principal),
+        code: ErrorCode::UnknownServerError,
+        message: Some("this version of strom does not know its type".to_owned()),
+    })
+}

@@ -1,0 +1,166 @@
+//! Mirrors of other clusters. Only Strom has these requests.
+
+use strom_kafka_codec::ByteStr;
+use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
+use strom_kafka_codec::messages::{
+    AlterMirrorRequest, AlterMirrorResponse, ApiVersionsRequest, ApiVersionsResponse, DescribeMirrorsRequest,
+    DescribeMirrorsResponse,
+};
+
+use crate::{Client, Deadline, KafkaError, Target};
+
+/// The level of `strom.version` that has mirrors. Check that the server supports it first, because other servers close
+/// the connection.
+pub const MIRRORS_LEVEL: i16 = 8;
+
+/// The level of `strom.version` that has standby mirrors. Older servers refuse their actions as unknown.
+pub const STANDBY_MIRRORS_LEVEL: i16 = 9;
+
+/// What to do with a mirror or its topics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MirrorAction {
+    Create {
+        /// Leaders forward clients' writes to the source until the promotion, and copy new records back after it.
+        forwards_writes: bool,
+    },
+    /// Create a mirror whose groups begin only when their topics are failed over or promoted.
+    CreateStandby,
+    /// Change whether an existing mirror is a standby.
+    SetStandby(bool),
+    Delete,
+    /// Make topics ordinary ones once they have all records of the source.
+    Promote,
+    /// Make topics ordinary ones without the source.
+    FailOver,
+    /// End promotions and reverts that are not complete.
+    Cancel,
+    /// Make promoted topics follow the source again, once it has all records.
+    Revert,
+}
+
+impl MirrorAction {
+    fn id(self) -> i8 {
+        match self {
+            Self::Create { .. } => 1,
+            Self::Delete => 2,
+            Self::Promote => 3,
+            Self::FailOver => 4,
+            Self::Cancel => 5,
+            Self::Revert => 6,
+            Self::CreateStandby => 7,
+            Self::SetStandby(true) => 8,
+            Self::SetStandby(false) => 9,
+        }
+    }
+}
+
+/// The state of a mirrored partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CopyState {
+    Copying,
+    Promoting,
+    FailingOver,
+    Promoted,
+    Failed,
+    Reverting,
+    /// Promoted, and its records can no longer be copied back.
+    Diverged,
+}
+
+/// Names or regular expressions of a change. Only a new mirror has more than topics.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MirroredNames {
+    pub topics: Vec<String>,
+    pub excluded_topics: Vec<String>,
+    pub groups: Vec<String>,
+    pub excluded_groups: Vec<String>,
+}
+
+impl CopyState {
+    /// `None` for a state of a newer server.
+    pub fn from_i8(state: i8) -> Option<Self> {
+        let states = [
+            Self::Copying,
+            Self::Promoting,
+            Self::FailingOver,
+            Self::Promoted,
+            Self::Failed,
+            Self::Reverting,
+            Self::Diverged,
+        ];
+        usize::try_from(state)
+            .ok()
+            .and_then(|index| states.get(index).copied())
+    }
+
+    /// Whether clients' writes are appended here.
+    pub fn is_writable(self) -> bool {
+        matches!(self, Self::Promoted | Self::Reverting | Self::Diverged)
+    }
+}
+
+impl Client {
+    /// Changes a mirror. With `validate_only`, only checks whether that is possible.
+    pub async fn alter_mirror(
+        &self,
+        mirror: &str,
+        action: MirrorAction,
+        names: &MirroredNames,
+        validate_only: bool,
+    ) -> Result<(), KafkaError> {
+        let subject = format!("mirror {mirror}");
+        let texts = |texts: &[String]| texts.iter().map(|text| ByteStr::from(text.clone())).collect();
+        let build = |_: i16, deadline: Deadline| AlterMirrorRequest {
+            mirror: ByteStr::from(mirror.to_owned()),
+            action: action.id(),
+            forward_writes: action
+                == MirrorAction::Create {
+                    forwards_writes: true,
+                },
+            topics: texts(&names.topics),
+            excluded_topics: texts(&names.excluded_topics),
+            groups: texts(&names.groups),
+            excluded_groups: texts(&names.excluded_groups),
+            validate_only,
+            timeout_ms: deadline.remaining_ms(),
+        };
+        let failure = |response: &AlterMirrorResponse| {
+            KafkaError::from_code(&subject, response.error_code, response.error_message.as_deref())
+        };
+        self.request_ok(Target::Any, &subject, build, failure).await?;
+        Ok(())
+    }
+
+    /// All mirrors. Other clusters than Strom have none, and would close the connection if they were asked.
+    pub async fn all_mirrors(&self) -> Result<Vec<DescribedMirror>, KafkaError> {
+        let subject = "describing features";
+        let build = |_: i16, _: Deadline| ApiVersionsRequest {
+            client_software_name: "strom".into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+        };
+        let failure =
+            |response: &ApiVersionsResponse| KafkaError::from_code(subject, response.error_code, None);
+        let response = self.request_ok(Target::Any, subject, build, failure).await?;
+        let mut features = response.finalized_features.iter();
+        match features.any(|one| &*one.name == "strom.version" && one.max_version_level >= MIRRORS_LEVEL) {
+            true => self.describe_mirrors(None).await,
+            false => Ok(Vec::new()),
+        }
+    }
+
+    /// The named mirrors, or all.
+    pub async fn describe_mirrors(
+        &self,
+        names: Option<&[String]>,
+    ) -> Result<Vec<DescribedMirror>, KafkaError> {
+        let subject = "describing mirrors";
+        let build = |_: i16, _: Deadline| DescribeMirrorsRequest {
+            mirrors: names.map(|names| names.iter().map(|name| ByteStr::from(name.clone())).collect()),
+        };
+        let failure = |response: &DescribeMirrorsResponse| {
+            KafkaError::from_code(subject, response.error_code, response.error_message.as_deref())
+        };
+        let response = self.request_ok(Target::Any, subject, build, failure).await?;
+        Ok(response.mirrors)
+    }
+}

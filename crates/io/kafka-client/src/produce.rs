@@ -1,0 +1,7 @@
+//! Writes records, in pipelined batches or in transactions.
+
+pub mod partitioner;
+pub mod producer;
+mod replies;
+mod sender;
+pub mod transactional_producer;
