@@ -1,10 +1,9 @@
 //! Why dead letters could not be sent back.
 
 use strom_kafka_client::{KafkaError, TopicPartition};
+use strom_redrive::Obstacle;
 use strom_types::{ErrorCode, Offset};
 use thiserror::Error;
-
-use super::letter::Obstacle;
 
 /// After every error, a new run continues where this one stopped.
 #[derive(Debug, Error)]

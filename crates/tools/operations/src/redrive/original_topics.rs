@@ -6,13 +6,10 @@ use std::sync::Arc;
 
 use strom_kafka_client::consume::offsets::stored_range;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
+use strom_redrive::{Obstacle, Origin, OriginalTopic, PendingWrite, Run, StoredRecord, check_stored};
 use strom_types::Offset;
 
-use super::group::ReceivingGroup;
-use super::letter::{Obstacle, Origin};
-use super::outbox::OriginalTopic;
-use super::progress::PendingWrite;
-use super::record_reader::{RecordReader, StoredRecord};
+use super::record_reader::RecordReader;
 
 /// Kafka's default of `max.message.bytes`, for users that may not describe the topic's configs.
 const MESSAGE_BYTES_DEFAULT: usize = 1_048_588;
@@ -60,11 +57,8 @@ impl<'a> OriginalTopics<'a> {
             None => stored_range(self.client, key).await?,
         };
         self.ranges.insert(key.clone(), range.clone());
-        if offset >= range.end {
-            return Ok(Err(Obstacle::TopicRecreated));
-        }
-        if offset < range.start {
-            return Ok(Err(Obstacle::RecordDeleted));
+        if let Err(obstacle) = check_stored(offset, &range) {
+            return Ok(Err(obstacle));
         }
         let limit = self
             .destination(key)
@@ -91,14 +85,14 @@ impl<'a> OriginalTopics<'a> {
     pub(super) async fn find_written(
         &mut self,
         write: &PendingWrite,
-        group: &ReceivingGroup,
+        run: &Run,
     ) -> Result<Vec<Origin>, KafkaError> {
         let key = TopicPartition::new(&write.topic, write.partition);
         let Some(topic) = self.destination(&key).await? else {
             return Ok(Vec::new());
         };
         let stored = stored_range(self.client, &key).await?;
-        let offsets = stored.start.max(write.from)..stored.end.min(group.aborted_end(&key, topic));
+        let offsets = run.delivered_range(write, topic, &stored);
         let mut reader = RecordReader::new(self.client, key, offsets.clone(), false);
         let mut found = Vec::new();
         while found.len() < write.origins.len() {

@@ -8,11 +8,11 @@ use strom_kafka_client::admin::topic_changes::{NewTopic, create_topic};
 use strom_kafka_client::consume::offsets::{LATEST, offset_at, stored_range};
 use strom_kafka_client::{Client, Deadline, KafkaError, TopicPartition, TopicView};
 use strom_records::{BatchBuilder, Codec, Compression, NewRecord};
+use strom_redrive::{Checkpoint, RedriveProgress};
 use strom_types::{ErrorCode, Offset};
 use tokio::time::sleep;
 
 use super::error::RedriveError;
-use super::progress::{Checkpoint, RedriveProgress};
 use super::record_reader::RecordReader;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

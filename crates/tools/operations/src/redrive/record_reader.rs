@@ -6,18 +6,12 @@ use std::ops::Range;
 use strom_kafka_client::consume::fetch::{FetchSettings, Fetcher};
 use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
-use strom_records::{Batch, BatchHeader, Codec, Record, RecordError, RecordIter, decompressed_bytes_max};
+use strom_records::{Batch, BatchHeader, RecordError, RecordIter, decompressed_bytes_max};
+use strom_redrive::StoredRecord;
 use strom_types::Offset;
 
 /// Small, because a caller that seeks may use only one record of a fetch.
 const FETCH_BYTES: i32 = 256 << 10;
-
-/// A record, and the compression of its batch.
-#[derive(Debug)]
-pub(super) struct StoredRecord {
-    pub(super) record: Record,
-    pub(super) codec: Codec,
-}
 
 /// An offset in a batch that cannot be decoded.
 #[derive(Debug)]
@@ -177,7 +171,7 @@ impl<'a> RecordReader<'a> {
 
 #[cfg(test)]
 mod tests {
-    use strom_records::{BatchBuilder, Compression, MAX_DECOMPRESSED_BYTES, NewRecord};
+    use strom_records::{BatchBuilder, Codec, Compression, MAX_DECOMPRESSED_BYTES, NewRecord};
 
     use super::*;
 

@@ -1,11 +1,10 @@
 //! What a run has sent back, or would send, and what it has left out.
 
 use serde::Serialize;
-use strom_types::{Offset, quantity};
+use strom_types::Offset;
 
-use super::letter::Obstacle;
-use super::progress::LetterPositions;
-use crate::partition_names::named;
+use crate::letter::Obstacle;
+use crate::progress::LetterPositions;
 
 /// Number of letters that are listed for each obstacle.
 const EXAMPLES_MAX: usize = 10;
@@ -73,7 +72,7 @@ impl RedriveReport {
     }
 
     /// Counts a record. The closure adds details about it.
-    pub(super) fn add_record(&mut self, topic: &str, describe: impl FnOnce(&mut TopicReport)) {
+    pub(crate) fn add_record(&mut self, topic: &str, describe: impl FnOnce(&mut TopicReport)) {
         let found = self
             .topics
             .binary_search_by(|known| known.topic.as_str().cmp(topic));
@@ -92,7 +91,7 @@ impl RedriveReport {
         }
     }
 
-    pub(super) fn add_unsendable(&mut self, reason: Obstacle, letter: LetterOffset) {
+    pub(crate) fn add_unsendable(&mut self, reason: Obstacle, letter: LetterOffset) {
         match self.unsendable.iter_mut().find(|known| known.reason == reason) {
             Some(known) => {
                 known.letters += 1;
@@ -106,59 +105,5 @@ impl RedriveReport {
                 examples: vec![letter],
             }),
         }
-    }
-
-    pub(super) fn write_notes(&mut self) {
-        self.notes = self.topics.iter().flat_map(TopicReport::notes).collect();
-        let source = &self.dead_letter_topic;
-        if self.duplicates > 0 {
-            let letters = quantity(self.duplicates, "dead letter");
-            self.notes.push(format!(
-                "Left out: {letters} for records that were already sent back."
-            ));
-        }
-        if self.other_records > 0 {
-            let records = quantity(self.other_records, "record");
-            self.notes.push(format!(
-                "Left out: {records} in {source} from other groups or producers."
-            ));
-        }
-        if self.expired > 0 {
-            let letters = quantity(self.expired, "dead letter");
-            self.notes.push(format!(
-                "Lost: up to {letters} that {source} deleted after the last run."
-            ));
-        }
-    }
-}
-
-impl TopicReport {
-    fn notes(&self) -> Vec<String> {
-        let topic = &self.topic;
-        let groups = match self.other_groups.is_empty() {
-            true => String::new(),
-            false => format!(" These groups read it: {}.", named(&self.other_groups)),
-        };
-        let mut notes = vec![format!(
-            "All other consumers of {topic} get these records again.{groups}"
-        )];
-        if self.compacted {
-            notes.push(format!(
-                "{topic} is compacted. These records replace newer records with the same key."
-            ));
-        }
-        if self.from_earlier_topic > 0 {
-            let records = quantity(self.from_earlier_topic, "record");
-            notes.push(format!(
-                "{topic} seems to have been created again. It gets {records} of the earlier topic."
-            ));
-        }
-        if self.without_topic_id > 0 {
-            let letters = quantity(self.without_topic_id, "dead letter");
-            notes.push(format!(
-                "The topic id is missing in {letters}. If {topic} was created again, the wrong records may be sent."
-            ));
-        }
-        notes
     }
 }

@@ -2,29 +2,37 @@
 
 use std::collections::BTreeMap;
 
-use strom_kafka_client::TopicPartition;
-use strom_kafka_client::admin::share_groups::SharePosition;
-use strom_types::Offset;
+use strom_types::{Offset, TopicPartition};
+use uuid::Uuid;
 
-use super::outbox::OriginalTopic;
+use crate::outbox::OriginalTopic;
 
-pub(super) struct ReceivingGroup {
+/// Where the group continues to read a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupPosition {
+    pub topic_id: Uuid,
+    pub start_offset: Offset,
+}
+
+/// The share group whose dead letters are sent back.
+#[derive(Debug)]
+pub struct ReceivingGroup {
     /// Whether `share.isolation.level` is `read_uncommitted`.
-    pub(super) reads_aborted: bool,
+    pub reads_aborted: bool,
     /// Whether `share.auto.offset.reset` is `earliest`.
-    pub(super) starts_at_earliest: bool,
+    pub starts_at_earliest: bool,
     /// From before the run reads the original topics. So the group has got the earlier records that the run finds.
-    pub(super) positions: BTreeMap<TopicPartition, SharePosition>,
+    pub positions: BTreeMap<TopicPartition, GroupPosition>,
 }
 
 impl ReceivingGroup {
     /// Whether the group gets a record that is appended now. Otherwise it may start behind the record.
-    pub(super) fn gets_new_records(&self, key: &TopicPartition, topic: OriginalTopic) -> bool {
+    pub(crate) fn gets_new_records(&self, key: &TopicPartition, topic: OriginalTopic) -> bool {
         self.starts_at_earliest || self.start_offset(key, topic).is_some()
     }
 
     /// The offset below which a group with `read_uncommitted` gets the aborted records that the partition has now.
-    pub(super) fn aborted_end(&self, key: &TopicPartition, topic: OriginalTopic) -> Offset {
+    pub(crate) fn aborted_end(&self, key: &TopicPartition, topic: OriginalTopic) -> Offset {
         // Compaction removes aborted records, whether the group has read them or not.
         match self.gets_new_records(key, topic) && topic.is_compacted == Some(false) {
             true => Offset::MAX,
@@ -40,16 +48,13 @@ impl ReceivingGroup {
 
 #[cfg(test)]
 mod tests {
-    use uuid::Uuid;
-
     use super::*;
 
     /// A group at offset 7 of partition 0.
     fn group(starts_at_earliest: bool) -> ReceivingGroup {
-        let position = SharePosition {
+        let position = GroupPosition {
             topic_id: Uuid::nil(),
             start_offset: 7,
-            lag: None,
         };
         ReceivingGroup {
             reads_aborted: true,

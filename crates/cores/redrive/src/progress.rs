@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use strom_records::BatchHeader;
 use strom_types::Offset;
 
-use super::letter::Origin;
+use crate::letter::Origin;
 
 /// The size of the ring. It must not change, because slots are part of the stored keys.
 const PAGES: u64 = 250;
@@ -21,38 +21,38 @@ pub type LetterPositions = BTreeMap<i32, Offset>;
 
 /// Stored as JSON.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Checkpoint {
+pub struct Checkpoint {
     positions: LetterPositions,
     page: u64,
     origins: Vec<Origin>,
     /// What the next transaction writes. If this is the last checkpoint, that transaction was not committed.
-    pub(super) pending: Vec<PendingWrite>,
+    pub(crate) pending: Vec<PendingWrite>,
 }
 
 impl Checkpoint {
     /// A checkpoint replaces earlier ones with the same slot.
-    pub(super) fn slot(&self) -> u64 {
+    pub fn slot(&self) -> u64 {
         self.page % PAGES
     }
 }
 
 /// The records that a transaction writes to one partition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct PendingWrite {
-    pub(super) topic: String,
-    pub(super) partition: i32,
+pub struct PendingWrite {
+    pub topic: String,
+    pub partition: i32,
     /// The end of the partition before the transaction.
-    pub(super) from: Offset,
-    pub(super) producer_id: i64,
+    pub(crate) from: Offset,
+    pub(crate) producer_id: i64,
     /// The runs for a group's other dead-letter topics have the same producer id.
-    pub(super) producer_epoch: i16,
+    pub(crate) producer_epoch: i16,
     /// By sequence number.
-    pub(super) origins: Vec<Origin>,
+    pub origins: Vec<Origin>,
 }
 
 impl PendingWrite {
     /// The origins of the batch's records at these offsets, if the transaction has written the batch.
-    pub(super) fn origins_in(&self, batch: &BatchHeader, offsets: &Range<Offset>) -> Vec<Origin> {
+    pub fn origins_in(&self, batch: &BatchHeader, offsets: &Range<Offset>) -> Vec<Origin> {
         if (batch.producer_id.0, batch.producer_epoch.0) != (self.producer_id, self.producer_epoch) {
             return Vec::new();
         }
@@ -67,10 +67,11 @@ impl PendingWrite {
     }
 }
 
+/// The state that the checkpoints of a group add up to.
 #[derive(Debug, Default)]
-pub(super) struct RedriveProgress {
-    pub(super) positions: LetterPositions,
-    pub(super) pending: Vec<PendingWrite>,
+pub struct RedriveProgress {
+    pub(crate) positions: LetterPositions,
+    pub(crate) pending: Vec<PendingWrite>,
     page: u64,
     /// By slot.
     pages: BTreeMap<u64, Vec<Origin>>,
@@ -80,7 +81,7 @@ pub(super) struct RedriveProgress {
 
 impl RedriveProgress {
     /// Checkpoints must be applied in the order in which they were written.
-    pub(super) fn apply(&mut self, checkpoint: Checkpoint) {
+    pub fn apply(&mut self, checkpoint: Checkpoint) {
         self.open_page(checkpoint.page);
         for origin in checkpoint.origins {
             self.remember(origin);
@@ -89,7 +90,7 @@ impl RedriveProgress {
         self.pending = checkpoint.pending;
     }
 
-    pub(super) fn checkpoint(&self) -> Checkpoint {
+    pub(crate) fn checkpoint(&self) -> Checkpoint {
         Checkpoint {
             positions: self.positions.clone(),
             page: self.page,
@@ -98,22 +99,22 @@ impl RedriveProgress {
         }
     }
 
-    pub(super) fn was_sent(&self, origin: Origin) -> bool {
+    pub(crate) fn was_sent(&self, origin: Origin) -> bool {
         self.sent.contains(&origin)
     }
 
-    pub(super) fn remember(&mut self, origin: Origin) {
+    pub(crate) fn remember(&mut self, origin: Origin) {
         if self.sent.insert(origin) {
             self.pages.entry(self.page % PAGES).or_default().push(origin);
         }
     }
 
-    pub(super) fn is_page_full(&self) -> bool {
+    pub(crate) fn is_page_full(&self) -> bool {
         self.current_page().len() >= ORIGINS_PER_PAGE
     }
 
     /// Begins the next page if the current one is full. The current one must have been stored.
-    pub(super) fn make_room(&mut self) {
+    pub(crate) fn make_room(&mut self) {
         if self.is_page_full() {
             self.open_page(self.page.wrapping_add(1));
         }

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use strom_kafka_client::TopicPartition;
-use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, Offsets};
 use strom_records::{BatchBuilder, Compression, HEADER_LEN, NewRecord, decompressed_bytes_max};
+use strom_types::{Offset, TopicPartition};
 use uuid::Uuid;
 
-use super::letter::{Obstacle, Origin, RecordContent};
-use super::progress::PendingWrite;
+use crate::letter::{Obstacle, Origin, RecordContent};
+use crate::progress::PendingWrite;
 
 /// These limits keep a transaction far below its timeout.
 const BYTES_MAX: usize = 8 << 20;
@@ -19,14 +18,14 @@ const STEP_MS: i64 = 10_000;
 
 /// A topic that records are sent back to.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct OriginalTopic {
-    pub(super) id: Uuid,
-    pub(super) partitions: usize,
-    pub(super) message_bytes_max: usize,
+pub struct OriginalTopic {
+    pub id: Uuid,
+    pub partitions: usize,
+    pub message_bytes_max: usize,
     /// `None` if the user may not read the topic's settings.
-    pub(super) is_compacted: Option<bool>,
+    pub is_compacted: Option<bool>,
     /// `message.timestamp.before.max.ms`, if the topic keeps the timestamps of producers.
-    pub(super) age_ms_max: Option<i64>,
+    pub age_ms_max: Option<i64>,
 }
 
 #[derive(Default)]
@@ -35,7 +34,7 @@ struct PartitionRecords {
     batches: Vec<BatchBuilder>,
 }
 
-pub(super) struct Outbox {
+pub(crate) struct Outbox {
     /// Of all records. With their old timestamps, retention could delete them before they are delivered.
     timestamp: i64,
     partitions: BTreeMap<TopicPartition, PartitionRecords>,
@@ -43,7 +42,7 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    pub(super) fn new(timestamp: i64) -> Self {
+    pub(crate) fn new(timestamp: i64) -> Self {
         Outbox {
             timestamp,
             partitions: BTreeMap::new(),
@@ -51,11 +50,11 @@ impl Outbox {
         }
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.bytes >= BYTES_MAX || self.partitions.len() >= PARTITIONS_MAX
     }
 
-    pub(super) fn push(
+    pub(crate) fn push(
         &mut self,
         key: &TopicPartition,
         topic: OriginalTopic,
@@ -107,14 +106,13 @@ impl Outbox {
         Ok(())
     }
 
-    /// Selects the end offsets of the partitions that get records.
-    pub(super) fn end_specs(&self) -> OffsetSpecs {
-        self.partitions.keys().map(|key| (key.clone(), LATEST)).collect()
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.partitions.keys()
     }
 
-    pub(super) fn pending_writes(
+    pub(crate) fn pending_writes(
         &self,
-        ends: &Offsets,
+        ends: &BTreeMap<TopicPartition, Offset>,
         producer_id: i64,
         producer_epoch: i16,
     ) -> Vec<PendingWrite> {
@@ -129,7 +127,7 @@ impl Outbox {
         writes.collect()
     }
 
-    pub(super) fn into_batches(self) -> Vec<(TopicPartition, BatchBuilder)> {
+    pub(crate) fn into_batches(self) -> Vec<(TopicPartition, BatchBuilder)> {
         let partitions = self.partitions.into_iter();
         partitions
             .flat_map(|(key, records)| records.batches.into_iter().map(move |batch| (key.clone(), batch)))
@@ -175,7 +173,7 @@ mod tests {
             push(&mut outbox, TOPIC, 1990, Codec::None),
             Err(Obstacle::TooLarge)
         );
-        assert_eq!(outbox.pending_writes(&Offsets::new(), 1, 0)[0].origins.len(), 4);
+        assert_eq!(outbox.pending_writes(&BTreeMap::new(), 1, 0)[0].origins.len(), 4);
         let batches = outbox.into_batches();
         let counts: Vec<i32> = batches.iter().map(|(_, batch)| batch.count()).collect();
         assert_eq!(counts, [2, 1, 1]);

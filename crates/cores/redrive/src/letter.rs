@@ -1,14 +1,13 @@
 //! Parses a dead letter, and decides which record it stands for.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use strom_kafka_client::TopicPartition;
-use strom_records::{Codec, RecordHeader};
-use strom_types::{Offset, validate_topic_name};
+use strom_records::{Codec, Record, RecordHeader};
+use strom_types::{Offset, TopicPartition, validate_topic_name};
 use thiserror::Error;
 use uuid::Uuid;
-
-use super::record_reader::StoredRecord;
 
 /// The first header that a broker adds. Headers before it belong to the record, which may itself be a dead letter.
 const TOPIC_HEADER: &str = "__dlq.errors.topic";
@@ -43,18 +42,36 @@ pub enum Obstacle {
     StartOffsetMissing,
 }
 
+/// Whether a letter's record can be among the offsets that its partition has now.
+pub fn check_stored(offset: Offset, stored: &Range<Offset>) -> Result<(), Obstacle> {
+    if offset >= stored.end {
+        return Err(Obstacle::TopicRecreated);
+    }
+    if offset < stored.start {
+        return Err(Obstacle::RecordDeleted);
+    }
+    Ok(())
+}
+
+/// A record, and the compression of its batch.
+#[derive(Debug)]
+pub struct StoredRecord {
+    pub record: Record,
+    pub codec: Codec,
+}
+
 /// Identifies an original record by its topic id, partition and offset. A record that was sent back has a new offset,
 /// so it has another origin if it fails again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Origin(pub(super) u128, pub(super) i32, pub(super) Offset);
+pub struct Origin(pub(crate) u128, pub(crate) i32, pub(crate) Offset);
 
 /// What is sent back.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct RecordContent {
-    pub(super) key: Option<Bytes>,
-    pub(super) value: Option<Bytes>,
-    pub(super) headers: Vec<RecordHeader>,
-    pub(super) codec: Codec,
+pub(crate) struct RecordContent {
+    pub(crate) key: Option<Bytes>,
+    pub(crate) value: Option<Bytes>,
+    pub(crate) headers: Vec<RecordHeader>,
+    pub(crate) codec: Codec,
 }
 
 impl From<StoredRecord> for RecordContent {
@@ -68,27 +85,28 @@ impl From<StoredRecord> for RecordContent {
     }
 }
 
+/// A dead letter, and the position of its original record.
 #[derive(Debug)]
-pub(super) struct Letter {
-    pub(super) source: TopicPartition,
-    pub(super) offset: Offset,
+pub struct Letter {
+    pub source: TopicPartition,
+    pub offset: Offset,
     /// Missing in the letters of Kafka, and of older versions of Strom.
-    pub(super) topic_id: Option<Uuid>,
+    pub(crate) topic_id: Option<Uuid>,
     timestamp: i64,
     copy: Option<RecordContent>,
 }
 
 #[derive(Debug)]
-pub(super) struct Resolution {
-    pub(super) origin: Origin,
+pub(crate) struct Resolution {
+    pub(crate) origin: Origin,
     /// Whether the record comes from an earlier topic with the same name.
-    pub(super) is_recreated: bool,
-    pub(super) content: Result<RecordContent, Obstacle>,
+    pub(crate) is_recreated: bool,
+    pub(crate) content: Result<RecordContent, Obstacle>,
 }
 
 impl Letter {
     /// Returns `None` unless the record is a dead letter of this group.
-    pub(super) fn parse(stored: StoredRecord, group: &str) -> Option<Result<Letter, Obstacle>> {
+    pub(crate) fn parse(stored: StoredRecord, group: &str) -> Option<Result<Letter, Obstacle>> {
         let timestamp = stored.record.timestamp;
         let mut content = RecordContent::from(stored);
         let first = content
@@ -119,15 +137,15 @@ impl Letter {
         })
     }
 
-    /// Whether [`resolve`](Self::resolve) needs the record at the letter's offset in the topic with this id.
-    pub(super) fn needs_original(&self, current_id: Uuid) -> bool {
+    /// Whether the run needs the record at the letter's offset in the topic with this id.
+    pub fn needs_original(&self, current_id: Uuid) -> bool {
         // Kafka's copies lack the record's headers.
         self.topic_id
             .is_none_or(|id| id == current_id && self.copy.is_none())
     }
 
     /// Chooses between the letter's copy and the record at its offset, which may belong to a newer topic.
-    pub(super) fn resolve(self, current_id: Uuid, original: Result<StoredRecord, Obstacle>) -> Resolution {
+    pub(crate) fn resolve(self, current_id: Uuid, original: Result<StoredRecord, Obstacle>) -> Resolution {
         let equals_copy = match (&original, &self.copy) {
             (Ok(stored), Some(copy)) => {
                 Some(stored.record.key == copy.key && stored.record.value == copy.value)
@@ -220,6 +238,13 @@ mod tests {
 
     fn content(value: Option<&str>, headers: &[TextHeader]) -> Result<RecordContent, Obstacle> {
         Ok(stored(0, value, headers).into())
+    }
+
+    #[test]
+    fn an_offset_behind_the_end_belongs_to_an_earlier_topic() {
+        assert_eq!(check_stored(4, &(5..7)), Err(Obstacle::RecordDeleted));
+        assert_eq!(check_stored(5, &(5..7)), Ok(()));
+        assert_eq!(check_stored(7, &(5..7)), Err(Obstacle::TopicRecreated));
     }
 
     #[test]
