@@ -133,17 +133,24 @@ impl History {
     fn update_brokers(&mut self, sample: &Sample) {
         // It is unknown how long a broker was down before the first sample.
         let since = self.last.is_some().then_some(sample.wall.0);
-        self.down_since.retain(|id, _| sample.brokers_down.contains(id));
-        for &id in &sample.brokers_down {
+        let brokers = sample.cluster.brokers.iter();
+        let down: Vec<i32> = brokers
+            .filter(|(_, broker)| broker.state != "up")
+            .map(|(id, _)| *id)
+            .collect();
+        self.down_since.retain(|id, _| down.contains(id));
+        for id in down {
             self.down_since.entry(id).or_insert(since);
         }
     }
 
     fn add_points(&mut self, sample: &Sample, rates: Rates) {
         let seconds = rates.seconds;
-        if self.times.is_empty() || sample.at.since(self.point_begun) > POINT {
+        if self.times.is_empty() || sample.cluster.at.since(self.point_begun) > POINT {
             let last = self.last.as_ref();
-            let (begun, wall) = last.map_or((sample.at, sample.wall), |last| (last.at, last.wall));
+            let (begun, wall) = last.map_or((sample.cluster.at, sample.wall), |last| {
+                (last.cluster.at, last.wall)
+            });
             self.begin_point(wall.0);
             self.point_begun = begun;
         }
@@ -175,7 +182,7 @@ impl History {
         let brokers = rates.brokers.iter();
         self.brokers
             .add(brokers.map(|(id, rate)| (*id, records(rate))), seconds, points);
-        let lags = sample.groups.iter();
+        let lags = sample.cluster.groups.iter();
         let lags = lags.filter_map(|(name, group)| Some((Arc::clone(name), group.lag? as f64)));
         self.lags.add(lags, seconds, points);
         let reads = rates.groups.iter();
@@ -235,7 +242,7 @@ impl History {
     }
 
     pub(crate) fn topic(&self, name: &str) -> TopicActivity {
-        let partitions = self.last.as_ref().and_then(|last| last.topics.get(name));
+        let partitions = self.last.as_ref().and_then(|last| last.cluster.topics.get(name));
         let ends = partitions.and_then(|topic| {
             let mut ends = topic.partitions.iter().map(|partition| partition.end);
             ends.try_fold(0, |sum: i64, end| Some(sum.saturating_add(end?)))
@@ -274,7 +281,10 @@ impl History {
         };
         let read = self.reads.get(&name).and_then(read);
         let change = self.lags.get(&name).and_then(|line| self.change_per_second(line));
-        let lag = self.last.as_ref().and_then(|last| last.groups.get(&name)?.lag);
+        let lag = self
+            .last
+            .as_ref()
+            .and_then(|last| last.cluster.groups.get(&name)?.lag);
         Progress {
             read_per_second: read.map(rounded),
             lag_per_second: change.map(rounded),
@@ -289,7 +299,7 @@ impl History {
 
     /// Number of groups that read slower than records are written.
     pub(crate) fn groups_behind(&self, paces: &BTreeMap<String, Pace>) -> usize {
-        let groups = self.last.iter().flat_map(|last| last.groups.keys());
+        let groups = self.last.iter().flat_map(|last| last.cluster.groups.keys());
         groups
             .filter(|name| self.group(name).with_pace(paces.get(&***name)).falls_behind)
             .count()

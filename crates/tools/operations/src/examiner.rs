@@ -90,6 +90,10 @@ impl Examiner {
         }
     }
 
+    pub fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
     pub async fn examine(&self) -> Examination {
         let mut state = self.state.lock().await;
         let mut facts = Facts {

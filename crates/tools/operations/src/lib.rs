@@ -12,3 +12,4 @@ pub mod partition_names;
 pub mod passwords;
 pub mod reassign;
 pub mod redrive;
+pub mod sample;

@@ -6,15 +6,13 @@ mod sample;
 mod screen;
 mod snapshot;
 mod terminal;
-mod traffic;
 
 use std::time::Duration;
 
 use clap::Args;
 use strom_operations::examiner::Examiner;
-use tokio::time::Instant;
 
-use self::sample::ClusterSample;
+use self::sample::ExaminedSample;
 use self::snapshot::Snapshot;
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
@@ -51,10 +49,9 @@ pub(crate) async fn run(args: TopArgs, output: &mut Output) -> Result<(), Error>
     if !args.once && output.is_interactive() {
         return live::run(&examiner, args.interval.0, output).await;
     }
-    let begun = Instant::now();
-    let before = ClusterSample::fetch(&examiner, begun).await?;
+    let before = ExaminedSample::fetch(&examiner).await?;
     tokio::time::sleep(args.interval.0).await;
-    let now = ClusterSample::fetch(&examiner, begun).await?;
+    let now = ExaminedSample::fetch(&examiner).await?;
     output.show(&Snapshot::between(&before, &now))?;
     output.add_findings(&now.findings)
 }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use super::sample::{PartitionSample, RecordBytes, Sample};
+use strom_operations::sample::Growth;
+
+use super::sample::{RecordBytes, Sample};
 
 /// Records and bytes per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -33,7 +35,7 @@ pub(super) struct Rates {
 impl Rates {
     /// `None` if no time has passed.
     pub(super) fn between(before: &Sample, now: &Sample) -> Option<Self> {
-        let seconds = now.at.since(before.at).as_secs_f64();
+        let seconds = now.cluster.at.since(before.cluster.at).as_secs_f64();
         if seconds <= 0.0 {
             return None;
         }
@@ -43,24 +45,24 @@ impl Rates {
             cross_rack: cross_rack(before, now, seconds),
             ..Rates::default()
         };
+        let (before, now) = (&before.cluster, &now.cluster);
+        let mut written = Growth::default();
         for (name, topic) in &now.topics {
-            let earlier = before.topics.get(name).map(|topic| topic.partitions.as_slice());
-            let mut sum = Rate::default();
-            for (earlier, partition) in earlier.unwrap_or_default().iter().zip(&topic.partitions) {
-                let rate = partition.growth_since(earlier, seconds);
-                sum.add(rate);
-                rates.brokers.entry(partition.leader).or_default().add(rate);
-            }
+            let growth = now.topic_growth(before, name);
             if !topic.internal {
-                rates.written.add(sum);
+                written = written.and(growth);
             }
-            rates.topics.insert(Arc::clone(name), sum);
+            rates.topics.insert(Arc::clone(name), Rate::new(growth, seconds));
+        }
+        rates.written = Rate::new(written, seconds);
+        for (id, growth) in now.broker_growth(before) {
+            rates.brokers.insert(id, Rate::new(growth, seconds));
         }
         for (name, group) in &now.groups {
             let earlier = before.groups.get(name);
             // After a reset of the offsets or the first commit in a partition, the difference is not what was read.
             let comparable = earlier.filter(|earlier| {
-                earlier.has_members && group.has_members && earlier.partitions == group.partitions
+                earlier.has_members() && group.has_members() && earlier.partitions == group.partitions
             });
             if let Some(earlier) = comparable {
                 let read = group.committed.saturating_sub(earlier.committed).max(0);
@@ -72,24 +74,11 @@ impl Rates {
 }
 
 impl Rate {
-    fn add(&mut self, other: Rate) {
-        self.records += other.records;
-        self.bytes += other.bytes;
-    }
-}
-
-impl PartitionSample {
-    /// Values that one sample lacks count as 0. So do deleted segments.
-    fn growth_since(&self, earlier: &PartitionSample, seconds: f64) -> Rate {
-        let records = self
-            .end
-            .zip(earlier.end)
-            .map(|(end, before)| end.saturating_sub(before));
-        let bytes = self.bytes.zip(earlier.bytes);
-        let bytes = bytes.map(|(bytes, before)| bytes.saturating_sub(before));
+    /// Values that one sample lacks count as 0.
+    fn new(growth: Growth, seconds: f64) -> Self {
         Rate {
-            records: records.unwrap_or(0).max(0) as f64 / seconds,
-            bytes: bytes.unwrap_or(0) as f64 / seconds,
+            records: growth.records.unwrap_or(0) as f64 / seconds,
+            bytes: growth.bytes.unwrap_or(0) as f64 / seconds,
         }
     }
 }

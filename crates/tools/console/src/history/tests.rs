@@ -2,9 +2,11 @@
 
 use std::net::SocketAddr;
 
+use strom_operations::brokers::BrokerSummary;
+use strom_operations::sample::{ClusterSample, GroupSample, PartitionSample, TopicSample};
 use strom_types::WallMs;
 
-use super::sample::{GroupSample, PartitionSample, RecordBytes, TopicSample};
+use super::sample::RecordBytes;
 use super::*;
 
 const INTERVAL: u64 = 5;
@@ -30,21 +32,30 @@ impl Cluster {
         let topic = |internal| TopicSample {
             internal,
             partitions: (1..).zip(self.ends).map(partition).collect(),
+            lag: None,
         };
         let group = GroupSample {
-            has_members: self.has_members,
+            state: if self.has_members { "Stable" } else { "Empty" }.to_owned(),
             lag: Some(self.ends[0] - self.committed),
             partitions: 1,
             committed: self.committed,
         };
-        let gateways = self.gateways.iter();
-        Sample {
+        let fenced = BrokerSummary {
+            state: "fenced",
+            ..BrokerSummary::default()
+        };
+        let cluster = ClusterSample {
             at: Mono(self.seconds * 1_000_000_000),
-            wall: WallMs(i64::try_from(self.seconds).unwrap() * 1000),
+            brokers: self.brokers_down.iter().map(|&id| (id, fenced.clone())).collect(),
             topics: [("orders", false), ("__internal", true)]
                 .map(|(name, internal)| (name.into(), topic(internal)))
                 .into(),
             groups: [("billing".into(), group)].into(),
+        };
+        let gateways = self.gateways.iter();
+        Sample {
+            cluster,
+            wall: WallMs(i64::try_from(self.seconds).unwrap() * 1000),
             gateways: gateways
                 .map(|&(gateway, written)| {
                     (
@@ -58,7 +69,6 @@ impl Cluster {
                 })
                 .collect(),
             cross_rack: None,
-            brokers_down: self.brokers_down.iter().copied().collect(),
         }
     }
 

@@ -9,7 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
 use super::keys::read_keys;
-use super::sample::ClusterSample;
+use super::sample::ExaminedSample;
 use super::screen::Screen;
 use super::snapshot::Snapshot;
 use super::terminal::Terminal;
@@ -21,7 +21,7 @@ use crate::output::{Output, severity_label};
 /// The last sample of the cluster, and what it shows.
 #[derive(Default)]
 struct LiveState {
-    last: Option<ClusterSample>,
+    last: Option<ExaminedSample>,
     snapshot: Option<Snapshot>,
     /// Why the last sample failed.
     fault: Option<String>,
@@ -37,9 +37,8 @@ pub(super) async fn run(examiner: &Examiner, interval: Duration, output: &mut Ou
     let terminal = Terminal::enter().map_err(unfit)?;
     let (mut screen, mut known) = (Screen::default(), LiveState::default());
     let mut keys = read_keys(output.take_input());
-    let begun = Instant::now();
-    let mut asked = begun;
-    let mut asking = pin!(sample_at(examiner, asked, begun));
+    let mut asked = Instant::now();
+    let mut asking = pin!(sample_at(examiner, asked));
     loop {
         let lines = screen.draw(known.snapshot.as_ref(), &known.status(interval), terminal.size());
         terminal.show(&lines).map_err(Error::Output)?;
@@ -48,7 +47,7 @@ pub(super) async fn run(examiner: &Examiner, interval: Duration, output: &mut Ou
                 known.take(look);
                 // If the cluster takes longer than the interval, start the next sample immediately, but not earlier.
                 asked = (asked + interval).max(Instant::now());
-                asking.set(sample_at(examiner, asked, begun));
+                asking.set(sample_at(examiner, asked));
             }
             key = keys.recv() => match key {
                 Some(key) if screen.press(key) => {}
@@ -61,13 +60,13 @@ pub(super) async fn run(examiner: &Examiner, interval: Duration, output: &mut Ou
     }
 }
 
-async fn sample_at(examiner: &Examiner, when: Instant, begun: Instant) -> Result<ClusterSample, KafkaError> {
+async fn sample_at(examiner: &Examiner, when: Instant) -> Result<ExaminedSample, KafkaError> {
     sleep_until(when).await;
-    ClusterSample::fetch(examiner, begun).await
+    ExaminedSample::fetch(examiner).await
 }
 
 impl LiveState {
-    fn take(&mut self, look: Result<ClusterSample, KafkaError>) {
+    fn take(&mut self, look: Result<ExaminedSample, KafkaError>) {
         match look {
             Ok(look) => {
                 self.snapshot = Some(Snapshot::between(self.last.as_ref().unwrap_or(&look), &look));
@@ -91,13 +90,17 @@ impl LiveState {
                         first.cause
                     );
                 }
-                let up = look.brokers.values().filter(|broker| broker.state == "up");
+                let up = look
+                    .cluster
+                    .brokers
+                    .values()
+                    .filter(|broker| broker.state == "up");
                 format!(
                     "brokers {} of {}   topics {}   groups {}   every {interval:?}",
                     up.count(),
-                    look.brokers.len(),
-                    look.topics.len(),
-                    look.groups.len(),
+                    look.cluster.brokers.len(),
+                    look.cluster.topics.len(),
+                    look.cluster.groups.len(),
                 )
             }
         }

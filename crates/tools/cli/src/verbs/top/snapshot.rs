@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use strom_diagnosis::{Finding, Pace};
+use strom_operations::sample::{GroupSample, Growth, TopicSample};
 
-use super::sample::{ClusterSample, Group, Topic};
-use super::traffic::{Traffic, per_second};
+use super::sample::ExaminedSample;
 use crate::output::{self, Block, View, human_bytes, or_dash};
 
 /// Maximum number of rows in a printed table. JSON and YAML contain all rows.
@@ -82,11 +82,13 @@ pub(super) struct Table {
 
 impl Snapshot {
     /// Calculates the rates. If both samples are the same, there are none.
-    pub(super) fn between(before: &ClusterSample, now: &ClusterSample) -> Self {
-        let interval = now.at.saturating_sub(before.at);
-        let traffic = Traffic::of_brokers(before, now);
+    pub(super) fn between(earlier: &ExaminedSample, latest: &ExaminedSample) -> Self {
+        let (before, now) = (&earlier.cluster, &latest.cluster);
+        let interval = now.at.since(before.at);
+        let growth = now.broker_growth(before);
         let brokers = now.brokers.iter().map(|(&id, broker)| {
-            let traffic = traffic.get(&id).copied().unwrap_or_default();
+            let (records_per_second, bytes_per_second) =
+                rates(growth.get(&id).copied().unwrap_or_default(), interval);
             BrokerRow {
                 id,
                 address: (!broker.host.is_empty()).then(|| format!("{}:{}", broker.host, broker.port)),
@@ -94,22 +96,21 @@ impl Snapshot {
                 leaders: broker.leaders,
                 replicas: broker.replicas,
                 bytes: broker.bytes,
-                records_per_second: traffic.records_per_second(interval),
-                bytes_per_second: traffic.bytes_per_second(interval),
+                records_per_second,
+                bytes_per_second,
                 free_bytes: broker.free_bytes,
             }
         });
-        let topics = now.topics.iter().map(|(name, topic)| TopicRow {
-            lag: now.lags.get(name).copied(),
-            ..TopicRow::of(name, before.topics.get(name), topic, interval)
-        });
+        let topics = now.topics.iter();
+        let topics =
+            topics.map(|(name, topic)| TopicRow::new(name, topic, now.topic_growth(before, name), interval));
         let groups = now.groups.iter().map(|(name, group)| {
             GroupRow::of(
                 name,
                 before.groups.get(name),
                 group,
                 interval,
-                now.paces.get(name).copied().unwrap_or_default(),
+                latest.paces.get(&**name).copied().unwrap_or_default(),
             )
         });
         let (mut topics, mut groups): (Vec<_>, Vec<_>) = (topics.collect(), groups.collect());
@@ -123,7 +124,7 @@ impl Snapshot {
             brokers: brokers.collect(),
             topics,
             groups,
-            findings: now.findings.clone(),
+            findings: latest.findings.clone(),
         }
     }
 
@@ -198,22 +199,45 @@ impl Snapshot {
 }
 
 impl TopicRow {
-    fn of(name: &str, before: Option<&Topic>, now: &Topic, interval: Duration) -> Self {
-        let traffic = Traffic::of_topic(before, now);
-        let sizes = now.values().filter_map(|partition| partition.bytes);
+    fn new(name: &str, now: &TopicSample, growth: Growth, interval: Duration) -> Self {
+        let (records_per_second, bytes_per_second) = rates(growth, interval);
+        let sizes = now.partitions.iter().filter_map(|partition| partition.bytes);
         TopicRow {
             topic: name.to_owned(),
-            partitions: now.len(),
-            records_per_second: traffic.records_per_second(interval),
-            bytes_per_second: traffic.bytes_per_second(interval),
+            partitions: now.partitions.len(),
+            records_per_second,
+            bytes_per_second,
             bytes: sizes.reduce(u64::saturating_add),
-            lag: None,
+            lag: now.lag,
         }
     }
 }
 
+/// Records and bytes per second.
+fn rates(growth: Growth, interval: Duration) -> (Option<f64>, Option<f64>) {
+    (
+        growth
+            .records
+            .and_then(|records| per_second(records as f64, interval)),
+        growth.bytes.and_then(|bytes| per_second(bytes as f64, interval)),
+    )
+}
+
+/// The increase per second, rounded to one decimal place.
+fn per_second(more: f64, interval: Duration) -> Option<f64> {
+    let seconds = interval.as_secs_f64();
+    // Adding zero turns a negative zero into a positive one.
+    (seconds > 0.0).then(|| (more / seconds * 10.0).round() / 10.0 + 0.0)
+}
+
 impl GroupRow {
-    fn of(name: &str, before: Option<&Group>, now: &Group, interval: Duration, pace: Pace) -> Self {
+    fn of(
+        name: &str,
+        before: Option<&GroupSample>,
+        now: &GroupSample,
+        interval: Duration,
+        pace: Pace,
+    ) -> Self {
         let more = before.and_then(|before| Some(now.lag?.saturating_sub(before.lag?)));
         let measured = more.and_then(|more| per_second(more as f64, interval));
         // Between two samples, the lag of a group that keeps up depends on whether it has just committed.
@@ -334,30 +358,35 @@ impl View for Snapshot {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::sample::Partition;
+    use strom_operations::sample::{ClusterSample, PartitionSample};
+    use strom_types::Mono;
+
     use super::*;
 
-    fn sample(at: u64, ends: &[i64], bytes: u64, lag: i64) -> ClusterSample {
-        let partition = |(index, &end): (usize, &i64)| {
-            let known = Partition {
-                leader: Some(1),
-                end: (end >= 0).then_some(end),
-                bytes: Some(bytes),
-            };
-            (i32::try_from(index).unwrap(), known)
+    fn sample(at: u64, ends: &[i64], bytes: u64, lag: i64) -> ExaminedSample {
+        let partition = |&end: &i64| PartitionSample {
+            leader: 1,
+            end: (end >= 0).then_some(end),
+            bytes: Some(bytes),
         };
-        let group = Group {
+        let topic = TopicSample {
+            partitions: ends.iter().map(partition).collect(),
+            ..TopicSample::default()
+        };
+        let group = GroupSample {
             state: "Stable".to_owned(),
             lag: Some(lag),
+            ..GroupSample::default()
         };
-        ClusterSample {
-            at: Duration::from_secs(at),
-            topics: BTreeMap::from([(
-                "orders".to_owned(),
-                ends.iter().enumerate().map(partition).collect(),
-            )]),
-            groups: BTreeMap::from([("billing".to_owned(), group)]),
+        let cluster = ClusterSample {
+            at: Mono(at * 1_000_000_000),
+            topics: BTreeMap::from([("orders".into(), topic)]),
+            groups: BTreeMap::from([("billing".into(), group)]),
             ..ClusterSample::default()
+        };
+        ExaminedSample {
+            cluster,
+            ..ExaminedSample::default()
         }
     }
 
@@ -389,7 +418,7 @@ mod tests {
         let first = Snapshot::between(&before, &before);
         assert_eq!(first.topics[0].records_per_second, None);
         assert_eq!(first.groups[0].lag_change_per_second, None);
-        let created = Snapshot::between(&ClusterSample::default(), &now);
+        let created = Snapshot::between(&ExaminedSample::default(), &now);
         assert_eq!(created.topics[0].records_per_second, None);
     }
 

@@ -1,32 +1,43 @@
 //! The screen on a terminal with 60 columns and 8 lines.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use super::super::sample::{ClusterSample, Group, Partition};
+use strom_operations::sample::{ClusterSample, GroupSample, PartitionSample, TopicSample};
+use strom_types::Mono;
+
+use super::super::sample::ExaminedSample;
 use super::*;
 
 const SIZE: (usize, usize) = (60, 8);
 
 fn snapshot() -> Snapshot {
-    let sample = |at, records: i64| {
+    let sample = |at: u64, records: i64| {
         let topic = |number: i64| {
-            let partition = Partition {
-                leader: Some(1),
+            let partition = PartitionSample {
+                leader: 1,
                 end: Some(records * number),
                 bytes: Some(1 << number),
             };
-            (format!("topic-{number}"), BTreeMap::from([(0, partition)]))
+            let topic = TopicSample {
+                partitions: vec![partition],
+                ..TopicSample::default()
+            };
+            (format!("topic-{number}").into(), topic)
         };
-        let group = Group {
+        let group = GroupSample {
             state: "Stable".to_owned(),
             lag: Some(5),
+            ..GroupSample::default()
         };
-        ClusterSample {
-            at: Duration::from_secs(at),
+        let cluster = ClusterSample {
+            at: Mono(at * 1_000_000_000),
             topics: (1..=9).map(topic).collect(),
-            groups: BTreeMap::from([("a\x1b[2Jb".to_owned(), group)]),
+            groups: BTreeMap::from([("a\x1b[2Jb".into(), group)]),
             ..ClusterSample::default()
+        };
+        ExaminedSample {
+            cluster,
+            ..ExaminedSample::default()
         }
     };
     Snapshot::between(&sample(0, 0), &sample(1, 100))
