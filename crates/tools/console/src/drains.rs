@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_locks::Mutex;
-use strom_operations::reassign::{Obstacle, Plan, ROUND, cordon, drain, survey};
+use strom_operations::reassign::{Obstacle, Plan, cordon, drain, next_round_size, start_moves, survey};
 use strom_runtime::Shutdown;
 use strom_types::ErrorCode;
 use tokio::time::sleep;
@@ -137,21 +137,16 @@ async fn run(client: &Client, broker: i32, shared: &Shared) {
     }
 }
 
-/// Starts the next moves, up to `ROUND` at a time. Returns how many partitions are left on the broker, and those that
+/// Starts the next round if it is due. Returns how many partitions are left on the broker, and those that
 /// cannot be moved.
 async fn step(client: &Client, broker: i32) -> Result<(usize, Vec<StuckPartition>), KafkaError> {
     let leaving = BTreeSet::from([broker]);
     let found = survey(client, &leaving).await?;
     let plan = drain(&found.brokers, &found.partitions);
     let moving = found.leaving(&leaving, &plan).len();
-    if moving <= ROUND / 2 && !plan.moves.is_empty() {
-        let next = plan.moves.iter().take(ROUND - moving);
-        let targets: Vec<_> = next
-            .map(|planned| (planned.key.clone(), planned.to.clone()))
-            .collect();
-        if let Some(error) = client.reassign(&targets).await?.into_values().next() {
-            return Err(error);
-        }
+    let next: Vec<_> = plan.moves.iter().take(next_round_size(moving)).cloned().collect();
+    if let Some(error) = start_moves(client, &next).await?.into_values().next() {
+        return Err(error);
     }
     Ok((
         moving + plan.moves.len() + plan.stuck.len(),

@@ -1,12 +1,11 @@
 //! Plans that move replicas to drain or rebalance brokers.
 
 mod cordon;
+mod rounds;
 mod survey;
 
 pub use strom_planner::{Broker, Move, Obstacle, Partition, Plan, drain, rebalance};
 
 pub use self::cordon::{CORDONED, cordon, uncordon};
+pub use self::rounds::{ROUND, next_round_size, start_moves};
 pub use self::survey::{Survey, survey};
-
-/// Number of partitions that move at the same time. The next ones start when half of them are done.
-pub const ROUND: usize = 100;

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use strom_operations::partition_names::counted;
+use strom_operations::reassign::{next_round_size, start_moves};
 use strom_types::ErrorCode;
 use tokio::time::sleep;
 
-use super::{Move, ROUND, Throttle};
+use super::{Move, Throttle};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::kafka::admin::cluster::describe_cluster;
@@ -83,10 +84,8 @@ impl<'a> Rounds<'a> {
         let mut progress = Progress::new("moved", Some(total as u64), output).of("partitions");
         let mut waiting = moves.into_iter();
         let end = loop {
-            if self.moving.len() <= ROUND / 2 {
-                let room = ROUND - self.moving.len();
-                self.begin(waiting.by_ref().take(room).collect()).await?;
-            }
+            let room = next_round_size(self.moving.len());
+            self.begin(waiting.by_ref().take(room).collect()).await?;
             if self.moving.is_empty() {
                 if waiting.len() == 0 {
                     break End::Done;
@@ -128,11 +127,7 @@ impl<'a> Rounds<'a> {
         }
         self.throttle_topics(moves.iter().map(|planned| &planned.key))
             .await?;
-        let targets: Vec<_> = moves
-            .iter()
-            .map(|planned| (planned.key.clone(), planned.to.clone()))
-            .collect();
-        let mut refused = self.client.reassign(&targets).await?;
+        let mut refused = start_moves(self.client, &moves).await?;
         for planned in moves {
             let moving = OngoingMove {
                 to: planned.to,

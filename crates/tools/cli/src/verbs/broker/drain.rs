@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use serde::Serialize;
 use strom_operations::partition_names::counted;
-use strom_operations::reassign::cordon;
+use strom_operations::reassign::{cordon, start_moves};
 
 use super::{assigned, registered};
 use crate::args::node_ids::{NodeIds, Nodes, resolve};
@@ -220,19 +220,15 @@ async fn begin(client: &Client, leaving: &BTreeSet<i32>, output: &mut Output) ->
     let found = survey(client, leaving).await?;
     let plan = drain(&found.brokers, &found.partitions);
     let moving = found.leaving(leaving, &plan).len();
-    let targets: Vec<_> = plan
+    let next: Vec<_> = plan
         .moves
         .iter()
         .take(ROUND.saturating_sub(moving))
-        .map(|planned| (planned.key.clone(), planned.to.clone()))
+        .cloned()
         .collect();
-    let refused = if targets.is_empty() {
-        Vec::new()
-    } else {
-        client.reassign(&targets).await?.into_values().collect()
-    };
-    let mut drained = DrainProgress::new(leaving, &plan, moving + targets.len() - refused.len());
-    drained.waiting = plan.moves.len() - targets.len();
+    let refused: Vec<_> = start_moves(client, &next).await?.into_values().collect();
+    let mut drained = DrainProgress::new(leaving, &plan, moving + next.len() - refused.len());
+    drained.waiting = plan.moves.len() - next.len();
     if drained.moving + drained.waiting > 0 {
         output.note("run this command again to see the progress and to start the next round, or add --wait");
     }
