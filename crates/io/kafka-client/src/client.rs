@@ -2,6 +2,7 @@
 
 pub(crate) mod leaders;
 pub(crate) mod metadata_request;
+mod retries;
 pub(crate) mod topics;
 
 use std::collections::{BTreeMap, HashMap};
@@ -10,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use strom_kafka_codec::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 use strom_kafka_codec::{ByteStr, Request};
@@ -17,12 +19,7 @@ use strom_types::ErrorCode;
 use tokio::time::timeout;
 
 use self::metadata_request::metadata_request;
-use super::connection::repeatable::may_repeat;
 use super::{Address, Bootstrap, ClientSecurity, Connection, Deadline, KafkaError, Properties};
-
-/// The pause after the first failure. It doubles with each retry, up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// How long to wait for a bootstrap server before the next one is tried in parallel.
 const HEAD_START: Duration = Duration::from_secs(1);
@@ -188,65 +185,69 @@ impl Client {
     }
 
     /// The shared connection to a broker.
-    pub async fn broker(&self, id: i32, deadline: Deadline) -> Result<Arc<Connection>, KafkaError> {
-        let address = self.address_of(id, deadline).await?;
-        // If the server at this address hangs, another address may lead to the broker. Half of the time is left for
-        // that.
-        let half = deadline.within(deadline.remaining() / 2);
-        match self.connect(&address, half).await {
-            Err(error) if error.is_timeout() => Err(KafkaError::Connect {
-                address: address.to_string(),
-                reason: error.to_string(),
-            }),
-            outcome => outcome,
-        }
+    pub fn broker(&self, id: i32, deadline: Deadline) -> BoxFuture<'_, Result<Arc<Connection>, KafkaError>> {
+        Box::pin(async move {
+            let address = self.address_of(id, deadline).await?;
+            // If the server at this address hangs, another address may lead to the broker. Half of the time is left for
+            // that.
+            let half = deadline.within(deadline.remaining() / 2);
+            match self.connect(&address, half).await {
+                Err(error) if error.is_timeout() => Err(KafkaError::Connect {
+                    address: address.to_string(),
+                    reason: error.to_string(),
+                }),
+                outcome => outcome,
+            }
+        })
     }
 
     /// An open connection to a bootstrap server, or a new one to the first server that answers. If a server is slow,
     /// the next one is tried in parallel.
-    pub async fn any(&self, deadline: Deadline) -> Result<Arc<Connection>, KafkaError> {
-        let mut addresses: Vec<&Address> = self.options.bootstrap.0.iter().collect();
-        if let Some(open) = addresses.iter().find_map(|address| self.open_to(address)) {
-            return Ok(open);
-        }
-        // Servers whose connection has failed come last.
-        addresses.sort_by_key(|address| self.cache().connections.contains_key(address));
-        let mut untried = addresses.into_iter();
-        let mut dialed = FuturesUnordered::new();
-        let (mut reasons, mut silent) = (Vec::new(), None);
-        loop {
-            dialed.extend(untried.next().map(|address| self.connect(address, deadline)));
-            let outcome = match untried.len() {
-                0 => dialed.next().await,
-                _ => match timeout(HEAD_START, dialed.next()).await {
-                    Ok(outcome) => outcome,
-                    Err(_) => continue,
-                },
-            };
-            match outcome {
-                Some(Ok(connection)) => return Ok(connection),
-                Some(Err(KafkaError::Connect { address, reason })) => {
-                    reasons.push(format!("{address}: {reason}"));
+    pub fn any(&self, deadline: Deadline) -> BoxFuture<'_, Result<Arc<Connection>, KafkaError>> {
+        Box::pin(async move {
+            let mut addresses: Vec<&Address> = self.options.bootstrap.0.iter().collect();
+            if let Some(open) = addresses.iter().find_map(|address| self.open_to(address)) {
+                return Ok(open);
+            }
+            // Servers whose connection has failed come last.
+            addresses.sort_by_key(|address| self.cache().connections.contains_key(address));
+            let mut untried = addresses.into_iter();
+            let mut dialed = FuturesUnordered::new();
+            let (mut reasons, mut silent) = (Vec::new(), None);
+            loop {
+                dialed.extend(untried.next().map(|address| self.connect(address, deadline)));
+                let outcome = match untried.len() {
+                    0 => dialed.next().await,
+                    _ => match timeout(HEAD_START, dialed.next()).await {
+                        Ok(outcome) => outcome,
+                        Err(_) => continue,
+                    },
+                };
+                match outcome {
+                    Some(Ok(connection)) => return Ok(connection),
+                    Some(Err(KafkaError::Connect { address, reason })) => {
+                        reasons.push(format!("{address}: {reason}"));
+                    }
+                    Some(Err(error)) if error.is_timeout() => silent = Some(error),
+                    Some(Err(error)) => return Err(error),
+                    None => break,
                 }
-                Some(Err(error)) if error.is_timeout() => silent = Some(error),
-                Some(Err(error)) => return Err(error),
-                None => break,
             }
-        }
-        if let Some(error) = silent {
-            return Err(error);
-        }
-        // All bootstrap servers may have been replaced since the client started.
-        let brokers: Vec<Address> = self.cache().brokers.values().cloned().collect();
-        for address in brokers
-            .iter()
-            .filter(|address| !self.options.bootstrap.0.contains(address))
-        {
-            if let Ok(connection) = self.connect(address, deadline).await {
-                return Ok(connection);
+            if let Some(error) = silent {
+                return Err(error);
             }
-        }
-        Err(KafkaError::Unreachable(reasons.join("; ")))
+            // All bootstrap servers may have been replaced since the client started.
+            let brokers: Vec<Address> = self.cache().brokers.values().cloned().collect();
+            for address in brokers
+                .iter()
+                .filter(|address| !self.options.bootstrap.0.contains(address))
+            {
+                if let Ok(connection) = self.connect(address, deadline).await {
+                    return Ok(connection);
+                }
+            }
+            Err(KafkaError::Unreachable(reasons.join("; ")))
+        })
     }
 
     async fn address_of(&self, broker: i32, deadline: Deadline) -> Result<Address, KafkaError> {
@@ -308,23 +309,25 @@ impl Client {
     }
 
     /// Sends one metadata request. Caches the addresses of the brokers in the response.
-    pub async fn metadata_once(
-        &self,
-        topics: Option<&[String]>,
+    pub fn metadata_once<'a>(
+        &'a self,
+        topics: Option<&'a [String]>,
         deadline: Deadline,
-    ) -> Result<MetadataResponse, KafkaError> {
-        let request = |version| -> MetadataRequest { metadata_request(topics, version) };
-        let (_, response) = self.call_any(deadline, request).await?;
-        KafkaError::check("metadata", response.error_code, None)?;
-        let mut cache = self.cache();
-        for broker in &response.brokers {
-            let subject = format!("broker {}", broker.node_id);
-            cache
-                .brokers
-                .insert(broker.node_id, address_from(&broker.host, broker.port, &subject)?);
-        }
-        drop(cache);
-        Ok(response)
+    ) -> BoxFuture<'a, Result<MetadataResponse, KafkaError>> {
+        Box::pin(async move {
+            let request = |version| -> MetadataRequest { metadata_request(topics, version) };
+            let (_, response) = self.call_any(deadline, request).await?;
+            KafkaError::check("metadata", response.error_code, None)?;
+            let mut cache = self.cache();
+            for broker in &response.brokers {
+                let subject = format!("broker {}", broker.node_id);
+                cache
+                    .brokers
+                    .insert(broker.node_id, address_from(&broker.host, broker.port, &subject)?);
+            }
+            drop(cache);
+            Ok(response)
+        })
     }
 
     /// Sends a request once. Also returns the connection on which it was answered.
@@ -354,105 +357,6 @@ impl Client {
         let request = |version| -> MetadataRequest { metadata_request(Some(&[]), version) };
         let outcome = connection.call(deadline, request).await;
         matches!(outcome, Err(KafkaError::Lost { .. })) && connection.was_rejected()
-    }
-
-    /// Sends a request until the response has no retriable error or the deadline has passed. `error_of` returns the
-    /// response's error. The caller handles errors that are not retriable.
-    ///
-    /// A change is not sent again after its response was lost.
-    pub async fn request<R: Request>(
-        &self,
-        target: Target<'_>,
-        subject: &str,
-        build: impl Fn(i16, Deadline) -> R,
-        error_of: impl Fn(&R::Response) -> Option<KafkaError>,
-    ) -> Result<R::Response, KafkaError> {
-        let deadline = self.deadline();
-        let mut retries = self.retries(subject, deadline);
-        loop {
-            let error = match self.request_once(target, subject, deadline, &build).await {
-                Ok(response) => match error_of(&response) {
-                    Some(error) if error.is_retriable() => error,
-                    _ => return Ok(response),
-                },
-                Err(error) => error,
-            };
-            retries.pause(error).await?;
-        }
-    }
-
-    async fn request_once<R: Request>(
-        &self,
-        target: Target<'_>,
-        subject: &str,
-        deadline: Deadline,
-        build: &impl Fn(i16, Deadline) -> R,
-    ) -> Result<R::Response, KafkaError> {
-        let connection = self.connect_to(target, deadline).await?;
-        let reply = connection.send(|version| build(version, deadline))?;
-        match reply.wait(deadline).await {
-            Err(KafkaError::Lost { .. }) if self.requires_login(&connection, deadline).await => {
-                Err(KafkaError::LoginRequired(connection.address().to_string()))
-            }
-            Err(KafkaError::Lost { address, reason, .. }) if !may_repeat(R::KEY) => {
-                Err(KafkaError::Indeterminate {
-                    subject: subject.to_owned(),
-                    address,
-                    reason,
-                })
-            }
-            other => other,
-        }
-    }
-
-    /// Like [`request`](Self::request), but returns every error in the response as an error.
-    pub async fn request_ok<R: Request>(
-        &self,
-        target: Target<'_>,
-        subject: &str,
-        build: impl Fn(i16, Deadline) -> R,
-        error_of: impl Fn(&R::Response) -> Option<KafkaError>,
-    ) -> Result<R::Response, KafkaError> {
-        let response = self.request(target, subject, build, &error_of).await?;
-        error_of(&response).map_or(Ok(response), Err)
-    }
-
-    /// The pauses between the attempts at one operation.
-    pub(super) fn retries<'a>(&'a self, what: &'a str, deadline: Deadline) -> Retries<'a> {
-        Retries {
-            client: self,
-            what,
-            deadline,
-            pause: PAUSE_MIN,
-        }
-    }
-}
-
-/// Pauses between attempts, until a deadline.
-pub(super) struct Retries<'a> {
-    client: &'a Client,
-    what: &'a str,
-    deadline: Deadline,
-    pause: Duration,
-}
-
-impl Retries<'_> {
-    /// Waits before the next attempt, longer each time. Returns the error if another attempt makes no sense: it is not
-    /// retriable, the time is over, or no server of the cluster was reachable at all.
-    pub(super) async fn pause(&mut self, error: KafkaError) -> Result<(), KafkaError> {
-        if !error.is_retriable() || self.client.cache().connections.is_empty() {
-            return Err(error);
-        }
-        if self.deadline.remaining() <= self.pause {
-            return Err(self.deadline.timeout_error(self.what, Some(error)));
-        }
-        // A broker that did not answer may have a new address.
-        if !matches!(error, KafkaError::Server { .. }) {
-            self.client.cache().brokers.clear();
-        }
-        tokio::time::sleep(self.pause).await;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
-        Ok(())
     }
 }
 

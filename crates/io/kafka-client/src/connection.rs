@@ -3,6 +3,7 @@
 mod authentication;
 pub(crate) mod properties;
 pub(crate) mod repeatable;
+pub(crate) mod reply;
 pub(crate) mod sasl_credentials;
 pub(crate) mod security;
 pub(crate) mod versions;
@@ -10,15 +11,15 @@ mod watch;
 
 use std::collections::VecDeque;
 use std::io;
-use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use rustls::pki_types::CertificateDer;
 use strom_kafka_codec::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use strom_kafka_codec::{
-    ApiKey, ByteStr, Chunks, FrameError, FrameReader, Request, Response, decode_response_frame,
+    ApiKey, ByteStr, Chunks, EncodeError, FrameError, FrameReader, Request, decode_response_frame,
     encode_request_frame,
 };
 use strom_types::ErrorCode;
@@ -29,6 +30,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use self::repeatable::may_repeat;
+use self::reply::{PendingFrame, Reply, SentRequest};
 use self::security::{Reader, SecuredStream, Writer};
 use self::versions::{ServedVersions, supported_versions};
 use super::{Address, ClientSecurity, Deadline, KafkaError, OtherProtocol};
@@ -109,90 +111,67 @@ impl Drop for Connection {
     }
 }
 
-/// A reply that has not arrived yet.
-#[derive(Debug)]
-pub struct Reply<R> {
-    receiver: oneshot::Receiver<Bytes>,
-    correlation_id: i32,
-    version: i16,
-    address: Address,
-    shared: Shared,
-    response: PhantomData<fn() -> R>,
+/// A request of any API, so that the code that sends it is compiled only once.
+trait AnyRequest {
+    fn api(&self) -> ApiKey;
+    fn frame(&self, correlation_id: i32, version: i16, client_id: &str) -> Result<Chunks, EncodeError>;
 }
 
-impl<R: Response> Reply<R> {
-    /// Waits for the reply. Returns [`KafkaError::Lost`] if the connection fails.
-    pub async fn wait(self, deadline: Deadline) -> Result<R, KafkaError> {
-        let api = R::KEY;
-        let (address, shared) = (self.address.clone(), Arc::clone(&self.shared));
-        let work = async move {
-            let Ok(frame) = self.receiver.await else {
-                let reason = lock(&self.shared).broken.clone().unwrap_or_default();
-                return Err(KafkaError::lost(&self.address, api, reason));
-            };
-            match decode_response_frame::<R>(frame, self.version) {
-                Ok((correlation_id, body)) if correlation_id == self.correlation_id => Ok(body),
-                Ok((other, _)) => Err(KafkaError::lost(
-                    &self.address,
-                    api,
-                    format!("correlation id {other} instead of {}", self.correlation_id),
-                )),
-                Err(source) => Err(KafkaError::Malformed {
-                    address: self.address.to_string(),
-                    api,
-                    source,
-                }),
-            }
-        };
-        let outcome = deadline.run(|| format!("{api} to {address}"), work).await;
-        if outcome.as_ref().is_err_and(KafkaError::is_timeout) {
-            lock(&shared).is_stalled = true;
-        }
-        outcome
+impl<R: Request> AnyRequest for R {
+    fn api(&self) -> ApiKey {
+        R::KEY
+    }
+
+    fn frame(&self, correlation_id: i32, version: i16, client_id: &str) -> Result<Chunks, EncodeError> {
+        encode_request_frame(correlation_id, version, Some(client_id), self)
     }
 }
 
 impl Connection {
     /// Connects, fetches the server's API versions and logs in.
-    pub async fn open(
-        address: &Address,
-        client_id: &str,
-        security: &ClientSecurity,
+    pub fn open<'a>(
+        address: &'a Address,
+        client_id: &'a str,
+        security: &'a ClientSecurity,
         deadline: Deadline,
-    ) -> Result<Self, KafkaError> {
-        let failed = |reason: String| KafkaError::Connect {
-            address: address.to_string(),
-            reason,
-        };
-        let connect = TcpStream::connect((address.host.as_str(), address.port));
-        let limit = CONNECT_TIMEOUT.min(deadline.remaining());
-        let stream = match tokio::time::timeout(limit, connect).await {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => return Err(failed(error.to_string())),
-            Err(_) => return Err(failed(format!("no answer within {limit:?}"))),
-        };
-        stream
-            .set_nodelay(true)
-            .map_err(|error| failed(error.to_string()))?;
-        Self::over(stream, address, client_id, security, deadline).await
+    ) -> BoxFuture<'a, Result<Self, KafkaError>> {
+        Box::pin(async move {
+            let failed = |reason: String| KafkaError::Connect {
+                address: address.to_string(),
+                reason,
+            };
+            let connect = TcpStream::connect((address.host.as_str(), address.port));
+            let limit = CONNECT_TIMEOUT.min(deadline.remaining());
+            let stream = match tokio::time::timeout(limit, connect).await {
+                Ok(Ok(stream)) => stream,
+                Ok(Err(error)) => return Err(failed(error.to_string())),
+                Err(_) => return Err(failed(format!("no answer within {limit:?}"))),
+            };
+            stream
+                .set_nodelay(true)
+                .map_err(|error| failed(error.to_string()))?;
+            Self::over(stream, address, client_id, security, deadline).await
+        })
     }
 
     /// Like [`open`](Self::open), over a TCP connection that is open already.
-    pub async fn over(
+    pub fn over<'a>(
         stream: TcpStream,
-        address: &Address,
-        client_id: &str,
-        security: &ClientSecurity,
+        address: &'a Address,
+        client_id: &'a str,
+        security: &'a ClientSecurity,
         deadline: Deadline,
-    ) -> Result<Self, KafkaError> {
-        let secured = security.split(stream, address, deadline).await?;
-        let mut connection = Self::start(secured, address.clone(), client_id);
-        connection.served = ServedVersions::of(&connection.fetch_versions(deadline).await?);
-        if let Some(credentials) = &security.credentials {
-            connection.authenticate(credentials, deadline).await?;
-        }
-        connection.handshake_replies = lock(&connection.shared).replies;
-        Ok(connection)
+    ) -> BoxFuture<'a, Result<Self, KafkaError>> {
+        Box::pin(async move {
+            let secured = security.split(stream, address, deadline).await?;
+            let mut connection = Self::start(secured, address.clone(), client_id);
+            connection.served = ServedVersions::of(&connection.fetch_versions(deadline).await?);
+            if let Some(credentials) = &security.credentials {
+                connection.authenticate(credentials, deadline).await?;
+            }
+            connection.handshake_replies = lock(&connection.shared).replies;
+            Ok(connection)
+        })
     }
 
     fn start((read, write, certificate): SecuredStream, address: Address, client_id: &str) -> Self {
@@ -222,7 +201,8 @@ impl Connection {
         let mut version = API_VERSIONS_VERSION;
         loop {
             // The reply may be in version 0, so it is decoded here instead of by `call`.
-            let (correlation_id, receiver) = self.enqueue(&request, version)?;
+            let pending = self.enqueue(&request, version)?;
+            let (correlation_id, receiver) = (pending.request.correlation_id, pending.receiver);
             let work = async { receiver.await.map_err(|_| self.lost(ApiKey::ApiVersions)) };
             let frame = deadline
                 .run(|| format!("ApiVersions to {}", self.address), work)
@@ -290,33 +270,29 @@ impl Connection {
 
     /// The version in which to send `R`.
     pub fn version<R: Request>(&self) -> Result<i16, KafkaError> {
-        self.served.choose(R::KEY).ok_or_else(|| KafkaError::Unsupported {
+        self.served.choose(R::KEY).ok_or_else(|| self.unsupported(R::KEY))
+    }
+
+    fn unsupported(&self, api: ApiKey) -> KafkaError {
+        KafkaError::Unsupported {
             address: self.address.to_string(),
-            api: R::KEY,
-            theirs: self.served.get(R::KEY.as_i16()),
-            ours: supported_versions(R::KEY),
-        })
+            api,
+            theirs: self.served.get(api.as_i16()),
+            ours: supported_versions(api),
+        }
     }
 
     /// Sends a request in the newest version that both sides support. Requests are sent in the order of these calls.
     pub fn send<R: Request>(&self, build: impl FnOnce(i16) -> R) -> Result<Reply<R::Response>, KafkaError> {
         let version = self.version::<R>()?;
-        let (correlation_id, receiver) = self.enqueue(&build(version), version)?;
-        Ok(Reply {
-            receiver,
-            correlation_id,
-            version,
-            address: self.address.clone(),
-            shared: Arc::clone(&self.shared),
-            response: PhantomData,
-        })
+        self.enqueue(&build(version), version).map(Reply::new)
     }
 
     /// Sends a request that gets no reply (produce with acks=0).
     pub fn send_unanswered<R: Request>(&self, build: impl FnOnce(i16) -> R) -> Result<(), KafkaError> {
         let version = self.version::<R>()?;
         let mut state = lock(&self.shared);
-        self.push::<R>(&mut state, &build(version), version).map(|_| ())
+        self.push(&mut state, &build(version), version).map(|_| ())
     }
 
     /// Sends a request and waits for its reply.
@@ -328,36 +304,44 @@ impl Connection {
         self.send(build)?.wait(deadline).await
     }
 
-    fn enqueue<R: Request>(
-        &self,
-        request: &R,
-        version: i16,
-    ) -> Result<(i32, oneshot::Receiver<Bytes>), KafkaError> {
+    fn enqueue(&self, request: &dyn AnyRequest, version: i16) -> Result<PendingFrame, KafkaError> {
         let (sender, receiver) = oneshot::channel();
+        let api = request.api();
         let mut state = lock(&self.shared);
-        let correlation_id = self.push::<R>(&mut state, request, version)?;
+        let correlation_id = self.push(&mut state, request, version)?;
         if state.waiting.is_empty() {
             state.reset_silence();
             state.due.notify_one();
         }
         state.waiting.push_back(Waiting {
             sender: Some(sender),
-            may_repeat: may_repeat(R::KEY),
+            may_repeat: may_repeat(api),
         });
-        Ok((correlation_id, receiver))
+        Ok(PendingFrame {
+            receiver,
+            shared: Arc::clone(&self.shared),
+            request: SentRequest {
+                api,
+                correlation_id,
+                version,
+                address: self.address.clone(),
+            },
+        })
     }
 
-    fn push<R: Request>(&self, state: &mut State, request: &R, version: i16) -> Result<i32, KafkaError> {
+    fn push(&self, state: &mut State, request: &dyn AnyRequest, version: i16) -> Result<i32, KafkaError> {
+        let api = request.api();
         if let Some(reason) = &state.broken {
-            return Err(KafkaError::lost(&self.address, R::KEY, reason.clone()));
+            return Err(KafkaError::lost(&self.address, api, reason.clone()));
         }
         let correlation_id = state.next_correlation;
-        let frame = encode_request_frame(correlation_id, version, Some(&self.client_id), request)
-            .map_err(|source| KafkaError::Encode { api: R::KEY, source })?;
+        let frame = request
+            .frame(correlation_id, version, &self.client_id)
+            .map_err(|source| KafkaError::Encode { api, source })?;
         state.next_correlation = correlation_id.wrapping_add(1);
         self.outgoing
             .send(frame)
-            .map_err(|_| KafkaError::lost(&self.address, R::KEY, "the connection is closed"))?;
+            .map_err(|_| KafkaError::lost(&self.address, api, "the connection is closed"))?;
         Ok(correlation_id)
     }
 

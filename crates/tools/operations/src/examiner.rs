@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use strom_diagnosis::{BalancerObstacle, Facts, Finding, GatewaySummary, Pace, Severity, diagnose, gateways};
 use strom_health::GroupHistory;
 use strom_kafka_client::admin::cluster::{describe_balancer, describe_cluster, describe_quorum};
@@ -94,56 +95,59 @@ impl Examiner {
         &self.clock
     }
 
-    pub async fn examine(&self) -> Examination {
-        let mut state = self.state.lock().await;
-        let mut facts = Facts {
-            now_ms: self.clock.wall().0,
-            ..Facts::default()
-        };
-        let bootstrap = self
-            .options
-            .bootstrap
-            .0
-            .iter()
-            .map(|address| (address.clone(), None));
-        facts.address_faults = addresses::faults(&self.options, bootstrap.collect(), self.answer_max).await;
-        let connections =
-            Connections::without(&facts.address_faults, &self.options, state.connections.take());
-        state.connections = Some(connections.clone());
-        let mut health = Health::default();
-        let all_hang =
-            facts.address_faults.iter().filter(|fault| fault.hangs).count() == self.options.bootstrap.0.len();
-        facts.unreachable = match all_hang {
-            true => Some("no bootstrap server answers".to_owned()),
-            false => {
-                let fetched =
-                    Box::pin(self.fetch(&connections, &mut state.groups, &mut facts, &mut health)).await;
-                fetched.err().map(|error| error.to_string())
+    pub fn examine(&self) -> BoxFuture<'_, Examination> {
+        Box::pin(async move {
+            let mut state = self.state.lock().await;
+            let mut facts = Facts {
+                now_ms: self.clock.wall().0,
+                ..Facts::default()
+            };
+            let bootstrap = self
+                .options
+                .bootstrap
+                .0
+                .iter()
+                .map(|address| (address.clone(), None));
+            facts.address_faults =
+                addresses::faults(&self.options, bootstrap.collect(), self.answer_max).await;
+            let connections =
+                Connections::without(&facts.address_faults, &self.options, state.connections.take());
+            state.connections = Some(connections.clone());
+            let mut health = Health::default();
+            let all_hang = facts.address_faults.iter().filter(|fault| fault.hangs).count()
+                == self.options.bootstrap.0.len();
+            facts.unreachable = match all_hang {
+                true => Some("no bootstrap server answers".to_owned()),
+                false => {
+                    let fetched =
+                        Box::pin(self.fetch(&connections, &mut state.groups, &mut facts, &mut health)).await;
+                    fetched.err().map(|error| error.to_string())
+                }
+            };
+            health.reasons.extend(facts.unreachable.clone());
+            let findings = diagnose(&facts);
+            if health.reasons.is_empty() {
+                let failures = findings
+                    .iter()
+                    .filter(|finding| finding.severity == Severity::Failure);
+                health
+                    .reasons
+                    .extend(failures.map(|finding| finding.cause.clone()));
             }
-        };
-        health.reasons.extend(facts.unreachable.clone());
-        let findings = diagnose(&facts);
-        if health.reasons.is_empty() {
-            let failures = findings
-                .iter()
-                .filter(|finding| finding.severity == Severity::Failure);
-            health
-                .reasons
-                .extend(failures.map(|finding| finding.cause.clone()));
-        }
-        health.healthy = health.reasons.is_empty();
-        Examination {
-            as_of: facts.now_ms,
-            findings,
-            health,
-            gateways: gateways(&facts),
-            paces: facts
-                .groups
-                .iter()
-                .map(|group| (group.progress.group_id.clone(), group.pace()))
-                .collect(),
-            client: connections.metadata.clone(),
-        }
+            health.healthy = health.reasons.is_empty();
+            Examination {
+                as_of: facts.now_ms,
+                findings,
+                health,
+                gateways: gateways(&facts),
+                paces: facts
+                    .groups
+                    .iter()
+                    .map(|group| (group.progress.group_id.clone(), group.pace()))
+                    .collect(),
+                client: connections.metadata.clone(),
+            }
+        })
     }
 
     async fn fetch(

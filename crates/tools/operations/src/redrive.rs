@@ -8,6 +8,7 @@ mod record_reader;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use futures::future::BoxFuture;
 use strom_kafka_client::admin::configs::{Resource, ResourceKind};
 use strom_kafka_client::admin::share_groups::share_positions;
 use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, stored_range};
@@ -39,32 +40,34 @@ pub struct Redrive<'a> {
 
 impl<'a> Redrive<'a> {
     /// Loads the group's progress. Unless this is a preview, it stops other runs for the group.
-    pub async fn start(
+    pub fn start(
         client: &'a Client,
-        options: &RedriveOptions,
+        options: &'a RedriveOptions,
         now: WallMs,
-    ) -> Result<Self, RedriveError> {
-        let (topic, group) = group_settings(client, options).await?;
-        let progress_topic = ProgressTopic::new(&topic, &options.group);
-        let (producer, progress) = if options.execute {
-            progress_topic.create(client).await?;
-            let producer =
-                TransactionalProducer::start(client, format!("strom-redrive-{}", options.group)).await?;
-            (Some(producer), progress_topic.load(client).await?)
-        } else {
-            (None, progress_topic.peek(client).await?)
-        };
-        let mut redrive = Redrive {
-            client,
-            producer,
-            readers: VecDeque::new(),
-            originals: OriginalTopics::new(client),
-            progress_topic,
-            run: Run::new(options, &topic.name, topic.id, group, progress),
-        };
-        redrive.recover(now).await?;
-        redrive.open_partitions(&topic).await?;
-        Ok(redrive)
+    ) -> BoxFuture<'a, Result<Self, RedriveError>> {
+        Box::pin(async move {
+            let (topic, group) = group_settings(client, options).await?;
+            let progress_topic = ProgressTopic::new(&topic, &options.group);
+            let (producer, progress) = if options.execute {
+                progress_topic.create(client).await?;
+                let producer =
+                    TransactionalProducer::start(client, format!("strom-redrive-{}", options.group)).await?;
+                (Some(producer), progress_topic.load(client).await?)
+            } else {
+                (None, progress_topic.peek(client).await?)
+            };
+            let mut redrive = Redrive {
+                client,
+                producer,
+                readers: VecDeque::new(),
+                originals: OriginalTopics::new(client),
+                progress_topic,
+                run: Run::new(options, &topic.name, topic.id, group, progress),
+            };
+            redrive.recover(now).await?;
+            redrive.open_partitions(&topic).await?;
+            Ok(redrive)
+        })
     }
 
     /// Searches for the records that an interrupted step has written.
@@ -105,11 +108,13 @@ impl<'a> Redrive<'a> {
 
     /// Handles the next letters, and returns whether more are left. Do not call it again after an error.
     /// `now` is the timestamp of the records.
-    pub async fn step(&mut self, now: WallMs) -> Result<bool, RedriveError> {
-        let mut step = self.run.begin_step(now);
-        let stop = self.collect(&mut step).await?;
-        self.commit(step, now).await?;
-        stop.map_or(Ok(!self.readers.is_empty()), Err)
+    pub fn step(&mut self, now: WallMs) -> BoxFuture<'_, Result<bool, RedriveError>> {
+        Box::pin(async move {
+            let mut step = self.run.begin_step(now);
+            let stop = self.collect(&mut step).await?;
+            self.commit(step, now).await?;
+            stop.map_or(Ok(!self.readers.is_empty()), Err)
+        })
     }
 
     /// Fills the step. Returns the error for a letter at which the run must stop.

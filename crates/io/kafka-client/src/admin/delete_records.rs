@@ -39,12 +39,17 @@ impl Client {
     /// Deletes the records before these offsets. Can be repeated safely. All topics must exist.
     pub async fn delete_records(&self, before: &Offsets) -> Result<LogStartOffsets, KafkaError> {
         let mut deleted = LogStartOffsets::new();
-        let take = |key, answer| {
+        let mut take = |key, answer| {
             deleted.insert(key, answer);
             Ok(())
         };
-        self.request_from_leaders("deleting records", before, LeaderRequest::DeleteRecords, take)
-            .await?;
+        self.request_from_leaders(
+            "deleting records",
+            before,
+            LeaderRequest::DeleteRecords,
+            &mut take,
+        )
+        .await?;
         Ok(deleted)
     }
 

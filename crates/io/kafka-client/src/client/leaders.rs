@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use strom_types::{ErrorCode, Offset};
 
 use crate::{Client, Deadline, KafkaError, TopicPartition, TopicView};
 
 /// An offset or an error for each partition in a leader's response.
 pub(crate) type LeaderResponse = Vec<(TopicPartition, Result<Offset, KafkaError>)>;
+
+/// Gets the final result of a partition.
+type TakeResult<'a> =
+    dyn FnMut(TopicPartition, Result<Offset, KafkaError>) -> Result<(), KafkaError> + Send + 'a;
 
 /// Groups the partitions by leader. Partitions without a leader are under -1.
 pub(crate) fn by_leader(
@@ -49,49 +53,51 @@ pub(crate) enum LeaderRequest {
 impl Client {
     /// Calls `take` with the final result of every partition. Retriable errors are retried, also with new leaders.
     /// Other failed requests and errors of `take` end the operation. All topics must exist.
-    pub(crate) async fn request_from_leaders(
-        &self,
-        what: &str,
-        wanted: &BTreeMap<TopicPartition, i64>,
+    pub(crate) fn request_from_leaders<'a>(
+        &'a self,
+        what: &'a str,
+        wanted: &'a BTreeMap<TopicPartition, i64>,
         request: LeaderRequest,
-        mut take: impl FnMut(TopicPartition, Result<Offset, KafkaError>) -> Result<(), KafkaError>,
-    ) -> Result<(), KafkaError> {
-        let mut names: Vec<String> = wanted.keys().map(|key| key.topic.to_string()).collect();
-        names.dedup();
-        let mut topics = self.topics(&names).await?;
-        let mut left = wanted.clone();
-        let deadline = self.deadline();
-        let mut retries = self.retries(what, deadline);
-        loop {
-            let by_leader = by_leader(&topics, &left);
-            let calls = by_leader
-                .iter()
-                .map(|(&leader, partitions)| self.request_from_leader(request, leader, partitions, deadline));
-            let mut failure = None;
-            for answers in join_all(calls).await {
-                let answers = match answers {
-                    Err(error) if error.is_retriable() => {
-                        failure = Some(error);
-                        continue;
-                    }
-                    answers => answers?,
-                };
-                for (key, answer) in answers {
-                    match answer {
-                        Err(error) if error.is_retriable() => failure = Some(error),
-                        answer => {
-                            left.remove(&key);
-                            take(key, answer)?;
+        take: &'a mut TakeResult<'a>,
+    ) -> BoxFuture<'a, Result<(), KafkaError>> {
+        Box::pin(async move {
+            let mut names: Vec<String> = wanted.keys().map(|key| key.topic.to_string()).collect();
+            names.dedup();
+            let mut topics = self.topics(&names).await?;
+            let mut left = wanted.clone();
+            let deadline = self.deadline();
+            let mut retries = self.retries(what, deadline);
+            loop {
+                let by_leader = by_leader(&topics, &left);
+                let calls = by_leader.iter().map(|(&leader, partitions)| {
+                    self.request_from_leader(request, leader, partitions, deadline)
+                });
+                let mut failure = None;
+                for answers in join_all(calls).await {
+                    let answers = match answers {
+                        Err(error) if error.is_retriable() => {
+                            failure = Some(error);
+                            continue;
+                        }
+                        answers => answers?,
+                    };
+                    for (key, answer) in answers {
+                        match answer {
+                            Err(error) if error.is_retriable() => failure = Some(error),
+                            answer => {
+                                left.remove(&key);
+                                take(key, answer)?;
+                            }
                         }
                     }
                 }
+                let Some(error) = failure else {
+                    return Ok(());
+                };
+                topics = self.topics(&names).await?;
+                retries.pause(error).await?;
             }
-            let Some(error) = failure else {
-                return Ok(());
-            };
-            topics = self.topics(&names).await?;
-            retries.pause(error).await?;
-        }
+        })
     }
 
     async fn request_from_leader(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use strom_kafka_codec::messages::MetadataResponse;
 use strom_kafka_codec::messages::metadata_response::MetadataResponseTopic;
 use strom_security::acl::{AclFilter, PatternType, ResourceType};
@@ -135,32 +136,34 @@ impl Client {
     }
 
     /// The named topics, in that order; an unknown one is an error.
-    pub async fn topics(&self, names: &[String]) -> Result<Vec<TopicView>, KafkaError> {
-        let deadline = self.deadline();
-        let unknown_until = deadline.within(UNKNOWN_TOPIC_TIMEOUT);
-        let mut retries = self.retries("looking up the topics", deadline);
-        let response = loop {
-            let error = match self.metadata_once(Some(names), deadline).await {
-                Ok(response) => match first_error(&response) {
-                    None => break response,
-                    // By now every server knows all topics, so this one does not exist.
-                    Some(error) if error.is_unknown_topic() && unknown_until.has_passed() => {
-                        return Err(error);
-                    }
-                    Some(error) => error,
-                },
-                Err(error) => error,
+    pub fn topics<'a>(&'a self, names: &'a [String]) -> BoxFuture<'a, Result<Vec<TopicView>, KafkaError>> {
+        Box::pin(async move {
+            let deadline = self.deadline();
+            let unknown_until = deadline.within(UNKNOWN_TOPIC_TIMEOUT);
+            let mut retries = self.retries("looking up the topics", deadline);
+            let response = loop {
+                let error = match self.metadata_once(Some(names), deadline).await {
+                    Ok(response) => match first_error(&response) {
+                        None => break response,
+                        // By now every server knows all topics, so this one does not exist.
+                        Some(error) if error.is_unknown_topic() && unknown_until.has_passed() => {
+                            return Err(error);
+                        }
+                        Some(error) => error,
+                    },
+                    Err(error) => error,
+                };
+                retries.pause(error).await?;
             };
-            retries.pause(error).await?;
-        };
-        let mut found: BTreeMap<&str, TopicView> = BTreeMap::new();
-        for topic in &response.topics {
-            found.insert(topic.name.as_deref().unwrap_or_default(), TopicView::of(topic));
-        }
-        names
-            .iter()
-            .map(|name| found.get(name.as_str()).cloned().ok_or_else(|| missing(name)))
-            .collect()
+            let mut found: BTreeMap<&str, TopicView> = BTreeMap::new();
+            for topic in &response.topics {
+                found.insert(topic.name.as_deref().unwrap_or_default(), TopicView::of(topic));
+            }
+            names
+                .iter()
+                .map(|name| found.get(name.as_str()).cloned().ok_or_else(|| missing(name)))
+                .collect()
+        })
     }
 
     /// The named topics that exist.

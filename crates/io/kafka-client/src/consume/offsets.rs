@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use strom_kafka_codec::messages::list_offsets_response::ListOffsetsPartitionResponse;
@@ -90,12 +90,12 @@ impl Client {
         if wanted.is_empty() {
             return Ok(found);
         }
-        let take = |key, answer: Result<Offset, KafkaError>| {
+        let mut take = |key, answer: Result<Offset, KafkaError>| {
             found.insert(key, answer?);
             Ok(())
         };
         let request = LeaderRequest::ListOffsets { read_committed };
-        self.request_from_leaders("listing offsets", wanted, request, take)
+        self.request_from_leaders("listing offsets", wanted, request, &mut take)
             .await?;
         Ok(found)
     }
@@ -131,15 +131,21 @@ impl Client {
     }
 
     /// Asks all leaders once, and returns the answers of those that reply.
-    async fn available_answers(&self, topics: &[TopicView], timestamp: i64) -> OffsetAnswers {
-        let led = topics.iter().flat_map(TopicView::led_keys);
-        let wanted = led.map(|key| (key, timestamp)).collect();
-        let deadline = self.deadline();
-        let by_leader = by_leader(topics, &wanted);
-        let requests = by_leader
-            .iter()
-            .map(|(&leader, partitions)| self.answers_of(leader, partitions, false, deadline));
-        join_all(requests).await.into_iter().flatten().flatten().collect()
+    fn available_answers<'a>(
+        &'a self,
+        topics: &'a [TopicView],
+        timestamp: i64,
+    ) -> BoxFuture<'a, OffsetAnswers> {
+        Box::pin(async move {
+            let led = topics.iter().flat_map(TopicView::led_keys);
+            let wanted = led.map(|key| (key, timestamp)).collect();
+            let deadline = self.deadline();
+            let by_leader = by_leader(topics, &wanted);
+            let requests = by_leader
+                .iter()
+                .map(|(&leader, partitions)| self.answers_of(leader, partitions, false, deadline));
+            join_all(requests).await.into_iter().flatten().flatten().collect()
+        })
     }
 
     pub(crate) async fn list_at(

@@ -70,10 +70,10 @@ async fn run_steps(
 ) -> Result<RedriveReport, ApiError> {
     let _permit = app.reader_permit().await?;
     let client = session.client.with_own_connections(RUN_TIME);
-    let mut redrive = Box::pin(Redrive::start(&client, &options, app.clock.wall())).await?;
+    let mut redrive = Redrive::start(&client, &options, app.clock.wall()).await?;
     let deadline = Deadline::after(if options.execute { RUN_TIME } else { PREVIEW_TIME });
     let outcome = loop {
-        match Box::pin(redrive.step(app.clock.wall())).await {
+        match redrive.step(app.clock.wall()).await {
             Ok(true) if !deadline.has_passed() => {}
             outcome => break outcome,
         }

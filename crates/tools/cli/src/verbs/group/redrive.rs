@@ -136,12 +136,12 @@ async fn run_steps(
     output: &mut Output,
 ) -> Result<RedriveReport, Error> {
     let now = || WallMs(Timestamp::now().0);
-    let started = Box::pin(Redrive::start(client, options, now())).await;
+    let started = Redrive::start(client, options, now()).await;
     let mut redrive = started.inspect_err(|_| progress.finish())?;
     let mut interrupts = options.execute.then(Interrupts::listen).transpose()?;
     let outcome = loop {
         let before = redrive.records();
-        let has_more = match Box::pin(redrive.step(now())).await {
+        let has_more = match redrive.step(now()).await {
             Ok(has_more) => has_more,
             Err(error) => break Err((error, before)),
         };
