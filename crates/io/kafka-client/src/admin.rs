@@ -1,7 +1,7 @@
 //! Requests that describe and change a cluster, with one or two APIs in each module.
 
 pub mod acls;
-mod backup;
+pub mod backup;
 pub mod cluster;
 pub mod configs;
 mod delete_records;

@@ -1,5 +1,7 @@
 //! ACLs: DescribeAcls, CreateAcls and DeleteAcls.
 
+use std::collections::BTreeSet;
+
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::create_acls_request::AclCreation;
 use strom_kafka_codec::messages::delete_acls_request::DeleteAclsFilter;
@@ -12,7 +14,11 @@ use strom_security::acl::{
 };
 use strom_types::ErrorCode;
 
+use crate::client::topics::error_of;
 use crate::{Client, Deadline, KafkaError, Target};
+
+/// A name, or the end of one, that no ACL is expected to have.
+const UNUSED_NAME: &str = "_any_other_topic";
 
 impl Client {
     /// The ACLs that match the filter, sorted.
@@ -129,6 +135,30 @@ impl Client {
         deleted.dedup();
         Ok(deleted)
     }
+}
+
+/// Fails if ACLs could hide a topic from [`Client::all_topics`], which would leave it out silently.
+pub async fn check_all_topics_visible(client: &Client) -> Result<(), KafkaError> {
+    let filter = AclFilter {
+        resource_type: Some(ResourceType::Topic),
+        ..AclFilter::default()
+    };
+    let acls = match client.describe_acls(&filter).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(()),
+        acls => acls?,
+    };
+    // For each topic, one of these names matches the same ACLs. Servers check the rights before the existence.
+    let names = acls.into_iter().map(|acl| match acl.pattern_type {
+        PatternType::Literal => acl.resource_name,
+        PatternType::Prefixed => acl.resource_name + UNUSED_NAME,
+    });
+    let names = Vec::from_iter(names.chain([UNUSED_NAME.to_owned()]).collect::<BTreeSet<_>>());
+    let response = client
+        .metadata("checking the rights on topics", Some(&names))
+        .await?;
+    let mut errors = response.topics.iter().filter_map(error_of);
+    let hidden = errors.find(|error| error.code() == Some(ErrorCode::TopicAuthorizationFailed));
+    hidden.map_or(Ok(()), Err)
 }
 
 /// For messages: `ALLOW User:alice READ on TOPIC orders`.

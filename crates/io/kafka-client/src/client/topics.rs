@@ -1,13 +1,12 @@
 //! Topics and their partitions, from metadata responses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use strom_kafka_codec::messages::MetadataResponse;
 use strom_kafka_codec::messages::metadata_response::MetadataResponseTopic;
-use strom_security::acl::{AclFilter, PatternType, ResourceType};
 use strom_types::{ErrorCode, TopicPartition};
 use uuid::Uuid;
 
@@ -15,8 +14,6 @@ use crate::{Client, KafkaError};
 
 /// How long to retry an unknown topic. A new topic may take a moment until all servers know it.
 const UNKNOWN_TOPIC_TIMEOUT: Duration = Duration::from_secs(1);
-/// A name, or the end of one, that no ACL is expected to have.
-const UNUSED_NAME: &str = "_any_other_topic";
 
 /// A partition's leader and replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,13 +76,17 @@ fn first_error(response: &MetadataResponse) -> Option<KafkaError> {
     response.topics.iter().find_map(error_of)
 }
 
-fn error_of(topic: &MetadataResponseTopic) -> Option<KafkaError> {
+pub(crate) fn error_of(topic: &MetadataResponseTopic) -> Option<KafkaError> {
     let name = topic.name.as_deref().unwrap_or_default();
     KafkaError::from_code(format!("topic {name}"), topic.error_code, None)
 }
 
 impl Client {
-    async fn metadata(&self, what: &str, topics: Option<&[String]>) -> Result<MetadataResponse, KafkaError> {
+    pub(crate) async fn metadata(
+        &self,
+        what: &str,
+        topics: Option<&[String]>,
+    ) -> Result<MetadataResponse, KafkaError> {
         let deadline = self.deadline();
         let mut retries = self.retries(what, deadline);
         loop {
@@ -109,30 +110,6 @@ impl Client {
         let mut topics: Vec<TopicView> = response.topics.iter().map(TopicView::of).collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
-    }
-
-    /// Fails if ACLs could hide a topic from [`all_topics`](Self::all_topics), which would leave it out silently.
-    pub async fn check_all_topics_visible(&self) -> Result<(), KafkaError> {
-        let filter = AclFilter {
-            resource_type: Some(ResourceType::Topic),
-            ..AclFilter::default()
-        };
-        let acls = match self.describe_acls(&filter).await {
-            Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(()),
-            acls => acls?,
-        };
-        // For each topic, one of these names matches the same ACLs. Servers check the rights before the existence.
-        let names = acls.into_iter().map(|acl| match acl.pattern_type {
-            PatternType::Literal => acl.resource_name,
-            PatternType::Prefixed => acl.resource_name + UNUSED_NAME,
-        });
-        let names = Vec::from_iter(names.chain([UNUSED_NAME.to_owned()]).collect::<BTreeSet<_>>());
-        let response = self
-            .metadata("checking the rights on topics", Some(&names))
-            .await?;
-        let mut errors = response.topics.iter().filter_map(error_of);
-        let hidden = errors.find(|error| error.code() == Some(ErrorCode::TopicAuthorizationFailed));
-        hidden.map_or(Ok(()), Err)
     }
 
     /// The named topics, in that order; an unknown one is an error.

@@ -11,6 +11,7 @@ use strom_types::ErrorCode;
 
 use super::fake_broker::FakeBroker;
 use super::security;
+use crate::kafka::admin::acls::check_all_topics_visible;
 use crate::kafka::admin::cluster::eligible_leaders;
 use crate::kafka::{Client, ClientSecurity, Options, TopicPartition};
 
@@ -47,7 +48,7 @@ async fn a_topic_that_any_acl_hides_is_noticed() {
             _ => call.basics(&[]),
         })
         .await;
-        let error = client_of(&broker).check_all_topics_visible().await.err();
+        let error = check_all_topics_visible(&client_of(&broker)).await.err();
         let expected = is_noticed.then_some(Some(ErrorCode::TopicAuthorizationFailed));
         assert_eq!(error.map(|error| error.code()), expected);
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
+use strom_kafka_client::admin::backup::describe_backup;
 use strom_kafka_codec::messages::DescribeBackupResponse;
 
 use crate::app::App;
@@ -74,7 +75,7 @@ pub(super) async fn times(State(app): State<Arc<App>>, user: User) -> Result<Jso
     let reports = match app.config.gateways.fetch::<Report>(ReportKind::Backup).await {
         Ok(reports) => reports,
         Err(error) => {
-            let backup = user.session.backup_client.describe_backup(None).await?;
+            let backup = describe_backup(&user.session.backup_client, None).await?;
             return backup.map(|backup| Json(backup.into())).ok_or(error);
         }
     };

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use strom_kafka_client::admin::acls::check_all_topics_visible;
 use strom_kafka_client::admin::cluster::{describe_cluster, describe_quorum, eligible_leaders};
 use strom_kafka_client::{Client, KafkaError};
 use strom_operations::brokers::active_brokers;
@@ -85,7 +86,7 @@ pub(super) async fn disks(kafka: &Client) -> Result<BTreeMap<i32, Disk>, KafkaEr
 pub(super) async fn replicas(kafka: &Client) -> Result<Replicas, KafkaError> {
     // A gateway that cannot reach the controllers answers all other requests from outdated metadata.
     describe_quorum(kafka).await?;
-    kafka.check_all_topics_visible().await?;
+    check_all_topics_visible(kafka).await?;
     let brokers = describe_cluster(kafka).await?.brokers;
     let topics = kafka.all_topics().await?;
     let min_isr = Health::fetch_min_isr(kafka, &topics).await?.into_iter();

@@ -10,6 +10,7 @@ use strom_kafka_codec::messages::describe_backup_response as response;
 use crate::datetime::rfc3339;
 use crate::exit::Error;
 use crate::kafka::Client;
+use crate::kafka::admin::backup::describe_backup;
 use crate::output::{Block, Output, View, human_duration};
 
 #[derive(Serialize)]
@@ -104,7 +105,7 @@ impl View for RestorableTimes {
 }
 
 pub(super) async fn of_cluster(client: &Client, output: &mut Output) -> Result<(), Error> {
-    match client.describe_backup(None).await? {
+    match describe_backup(client, None).await? {
         Some(backup) => show(&backup, output),
         None => Err(Error::failed(
             "this cluster cannot describe its backup: it runs Strom 0.3 or older, or is not Strom",

@@ -7,6 +7,7 @@ use crate::args::TopicNames;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::Client;
+use crate::kafka::admin::backup::describe_backup;
 use crate::kafka::admin::topic_changes::delete_topic;
 use crate::output::Output;
 
@@ -52,7 +53,7 @@ pub(super) async fn run(args: &DeleteArgs, client: &Client, output: &mut Output)
 
 /// Whether the cluster's backup has all these topics. False if that is unknown.
 async fn are_backed_up(names: &[String], client: &Client) -> bool {
-    let Ok(Some(backup)) = client.describe_backup(None).await else {
+    let Ok(Some(backup)) = describe_backup(client, None).await else {
         return false;
     };
     if !backup.is_enabled || backup.restore_points == 0 || names.iter().any(|name| is_internal_topic(name)) {

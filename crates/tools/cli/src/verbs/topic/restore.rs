@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::args::{KeyValue, NoConfirmation, TimeSpan};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
+use crate::kafka::admin::backup::describe_backup;
 use crate::kafka::admin::topic_changes::{NewTopic, create_topic};
 use crate::kafka::{Client, KafkaError, TopicView};
 use crate::output::{Block, Output, View};
@@ -136,7 +137,7 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
 /// after the deletion. `may_exist` is false if a topic with the name can only be the restored one.
 async fn note_namesakes(topic: &str, may_exist: bool, client: &Client, output: &mut Output) {
     // This is only a hint, and needs another permission.
-    let Ok(Some(backup)) = client.describe_backup(Some(topic)).await else {
+    let Ok(Some(backup)) = describe_backup(client, Some(topic)).await else {
         return;
     };
     let deleted = backup.deleted_topics.iter().take(NAMESAKES_MAX);
