@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::State;
 use serde::Deserialize;
 use strom_kafka_client::Deadline;
-use strom_kafka_client::redrive::{LetterPositions, Redrive, RedriveError, RedriveOptions, RedriveReport};
+use strom_operations::redrive::{LetterPositions, Redrive, RedriveError, RedriveOptions, RedriveReport};
 use strom_tasks::join;
 
 use crate::app::App;
@@ -70,10 +70,10 @@ async fn run_steps(
 ) -> Result<RedriveReport, ApiError> {
     let _permit = app.reader_permit().await?;
     let client = session.client.with_own_connections(RUN_TIME);
-    let mut redrive = Box::pin(Redrive::start(&client, &options, app.clock.wall())).await?;
+    let mut redrive = Redrive::start(&client, &options, app.clock.wall()).await?;
     let deadline = Deadline::after(if options.execute { RUN_TIME } else { PREVIEW_TIME });
     let outcome = loop {
-        match Box::pin(redrive.step(app.clock.wall())).await {
+        match redrive.step(app.clock.wall()).await {
             Ok(true) if !deadline.has_passed() => {}
             outcome => break outcome,
         }

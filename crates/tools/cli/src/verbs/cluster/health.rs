@@ -3,12 +3,13 @@
 use clap::Args;
 use serde::Serialize;
 use strom_diagnosis::{Finding, GatewaySummary};
-use strom_examiner::{Examination, Examiner};
+use strom_operations::examiner::{Examination, Examiner};
+use strom_operations::health::ClusterHealth;
 
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
-use crate::kafka::cluster::{BalancerStatus, ClusterHealth};
+use crate::kafka::admin::cluster::BalancerStatus;
 use crate::output::{Block, Output, View, finding_blocks, human_bytes, human_duration, or_dash};
 
 /// Check whether the cluster is healthy; if not, show the reasons and exit with code 3
@@ -176,7 +177,7 @@ fn show(health: &HealthReport, watching: bool, output: &mut Output) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::cluster::BalancerObstacle;
+    use crate::kafka::admin::cluster::BalancerObstacle;
 
     #[test]
     fn the_balancer_has_a_line_and_each_obstacle_another() {
