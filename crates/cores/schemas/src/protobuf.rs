@@ -1,14 +1,26 @@
 //! Converts Protobuf messages to JSON and back, with the source text of their `.proto` files.
 
 mod common_types;
+mod constants;
+mod cursor;
+mod descriptor_reader;
+mod descriptor_writer;
 mod editions;
 mod encoder;
+mod imports;
 mod json;
+mod linker;
+mod literals;
 mod options;
+mod parser;
+mod payload;
+mod syntax;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod types;
 mod valid;
+mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 

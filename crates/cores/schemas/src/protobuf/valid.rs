@@ -5,31 +5,19 @@
 
 mod canonical;
 mod compatibility;
-mod constants;
-mod cursor;
-mod descriptor_reader;
-mod descriptor_writer;
-mod imports;
-mod linker;
-mod literals;
 mod normalize;
-mod parser;
-mod payload;
 mod printer;
-mod syntax;
 #[cfg(test)]
 mod tests;
-mod types;
-mod wire;
 
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD, Engine};
 
 use self::compatibility::ComparedSchema;
-use self::imports::STANDARD_OPTIONS;
 use self::printer::print;
-use self::syntax::{ImportKind, ProtoFile};
-use self::types::{MessageType, NameBudget, TypeTable};
-use super::take_index_path;
+use super::imports::STANDARD_OPTIONS;
+use super::syntax::{ImportKind, ProtoFile};
+use super::types::{MessageType, NameBudget, TypeTable};
+use super::{descriptor_reader, descriptor_writer, imports, linker, parser, payload, take_index_path};
 use crate::definition::Source;
 use crate::encode_error::EncodeError;
 use crate::fingerprint::{Fingerprint, FingerprintBuilder};

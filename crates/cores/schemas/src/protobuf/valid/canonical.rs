@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::prost_types::field_descriptor_proto::Label;
 
-use super::constants::{ConstantDecoder, decode_scalar, encode_scalar, options_type};
-use super::syntax::{
+use crate::protobuf::constants::{ConstantDecoder, decode_scalar, encode_scalar, options_type};
+use crate::protobuf::syntax::{
     Constant, Definitions, ExtensionRanges, Field, Message, ProtoFile, ProtoOption, Reservation, SCALARS,
     Syntax, extension_name, meaning,
 };
-use super::types::{FieldType, NameBudget, TypeTable};
-use super::wire::WireValue;
+use crate::protobuf::types::{FieldType, NameBudget, TypeTable};
+use crate::protobuf::wire::WireValue;
 
 /// `file` must be linked.
 pub(super) fn canonicalize(

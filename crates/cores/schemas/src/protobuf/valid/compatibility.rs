@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
-use super::syntax::{LABELS, keyword};
-use super::types::{FieldType, MessageType, TypeTable};
 use crate::incompatibility::{ComparisonBudget, ENTRY_UNITS, Incompatibility, REASONS_MAX, TooComplex};
+use crate::protobuf::syntax::{LABELS, keyword};
+use crate::protobuf::types::{FieldType, MessageType, TypeTable};
 
 /// The name of a rule, and its description.
 type Rule = (&'static str, &'static str);

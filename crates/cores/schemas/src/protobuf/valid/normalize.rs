@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::prost_types::field_descriptor_proto::Label;
 
-use super::syntax::{Definitions, Field, Message, ProtoFile};
+use crate::protobuf::syntax::{Definitions, Field, Message, ProtoFile};
 
 /// Replaces only the entry types that no other message follows. `file` must be linked.
 pub(super) fn with_same_indexes(mut file: ProtoFile) -> ProtoFile {

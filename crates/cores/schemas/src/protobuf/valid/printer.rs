@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use super::literals::escape;
-use super::syntax::{
+use crate::protobuf::literals::escape;
+use crate::protobuf::syntax::{
     Constant, Definitions, EDITIONS, ENUM_NUMBERS, Enum, FIELD_NUMBERS, Field, IMPORT_KINDS, LABELS, Message,
     MethodMessage, Oneof, ProtoFile, ProtoOption, Reservation, Service, Syntax, VISIBILITIES, extension_name,
     keyword,

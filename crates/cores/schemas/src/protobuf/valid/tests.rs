@@ -5,6 +5,7 @@ mod forms;
 mod records;
 
 use super::*;
+use crate::protobuf::wire;
 
 /// The last text is the schema. The others are named `1.proto`, `2.proto` and so on.
 fn parse_all(texts: &[&str]) -> Result<ValidProtobuf, String> {

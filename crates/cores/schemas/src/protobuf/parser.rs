@@ -10,7 +10,7 @@ use super::syntax::{
     IMPORT_KINDS, Import, ImportKind, LABELS, Message, Method, MethodMessage, Oneof, ProtoFile, Reservation,
     Service, Syntax, VISIBILITIES, is_map_key, meaning,
 };
-use crate::protobuf::tokens::is_identifier;
+use super::tokens::is_identifier;
 
 pub(super) fn parse(text: &str) -> Result<ProtoFile, String> {
     let mut cursor = TokenCursor::new(text);

@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use prost_reflect::DescriptorPool;
 
+use super::common_types;
 use super::syntax::{ImportKind, ProtoFile};
 use super::types::{NameBudget, TypeTable};
 use super::{descriptor_reader, linker, parser};
-use crate::protobuf::common_types;
 
 const DESCRIPTOR_PATH: &str = "google/protobuf/descriptor.proto";
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
-use crate::protobuf::NESTING_MAX;
+use super::NESTING_MAX;
 
 pub(super) const FIELD_NUMBERS: RangeInclusive<i64> = 1..=(1 << 29) - 1;
 pub(super) const ENUM_NUMBERS: RangeInclusive<i64> = -(1 << 31)..=(1 << 31) - 1;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
-use crate::protobuf::editions::Features;
+use super::editions::Features;
 
 #[derive(Debug, Default)]
 pub(super) struct TypeTable {

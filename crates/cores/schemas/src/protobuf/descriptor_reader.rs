@@ -14,9 +14,9 @@ use super::syntax::{
     Import, ImportKind, Line, Message, Method, MethodMessage, Oneof, ProtoFile, ProtoOption, Reservation,
     SCALARS, Service, Syntax, keyword,
 };
+use super::tokens::is_identifier;
 use super::types::{NameBudget, TypeTable};
 use super::wire::{WireValue, take_field};
-use crate::protobuf::tokens::is_identifier;
 
 /// `types` defines the options.
 pub(super) fn read(bytes: &[u8], types: &TypeTable, budget: &mut NameBudget) -> Result<ProtoFile, String> {

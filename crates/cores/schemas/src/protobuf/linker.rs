@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
+use super::editions::Features;
 use super::syntax::{
     Constant, Definitions, Enum, Field, Line, Message, ProtoFile, ProtoOption, SCALARS, Service, Syntax,
     is_enabled, meaning,
 };
 use super::types::{EnumType, FieldType, MessageType, NameBudget, TypeTable};
-use crate::protobuf::editions::Features;
 
 /// `imports` have their paths. The definitions of later files replace those of earlier ones.
 pub(super) fn link(

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use super::literals::{parse_integer, parse_real, unescape};
 use super::syntax::{Constant, Line, ProtoOption, meaning};
-use crate::protobuf::tokens::{is_identifier, is_number, take_token};
+use super::tokens::{is_identifier, is_number, take_token};
 
 pub(super) struct TokenCursor<'a> {
     /// The next token. Empty at the end.
