@@ -16,6 +16,7 @@ mod protobuf;
 mod schema;
 mod schema_id;
 mod self_describing;
+mod strictness;
 #[cfg(test)]
 mod tests;
 mod valid_schema;

@@ -5,41 +5,38 @@ mod constants;
 mod cursor;
 mod descriptor_reader;
 mod descriptor_writer;
-mod editions;
 mod encoder;
 mod imports;
 mod json;
 mod linker;
 mod literals;
-mod options;
 mod parser;
 mod payload;
+mod pool;
+mod sources;
 mod syntax;
 #[cfg(test)]
 mod tests;
-mod tokens;
 mod types;
 mod valid;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use prost_reflect::prost::Message;
-use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
 use serde_json::Value;
 use strom_records::{put_varlong, take_varlong};
 
-use self::editions::{as_proto2, as_proto3_text, decode_with_features};
 use self::json::Writer;
-use self::options::without_options;
+use self::syntax::{Definitions, ProtoFile};
+use self::types::{NameBudget, TypeTable};
 pub use self::valid::ValidProtobuf;
 use super::definition::Source;
 use super::encode_error::EncodeError;
 use super::message::DecodeError;
 use super::schema_id::REGISTRY_HEADER_LEN;
 use crate::exact_json::ExactJson;
+use crate::strictness::Strictness::Lenient;
 
 const FILES_MAX: usize = 200;
 /// Maximum nesting of message types, and of the values of options.
@@ -48,6 +45,7 @@ const NESTING_MAX: usize = 64;
 #[derive(Debug)]
 pub struct ProtobufSchema {
     pool: DescriptorPool,
+    types: Box<TypeTable>,
     /// Full names of the schema's messages by their index path: the index of the outer message, then of the one inside
     /// it, and so on.
     messages: BTreeMap<Vec<i64>, String>,
@@ -58,28 +56,27 @@ pub struct ProtobufSchema {
 impl ProtobufSchema {
     /// The last source is the schema itself. The others are its imports.
     pub(super) fn parse(sources: &[Source]) -> Result<Self, String> {
-        let mut files = Vec::new();
-        let mut messages = BTreeMap::new();
+        let (root, references) = sources.split_last().ok_or("the schema is missing")?;
+        let budget = &mut NameBudget::new();
+        let references = sources::read_references(references, Lenient, budget)?;
+        let mut root = sources::read(root, Lenient, budget)?;
         let mut message_types = Vec::new();
-        for source in sources {
-            let (file, is_compiled) = file(source)?;
-            messages.clear();
-            add_messages(
-                &mut messages,
-                &file.message_type,
-                &[],
-                file.package(),
-                is_compiled,
-            );
-            message_types.extend(messages.values().cloned());
-            files.push(file);
+        for file in references.iter().map(|(_, file)| file).chain([&root]) {
+            message_types.extend(indexed_messages(file, budget)?.into_values());
         }
-        add_missing(&mut files)?;
-        let mut pool = DescriptorPool::new();
-        pool.add_file_descriptor_protos(files.into_iter().map(without_options))
-            .map_err(|error| error.to_string())?;
+        let mut imports = imports::with_built_in(references, &root, Lenient)?;
+        check_file_count(&imports, &root)?;
+        let messages = indexed_messages(sources::reexported(&root, &imports).unwrap_or(&root), budget)?;
+        for file in imports.iter_mut().map(|(_, file)| file).chain([&mut root]) {
+            // Messages do not need these, and their types may be in a missing import.
+            file.services.clear();
+            remove_extensions(&mut file.definitions);
+        }
+        let types = sources::link(&mut imports, &mut root, budget)?;
+        let files: Vec<_> = imports.into_iter().map(|(_, file)| file).chain([root]).collect();
         Ok(ProtobufSchema {
-            pool,
+            pool: pool::build(&files, &types)?,
+            types: Box::new(types),
             messages,
             message_types,
         })
@@ -113,10 +110,13 @@ impl ProtobufSchema {
         decode(descriptor, rest, &[])
     }
 
-    /// Encodes JSON in Protobuf's standard mapping.
+    /// Encodes JSON in Protobuf's standard mapping, and checks the result as the gateway does.
     pub(super) fn encode(&self, json: &ExactJson, name: Option<&str>) -> Result<Vec<u8>, EncodeError> {
         let descriptor = self.message_type(name).ok_or_else(|| unknown_type(name))?;
-        encoder::encode_message(&descriptor, json, 0)
+        let encoded = encoder::encode_message(&descriptor, json, 0)?;
+        let message = self.types.message(&format!(".{}", descriptor.full_name()));
+        payload::validate(&self.types, message.ok_or_else(|| unknown_type(name))?, &encoded)?;
+        Ok(encoded)
     }
 
     /// The index path that serializers for registries write before a message of this type.
@@ -179,83 +179,38 @@ fn take_index_path<'a>(rest: &mut &'a [u8]) -> Option<impl Iterator<Item = i64> 
     Some((0..depth.max(1)).map_while(move |_| take_varlong(&mut places).ok()))
 }
 
-/// Parses a schema. Some serializers register compiled schemas in base64 instead of text, and registries return them
-/// unchanged.
-fn file(source: &Source) -> Result<(FileDescriptorProto, bool), String> {
-    let edition = as_proto3_text(source.content());
-    let error = match protox_parse::parse(&source.name, edition.as_deref().unwrap_or(source.content())) {
-        Ok(file) if edition.is_some() => return Ok((as_proto2(file), false)),
-        Ok(file) => return Ok((file, false)),
-        Err(error) => error.to_string(),
-    };
-    let compiled = BASE64_STANDARD.decode(source.content()).ok();
-    let file = compiled.and_then(|bytes| {
-        let file = FileDescriptorProto::decode(bytes.as_slice()).ok()?;
-        match file.syntax() {
-            "editions" => decode_with_features(&bytes).map(as_proto2),
-            _ => Some(file),
-        }
-    });
-    let named = |file| FileDescriptorProto {
-        name: Some(source.name.clone()),
-        ..file
-    };
-    file.map(|file| (named(file), true)).ok_or(error)
-}
-
-fn add_messages(
-    found: &mut BTreeMap<Vec<i64>, String>,
-    messages: &[DescriptorProto],
-    outer: &[i64],
-    scope: &str,
-    is_compiled: bool,
-) {
-    // The parser adds a message for each `map<…>` field. These do not count, except in compiled schemas.
-    let is_written = |message: &&DescriptorProto| {
-        let is_entry = message
-            .options
-            .as_ref()
-            .is_some_and(|options| options.map_entry());
-        is_compiled || !is_entry
-    };
-    for (place, message) in (0..).zip(messages.iter().filter(is_written)) {
-        let places = [outer, &[place]].concat();
-        let name = match scope.is_empty() {
-            true => message.name().to_owned(),
-            false => format!("{scope}.{}", message.name()),
-        };
-        add_messages(found, &message.nested_type, &places, &name, is_compiled);
-        found.insert(places, name);
-    }
-}
-
-/// Adds missing imports. Registries have some files built in. Other missing files are replaced by empty ones, because
-/// schemas often only use options from them.
-fn add_missing(files: &mut Vec<FileDescriptorProto>) -> Result<(), String> {
-    let well_known = DescriptorPool::global();
-    let mut names: BTreeSet<String> = files.iter().map(|file| file.name().to_owned()).collect();
-    let mut at = 0;
-    while let Some(file) = files.get(at) {
-        let imported = file.dependency.iter();
-        let missing: Vec<String> = imported
-            .filter(|name| names.insert((*name).clone()))
-            .cloned()
-            .collect();
-        for name in missing {
-            let file = well_known.get_file_by_name(&name);
-            let file = file.map(|file| file.file_descriptor_proto().clone());
-            files.push(
-                file.or_else(|| common_types::file(&name))
-                    .unwrap_or_else(|| FileDescriptorProto {
-                        name: Some(name),
-                        ..FileDescriptorProto::default()
-                    }),
+/// The full names of a file's messages by their index path.
+fn indexed_messages(file: &ProtoFile, budget: &mut NameBudget) -> Result<BTreeMap<Vec<i64>, String>, String> {
+    let mut found = BTreeMap::new();
+    let mut open = vec![(Vec::new(), file.scope(), &file.definitions)];
+    while let Some((outer, scope, definitions)) = open.pop() {
+        for (index, message) in (0..).zip(&definitions.messages) {
+            let (path, name) = (
+                [outer.as_slice(), &[index]].concat(),
+                budget.join(&scope, &message.name)?,
             );
-        }
-        at += 1;
-        if files.len() > FILES_MAX {
-            return Err(format!("the schema imports more than {FILES_MAX} files"));
+            found.insert(path.clone(), name.trim_start_matches('.').to_owned());
+            open.push((path, name, &message.nested));
         }
     }
-    Ok(())
+    Ok(found)
+}
+
+/// Missing files count too.
+fn check_file_count(imports: &[(String, ProtoFile)], root: &ProtoFile) -> Result<(), String> {
+    let mut paths: BTreeSet<&String> = imports.iter().map(|(path, _)| path).collect();
+    for file in imports.iter().map(|(_, file)| file).chain([root]) {
+        paths.extend(file.imports.iter().map(|import| &import.path));
+    }
+    match paths.len().max(imports.len()) <= FILES_MAX {
+        true => Ok(()),
+        false => Err(format!("the schema imports more than {FILES_MAX} files")),
+    }
+}
+
+fn remove_extensions(definitions: &mut Definitions) {
+    definitions.extensions.clear();
+    for message in &mut definitions.messages {
+        remove_extensions(&mut message.nested);
+    }
 }

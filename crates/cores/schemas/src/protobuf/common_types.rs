@@ -1,7 +1,5 @@
 //! Files that are built into Confluent's registry and serializers. Schemas can import them without registering them.
 
-use prost_reflect::prost_types::FileDescriptorProto;
-
 /// The path of a file, and its definitions.
 const FILES: [(&str, &str); 21] = [
     (
@@ -108,11 +106,6 @@ const FILES: [(&str, &str); 21] = [
     ),
 ];
 
-/// The built-in file at `path`.
-pub(super) fn file(path: &str) -> Option<FileDescriptorProto> {
-    protox_parse::parse(path, &text(path)?).ok()
-}
-
 /// The text of the built-in file at `path`.
 pub(super) fn text(path: &str) -> Option<String> {
     let (_, definitions) = FILES.iter().find(|(known, _)| *known == path)?;
@@ -124,13 +117,15 @@ pub(super) fn text(path: &str) -> Option<String> {
 mod tests {
     use super::super::tests::schema;
     use super::*;
+    use crate::protobuf::parser::parse;
+    use crate::strictness::Strictness;
 
     #[test]
     fn all_files_can_be_imported_together() {
         let imports: String = FILES
             .iter()
             .map(|(path, _)| {
-                assert!(file(path).is_some(), "{path}");
+                assert!(parse(&text(path).unwrap(), Strictness::Strict).is_ok(), "{path}");
                 format!("import \"{path}\";")
             })
             .collect();

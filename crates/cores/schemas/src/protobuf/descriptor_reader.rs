@@ -8,23 +8,30 @@ use std::ops::RangeInclusive;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
 use super::constants::{ConstantDecoder, MALFORMED, options_type};
+use super::cursor::is_identifier;
 use super::literals::{parse_real, unescape};
 use super::syntax::{
     Constant, Definitions, EDITIONS, ENUM_NUMBERS, Enum, EnumValue, ExtensionRanges, FIELD_NUMBERS, Field,
     Import, ImportKind, Line, Message, Method, MethodMessage, Oneof, ProtoFile, ProtoOption, Reservation,
     SCALARS, Service, Syntax, keyword,
 };
-use super::tokens::is_identifier;
 use super::types::{NameBudget, TypeTable};
 use super::wire::{WireValue, take_field};
+use crate::strictness::Strictness;
 
 /// `types` defines the options.
-pub(super) fn read(bytes: &[u8], types: &TypeTable, budget: &mut NameBudget) -> Result<ProtoFile, String> {
+pub(super) fn read(
+    bytes: &[u8],
+    types: &TypeTable,
+    strictness: Strictness,
+    budget: &mut NameBudget,
+) -> Result<ProtoFile, String> {
+    let is_supported = |edition| strictness == Strictness::Lenient || keyword(&EDITIONS, &edition).is_some();
     let file = DescriptorFields::parse(bytes)?;
     let syntax = match (file.text(12)?.unwrap_or_default(), file.integer(14)) {
         ("" | "proto2", _) => Syntax::Unspecified,
         ("proto3", _) => Syntax::Proto3,
-        ("editions", Some(edition)) if keyword(&EDITIONS, &edition).is_some() => Syntax::Edition(edition),
+        ("editions", Some(edition)) if is_supported(edition) => Syntax::Edition(edition),
         _ => return Err("the syntax or edition of the descriptor is not supported".to_owned()),
     };
     let mut reader = DescriptorReader {

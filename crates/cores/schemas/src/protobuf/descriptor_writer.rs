@@ -13,7 +13,7 @@ use super::syntax::{
 use super::types::TypeTable;
 use super::wire::WireMessage;
 
-/// `file` must be canonical.
+/// `file` must be linked. Custom options are only found by their full names, which a canonical file has.
 pub(super) fn write(file: &ProtoFile, types: &TypeTable) -> WireMessage {
     let writer = DescriptorWriter {
         types,

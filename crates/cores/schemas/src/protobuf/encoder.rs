@@ -14,7 +14,7 @@ use serde_json::Value;
 use strom_records::put_varlong;
 
 use super::json::{NULL_VALUE, WRAPPERS};
-use super::options::{has_presence, map_fields};
+use super::pool::{has_presence, map_fields};
 use crate::decimal::{Decimal, parse_float};
 use crate::encode_error::EncodeError;
 use crate::exact_json::ExactJson;

@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use prost_reflect::DescriptorPool;
 
-use super::common_types;
 use super::syntax::{ImportKind, ProtoFile};
 use super::types::{NameBudget, TypeTable};
-use super::{descriptor_reader, linker, parser};
+use super::{common_types, descriptor_reader, linker, parser};
+use crate::strictness::Strictness;
 
 const DESCRIPTOR_PATH: &str = "google/protobuf/descriptor.proto";
 
@@ -30,7 +30,10 @@ const FEATURE_SET: &str = "message FeatureSet {
 /// Defines Protobuf's and Confluent's options.
 pub(super) static STANDARD_OPTIONS: LazyLock<TypeTable> = LazyLock::new(|| {
     let paths = [DESCRIPTOR_PATH, "confluent/meta.proto"];
-    let mut files: Vec<_> = paths.into_iter().filter_map(built_in).collect();
+    let mut files: Vec<_> = paths
+        .into_iter()
+        .filter_map(|path| built_in(path, &TypeTable::default()))
+        .collect();
     linker::link(&mut files, &mut ProtoFile::default(), &mut NameBudget::new()).unwrap_or_default()
 });
 
@@ -38,7 +41,13 @@ pub(super) static STANDARD_OPTIONS: LazyLock<TypeTable> = LazyLock::new(|| {
 pub(super) fn with_built_in(
     references: Vec<(String, ProtoFile)>,
     root: &ProtoFile,
+    strictness: Strictness,
 ) -> Result<Vec<(String, ProtoFile)>, String> {
+    // The tools need the option `map_entry` of `google.protobuf.Struct` to show it as an object.
+    let options = match strictness {
+        Strictness::Strict => &TypeTable::default(),
+        Strictness::Lenient => &*STANDARD_OPTIONS,
+    };
     let imports = references
         .iter()
         .map(|(_, file)| file)
@@ -51,7 +60,7 @@ pub(super) fn with_built_in(
     let (mut open, mut files) = (Vec::from_iter(imported.into_iter().cloned()), Vec::new());
     while let Some(path) = open.pop() {
         if !known.contains(&path)
-            && let Some((path, file)) = built_in(&path)
+            && let Some((path, file)) = built_in(&path, options)
         {
             open.extend(file.imports.iter().map(|import| import.path.clone()));
             known.insert(path.clone());
@@ -63,7 +72,9 @@ pub(super) fn with_built_in(
         .imports
         .iter()
         .filter(|import| import.kind != ImportKind::Option);
-    if !has_misnamed_reference && let Some(missing) = needed.find(|import| !known.contains(&import.path)) {
+    // Other registries have more files built in. Schemas often use only options from them.
+    let needs_all = strictness == Strictness::Strict && !has_misnamed_reference;
+    if needs_all && let Some(missing) = needed.find(|import| !known.contains(&import.path)) {
         let path = &missing.path;
         return Err(missing.line.error(format_args!(
             "the import \"{path:.200}\" is neither a reference nor built in"
@@ -73,11 +84,13 @@ pub(super) fn with_built_in(
     Ok(files)
 }
 
-fn built_in(path: &str) -> Option<(String, ProtoFile)> {
+/// `options` defines the options that are read from compiled files.
+fn built_in(path: &str, options: &TypeTable) -> Option<(String, ProtoFile)> {
     let mut file = match DescriptorPool::global().get_file_by_name(path) {
         Some(file) => descriptor_reader::read(
             &file.encode_to_vec(),
-            &TypeTable::default(),
+            options,
+            Strictness::Strict,
             &mut NameBudget::new(),
         )
         .ok()?,
@@ -85,12 +98,17 @@ fn built_in(path: &str) -> Option<(String, ProtoFile)> {
         None if path.starts_with("google/protobuf/") && path.ends_with("_features.proto") => {
             ProtoFile::default()
         }
-        None => parser::parse(&common_types::text(path)?).ok()?,
+        None => parser::parse(&common_types::text(path)?, Strictness::Strict).ok()?,
     };
     if path == DESCRIPTOR_PATH {
         let messages = &mut file.definitions.messages;
         messages.retain(|message| message.name != "FeatureSet");
-        messages.extend(parser::parse(FEATURE_SET).ok()?.definitions.messages);
+        messages.extend(
+            parser::parse(FEATURE_SET, Strictness::Strict)
+                .ok()?
+                .definitions
+                .messages,
+        );
     }
     Some((path.to_owned(), file))
 }

@@ -8,7 +8,7 @@ use prost_reflect::prost_types::{Duration, Timestamp};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, ReflectMessage, Value as Protobuf};
 use serde_json::{Map, Value};
 
-use super::options::{has_presence, map_fields};
+use super::pool::{has_presence, map_fields};
 use crate::decode_budget::{DecodeBudget, double, single};
 
 /// The mapping supports times in the years 1 to 9999, and durations of the same length.

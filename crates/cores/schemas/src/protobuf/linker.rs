@@ -6,12 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
-use super::editions::Features;
 use super::syntax::{
     Constant, Definitions, Enum, Field, Line, Message, ProtoFile, ProtoOption, SCALARS, Service, Syntax,
     is_enabled, meaning,
 };
-use super::types::{EnumType, FieldType, MessageType, NameBudget, TypeTable};
+use super::types::{EnumType, Features, FieldType, MessageType, NameBudget, TypeTable};
 
 /// `imports` have their paths. The definitions of later files replace those of earlier ones.
 pub(super) fn link(
@@ -68,7 +67,9 @@ impl Linker<'_> {
         let scope = file.scope();
         self.package_len = scope.len();
         let features = match file.syntax {
-            Syntax::Unspecified | Syntax::Proto2 => Features::DEFAULT.with_value("NONE"),
+            Syntax::Unspecified | Syntax::Proto2 => {
+                Features::DEFAULT.with_value("NONE").with_value("EXPANDED")
+            }
             Syntax::Proto3 => Features::DEFAULT.with_value("IMPLICIT"),
             Syntax::Edition(_) => with_options(Features::DEFAULT, &file.options),
         };

@@ -4,26 +4,27 @@ use std::ops::RangeInclusive;
 
 use prost_reflect::prost_types::field_descriptor_proto::Label;
 
-use super::cursor::TokenCursor;
+use super::cursor::{TokenCursor, is_identifier};
 use super::syntax::{
     Definitions, EDITIONS, ENUM_NUMBERS, Enum, EnumValue, ExtensionRanges, FIELD_NUMBERS, Field,
     IMPORT_KINDS, Import, ImportKind, LABELS, Message, Method, MethodMessage, Oneof, ProtoFile, Reservation,
-    Service, Syntax, VISIBILITIES, is_map_key, meaning,
+    Service, Syntax, UNKNOWN_EDITION, VISIBILITIES, is_map_key, meaning,
 };
-use super::tokens::is_identifier;
+use crate::strictness::Strictness;
 
-pub(super) fn parse(text: &str) -> Result<ProtoFile, String> {
+pub(super) fn parse(text: &str, strictness: Strictness) -> Result<ProtoFile, String> {
     let mut cursor = TokenCursor::new(text);
-    let syntax = syntax(&mut cursor)?;
+    let syntax = syntax(&mut cursor, strictness)?;
     ProtoParser {
         cursor,
         syntax,
+        strictness,
         depth: 0,
     }
     .file()
 }
 
-fn syntax(cursor: &mut TokenCursor<'_>) -> Result<Syntax, String> {
+fn syntax(cursor: &mut TokenCursor<'_>, strictness: Strictness) -> Result<Syntax, String> {
     let (line, keyword) = (cursor.line, cursor.token);
     if !cursor.accept("syntax") && !cursor.accept("edition") {
         return Ok(Syntax::Unspecified);
@@ -32,7 +33,10 @@ fn syntax(cursor: &mut TokenCursor<'_>) -> Result<Syntax, String> {
     let name = cursor.string()?;
     cursor.require(";")?;
     let syntax = match keyword {
-        "edition" => meaning(&EDITIONS, &name).map(Syntax::Edition),
+        "edition" => {
+            let unknown = (strictness == Strictness::Lenient).then_some(UNKNOWN_EDITION);
+            meaning(&EDITIONS, &name).or(unknown).map(Syntax::Edition)
+        }
         _ => meaning(&[("proto2", Syntax::Proto2), ("proto3", Syntax::Proto3)], &name),
     };
     syntax.ok_or_else(|| line.error(format_args!("the {keyword} \"{name:.40}\" is not supported")))
@@ -41,6 +45,7 @@ fn syntax(cursor: &mut TokenCursor<'_>) -> Result<Syntax, String> {
 struct ProtoParser<'a> {
     cursor: TokenCursor<'a>,
     syntax: Syntax,
+    strictness: Strictness,
     /// The number of messages around the cursor.
     depth: usize,
 }
@@ -170,7 +175,8 @@ impl ProtoParser<'_> {
         } else if !field.is_group {
             field.type_name = self.cursor.type_name()?;
         }
-        check_label(&field, self.syntax, is_in_oneof).map_err(|reason| field.line.error(reason))?;
+        check_label(&field, self.syntax, self.strictness, is_in_oneof)
+            .map_err(|reason| field.line.error(reason))?;
         field.name = self.cursor.identifier()?;
         self.cursor.require("=")?;
         field.number = self.cursor.integer(&FIELD_NUMBERS)?;
@@ -336,7 +342,12 @@ impl ProtoParser<'_> {
     }
 }
 
-fn check_label(field: &Field, syntax: Syntax, is_in_oneof: bool) -> Result<(), &'static str> {
+fn check_label(
+    field: &Field,
+    syntax: Syntax,
+    strictness: Strictness,
+    is_in_oneof: bool,
+) -> Result<(), &'static str> {
     let is_map = field.map_key.is_some();
     match (field.label, syntax) {
         _ if is_map && is_in_oneof => Err("a oneof cannot contain a map"),
@@ -345,7 +356,7 @@ fn check_label(field: &Field, syntax: Syntax, is_in_oneof: bool) -> Result<(), &
             Err("a field in proto2 must be optional, required or repeated")
         }
         (Some(Label::Required), Syntax::Proto3) => Err("proto3 has no required fields"),
-        (Some(Label::Optional | Label::Required), Syntax::Edition(_)) => {
+        (Some(Label::Optional | Label::Required), Syntax::Edition(_)) if strictness == Strictness::Strict => {
             Err("editions use features.field_presence instead of the labels optional and required")
         }
         _ => Ok(()),

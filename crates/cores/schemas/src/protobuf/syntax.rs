@@ -11,6 +11,8 @@ pub(super) const FIELD_NUMBERS: RangeInclusive<i64> = 1..=(1 << 29) - 1;
 pub(super) const ENUM_NUMBERS: RangeInclusive<i64> = -(1 << 31)..=(1 << 31) - 1;
 /// Also limits full names, which are compared for each nested message of a record.
 const NAME_LEN_MAX: usize = 512;
+/// `EDITION_UNKNOWN` in descriptors.
+pub(super) const UNKNOWN_EDITION: i64 = 0;
 /// Keywords and their numbers in descriptors.
 pub(super) const EDITIONS: [(&str, i64); 2] = [("2023", 1000), ("2024", 1001)];
 pub(super) const VISIBILITIES: [(&str, i64); 2] = [("local", 1), ("export", 2)];

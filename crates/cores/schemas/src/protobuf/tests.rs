@@ -1,5 +1,6 @@
 //! Tests decoding Protobuf, and its limits.
 
+use prost_reflect::prost::Message;
 use prost_reflect::prost::encoding::encode_varint;
 use serde_json::json;
 
@@ -123,6 +124,42 @@ fn invalid_schemas_are_rejected() {
         assert!(schema(text).is_err(), "{text:.50}");
     }
     assert_eq!(decode("", &[0], &[]), Err(DecodeError::Mismatch));
+}
+
+#[test]
+fn schemas_that_only_other_registries_accept_can_be_used() {
+    for text in [
+        r#"syntax = "proto3"; import "validate.proto"; message A { int32 a = 1 [(validate.rules).int32.gt = 0]; }"#,
+        r#"syntax = "proto3"; message A { int32 a = 1; extend Missing { int32 b = 9; } }"#,
+        r#"syntax = "proto3"; message A { int32 a = 1; } service S { rpc Get(Missing) returns (A); }"#,
+        r#"edition = "2023"; message A { optional int32 a = 1; }"#,
+        r#"edition = "2099"; message A { int32 a = 1; }"#,
+    ] {
+        let sources = [Source {
+            name: String::new(),
+            text: text.to_owned(),
+        }];
+        assert!(ValidProtobuf::parse(&sources).is_err(), "{text}");
+        assert_eq!(encode(text, r#"{"a": 7}"#).unwrap(), [8, 7], "{text}");
+        assert_eq!(decode(text, &[0, 8, 7], &[]), Ok(json!({"a": 7})), "{text}");
+    }
+}
+
+#[test]
+fn a_public_import_provides_the_message_types() {
+    let sources = [
+        (
+            "a.proto",
+            r#"syntax = "proto3"; package p; message A { int32 a = 1; }"#,
+        ),
+        ("", r#"syntax = "proto3"; import public "a.proto";"#),
+    ];
+    let sources = sources.map(|(name, text)| Source {
+        name: name.to_owned(),
+        text: text.to_owned(),
+    });
+    let decoded = ProtobufSchema::parse(&sources).unwrap().decode(&[0, 8, 7], &[]);
+    assert_eq!(decoded, Ok(("p.A".to_owned(), json!({"a": 7}))));
 }
 
 const ORDER: &str = r#"syntax = "proto3"; import "google/protobuf/field_mask.proto";

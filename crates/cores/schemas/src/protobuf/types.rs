@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 
-use super::editions::Features;
-
 #[derive(Debug, Default)]
 pub(super) struct TypeTable {
     pub(super) messages: BTreeMap<String, MessageType>,
@@ -89,6 +87,42 @@ impl FieldType {
 
     pub(super) fn is_message(&self) -> bool {
         matches!(self.kind, Type::Message | Type::Group)
+    }
+}
+
+/// The features that affect the encoding (<https://protobuf.dev/editions/features/>). They have the same defaults in all
+/// editions.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Features {
+    pub(super) has_presence: bool,
+    pub(super) is_required: bool,
+    pub(super) is_delimited: bool,
+    pub(super) checks_utf8: bool,
+    pub(super) is_packed: bool,
+}
+
+impl Features {
+    pub(super) const DEFAULT: Self = Features {
+        has_presence: true,
+        is_required: false,
+        is_delimited: false,
+        checks_utf8: true,
+        is_packed: true,
+    };
+
+    /// Sets the feature that has this value. No two features have a value with the same name.
+    pub(super) fn with_value(mut self, value: &str) -> Self {
+        match value {
+            "EXPLICIT" | "LEGACY_REQUIRED" | "IMPLICIT" => {
+                self.has_presence = value != "IMPLICIT";
+                self.is_required = value == "LEGACY_REQUIRED";
+            }
+            "PACKED" | "EXPANDED" => self.is_packed = value == "PACKED",
+            "DELIMITED" | "LENGTH_PREFIXED" => self.is_delimited = value == "DELIMITED",
+            "VERIFY" | "NONE" => self.checks_utf8 = value == "VERIFY",
+            _ => {}
+        }
+        self
     }
 }
 

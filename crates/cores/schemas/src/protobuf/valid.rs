@@ -1,7 +1,4 @@
 //! A Protobuf schema as a registry needs it: checked strictly, and with all its options.
-//!
-//! This has its own parser and linker. `protox-parse` knows no editions and does not keep a text as it is written, and
-//! `prost-reflect` refuses options without a definition.
 
 mod canonical;
 mod compatibility;
@@ -10,18 +7,19 @@ mod printer;
 #[cfg(test)]
 mod tests;
 
-use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD, Engine};
+use base64::prelude::{BASE64_STANDARD, Engine};
 
 use self::compatibility::ComparedSchema;
 use self::printer::print;
-use super::imports::STANDARD_OPTIONS;
-use super::syntax::{ImportKind, ProtoFile};
+use super::sources::{descriptor, link, read, read_references, reexported};
+use super::syntax::ProtoFile;
 use super::types::{MessageType, NameBudget, TypeTable};
-use super::{descriptor_reader, descriptor_writer, imports, linker, parser, payload, take_index_path};
+use super::{descriptor_reader, descriptor_writer, imports, parser, payload, take_index_path};
 use crate::definition::Source;
 use crate::encode_error::EncodeError;
 use crate::fingerprint::{Fingerprint, FingerprintBuilder};
 use crate::incompatibility::{Incompatibility, TooComplex};
+use crate::strictness::Strictness::Strict;
 
 /// Limits the types with which one record is checked.
 const POSSIBLE_TYPES_MAX: usize = 16;
@@ -46,18 +44,15 @@ impl ValidProtobuf {
     pub fn parse(sources: &[Source]) -> Result<Self, String> {
         let (root, references) = sources.split_last().ok_or("the schema is missing")?;
         let budget = &mut NameBudget::new();
-        let mut files = Vec::new();
-        for source in references {
-            let file = read(source, budget).map_err(|error| format!("{}: {error}", source.name))?;
-            files.push((source.name.clone(), file));
-        }
-        let mut file = read(root, budget)?;
-        let mut imports = imports::with_built_in(files, &file)?;
+        let files = read_references(references, Strict, budget)?;
+        let mut file = read(root, Strict, budget)?;
+        let mut imports = imports::with_built_in(files, &file, Strict)?;
         if let Some(descriptor) = descriptor(root) {
             // Custom options can only be read once their definitions are linked. Continuing with the text ensures that
             // the stored schema is the one that was checked.
             let types = link(&mut imports, &mut file, budget)?;
-            file = parser::parse(&print(&descriptor_reader::read(&descriptor, &types, budget)?)?)?;
+            let compiled = descriptor_reader::read(&descriptor, &types, Strict, budget)?;
+            file = parser::parse(&print(&compiled)?, Strict)?;
         }
         let text = print(&file)?;
         let types = link(&mut imports, &mut file, budget)?;
@@ -200,44 +195,9 @@ impl ValidProtobuf {
     }
 }
 
-/// No text with a statement is valid base64, because a statement contains `;` or `{`.
-fn descriptor(source: &Source) -> Option<Vec<u8>> {
-    BASE64_STANDARD_NO_PAD
-        .decode(source.content().trim().trim_end_matches('='))
-        .ok()
-}
-
-fn read(source: &Source, budget: &mut NameBudget) -> Result<ProtoFile, String> {
-    match descriptor(source) {
-        Some(bytes) => descriptor_reader::read(&bytes, &STANDARD_OPTIONS, budget).map_err(|error| {
-            format!("the schema is neither .proto text nor a valid descriptor in base64: {error}")
-        }),
-        None => parser::parse(source.content()),
-    }
-}
-
-fn link(
-    imports: &mut [(String, ProtoFile)],
-    root: &mut ProtoFile,
-    budget: &mut NameBudget,
-) -> Result<TypeTable, String> {
-    Ok(TypeTable {
-        fallback: Some(&STANDARD_OPTIONS),
-        ..linker::link(imports, root, budget)?
-    })
-}
-
 fn outer_messages(file: &ProtoFile) -> Vec<String> {
     let (scope, messages) = (file.scope(), file.definitions.messages.iter());
     messages
         .map(|message| format!("{scope}.{}", message.name))
         .collect()
-}
-
-fn reexported<'a>(file: &ProtoFile, imports: &'a [(String, ProtoFile)]) -> Option<&'a ProtoFile> {
-    let [import] = file.imports.as_slice() else {
-        return None;
-    };
-    let (_, imported) = imports.iter().rfind(|(path, _)| *path == import.path)?;
-    (import.kind == ImportKind::Public && file.definitions.messages.is_empty()).then_some(imported)
 }

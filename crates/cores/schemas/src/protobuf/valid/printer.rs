@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use crate::protobuf::cursor::is_identifier;
 use crate::protobuf::literals::escape;
 use crate::protobuf::syntax::{
     Constant, Definitions, EDITIONS, ENUM_NUMBERS, Enum, FIELD_NUMBERS, Field, IMPORT_KINDS, LABELS, Message,
     MethodMessage, Oneof, ProtoFile, ProtoOption, Reservation, Service, Syntax, VISIBILITIES, extension_name,
     keyword,
 };
-use crate::protobuf::tokens::is_identifier;
 
 /// Indentation and full names can make a text many times longer than its source.
 const TEXT_LEN_MAX: usize = 8 << 20;

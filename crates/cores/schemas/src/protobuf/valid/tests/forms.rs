@@ -100,7 +100,9 @@ fn fingerprints_ignore_only_the_spelling() {
 fn message_indexes_survive_printing_with_maps() {
     let written = parse(&proto3("message A { map<string, B> b = 1; message B {} }"));
     // The descriptor that protoc makes of this text. The entry type comes first.
-    let compiled = parse(&protoc_form("message A { map<string, B> b = 1; message B {} }"));
+    let compiled = parse(
+        "CgdhLnByb3RvIl0KAUESFwoBYhgBIAMoCzIJLkEuQkVudHJ5UgFiGjoKBkJFbnRyeRIQCgNrZXkYASABKAlSA2tleRIaCgV2YWx1ZRgCIAEoCzIELkEuQlIFdmFsdWU6AjgBGgMKAUJiBnByb3RvMw==",
+    );
     for (schema, path) in [(&written, [4, 0, 0]), (&compiled, [4, 0, 2])] {
         for form in [schema.text(false), schema.serialized()] {
             assert_eq!(parse(&form).record_name(&path), Some("A.B"), "{form}");
@@ -108,15 +110,6 @@ fn message_indexes_survive_printing_with_maps() {
     }
     assert_ne!(written.fingerprint(), compiled.fingerprint());
     assert_eq!(written.text(true), compiled.text(true));
-}
-
-fn protoc_form(definitions: &str) -> String {
-    use prost_reflect::prost::Message;
-    BASE64_STANDARD.encode(
-        protox_parse::parse("a.proto", &proto3(definitions))
-            .unwrap()
-            .encode_to_vec(),
-    )
 }
 
 const UNSORTED: &str = r#"syntax = "proto3"; option java_package = "p"; package p; option (b).c = 'it\'s';

@@ -1,0 +1,66 @@
+//! Reads the sources of a schema, which are `.proto` text or a `FileDescriptorProto` in base64.
+
+use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
+
+use super::imports::STANDARD_OPTIONS;
+use super::syntax::{ImportKind, ProtoFile};
+use super::types::{NameBudget, TypeTable};
+use super::{descriptor_reader, linker, parser};
+use crate::definition::Source;
+use crate::strictness::Strictness;
+
+/// No text with a statement is valid base64, because a statement contains `;` or `{`.
+pub(super) fn descriptor(source: &Source) -> Option<Vec<u8>> {
+    BASE64_STANDARD_NO_PAD
+        .decode(source.content().trim().trim_end_matches('='))
+        .ok()
+}
+
+pub(super) fn read(
+    source: &Source,
+    strictness: Strictness,
+    budget: &mut NameBudget,
+) -> Result<ProtoFile, String> {
+    match descriptor(source) {
+        Some(bytes) => {
+            descriptor_reader::read(&bytes, &STANDARD_OPTIONS, strictness, budget).map_err(|error| {
+                format!("the schema is neither .proto text nor a valid descriptor in base64: {error}")
+            })
+        }
+        None => parser::parse(source.content(), strictness),
+    }
+}
+
+/// Returns the files with their import paths.
+pub(super) fn read_references(
+    references: &[Source],
+    strictness: Strictness,
+    budget: &mut NameBudget,
+) -> Result<Vec<(String, ProtoFile)>, String> {
+    let mut files = Vec::new();
+    for source in references {
+        let file = read(source, strictness, budget).map_err(|error| format!("{}: {error}", source.name))?;
+        files.push((source.name.clone(), file));
+    }
+    Ok(files)
+}
+
+pub(super) fn link(
+    imports: &mut [(String, ProtoFile)],
+    root: &mut ProtoFile,
+    budget: &mut NameBudget,
+) -> Result<TypeTable, String> {
+    Ok(TypeTable {
+        fallback: Some(&STANDARD_OPTIONS),
+        ..linker::link(imports, root, budget)?
+    })
+}
+
+/// The imported file, if `file` consists of one `import public`. Message indexes then select its messages.
+pub(super) fn reexported<'a>(file: &ProtoFile, imports: &'a [(String, ProtoFile)]) -> Option<&'a ProtoFile> {
+    let [import] = file.imports.as_slice() else {
+        return None;
+    };
+    let (_, imported) = imports.iter().rfind(|(path, _)| *path == import.path)?;
+    (import.kind == ImportKind::Public && file.definitions.messages.is_empty()).then_some(imported)
+}
