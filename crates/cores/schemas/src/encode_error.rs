@@ -19,6 +19,10 @@ impl EncodeError {
         }
     }
 
+    pub(super) fn invalid_json(error: impl fmt::Display) -> Self {
+        Self::new(format!("this is not valid JSON: {error}"))
+    }
+
     pub(super) fn expected(what: &str, found: &ExactJson) -> Self {
         Self::new(format!("expected {what}, not {}", found.summary()))
     }

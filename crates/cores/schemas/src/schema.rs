@@ -69,13 +69,12 @@ impl Schema {
         json: &str,
         message_type: Option<&str>,
     ) -> Result<EncodedMessage, EncodeError> {
-        let value = ExactJson::parse(json);
-        let value = value.map_err(|error| EncodeError::new(format!("this is not valid JSON: {error}")))?;
+        let value = || ExactJson::parse(json).map_err(EncodeError::invalid_json);
         match self {
-            Schema::Avro(schema) => schema.encode(&value),
-            Schema::Protobuf(schema) => schema.encode(&value, message_type).map(EncodedMessage::from),
+            Schema::Avro(schema) => schema.encode(&value()?),
+            Schema::Protobuf(schema) => schema.encode(&value()?, message_type).map(EncodedMessage::from),
             Schema::Json(schema) => Ok(EncodedMessage {
-                warning: schema.check(&value)?,
+                warning: schema.check(json)?,
                 bytes: json.as_bytes().to_vec(),
             }),
         }

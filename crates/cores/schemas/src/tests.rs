@@ -2,6 +2,7 @@
 //! folder).
 
 mod round_trip;
+mod verdicts;
 
 use serde::Deserialize;
 use serde_json::Value;

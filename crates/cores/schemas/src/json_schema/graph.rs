@@ -3,6 +3,7 @@
 //! A schema with several kinds, such as `type` and `enum`, becomes an implicit `allOf`. A list of types becomes an
 //! implicit `anyOf`. Confluent's registry reads schemas in this way, and its verdicts depend on it.
 
+mod draft;
 mod keywords;
 mod limits;
 mod parser;
@@ -15,6 +16,8 @@ use indexmap::IndexMap;
 
 pub(super) use self::limits::{Limit, Number};
 pub(super) use self::patterns::{PatternId, Patterns};
+use crate::avro::without_comments;
+use crate::definition::Source;
 use crate::exact_json::ExactJson;
 use crate::fingerprint::{Fingerprint, FingerprintBuilder};
 
@@ -29,14 +32,16 @@ pub(super) struct Graph {
     pub(super) patterns: Patterns,
     /// Whether `unevaluatedProperties` or `unevaluatedItems` occurs.
     pub(super) has_unevaluated: bool,
+    /// The location of the first rule that is invalid, or whose target is unknown.
+    first_skipped: Option<String>,
 }
 
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) kind: Kind,
     pub(super) has_default: bool,
-    /// Whether it has `format`, or a keyword of another draft. These are ignored, but some serializers apply them.
-    pub(super) has_disputed_keyword: bool,
+    /// Whether it has `format`, a keyword of another draft, or an invalid rule. Some serializers apply these.
+    pub(super) has_ignored_keyword: bool,
     /// Kafka Connect's converter marks bytes and decimals, which it has written both as strings and as numbers.
     pub(super) is_connect_bytes: bool,
 }
@@ -47,7 +52,7 @@ pub(super) enum Kind {
     Empty,
     /// The schemas `true` and `false`.
     Literal(bool),
-    /// A reference to the metaschema of a draft, or a dynamic one with several possible targets.
+    /// An invalid schema, or a reference to a metaschema, to a missing schema or to one of several dynamic targets.
     Unknown,
     Reference(NodeId),
     Const(Values),
@@ -149,6 +154,14 @@ impl Graph {
         matches!(self.kind(id), Kind::Literal(false))
     }
 
+    /// Describes the first rule that is never checked, if there is one.
+    pub(super) fn skipped_rule(&self) -> Option<String> {
+        match &self.first_skipped {
+            Some(location) => Some(format!("the rule at {location:.200}")),
+            None => Some(format!("the pattern {:.200}", self.patterns.first_skipped()?)),
+        }
+    }
+
     /// A few words for messages, such as "string or null".
     pub(super) fn summary(&self, id: NodeId) -> String {
         match self.kind(id) {
@@ -167,7 +180,7 @@ impl Node {
         Node {
             kind,
             has_default: false,
-            has_disputed_keyword: false,
+            has_ignored_keyword: false,
             is_connect_bytes: false,
         }
     }
@@ -211,6 +224,24 @@ impl TypeRules {
     pub(super) fn is_integer(&self) -> bool {
         self.declared == Some("integer")
     }
+}
+
+/// The JSON of each source, with its name. The last one is the schema itself, and has no name.
+pub(super) fn parse_documents(sources: &[Source]) -> Result<Vec<(&str, ExactJson)>, String> {
+    let mut documents = Vec::new();
+    for (index, source) in sources.iter().enumerate() {
+        let name = if index + 1 == sources.len() {
+            ""
+        } else {
+            source.name.as_str()
+        };
+        let json = ExactJson::parse(&without_comments(source.content())).map_err(|error| match name {
+            "" => format!("the schema is not valid JSON: {error}"),
+            _ => format!("the reference {name} is not valid JSON: {error}"),
+        })?;
+        documents.push((name, json));
+    }
+    Ok(documents)
 }
 
 /// Equal for the values that JSON Schema calls equal.

@@ -14,9 +14,7 @@ fn schema(own: &str, references: &[(&str, &str)]) -> JsonSchema {
 }
 
 fn check(schema: &JsonSchema, json: &str) -> Result<Option<String>, String> {
-    schema
-        .check(&ExactJson::parse(json).unwrap())
-        .map_err(|error| error.to_string())
+    schema.check(json).map_err(|error| error.to_string())
 }
 
 /// Each line has the keywords of a schema, a valid message and an invalid one.
@@ -50,7 +48,6 @@ fn rules_of_all_drafts_are_checked() {
         "properties": {"a": {"required": true}}, "required": ["a", "a"] | {"a": {}} | {}
         "patternProperties": {"^(?!x)": {"type": "null"}}, "additionalProperties": false | {"a": null} | {"x": null}
         "propertyNames": {"maxLength": 1}, "minProperties": 1 | {"a": 1} | {"ab": 1}
-        "dependencies": {"a": ["b"], "c": false} | {"a": 1, "b": 1} | {"a": 1}
         "allOf": [{"minimum": 1}], "anyOf": [{"const": 0}, {"const": 2}] | 2 | 0
         "oneOf": [{"minimum": 1}, {"minimum": 2}] | 1 | 2
         "not": {"type": "null"} | 1 | null
@@ -65,6 +62,15 @@ fn rules_of_all_drafts_are_checked() {
         r#""$id": "https://example.com/shop/""#,
     ] {
         assert_rules(prefix, lines);
+        // Draft 2019-09 has split this keyword in two.
+        let keywords = match prefix {
+            MODERN => r#""dependentRequired": {"a": ["b"]}, "dependentSchemas": {"c": false}"#,
+            _ => r#""dependencies": {"a": ["b"], "c": false}"#,
+        };
+        assert_rules(
+            prefix,
+            &format!(r#"{keywords} | {{"a": 1, "b": 1}} | {{"a": 1}}"#),
+        );
     }
 }
 
@@ -121,7 +127,8 @@ fn a_rule_that_cannot_be_checked_only_causes_a_warning() {
         r#"{"minLength": "1"}"#,
         r##"{"$ref": "#/definitions/missing"}"##,
         r#"{"$ref": "file:///schemas/name.json"}"#,
-        r##"{"$ref": "#/definitions/a"}"##,
+        r#"{"type": ["text"]}"#,
+        r#""string""#,
     ] {
         for place in [
             format!(r#""allOf": [{rule}]"#),
@@ -137,6 +144,23 @@ fn a_rule_that_cannot_be_checked_only_causes_a_warning() {
         }
     }
     assert!(check(&schema("<html>", &[]), "1").is_err());
+    let beside = schema(r#"{"title": 1, "minLength": "1", "maxLength": 1}"#, &[]);
+    let warning = "The console cannot check the rule at #/minLength. The message may not match it.";
+    assert_eq!(check(&beside, r#""a""#), Ok(Some(warning.to_owned())));
+    assert!(check(&beside, r#""ab""#).is_err());
+}
+
+#[test]
+fn a_message_beyond_the_limits_of_the_gateway_is_refused() {
+    let endless = schema(r##"{"not": {"$ref": "#/a"}, "a": {"$ref": "#/a"}}"##, &[]);
+    assert!(
+        check(&endless, "1")
+            .unwrap_err()
+            .ends_with("nested too deeply to check")
+    );
+    let slow = schema(r#"{"pattern": "^(a|b|ab)*\\1c"}"#, &[]);
+    let error = check(&slow, &format!("\"{}xc\"", "ab".repeat(40))).unwrap_err();
+    assert!(error.ends_with("too much work"), "{error}");
 }
 
 #[test]
@@ -151,9 +175,9 @@ fn mistakes_name_the_field() {
     for (json, reason) in [
         (
             r#"{"id": 1, "items": [{}, {"price": -5}]}"#,
-            "items[1].price: expected at least 0, not -5",
+            "items[1].price: the value must be at least 0",
         ),
-        (r#"{"id": "x"}"#, r#"id: the value is not of type "integer""#),
+        (r#"{"id": "x"}"#, "id: expected the type integer"),
         ("{}", "id: this field is missing"),
     ] {
         assert_eq!(check(&order, json).unwrap_err(), reason);
@@ -166,7 +190,7 @@ fn mistakes_show_all_digits() {
     let limited = schema(&format!(r#"{{"maximum": {low}}}"#), &[]);
     assert_eq!(
         check(&limited, high),
-        Err(format!("expected at most {low}, not {high}"))
+        Err(format!("the value must be at most {low}"))
     );
     let listed = schema(r#"{"enum": [0.10000000000000000001, 1]}"#, &[]);
     assert!(
@@ -183,7 +207,4 @@ fn patterns_mean_the_same_as_in_java() {
         "pattern": "^abc$" | "abc\n" | "abc\n\n"
         "pattern": "b" | "abc" | "ac""#;
     assert_rules(MODERN, lines);
-    let slow = schema(r#"{"pattern": "^(a|b|ab)*\\1c"}"#, &[]);
-    let warning = check(&slow, &format!("\"{}xc\"", "ab".repeat(40))).unwrap();
-    assert!(warning.is_some());
 }

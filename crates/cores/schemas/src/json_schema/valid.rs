@@ -3,17 +3,14 @@
 #[cfg(test)]
 pub(super) mod tests;
 
-use super::graph::{Graph, fingerprint};
+use super::graph::{Graph, fingerprint, parse_documents};
 use super::{compatibility, validation};
-use crate::avro::without_comments;
 use crate::definition::Source;
 use crate::encode_error::EncodeError;
-use crate::exact_json::{ExactJson, has_more_tokens};
+use crate::exact_json::ExactJson;
 use crate::fingerprint::Fingerprint;
 use crate::incompatibility::{Incompatibility, TooComplex};
-
-/// A token takes up to 120 bytes in the tree. A record of 1 MiB cannot have more.
-const RECORD_TOKENS_MAX: usize = 1 << 20;
+use crate::strictness::Strictness;
 
 /// A schema of the drafts 4 to 2020-12, whose keywords have the right types and whose `$ref`s all have a target.
 #[derive(Debug)]
@@ -26,20 +23,8 @@ pub struct ValidJsonSchema {
 impl ValidJsonSchema {
     /// The last source is the schema itself. Without `$schema`, its draft is 7. A `$ref` never loads a file or a URL.
     pub fn parse(sources: &[Source]) -> Result<Self, String> {
-        let mut documents = Vec::new();
-        for (index, source) in sources.iter().enumerate() {
-            let name = if index + 1 == sources.len() {
-                ""
-            } else {
-                source.name.as_str()
-            };
-            let json = ExactJson::parse(&without_comments(source.content())).map_err(|error| match name {
-                "" => format!("the schema is not valid JSON: {error}"),
-                _ => format!("the reference {name} is not valid JSON: {error}"),
-            })?;
-            documents.push((name, json));
-        }
-        let graph = Graph::parse(&documents)?;
+        let mut documents = parse_documents(sources)?;
+        let graph = Graph::parse(&documents, Strictness::Strict)?;
         let (_, json) = documents.pop().ok_or("the schema is missing")?;
         Ok(ValidJsonSchema {
             fingerprint: fingerprint(&json),
@@ -82,17 +67,6 @@ impl ValidJsonSchema {
     /// Checks the part of a record after the schema id. It also fails if the check takes too much work, and soon after
     /// `is_late` returns true.
     pub fn validate_until(&self, payload: &[u8], is_late: &dyn Fn() -> bool) -> Result<(), EncodeError> {
-        let text = str::from_utf8(payload).map_err(|error| error.to_string());
-        if text
-            .as_ref()
-            .is_ok_and(|text| has_more_tokens(text, RECORD_TOKENS_MAX))
-        {
-            return Err(EncodeError::new(format!(
-                "it has more than {RECORD_TOKENS_MAX} JSON tokens, which is too many to check"
-            )));
-        }
-        let json = text.and_then(|text| ExactJson::parse(text).map_err(|error| error.to_string()));
-        let json = json.map_err(|error| EncodeError::new(format!("this is not valid JSON: {error}")))?;
-        validation::validate(&self.graph, &json, payload.len(), is_late)
+        validation::validate(&self.graph, payload, is_late)
     }
 }

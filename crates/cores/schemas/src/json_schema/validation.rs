@@ -1,4 +1,4 @@
-//! Checks records within limits of work and depth, which the crate `jsonschema` does not have.
+//! Checks records within limits of work and depth.
 //!
 //! A record is only refused if every serializer would refuse it. A rule on which serializers differ, or that cannot be
 //! checked, holds but counts as a doubt. A match with a doubt never causes an error in `not`, `oneOf` or `if`.
@@ -15,9 +15,11 @@ use super::graph::{
 };
 use crate::decimal::Decimal;
 use crate::encode_error::EncodeError;
-use crate::exact_json::ExactJson;
+use crate::exact_json::{ExactJson, has_more_tokens};
 use crate::fingerprint::Fingerprint;
 
+/// A token takes up to 120 bytes in the tree. A record of 1 MiB cannot have more.
+pub(super) const RECORD_TOKENS_MAX: usize = 1 << 20;
 /// The budget of each record. A unit is about the time for one byte of a text.
 const BASE_UNITS: usize = 16 << 20;
 const UNITS_PER_BYTE: usize = 512;
@@ -56,24 +58,26 @@ struct Validator<'a> {
     evaluated: Vec<usize>,
 }
 
-pub(super) fn validate(
-    graph: &Graph,
-    json: &ExactJson,
-    payload_len: usize,
-    is_late: &dyn Fn() -> bool,
-) -> Result<(), EncodeError> {
+pub(super) fn validate(graph: &Graph, payload: &[u8], is_late: &dyn Fn() -> bool) -> Result<(), EncodeError> {
+    let text = str::from_utf8(payload).map_err(EncodeError::invalid_json)?;
+    if has_more_tokens(text, RECORD_TOKENS_MAX) {
+        return Err(EncodeError::new(format!(
+            "it has more than {RECORD_TOKENS_MAX} JSON tokens, which is too many to check"
+        )));
+    }
+    let json = ExactJson::parse(text).map_err(EncodeError::invalid_json)?;
     // Compiling needs stack, so it must not happen deep in a record.
     graph.patterns.compiled();
     let mut validator = Validator {
         graph,
-        units_left: BASE_UNITS.saturating_add(payload_len.saturating_mul(UNITS_PER_BYTE)),
+        units_left: BASE_UNITS.saturating_add(payload.len().saturating_mul(UNITS_PER_BYTE)),
         is_late,
         depth: 0,
         doubts: 0,
         evaluated: Vec::new(),
     };
     validator
-        .check(ROOT, json)
+        .check(ROOT, &json)
         .map_err(|failure| failure.error(graph))
 }
 
@@ -143,7 +147,7 @@ impl<'a> Validator<'a> {
             Kind::Type(rules) => self.type_rules(start, rules, value),
         };
         self.depth -= 1;
-        self.doubts += usize::from(self.graph.node(node).has_disputed_keyword);
+        self.doubts += usize::from(self.graph.node(node).has_ignored_keyword);
         result
     }
 

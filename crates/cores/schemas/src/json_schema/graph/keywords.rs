@@ -1,11 +1,16 @@
 //! Reads the keywords of one schema, and checks the types of their values.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
+use std::slice;
 
-use jsonschema::Draft;
-
+use super::draft::Draft;
 use super::limits::{Limit, LimitKeyword, Number};
 use crate::exact_json::{ExactJson, JsonObject};
+
+const TYPES: [&str; 7] = [
+    "null", "boolean", "integer", "number", "string", "array", "object",
+];
 
 /// A value in a schema, and what should be there instead.
 pub(super) struct InvalidValue<'a> {
@@ -15,22 +20,49 @@ pub(super) struct InvalidValue<'a> {
 
 pub(super) type ParseResult<'a, T> = Result<T, InvalidValue<'a>>;
 
-#[derive(Clone, Copy)]
+/// A keyword with an invalid value counts as missing, so that the other keywords can still be read.
 pub(super) struct Keywords<'a> {
     pub(super) schema: &'a ExactJson,
-    pub(super) draft: Draft,
+    draft: Draft,
+    /// The first invalid value. The registry refuses the schema because of it.
+    pub(super) invalid: OnceCell<InvalidValue<'a>>,
+    /// The value of the first rule that cannot be checked. The tools warn about it.
+    pub(super) skipped: OnceCell<&'a ExactJson>,
 }
 
 impl<'a> Keywords<'a> {
-    /// Whether the draft is 2019-09 or later.
-    pub(super) fn is_modern(self) -> bool {
-        self.draft >= Draft::Draft201909
+    pub(super) fn new(schema: &'a ExactJson, draft: Draft) -> Self {
+        Keywords {
+            schema,
+            draft,
+            invalid: OnceCell::new(),
+            skipped: OnceCell::new(),
+        }
     }
 
-    fn is_in_draft(self, keyword: &str) -> bool {
+    /// Records an invalid value that does not keep a rule from being checked.
+    pub(super) fn record<T>(&self, result: ParseResult<'a, T>) -> Option<T> {
+        result.map_err(|invalid| self.invalid.set(invalid)).ok()
+    }
+
+    /// Records an invalid value, and skips its rule.
+    pub(super) fn rule<T>(&self, result: ParseResult<'a, T>) -> Option<T> {
+        self.record(result.inspect_err(|invalid| self.skip(invalid.value)))
+    }
+
+    pub(super) fn skip(&self, rule: &'a ExactJson) {
+        self.skipped.get_or_init(|| rule);
+    }
+
+    /// Whether the draft is 2019-09 or later.
+    pub(super) fn is_modern(&self) -> bool {
+        self.draft >= Draft::V2019
+    }
+
+    fn is_in_draft(&self, keyword: &str) -> bool {
         match keyword {
-            "const" | "contains" | "propertyNames" => self.draft >= Draft::Draft6,
-            "if" | "then" | "else" => self.draft >= Draft::Draft7,
+            "const" | "contains" | "propertyNames" => self.draft >= Draft::V6,
+            "if" | "then" | "else" => self.draft >= Draft::V7,
             "dependencies" => !self.is_modern(),
             "$dynamicRef"
             | "$recursiveRef"
@@ -45,7 +77,7 @@ impl<'a> Keywords<'a> {
         }
     }
 
-    pub(super) fn has_disputed_keyword(self) -> bool {
+    pub(super) fn has_disputed_keyword(&self) -> bool {
         let is_disputed = |keyword: &String| keyword == "format" || !self.is_in_draft(keyword);
         self.schema
             .as_object()
@@ -53,36 +85,44 @@ impl<'a> Keywords<'a> {
     }
 
     /// Ignores the keywords of other drafts.
-    pub(super) fn get(self, keyword: &str) -> Option<&'a ExactJson> {
+    pub(super) fn get(&self, keyword: &str) -> Option<&'a ExactJson> {
         self.schema.get(keyword).filter(|_| self.is_in_draft(keyword))
     }
 
-    pub(super) fn has_any(self, keywords: &[&str]) -> bool {
+    pub(super) fn has_any(&self, keywords: &[&str]) -> bool {
         keywords.iter().any(|keyword| self.get(keyword).is_some())
     }
 
     /// Converts the value of a keyword, if the schema has it.
     pub(super) fn read<T>(
-        self,
+        &self,
         keyword: &str,
         convert: impl FnOnce(&'a ExactJson) -> ParseResult<'a, T>,
-    ) -> ParseResult<'a, Option<T>> {
-        self.get(keyword).map(convert).transpose()
+    ) -> Option<T> {
+        self.rule(convert(self.get(keyword)?))
+    }
+
+    /// The names in `required`. In draft 3, that is a flag of a property, which serializers ignore.
+    pub(super) fn required(&self) -> Option<BTreeSet<String>> {
+        match self.get("required")? {
+            flag @ ExactJson::Boolean(_) => self.record(names(flag)),
+            value => self.rule(names(value)),
+        }
     }
 
     /// The fields of a keyword whose value is an object.
     pub(super) fn entries(
-        self,
+        &self,
         keyword: &str,
-    ) -> ParseResult<'a, impl Iterator<Item = (&'a String, &'a ExactJson)> + use<'a>> {
-        Ok(self.read(keyword, object)?.into_iter().flatten())
+    ) -> impl Iterator<Item = (&'a String, &'a ExactJson)> + use<'a> {
+        self.read(keyword, object).into_iter().flatten()
     }
 
     pub(super) fn limits(
-        self,
+        &self,
         keywords: &'static [LimitKeyword],
         convert: fn(&'a ExactJson) -> ParseResult<'a, Number>,
-    ) -> ParseResult<'a, Vec<Limit>> {
+    ) -> Vec<Limit> {
         let is_set = |flag| self.get(flag).and_then(ExactJson::as_bool) == Some(true);
         let mut limits = Vec::new();
         for keyword in keywords {
@@ -97,13 +137,13 @@ impl<'a> Keywords<'a> {
                 "minimum" => is_set("exclusiveMinimum"),
                 _ => false,
             };
-            limits.push(Limit {
+            limits.extend(self.rule(convert(value)).map(|number| Limit {
                 keyword,
-                number: convert(value)?,
+                number,
                 is_exclusive,
-            });
+            }));
         }
-        Ok(limits)
+        limits
     }
 }
 
@@ -148,4 +188,20 @@ pub(super) fn integer(value: &ExactJson) -> ParseResult<'_, Number> {
         "an integer",
         number(value).ok().filter(|number| number.value.is_integer()),
     )
+}
+
+pub(super) fn type_names(value: &ExactJson) -> ParseResult<'_, Vec<&'static str>> {
+    let mut names = Vec::new();
+    for name in value.as_array().unwrap_or(slice::from_ref(value)) {
+        let known = TYPES.into_iter().find(|known| name.as_str() == Some(known));
+        let known = require(
+            name,
+            "null, boolean, integer, number, string, array or object as a string",
+            known,
+        )?;
+        if !names.contains(&known) {
+            names.push(known);
+        }
+    }
+    Ok(names)
 }

@@ -4,18 +4,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hasher;
 use std::{ptr, slice};
 
-use super::keywords::{Keywords, ParseResult, boolean, integer, list, names, number, require, text};
-use super::references::{Identity, References, draft_at};
+use super::draft::Draft;
+use super::keywords::{
+    Keywords, ParseResult, boolean, integer, list, names, number, require, text, type_names,
+};
+use super::references::{Identity, References};
 use super::{
     ArrayRules, Combination, Content, Criterion, Graph, Kind, Limit, Node, NodeId, Number, ObjectRules,
     RestRules, TypeRules, Values, fingerprint, limits,
 };
 use crate::exact_json::ExactJson;
 use crate::fingerprint::FingerprintBuilder;
+use crate::strictness::Strictness;
 
-const TYPES: [&str; 7] = [
-    "null", "boolean", "integer", "number", "string", "array", "object",
-];
 /// The keywords that have rules for a type, even if `type` does not name it.
 #[rustfmt::skip]
 const TYPE_KEYWORDS: [(&str, &[&str]); 4] = [
@@ -31,6 +32,7 @@ const TYPE_KEYWORDS: [(&str, &[&str]); 4] = [
 /// It works through a queue, because a chain of `$ref` can be too long for the stack.
 struct Parser<'a> {
     references: References<'a>,
+    strictness: Strictness,
     graph: Graph,
     ids: BTreeMap<Identity, NodeId>,
     digests: BTreeMap<Identity, u64>,
@@ -39,9 +41,10 @@ struct Parser<'a> {
 
 impl Graph {
     /// Takes the documents with their names. The last one is the schema itself.
-    pub(crate) fn parse(documents: &[(&str, ExactJson)]) -> Result<Self, String> {
+    pub(crate) fn parse(documents: &[(&str, ExactJson)], strictness: Strictness) -> Result<Self, String> {
         let mut parser = Parser {
             references: References::new(documents),
+            strictness,
             graph: Graph::default(),
             ids: BTreeMap::new(),
             digests: BTreeMap::new(),
@@ -51,10 +54,15 @@ impl Graph {
             parser.enqueue(own);
         }
         while let Some((id, schema)) = parser.unread.pop_front() {
-            let node = parser.node(schema).map_err(|invalid| {
+            let keywords = Keywords::new(schema, parser.references.draft_of(schema));
+            let node = parser.node(&keywords);
+            if let (Some(invalid), Strictness::Strict) = (keywords.invalid.get(), strictness) {
                 let (place, found) = (parser.references.locate(invalid.value), invalid.value.summary());
-                format!("expected {} at {place}, not {found}", invalid.expected)
-            })?;
+                return Err(format!("expected {} at {place}, not {found}", invalid.expected));
+            }
+            if let (Some(rule), None) = (keywords.skipped.get(), &parser.graph.first_skipped) {
+                parser.graph.first_skipped = Some(parser.references.locate(rule));
+            }
             if let Some(reserved) = parser.graph.nodes.get_mut(id) {
                 *reserved = node;
             }
@@ -80,21 +88,24 @@ impl<'a> Parser<'a> {
         id
     }
 
-    fn subschema(&mut self, keywords: Keywords<'a>, keyword: &str) -> Option<NodeId> {
+    fn subschema(&mut self, keywords: &Keywords<'a>, keyword: &str) -> Option<NodeId> {
         keywords.get(keyword).map(|schema| self.enqueue(schema))
     }
 
-    fn node(&mut self, schema: &'a ExactJson) -> ParseResult<'a, Node> {
+    fn node(&mut self, keywords: &Keywords<'a>) -> Node {
+        let schema = keywords.schema;
         if let Some(literal) = schema.as_bool() {
-            return Ok(Node::new(Kind::Literal(literal)));
+            return Node::new(Kind::Literal(literal));
         }
-        require(schema, "a schema (an object, true or false)", schema.as_object())?;
-        let draft = self.references.draft_of(schema);
-        let keywords = Keywords { schema, draft };
-        let mut kinds = Vec::from_iter(keywords.read("$ref", |reference| self.reference(schema, reference))?);
-        if let Some(reference) = keywords.get("$dynamicRef").or(keywords.get("$recursiveRef")) {
-            let kind = self.reference(schema, reference)?;
+        let fields = require(schema, "a schema (an object, true or false)", schema.as_object());
+        if keywords.rule(fields).is_none() {
+            return Node::new(Kind::Unknown);
+        }
+        let mut kinds = Vec::from_iter(keywords.get("$ref").map(|value| self.reference(keywords, value)));
+        if let Some(value) = keywords.get("$dynamicRef").or(keywords.get("$recursiveRef")) {
+            let kind = self.reference(keywords, value);
             kinds.push(if self.references.dynamic_anchors > 1 {
+                keywords.skip(value);
                 Kind::Unknown
             } else {
                 kind
@@ -102,40 +113,43 @@ impl<'a> Parser<'a> {
         }
         if kinds.is_empty() || keywords.is_modern() {
             for annotation in ["title", "description", "format"] {
-                keywords.read(annotation, text)?;
+                keywords.record(keywords.get(annotation).map(text).transpose());
             }
-            kinds.extend(self.general_rules(keywords)?);
+            kinds.extend(self.general_rules(keywords));
             // They come last, because `unevaluatedProperties` depends on all other rules.
-            kinds.extend(self.types(keywords)?);
+            kinds.extend(self.types(keywords));
         }
-        Ok(Node {
+        Node {
             kind: match kinds.len() {
                 0 | 1 => kinds.pop().unwrap_or(Kind::Empty),
                 _ => self.implicit(Criterion::All, kinds),
             },
             has_default: keywords.get("default").is_some(),
-            has_disputed_keyword: keywords.has_disputed_keyword(),
+            has_ignored_keyword: keywords.has_disputed_keyword() || keywords.skipped.get().is_some(),
             is_connect_bytes: keywords.get("connect.type").and_then(ExactJson::as_str) == Some("bytes"),
-        })
+        }
     }
 
-    fn reference(&mut self, from: &'a ExactJson, value: &'a ExactJson) -> ParseResult<'a, Kind> {
-        let reference = text(value)?;
-        let kind = match self.references.resolve(from, reference) {
-            Some(target) => Some(Kind::Reference(self.enqueue(target))),
-            None => draft_at(reference).map(|_| Kind::Unknown),
+    fn reference(&mut self, keywords: &Keywords<'a>, value: &'a ExactJson) -> Kind {
+        let Some(reference) = keywords.rule(text(value)) else {
+            return Kind::Unknown;
         };
-        require(
-            value,
-            "the address of a part of this schema or of its references",
-            kind,
-        )
+        let (references, metaschema) = (&self.references, Draft::from_address(reference));
+        let may_guess = self.strictness == Strictness::Lenient && metaschema.is_none();
+        let similar = || may_guess.then(|| references.resolve_similar(reference))?;
+        if let Some(target) = references.resolve(keywords.schema, reference).or_else(similar) {
+            return Kind::Reference(self.enqueue(target));
+        }
+        let expected = "the address of a part of this schema or of its references";
+        keywords.record(require(value, expected, metaschema));
+        keywords.skip(value);
+        Kind::Unknown
     }
 
     /// The rules that apply to values of every type.
-    fn general_rules(&mut self, keywords: Keywords<'a>) -> ParseResult<'a, Vec<Kind>> {
+    fn general_rules(&mut self, keywords: &Keywords<'a>) -> Vec<Kind> {
         let mut kinds = Vec::new();
-        kinds.extend(keywords.read("enum", list)?.map(values).map(Kind::Enum));
+        kinds.extend(keywords.read("enum", list).map(values).map(Kind::Enum));
         kinds.extend(
             keywords
                 .get("const")
@@ -144,7 +158,7 @@ impl<'a> Parser<'a> {
                 .map(Kind::Const),
         );
         for criterion in [Criterion::All, Criterion::Any, Criterion::One] {
-            if let Some(branches) = keywords.read(criterion.keyword(), list)? {
+            if let Some(branches) = keywords.read(criterion.keyword(), list) {
                 let branches = branches
                     .iter()
                     .map(|branch| (self.digest(branch), self.enqueue(branch)));
@@ -159,7 +173,7 @@ impl<'a> Parser<'a> {
                 otherwise: self.subschema(keywords, "else"),
             });
         }
-        Ok(kinds)
+        kinds
     }
 
     /// Equal for equal values. Those of inner values are kept, or nested branches would be hashed once for each level.
@@ -191,13 +205,14 @@ impl<'a> Parser<'a> {
     }
 
     /// The rules for the declared types, and then for other types that have keywords.
-    fn types(&mut self, keywords: Keywords<'a>) -> ParseResult<'a, Vec<Kind>> {
-        let declared = keywords.read("type", type_names)?.unwrap_or_default();
+    fn types(&mut self, keywords: &Keywords<'a>) -> Vec<Kind> {
+        let declared = keywords.read("type", type_names);
+        let (is_valid, declared) = (declared.is_some(), declared.unwrap_or_default());
         let mut kinds = Vec::new();
         for name in &declared {
-            kinds.push(self.type_rules(keywords, name, Some(name))?);
+            kinds.push(self.type_rules(keywords, name, Some(name)));
         }
-        if keywords.get("type").and_then(ExactJson::as_array).is_some() {
+        if is_valid && keywords.get("type").and_then(ExactJson::as_array).is_some() {
             kinds = vec![self.implicit(Criterion::Any, kinds)];
         }
         for (name, own_keywords) in TYPE_KEYWORDS {
@@ -207,57 +222,52 @@ impl<'a> Parser<'a> {
                 && !keywords.is_modern()
                 && keywords.has_any(&["format"]);
             if !is_declared && (has_format || keywords.has_any(own_keywords)) {
-                kinds.push(self.type_rules(keywords, name, None)?);
+                kinds.push(self.type_rules(keywords, name, None));
             }
         }
-        Ok(kinds)
+        kinds
     }
 
-    fn type_rules(
-        &mut self,
-        keywords: Keywords<'a>,
-        name: &str,
-        declared: Option<&'static str>,
-    ) -> ParseResult<'a, Kind> {
+    fn type_rules(&mut self, keywords: &Keywords<'a>, name: &str, declared: Option<&'static str>) -> Kind {
         let (limits, content) = match name {
             "null" => (Vec::new(), Content::Null),
             "boolean" => (Vec::new(), Content::Boolean),
             "string" => {
-                let pattern = keywords.read("pattern", text)?;
+                let pattern = keywords.read("pattern", text);
                 let pattern = pattern.map(|pattern| self.graph.patterns.add(pattern));
                 (
-                    keywords.limits(&limits::LENGTH, integer)?,
+                    keywords.limits(&limits::LENGTH, integer),
                     Content::Text { pattern },
                 )
             }
             "array" => {
-                let rules = Box::new(self.array(keywords)?);
-                (keywords.limits(&limits::ITEMS, integer)?, Content::Array(rules))
+                let rules = Box::new(self.array(keywords));
+                (keywords.limits(&limits::ITEMS, integer), Content::Array(rules))
             }
             "object" => {
-                let rules = Box::new(self.object(keywords)?);
+                let rules = Box::new(self.object(keywords));
                 (
-                    keywords.limits(&limits::PROPERTIES, integer)?,
+                    keywords.limits(&limits::PROPERTIES, integer),
                     Content::Object(rules),
                 )
             }
             _ => {
-                let multiple_of = keywords.read("multipleOf", number)?.map(Box::new);
+                let multiple_of = keywords.read("multipleOf", number).map(Box::new);
                 (
-                    keywords.limits(&limits::NUMBER, number)?,
+                    keywords.limits(&limits::NUMBER, number),
                     Content::Number { multiple_of },
                 )
             }
         };
-        Ok(Kind::Type(TypeRules {
+        Kind::Type(TypeRules {
             declared,
             limits,
             content,
-        }))
+        })
     }
 
-    fn array(&mut self, keywords: Keywords<'a>) -> ParseResult<'a, ArrayRules> {
-        let prefix = keywords.read("prefixItems", list)?;
+    fn array(&mut self, keywords: &Keywords<'a>) -> ArrayRules {
+        let prefix = keywords.read("prefixItems", list);
         let (items, tuple, additional) = match (keywords.get("items"), prefix) {
             (Some(ExactJson::Array(tuple)), _) => (None, Some(tuple.as_slice()), "additionalItems"),
             (_, Some(tuple)) => (None, Some(tuple), "items"),
@@ -267,35 +277,36 @@ impl<'a> Parser<'a> {
             (items, None) => (items, None, "additionalItems"),
         };
         let contains = self.subschema(keywords, "contains");
-        Ok(ArrayRules {
+        ArrayRules {
             items: items.map(|items| self.enqueue(items)),
             tuple: tuple.map(|tuple| tuple.iter().map(|item| self.enqueue(item)).collect()),
             rest: self.rest(keywords, additional, "unevaluatedItems"),
-            is_unique: keywords.read("uniqueItems", boolean)?.unwrap_or(false),
+            is_unique: keywords.read("uniqueItems", boolean).unwrap_or(false),
             contains,
-            contains_limits: contains.map_or(Ok(Vec::new()), |_| contains_limits(keywords))?,
-        })
+            contains_limits: contains.map_or_else(Vec::new, |_| contains_limits(keywords)),
+        }
     }
 
-    fn object(&mut self, keywords: Keywords<'a>) -> ParseResult<'a, ObjectRules> {
+    fn object(&mut self, keywords: &Keywords<'a>) -> ObjectRules {
         let mut rules = ObjectRules {
             rest: self.rest(keywords, "additionalProperties", "unevaluatedProperties"),
-            required: keywords.read("required", names)?.unwrap_or_default(),
+            required: keywords.required().unwrap_or_default(),
             property_names: self.subschema(keywords, "propertyNames"),
             ..ObjectRules::default()
         };
-        for (name, schema) in keywords.entries("properties")? {
+        for (name, schema) in keywords.entries("properties") {
             rules.properties.insert(name.clone(), self.enqueue(schema));
         }
-        for (pattern, schema) in keywords.entries("patternProperties")? {
+        for (pattern, schema) in keywords.entries("patternProperties") {
             let pattern = self.graph.patterns.add(pattern);
             rules.pattern_properties.push((pattern, self.enqueue(schema)));
         }
         for keyword in ["dependencies", "dependentRequired", "dependentSchemas"] {
-            for (name, dependency) in keywords.entries(keyword)? {
+            for (name, dependency) in keywords.entries(keyword) {
                 let is_list = keyword == "dependencies" && dependency.as_array().is_some();
                 if is_list || keyword == "dependentRequired" {
-                    rules.dependent_required.insert(name.clone(), names(dependency)?);
+                    let needed = keywords.rule(names(dependency)).unwrap_or_default();
+                    rules.dependent_required.insert(name.clone(), needed);
                 } else {
                     rules
                         .dependent_schemas
@@ -304,10 +315,10 @@ impl<'a> Parser<'a> {
             }
         }
         rules.dependent_required.retain(|_, names| !names.is_empty());
-        Ok(rules)
+        rules
     }
 
-    fn rest(&mut self, keywords: Keywords<'a>, additional: &str, unevaluated: &str) -> RestRules {
+    fn rest(&mut self, keywords: &Keywords<'a>, additional: &str, unevaluated: &str) -> RestRules {
         self.graph.has_unevaluated |= keywords.has_any(&[unevaluated]);
         RestRules {
             additional: self.subschema(keywords, additional),
@@ -335,25 +346,9 @@ fn values(values: &[ExactJson]) -> Values {
         .collect()
 }
 
-fn type_names(value: &ExactJson) -> ParseResult<'_, Vec<&'static str>> {
-    let mut names = Vec::new();
-    for name in value.as_array().unwrap_or(slice::from_ref(value)) {
-        let known = TYPES.into_iter().find(|known| name.as_str() == Some(known));
-        let known = require(
-            name,
-            "null, boolean, integer, number, string, array or object as a string",
-            known,
-        )?;
-        if !names.contains(&known) {
-            names.push(known);
-        }
-    }
-    Ok(names)
-}
-
 /// Since draft 2019-09, the limit that `contains` implies counts in comparisons.
-fn contains_limits(keywords: Keywords<'_>) -> ParseResult<'_, Vec<Limit>> {
-    let mut limits = keywords.limits(&limits::CONTAINS, integer)?;
+fn contains_limits(keywords: &Keywords<'_>) -> Vec<Limit> {
+    let mut limits = keywords.limits(&limits::CONTAINS, integer);
     if keywords.is_modern() && !keywords.has_any(&["minContains"]) {
         let [_, keyword] = &limits::CONTAINS;
         limits.extend(Number::parse("1").map(|number| Limit {
@@ -362,5 +357,5 @@ fn contains_limits(keywords: Keywords<'_>) -> ParseResult<'_, Vec<Limit>> {
             is_exclusive: false,
         }));
     }
-    Ok(limits)
+    limits
 }

@@ -64,6 +64,11 @@ impl Patterns {
             .sum()
     }
 
+    /// The first pattern that could not be compiled.
+    pub(super) fn first_skipped(&self) -> Option<&str> {
+        Some(self.text(self.compiled().iter().position(Option::is_none)?))
+    }
+
     pub(crate) fn get(&self, id: PatternId) -> Option<&CompiledPattern> {
         self.compiled().get(id)?.as_ref()
     }

@@ -3,13 +3,18 @@
 use std::collections::BTreeMap;
 use std::ptr;
 
-use jsonschema::{Draft, uri};
+use fluent_uri::pct_enc::EStr;
+use fluent_uri::pct_enc::encoder::Fragment;
+use fluent_uri::{Uri, UriRef};
 
+use super::draft::Draft;
 use super::pointer_step;
 use crate::exact_json::ExactJson;
 
 /// A longer address is no base for relative ones, because each of them would copy it.
 const BASE_BYTES_MAX: usize = 512;
+/// The base for relative addresses in a schema without an absolute `$id`.
+const DEFAULT_BASE: &str = "json-schema:///";
 
 /// Identifies a value by its place in memory.
 pub(super) type Identity = *const ExactJson;
@@ -52,12 +57,12 @@ impl<'a> References<'a> {
         };
         let own = documents.last().map(|(_, own)| own);
         // The default of Confluent's serializers.
-        let own_draft = own.and_then(declared_draft).unwrap_or(Draft::Draft7);
+        let own_draft = own.and_then(Draft::from_document).unwrap_or(Draft::V7);
         let own_id = own.and_then(|own| id(own, own_draft)).unwrap_or_default();
         let base = absolute("", split(own_id).0);
         for (name, document) in documents.iter().rev() {
             let (name, scope) = (split(name).0, references.resources.len());
-            let draft = declared_draft(document).unwrap_or(own_draft);
+            let draft = Draft::from_document(document).unwrap_or(own_draft);
             let is_own = scope == 0;
             let address = absolute(if is_own { "" } else { &base }, name);
             references.addresses.entry(name.to_owned()).or_insert(scope);
@@ -133,7 +138,7 @@ impl<'a> References<'a> {
 
     pub(super) fn draft_of(&self, schema: &ExactJson) -> Draft {
         self.resource_of(schema)
-            .map_or(Draft::Draft7, |resource| resource.draft)
+            .map_or(Draft::V7, |resource| resource.draft)
     }
 
     /// The target of a `$ref` in the schema `from`.
@@ -147,7 +152,26 @@ impl<'a> References<'a> {
             self.resources
                 .get(*self.addresses.get(path).or_else(by_address)?)?
         };
-        let decoded = uri::EncodedString::new(fragment).map(|encoded| encoded.decode().to_string_lossy());
+        self.find(start, fragment)
+    }
+
+    /// The target of a `$ref` whose path is longer or shorter than the name or the `$id` of exactly one document.
+    pub(super) fn resolve_similar(&self, reference: &str) -> Option<&'a ExactJson> {
+        let (path, fragment) = split(reference);
+        let is_similar = |name: &str| ends_with_path(name, path) || ends_with_path(path, name);
+        let mut similar = self.documents.iter().filter(|(name, document)| {
+            is_similar(name)
+                || document
+                    .get("$id")
+                    .and_then(ExactJson::as_str)
+                    .is_some_and(is_similar)
+        });
+        let (_, document) = similar.next().filter(|_| similar.next().is_none())?;
+        self.find(self.resource_of(document)?, fragment)
+    }
+
+    fn find(&self, start: &Resource<'a>, fragment: &str) -> Option<&'a ExactJson> {
+        let decoded = EStr::<Fragment>::new(fragment).map(|encoded| encoded.decode().to_string_lossy());
         let fragment = decoded.as_deref().unwrap_or(fragment);
         // Generators give each subschema an `$id`, and still write pointers from the root of the document.
         follow(start.root, fragment)
@@ -163,25 +187,8 @@ impl<'a> References<'a> {
     }
 }
 
-/// The draft whose metaschema has this address.
-pub(super) fn draft_at(address: &str) -> Option<Draft> {
-    let (_, path) = split(address).0.split_once("://json-schema.org/")?;
-    match path {
-        "schema" | "draft-04/schema" => Some(Draft::Draft4),
-        "draft-06/schema" => Some(Draft::Draft6),
-        "draft-07/schema" => Some(Draft::Draft7),
-        _ if path.starts_with("draft/2019-09/") => Some(Draft::Draft201909),
-        _ if path.starts_with("draft/2020-12/") => Some(Draft::Draft202012),
-        _ => None,
-    }
-}
-
-fn declared_draft(document: &ExactJson) -> Option<Draft> {
-    draft_at(document.get("$schema")?.as_str()?)
-}
-
 fn id(schema: &ExactJson, draft: Draft) -> Option<&str> {
-    let old = schema.get("id").filter(|_| draft == Draft::Draft4);
+    let old = schema.get("id").filter(|_| draft == Draft::V4);
     old.or(schema.get("$id"))?.as_str()
 }
 
@@ -192,12 +199,21 @@ fn split(address: &str) -> (&str, &str) {
 
 /// A name that is not a URI stays as it is.
 fn absolute(base: &str, path: &str) -> String {
-    let base = (base.len() <= BASE_BYTES_MAX).then(|| uri::from_str(base).ok());
-    let resolved = base
-        .flatten()
-        .and_then(|base| uri::resolve_against(&base.borrow(), path).ok());
-    let resolved = resolved.or_else(|| uri::from_str(path).ok());
-    resolved.map_or_else(|| path.to_owned(), |address| address.as_str().to_owned())
+    let join = |base: &str, path: &str| {
+        let joined = UriRef::parse(path).ok()?.resolve_against(&Uri::parse(base).ok()?);
+        Some(joined.ok()?.normalize().into_string())
+    };
+    let base = (base.len() <= BASE_BYTES_MAX).then(|| join(DEFAULT_BASE, base));
+    let joined = base.flatten().and_then(|base| join(&base, path));
+    joined
+        .or_else(|| join(DEFAULT_BASE, path))
+        .unwrap_or_else(|| path.to_owned())
+}
+
+/// Whether `short` is the end of `long`, apart from a leading `./` or `../`.
+fn ends_with_path(long: &str, short: &str) -> bool {
+    let folders = long.strip_suffix(short.trim_start_matches(['.', '/']));
+    !short.is_empty() && folders.is_some_and(|folders| folders.is_empty() || folders.ends_with('/'))
 }
 
 /// Follows a JSON pointer. As in Confluent's registry, `$defs` also finds what is in `definitions`.

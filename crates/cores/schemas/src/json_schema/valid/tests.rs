@@ -1,6 +1,7 @@
 //! Tests which schemas the registry accepts, and when two of them are the same.
 
 use super::*;
+use crate::json_schema::validation::RECORD_TOKENS_MAX;
 
 pub(crate) const MODERN: &str = r#""$schema": "https://json-schema.org/draft/2020-12/schema""#;
 

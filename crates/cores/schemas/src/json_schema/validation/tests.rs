@@ -1,7 +1,6 @@
 //! Tests which records match a schema, and the limits of the check.
 
 use crate::Source;
-use crate::exact_json::ExactJson;
 use crate::json_schema::valid::tests::{MODERN, chain, rows, schema};
 use crate::json_schema::{JsonSchema, ValidJsonSchema};
 
@@ -27,11 +26,7 @@ fn assert_rules(prefix: &str, table: &str) {
                 is_valid,
                 "{keywords} | {payload}"
             );
-            assert_eq!(
-                console.check(&ExactJson::parse(payload).unwrap()).is_ok(),
-                is_valid,
-                "{keywords}"
-            );
+            assert_eq!(console.check(payload).is_ok(), is_valid, "{keywords}");
         }
     }
 }
