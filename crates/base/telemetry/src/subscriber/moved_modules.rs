@@ -17,6 +17,10 @@ const MOVED: &[(&str, &str)] = &[
     ),
     // A filter matches every name that begins like it, so `strom_broker` alone covers all crates of the broker.
     ("strom_broker::", "strom_broker_core::"),
+    (
+        "strom_gateway::schema_topic",
+        "strom_gateway::schema_registry::topic",
+    ),
     ("strom_runtime", "strom_settings"),
     ("strom_runtime", "strom_tasks"),
     ("strom_runtime", "strom_telemetry"),
@@ -56,6 +60,10 @@ mod tests {
             ("strom_broker::mirror::copier", "strom_broker_mirrors::copier"),
             ("strom_broker::restore", "strom_broker_backups::restore::cluster"),
             ("strom_broker::partition", "strom_broker_core::partition::produce"),
+            (
+                "strom_gateway::schema_topic",
+                "strom_gateway::schema_registry::topic::reader",
+            ),
             ("strom_runtime", "strom_settings::settings"),
             ("strom_runtime", "strom_tasks::shutdown"),
             ("strom_runtime::admin", "strom_telemetry::admin"),
