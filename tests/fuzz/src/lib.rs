@@ -12,8 +12,8 @@ use strom_records::{
     Batch, BatchIter, MAX_DECOMPRESSED_BYTES, ProducePolicy, ReceivedBatch, batch_from_message_set,
     validate_produce,
 };
+use strom_schema_formats::{Definition, SchemaKind, Source, ValidSchema};
 use strom_schema_registry::{Caller, Origin, Registry, decide};
-use strom_schemas::{Definition, SchemaKind, Source, ValidSchema};
 use strom_types::{MetadataOffset, WallMs};
 
 const FRAME_BYTES_MAX: usize = 1024 * 1024;

@@ -11,7 +11,7 @@ use strom_kafka_codec::messages::{FetchRequest, MetadataRequest};
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_records::{BatchBuilder, Codec, Compression, DownConversion, NewRecord};
-use strom_schemas::SchemaKind;
+use strom_schema_formats::SchemaKind;
 
 const AVRO_SCHEMA: &[u8] = br#"{"type":"record","name":"a.R","aliases":["Q"],"fields":[/* 1 */{"name":"a","type":["null","R"]},
 {"name":"b","type":{"type":"map","values":{"type":"enum","name":"E","symbols":["X","Y"],"default":"X"}},"default":{"k":1e3}},

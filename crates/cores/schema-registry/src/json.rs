@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
 use serde_json::{Error, Map, Value};
-use strom_schemas::has_more_tokens;
+use strom_schema_formats::has_more_tokens;
 
 /// A token can take a hundred times its size in memory. The text of a schema is one token.
 const TOKENS_MAX: usize = 100_000;

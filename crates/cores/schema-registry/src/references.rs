@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use strom_schemas::{Definition, Fingerprint, REFERENCES_MAX, SchemaKind, Source, ValidSchema, resolve_avro};
+use strom_schema_formats::{
+    Definition, Fingerprint, REFERENCES_MAX, SchemaKind, Source, ValidSchema, resolve_avro,
+};
 
 use crate::error::RegistryError;
 use crate::schema::{SCHEMA_TYPES, SchemaVersion, StoredSchema, VersionKey};

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
-use strom_schemas::{Fingerprint, SchemaKind};
+use strom_schema_formats::{Fingerprint, SchemaKind};
 use uuid::Uuid;
 
 use crate::data_contract::DataContract;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strom_config::{SchemaValidation, SubjectNameStrategy};
 use strom_records::Record;
-use strom_schemas::{MessagePart, SchemaId};
+use strom_schema_formats::{MessagePart, SchemaId};
 
 use self::batch_schemas::BatchSchemas;
 pub use self::batch_schemas::{ParsedSchema, SchemaCache, SchemaCacheKey};

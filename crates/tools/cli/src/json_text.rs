@@ -1,6 +1,6 @@
 //! Takes valid JSON apart as text, because `serde_json::Value` would round its numbers.
 
-use strom_schemas::json_tokens;
+use strom_schema_formats::json_tokens;
 
 /// The items of a list, without the spaces between tokens. For an object, names and values alternate.
 pub(crate) fn items(json: &str) -> Vec<String> {

@@ -10,7 +10,7 @@ mod schema_text;
 mod settings;
 mod subjects;
 
-pub use strom_schemas::{MessagePart, SchemaKind};
+pub use strom_schema_formats::{MessagePart, SchemaKind};
 
 pub use self::changes::{NewSchema, Verdict};
 pub use self::incompatibility::Incompatibility;

@@ -1,7 +1,7 @@
 //! Compares a new schema with earlier versions, as the subject's compatibility level requires.
 
 use serde_json::json;
-use strom_schemas::ValidSchema;
+use strom_schema_formats::ValidSchema;
 use strom_security::acl::Operation;
 
 use super::lookup::{Candidate, SchemaRequest};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
-use strom_schemas::{REFERENCES_MAX, ValidSchema};
+use strom_schema_formats::{REFERENCES_MAX, ValidSchema};
 use strom_security::acl::Operation;
 
 use super::reading::not_found;

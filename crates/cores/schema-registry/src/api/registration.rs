@@ -2,7 +2,7 @@
 
 use serde::de::IgnoredAny;
 use serde_json::json;
-use strom_schemas::SchemaKind;
+use strom_schema_formats::SchemaKind;
 use strom_security::acl::Operation;
 
 use super::lookup::{Candidate, SchemaRequest};

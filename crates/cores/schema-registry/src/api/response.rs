@@ -1,7 +1,7 @@
 //! The forms in which responses contain a schema.
 
 use serde_json::Value;
-use strom_schemas::SchemaKind;
+use strom_schema_formats::SchemaKind;
 
 use super::{Call, Decision, Outcome, answer};
 use crate::error::RegistryError;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_schemas::ValidSchema;
+use strom_schema_formats::ValidSchema;
 use uuid::Uuid;
 
 use crate::schema::SchemaVersion;

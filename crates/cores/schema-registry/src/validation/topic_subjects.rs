@@ -1,7 +1,7 @@
 //! Finds the subjects of a topic, and their versions with a schema id.
 
 use strom_config::SubjectNameStrategy;
-use strom_schemas::{MessagePart, SchemaId};
+use strom_schema_formats::{MessagePart, SchemaId};
 
 use crate::registry::Registry;
 use crate::schema::SchemaVersion;

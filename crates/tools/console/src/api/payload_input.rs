@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use strom_kafka_client::TopicPartition;
 use strom_records::{Record, RecordHeader};
-use strom_schemas::{EncodeError, EncodedMessage, from_printable_or_hex};
+use strom_schema_formats::{EncodeError, EncodedMessage, from_printable_or_hex};
 use strom_types::Offset;
 use tokio::task::spawn_blocking;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use strom_schemas::SchemaKind;
+use strom_schema_formats::SchemaKind;
 
 use crate::app::App;
 use crate::error::{ApiError, Json};

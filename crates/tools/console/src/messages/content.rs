@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::Serialize;
-use strom_schemas::{hex, printable};
+use strom_schema_formats::{hex, printable};
 
 use super::deserializer::{Payload, SchemaInfo};
 use super::format::{Format, is_json};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use strom_http_clients::registry::{MessagePart, SchemaMessage};
 use strom_records::Headers;
-use strom_schemas::{
+use strom_schema_formats::{
     DecodeError, DecodedMessage, SchemaId, SchemaKind, decode_cbor, decode_message_pack, printable,
 };
 

@@ -1,6 +1,6 @@
 //! Numbers and UUIDs in binary form, as Kafka's Java serializers write them.
 
-use strom_schemas::parse_float;
+use strom_schema_formats::parse_float;
 use uuid::Uuid;
 
 use super::format::Format;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::IgnoredAny;
-use strom_schemas::Schema;
+use strom_schema_formats::Schema;
 
 /// The format of a key, value or header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

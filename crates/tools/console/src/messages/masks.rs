@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde_json::Value;
-use strom_schemas::json_tokens;
+use strom_schema_formats::json_tokens;
 
 use crate::config::Mask;
 

@@ -9,7 +9,7 @@ use futures::future::{BoxFuture, Shared};
 use strom_http_clients::RestError;
 use strom_http_clients::registry::{RegisteredSchema, SchemaError, SchemaRegistry};
 use strom_locks::Mutex;
-use strom_schemas::{Schema, SchemaId};
+use strom_schema_formats::{Schema, SchemaId};
 use strom_tasks::Clock;
 use strom_types::Mono;
 use tokio::time::timeout;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use strom_http_clients::registry::{SchemaError, parse_schema};
 use strom_locks::Mutex;
-use strom_schemas::{Definition, Schema, SchemaKind, Source};
+use strom_schema_formats::{Definition, Schema, SchemaKind, Source};
 
 const SCHEMAS_MAX: usize = 100;
 /// Maximum size of the text of all schemas. Parsed schemas need about ten times as much memory.

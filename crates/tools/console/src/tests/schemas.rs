@@ -208,7 +208,7 @@ async fn undecodable_values_are_shown_as_bytes_with_a_reason() {
         let value = &message["value"];
         assert_eq!(
             (&value["text"], &value["problem"]),
-            (&json!(strom_schemas::hex(bytes)), &json!(problem))
+            (&json!(strom_schema_formats::hex(bytes)), &json!(problem))
         );
     }
 }

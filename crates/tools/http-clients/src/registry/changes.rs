@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use strom_schemas::SchemaKind;
+use strom_schema_formats::SchemaKind;
 
 use super::incompatibility::{Incompatibility, explain};
 use super::schema_text::{Reference, SCHEMA_LIMITS};

@@ -1,7 +1,7 @@
 //! Finds the topic of a subject by its name. Confluent's serializers name subjects after topics, record types or both.
 
 use serde::Serialize;
-use strom_schemas::MessagePart;
+use strom_schema_formats::MessagePart;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SubjectTopic {

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use http::StatusCode;
-use strom_schemas::{Definition, EncodeError, EncodedMessage, REFERENCES_MAX, Schema, SchemaId, Source};
+use strom_schema_formats::{
+    Definition, EncodeError, EncodedMessage, REFERENCES_MAX, Schema, SchemaId, Source,
+};
 use thiserror::Error;
 use tokio::task::spawn_blocking;
 

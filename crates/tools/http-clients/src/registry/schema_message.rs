@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use strom_records::Headers;
-use strom_schemas::{MessagePart, REGISTRY_HEADER_LEN, SchemaId};
+use strom_schema_formats::{MessagePart, REGISTRY_HEADER_LEN, SchemaId};
 
 /// A key or value that names its schema.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use strom_schemas::SchemaKind;
+use strom_schema_formats::SchemaKind;
 
 use crate::Limits;
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use strom_http_clients::registry::{MessagePart, SchemaError, SchemaMessage, SchemaRegistry};
 use strom_record_filter::{Content, Filter};
 use strom_records::Record;
-use strom_schemas::{DecodeError, Schema, SchemaId, json_tokens};
+use strom_schema_formats::{DecodeError, Schema, SchemaId, json_tokens};
 use strom_types::quantity;
 
 use crate::exit::Error;

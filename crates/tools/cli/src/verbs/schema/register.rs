@@ -9,7 +9,7 @@ use serde::de::IgnoredAny;
 use strom_http_clients::registry::{
     NewSchema, Reference, SCHEMA_BYTES_MAX, SchemaKind, SchemaRegistry, Verdict,
 };
-use strom_schemas::without_comments;
+use strom_schema_formats::without_comments;
 use strom_settings::read_text;
 
 use super::registry_error;

@@ -1,7 +1,7 @@
 //! Turns the paths in a registry's reasons into the names of fields, such as `customer.address`.
 
 use serde_json::Value;
-use strom_schemas::without_comments;
+use strom_schema_formats::without_comments;
 
 /// The old or the new schema.
 pub(super) struct ComparedSchema<'a> {

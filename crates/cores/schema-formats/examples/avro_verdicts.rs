@@ -5,7 +5,7 @@
 use std::error::Error;
 
 use serde_json::json;
-use strom_schemas::{Source, ValidAvro};
+use strom_schema_formats::{Source, ValidAvro};
 
 fn parse(text: String) -> Option<ValidAvro> {
     let name = String::new();
