@@ -204,3 +204,15 @@ impl RemoteLog {
         Some(at.now + Duration::from_millis(left.saturating_add(1)).min(EXPIRATION_CHECK_MAX))
     }
 }
+
+/// What the model test of `strom-backup` inspects.
+#[cfg(feature = "model-store")]
+impl RemoteLog {
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    pub fn has_written_manifest(&self) -> bool {
+        self.manifests.has_own()
+    }
+}

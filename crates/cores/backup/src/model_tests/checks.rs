@@ -131,7 +131,7 @@ impl World {
             }
             let verdict = match &partition.remote {
                 // Only a leader that has written a manifest cleans up.
-                Some(remote) if !remote.manifests.has_own() => Ok(()),
+                Some(remote) if !remote.has_written_manifest() => Ok(()),
                 None if !partition.store.objects.is_empty() => {
                     Err("the deleted topic has objects".to_owned())
                 }

@@ -199,7 +199,7 @@ impl Partition {
     pub(super) fn log_start(&self, local_start: Offset) -> Option<Offset> {
         match &self.remote {
             _ if !self.is_tiered => Some(local_start),
-            Some(remote) if remote.is_ready() && remote.config.mode.is_tiered() => {
+            Some(remote) if remote.is_ready() && remote.config().mode.is_tiered() => {
                 Some(remote.log_start(local_start))
             }
             _ => (local_start == 0).then_some(0),
@@ -233,7 +233,7 @@ impl Partition {
     /// A log that is only backed up does not wait long for its uploads.
     fn apply_retention(&mut self, store_works: bool) {
         let ((_, mode), due) = (self.settings(), self.log.end - 20);
-        let remote = self.remote.as_ref().filter(|remote| remote.config.mode == mode);
+        let remote = self.remote.as_ref().filter(|remote| remote.config().mode == mode);
         let uploaded = remote.map_or(0, RemoteLog::local_deletion_end);
         let limit = match mode {
             RemoteMode::Enabled => due.min(uploaded),
@@ -350,7 +350,7 @@ impl World {
         let remote = partition
             .remote
             .get_or_insert_with(|| RemoteLog::new(leadership, config.clone(), local.clone()));
-        let has_new_config = remote.config != config;
+        let has_new_config = *remote.config() != config;
         self.step(number, Event::LogChanged(local));
         if has_new_config {
             self.step(number, Event::ConfigChanged(config));

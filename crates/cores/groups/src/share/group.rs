@@ -133,7 +133,7 @@ impl ShareGroup {
     }
 
     /// Adds delivery states to the records of the step.
-    pub(super) fn write_states(&mut self, records: impl IntoIterator<Item = ShareGroupRecord>) {
+    pub(super) fn draft_states(&mut self, records: impl IntoIterator<Item = ShareGroupRecord>) {
         let records: Vec<_> = records.into_iter().map(|record| self.record(record)).collect();
         self.draft.records.extend(records);
     }

@@ -123,7 +123,7 @@ impl ShareGroup {
         let reply = Reply::ShareErrors(Ok(errors.collect()));
         if !records.is_empty() {
             self.begin_epoch(cx.topics);
-            self.write_states(records);
+            self.draft_states(records);
         }
         self.draft.replies.push(DeferredReply::Ready { request, reply });
     }
@@ -152,7 +152,7 @@ impl ShareGroup {
             partition,
             value: None,
         });
-        self.write_states(tombstones);
+        self.draft_states(tombstones);
         self.draft.replies.push(DeferredReply::Ready { request, reply });
     }
 }

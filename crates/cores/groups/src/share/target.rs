@@ -103,7 +103,7 @@ impl ShareGroup {
                 value: Some(Arc::clone(&state)),
             }));
         }
-        self.write_states(records);
+        self.draft_states(records);
     }
 
     fn changed_targets(&self, topics: &Topics) -> Vec<(Arc<str>, Partitions)> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use strom_locks::Mutex;
 use strom_proto::v1::raft_client::RaftClient;
 use strom_proto::v1::{RaftEnvelope, RaftSnapshotChunk};
-use strom_transport::{ConnectionTimeouts, Connector, Endpoint, EndpointError, InternalTls};
+use strom_transport::{ConnectionTimeouts, Connector, Endpoint, InternalTls};
 use strom_types::NodeId;
 use thiserror::Error;
 use tokio::runtime::Handle;
@@ -32,7 +32,10 @@ pub enum EndpointError {
     #[error("node {0} has a negative id")]
     NegativeNodeId(NodeId),
     #[error("the endpoint of node {node}: {error}")]
-    Invalid { node: NodeId, error: EndpointError },
+    Invalid {
+        node: NodeId,
+        error: strom_transport::EndpointError,
+    },
 }
 
 /// Sends to peers in tasks on the given runtime. Dropping it stops them.

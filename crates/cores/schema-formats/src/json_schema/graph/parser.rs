@@ -5,9 +5,7 @@ use std::hash::Hasher;
 use std::{ptr, slice};
 
 use super::draft::Draft;
-use super::keywords::{
-    Keywords, ParseResult, boolean, integer, list, names, number, require, text, type_names,
-};
+use super::keywords::{Keywords, boolean, integer, list, names, number, require, text, type_names};
 use super::references::{Identity, References};
 use super::{
     ArrayRules, Combination, Content, Criterion, Graph, Kind, Limit, Node, NodeId, Number, ObjectRules,
