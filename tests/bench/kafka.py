@@ -1,5 +1,5 @@
 """Runs Apache Kafka from the jars that tests/compat downloads. Has the same interface as the servers in
-tests/compat/python."""
+tests/harness."""
 
 import contextlib
 import pathlib
@@ -8,7 +8,8 @@ import uuid
 from collections.abc import Sequence
 
 import java
-import servers
+
+from harness import servers
 
 # The same options as in Kafka's scripts. The last one keeps compiler threads alive, so that their CPU time can be read.
 OPTIONS = [

@@ -10,11 +10,12 @@ import subprocess
 import tempfile
 import time
 
-import servers
-from authority import Authority
 from chaos.cluster import wait_for
 from chaos.everything.nodes import Nodes
 from clients import Clients
+
+from harness import servers
+from harness.authority import Authority
 
 CONSOLE_TESTS = pathlib.Path(__file__).resolve().parents[1] / "console"
 SETTINGS = {

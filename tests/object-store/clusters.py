@@ -10,9 +10,8 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
 
-import s3
-import servers
-from proxy import Proxy
+from harness import s3, servers
+from harness.s3_proxy import Proxy
 
 WAIT_S = 120
 TOPIC = "orders"

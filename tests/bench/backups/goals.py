@@ -8,11 +8,12 @@ import subprocess
 import tempfile
 import time
 
-import s3
 from distant_store import relay
 from testbed import BACKUPS, Running, Testbed, show, wait_for
-from throughput import RECORD_BYTES
 from transfers import RESTORED, SEGMENTS, TIERED, TIERED_STORAGE, wait_for_uploads
+
+from bench.servers.throughput import RECORD_BYTES
+from harness import s3
 
 EACH_SECOND = "strom.backup.interval.ms=1000"
 LARGE_PARTITIONS = 100

@@ -4,8 +4,9 @@ import concurrent.futures
 import statistics
 import time
 
-from proxy import Proxy
 from testbed import BACKUPS, Running, Testbed, show, wait_for
+
+from harness.s3_proxy import Proxy
 
 RECORDS_PER_SECOND = 1000
 HOLD = "strom_broker_restore_point_hold_seconds"

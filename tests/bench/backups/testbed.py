@@ -10,10 +10,9 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import s3
-import servers
-from measurement import Clients, Target
-from throughput import LARGE, PARTITIONS, RECORD_BYTES
+from bench.servers.measurement import Clients, Target
+from bench.servers.throughput import LARGE, PARTITIONS, RECORD_BYTES
+from harness import s3, servers
 
 BACKUPS = "strom.backup.enable=true"
 WAIT_SECONDS = 900

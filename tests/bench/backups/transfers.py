@@ -3,8 +3,9 @@
 import os
 import time
 
-import s3
 from testbed import BACKUPS, Running, Testbed, show, wait_for
+
+from harness import s3
 
 TIERED_STORAGE = ["remote.log.storage.system.enable=true", "remote.log.manager.task.interval.ms=1000"]
 # Small enough that uploads begin long before the producer ends.

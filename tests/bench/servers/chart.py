@@ -4,7 +4,7 @@ import math
 from dataclasses import dataclass
 from html import escape
 
-from results import GATEWAYS_IN_BROKERS, KAFKA, STROM, Results, rounded
+from bench.servers.results import GATEWAYS_IN_BROKERS, KAFKA, STROM, Results, rounded
 
 WIDTH, MARGIN, LINE = 840, 20, 21
 # Bars begin at a ratio of 1. The scale is logarithmic, so that twice and half of Kafka's figure have the same length.

@@ -5,8 +5,8 @@ import json
 import time
 from functools import partial
 
-from measurement import REQUEST_PARTITIONS_MAX, Case, Clients, Figures, Target
-from throughput import PARTITIONS, RECORD_BYTES, SMALL
+from bench.servers.measurement import REQUEST_PARTITIONS_MAX, Case, Clients, Figures, Target
+from bench.servers.throughput import PARTITIONS, RECORD_BYTES, SMALL
 
 LOADS = ["connections", "producers", "groups"]
 SIZES = [10, 100, 1000]

@@ -6,7 +6,7 @@ import pathlib
 import statistics
 from typing import Any
 
-from measurement import Figures
+from bench.servers.measurement import Figures
 
 DEFAULT_FILE = pathlib.Path(__file__).resolve().parents[3] / "target" / "bench-kafka.json"
 STROM, GATEWAYS_IN_BROKERS, KAFKA = "Strom", "Strom, gateways in brokers", "Kafka"

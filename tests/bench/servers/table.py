@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from measurement import Figures
-from results import KAFKA, Results, rounded
+from bench.servers.measurement import Figures
+from bench.servers.results import KAFKA, Results, rounded
 
 TITLES = {1: "One node", 3: "Three brokers, replication factor 3"}
 PERCENTILES, SIZES = ["p50", "p99", "p999"], ["10", "100", "1000"]

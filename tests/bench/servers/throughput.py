@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
-from measurement import MIB, Case, Clients, Figures, Target
+from bench.servers.measurement import MIB, Case, Clients, Figures, Target
 
 PARTITIONS, RECORD_BYTES, CONSUMERS = 6, 1024, 10
 LARGE = ["--batch-size", "1000000", "--linger", "5ms"]

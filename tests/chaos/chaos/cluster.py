@@ -13,9 +13,10 @@ import threading
 import time
 import urllib.request
 
-import servers
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+
+from harness import servers
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 SCRIPT = ROOT / "scripts" / "cluster"

@@ -5,7 +5,6 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-import wire
 from confluent_kafka import KafkaError
 
 from chaos import txn_checker
@@ -14,6 +13,7 @@ from chaos.history import History
 from chaos.scenarios import assert_no_anomalies
 from chaos.transactions import TRANSACTION, coordinator, read_final
 from chaos.txn_wire import RETRIABLE, OlderProducer, Producer
+from harness import wire
 
 PARTITIONS = 3
 PRODUCERS = 8

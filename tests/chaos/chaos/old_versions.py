@@ -3,9 +3,8 @@
 import threading
 import time
 
-import wire
-
 from chaos.cluster import stop_event
+from harness import wire
 
 
 class OldVersions(threading.Thread):

@@ -1,4 +1,4 @@
-"""Simulates a power failure: files keep the data that was synced, which shim/synced.c has recorded, and a random part
+"""Simulates a power failure: files keep the data that was synced, which harness/shim/synced.c has recorded, and a random part
 of the other pages."""
 
 import os
@@ -6,8 +6,10 @@ import pathlib
 import struct
 import subprocess
 
+from harness import ROOT
+
 PAGE = 4096
-SHIM = pathlib.Path(__file__).resolve().parents[1] / "shim" / "synced.c"
+SHIM = ROOT / "tests/harness/shim/synced.c"
 
 
 def wrapper(cluster):

@@ -1,8 +1,7 @@
 """A single process with all roles, which scenarios can kill and restart like a cluster."""
 
-import servers
-
 from chaos.cluster import Cluster
+from harness import servers
 
 
 class Standalone(Cluster):

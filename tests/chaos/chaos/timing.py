@@ -5,12 +5,11 @@ import signal
 import threading
 import time
 
-import wire
-
 from chaos.cluster import ScenarioFailed, wait_for
 from chaos.history import History
 from chaos.load import Load
 from chaos.scenarios import check_history
+from harness import wire
 
 
 def percentiles(values):

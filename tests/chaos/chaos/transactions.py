@@ -7,7 +7,6 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-import wire
 from confluent_kafka import IsolationLevel, TopicPartition
 from confluent_kafka.admin import OffsetSpec
 from target import Target
@@ -17,6 +16,7 @@ from chaos.cluster import ROLES, Cluster, ScenarioFailed, wait_for
 from chaos.history import History
 from chaos.scenarios import assert_no_anomalies
 from chaos.txn_load import TransactionalLoad, record_poll
+from harness import wire
 
 PARTITIONS = 6
 GROUP, TRANSACTION = 0, 1  # key types of FindCoordinator

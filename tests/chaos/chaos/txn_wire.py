@@ -2,7 +2,7 @@
 
 import collections
 
-import wire
+from harness import wire
 
 ADD_PARTITIONS_TO_TXN, END_TXN = 24, 26
 TRANSACTIONAL = 0x10

@@ -1,10 +1,11 @@
 """Checks of DescribeConfigs and IncrementalAlterConfigs."""
 
-import wire
 from checks import check, equal, expect, wait_for
 from confluent_kafka import KafkaError
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource, ResourceType
 from target import REQUEST_SECONDS, kafka_error
+
+from harness import wire
 
 # Every topic configuration of Kafka 4.3 with its default. None means that the default depends on the broker.
 TOPIC_DEFAULTS = {

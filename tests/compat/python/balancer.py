@@ -20,10 +20,11 @@ import threading
 import time
 
 import java
-import servers
 from checks import Results, equal, expect, wait_for
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+
+from harness import servers
 
 SECONDS = 120
 TOPIC, REPLICAS, LOST = "moved", [[0, 1, 4], [1, 2, 4], [4, 2, 3]], 4

@@ -9,10 +9,11 @@ import threading
 import time
 
 import java
-import servers
 from checks import check, end, equal, expect, run, wait_for
 from otlp_receiver import Receiver
 from target import Target
+
+from harness import servers
 
 TOOLS = "org.apache.kafka.tools"
 TOOL = f"{TOOLS}.ClientMetricsCommand"

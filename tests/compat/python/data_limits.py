@@ -108,8 +108,9 @@ def producing_to_a_deleted_topic_fails(target):
 @check()
 def transactions_fail_cleanly_if_not_supported(target):
     """If the server does not support transactions, a transactional producer gets an error and does not hang."""
-    import wire
     from checks import Skip
+
+    from harness import wire
 
     if 24 in wire.api_versions(target.bootstrap):
         raise Skip("the server supports transactions, which the suite `transactions` tests")

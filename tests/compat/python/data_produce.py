@@ -4,9 +4,10 @@ import os
 import random
 import time
 
-import wire
 from checks import check, equal, expect, wait_for
 from confluent_kafka import TIMESTAMP_CREATE_TIME, TIMESTAMP_LOG_APPEND_TIME
+
+from harness import wire
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 

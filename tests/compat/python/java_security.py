@@ -6,9 +6,10 @@ import subprocess
 import time
 
 import java
-from authority import Authority, openssl
 from checks import check, equal, expect, wait_for
 from secured import ALICE, SESSION_MS, SecuredServer, main, register_login_checks
+
+from harness.authority import Authority, openssl
 
 TOOLS = "org.apache.kafka.tools"
 PRODUCER, CONSUMER, TOPICS = f"{TOOLS}.ConsoleProducer", f"{TOOLS}.consumer.ConsoleConsumer", f"{TOOLS}.TopicCommand"

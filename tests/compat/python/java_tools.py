@@ -10,8 +10,9 @@ import time
 import uuid
 
 import java
-import wire
 from checks import Skip, check, equal, expect, main, wait_for
+
+from harness import wire
 
 TOOLS = "org.apache.kafka.tools"
 PRODUCER, CONSUMER = f"{TOOLS}.ConsoleProducer", f"{TOOLS}.consumer.ConsoleConsumer"

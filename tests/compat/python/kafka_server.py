@@ -5,8 +5,9 @@ import struct
 import subprocess
 
 import java
-import servers
 from delaying_proxy import DelayingProxy
+
+from harness import servers
 
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
 START_SECONDS = 120

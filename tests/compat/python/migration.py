@@ -14,10 +14,11 @@ import tempfile
 import time
 import traceback
 
-import servers
 from checks import Results, end, equal, expect, wait_for
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
+
+from harness import servers
 
 SECONDS = 120
 COMMAND_SECONDS = 150

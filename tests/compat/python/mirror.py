@@ -7,7 +7,6 @@ epoch.
 import json
 import time
 
-import wire
 from checks import equal, expect, wait_for
 from confluent_kafka import Consumer, KafkaError, Producer
 from kafka_server import KafkaServer
@@ -26,6 +25,8 @@ from migration import (
     send,
     transaction,
 )
+
+from harness import wire
 
 GROUP = "readers"
 PLAIN, COMPACTED, TRANSACTIONAL, APPEND_TIME, FAR, EXISTING = "plain", "compacted", "transactional", "append-time", "far", "existing"

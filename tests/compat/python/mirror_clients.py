@@ -2,24 +2,20 @@
 
 import collections
 import subprocess
-import sys
 import threading
 import time
 import types
 
 import java
+from chaos.checker import check
+from chaos.history import History
+from chaos.java_load import ProducerProcess
+from chaos.load import Load
 from checks import equal, expect, wait_for
 from confluent_kafka import ConsumerGroupTopicPartitions
 from confluent_kafka.admin import AdminClient
 from member import Member
 from migration import SECONDS
-
-sys.path.append(str(java.COMPAT.parent / "chaos"))
-
-from chaos.checker import check  # noqa: E402
-from chaos.history import History  # noqa: E402
-from chaos.java_load import ProducerProcess  # noqa: E402
-from chaos.load import Load  # noqa: E402
 
 
 def _poll(partition, offset, value):

@@ -7,7 +7,6 @@ import os
 import signal
 import time
 
-import servers
 from checks import equal, expect, wait_for
 from confluent_kafka import ElectionType, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -28,6 +27,8 @@ from migration import (
 )
 from mirror_clients import LibrdkafkaReader
 from mirror_scenario import scenario, watch
+
+from harness import servers
 
 ORDERS, DIRECT, BACKLOG = "orders", "direct", "backlog"
 GROUPS = {"readers": (LibrdkafkaReader, "classic", [ORDERS])}

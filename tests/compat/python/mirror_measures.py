@@ -9,12 +9,13 @@ import pathlib
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import wire
 from checks import equal
 from confluent_kafka import Producer
 from migration import SECONDS, create_topics, main, open_transaction
 from mirror_degraded import BACKLOG_BYTE_RATE, BACKLOG_MB, DIRECT, ORDERS, copy_a_backlog, set_quota, verify
 from mirror_scenario import scenario
+
+from harness import wire
 
 ROUND_TRIPS_MS = (2, 50)
 IDLE_TOPICS, IDLE_PARTITIONS = 10, 1000

@@ -14,7 +14,6 @@ import shutil
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-import servers
 from checks import equal, expect, wait_for
 from confluent_kafka.admin import AdminClient
 from member import Member
@@ -36,6 +35,8 @@ from migration import (
     transaction,
     values_of,
 )
+
+from harness import servers
 
 # The mirror `copy` does not forward writes. Topics and groups are named after their mirror and their state at the upgrade.
 MIRRORS = ("copy", "forward", "paused")

@@ -4,12 +4,13 @@ import threading
 from concurrent import futures
 
 import grpc
-import servers
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportMetricsServiceResponse
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2_grpc import (
     MetricsServiceServicer,
     add_MetricsServiceServicer_to_server,
 )
+
+from harness import servers
 
 
 class Receiver(MetricsServiceServicer):

@@ -13,11 +13,11 @@ import tarfile
 import tempfile
 import time
 
-import servers
-import wire
 from checks import Results, equal, expect, wait_for
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
+
+from harness import servers, wire
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "released"
 ARCHIVE_NAMES = {

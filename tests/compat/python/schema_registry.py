@@ -4,7 +4,6 @@ import dataclasses
 import functools
 import uuid
 
-from authority import TokenIssuer
 from checks import check, equal
 from confluent_kafka import KafkaError
 from confluent_kafka.schema_registry import (
@@ -16,6 +15,8 @@ from confluent_kafka.schema_registry import (
 from registry_server import RegistryServer, validated_topic
 from secured import ALICE, main
 from serializers import AVRO, CART_LINE, FORMATS, JSON_SCHEMA, ORDERS, Avro, Protobuf
+
+from harness.authority import TokenIssuer
 
 NO_REGISTRATION = {"auto.register.schemas": False}
 

@@ -14,10 +14,11 @@ import time
 import uuid
 
 import checks
-import servers
-from authority import AUDIENCE, ISSUER, Authority, TokenIssuer
 from checks import expect
 from target import Target
+
+from harness import servers
+from harness.authority import AUDIENCE, ISSUER, Authority, TokenIssuer
 
 MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
 PROTOCOLS = ["SSL", "SASL_SSL", "SASL_PLAINTEXT"]

@@ -6,11 +6,12 @@ import shutil
 import subprocess
 import time
 
-from authority import Authority, TokenIssuer
 from checks import Skip, check, equal, expect, wait_for
 from confluent_kafka import KafkaError
 from secured import ALICE, Login, register_login_checks
 from target import kafka_error, poll_messages
+
+from harness.authority import Authority, TokenIssuer
 
 VALUES = [b"value %d" % n for n in range(10)]
 AUTHENTICATION, NO_CONNECTION = [KafkaError._AUTHENTICATION], [KafkaError._TRANSPORT, KafkaError._SSL]

@@ -15,7 +15,6 @@ import time
 from collections import Counter
 
 import java
-import servers
 from checks import Results, expect, wait_for
 from confluent_kafka import Producer
 from confluent_kafka.admin import (
@@ -26,6 +25,8 @@ from confluent_kafka.admin import (
     NewTopic,
     ResourceType,
 )
+
+from harness import servers
 
 SECONDS = 60
 TOPIC, GROUP, PARTITIONS, WORKERS = "jobs", "workers", 6, 3

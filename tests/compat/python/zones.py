@@ -18,10 +18,11 @@ import urllib.request
 from collections.abc import Callable
 
 import java
-import servers
 from checks import Results, equal, expect, wait_for
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+
+from harness import servers
 
 SECONDS = 90
 TOPIC, PARTITIONS = "zoned", 6

@@ -5,24 +5,17 @@ probes.
 """
 
 import base64
-import importlib.machinery
-import importlib.util
 import os
 import pathlib
 import subprocess
 import tempfile
 import urllib.request
 
-HELM_TESTS = pathlib.Path(__file__).resolve().parents[1] / "helm/run"
+from harness import ROOT
+from harness.helm import fetch_helm
+
 NAMESPACE, RELEASE = "log", "chart"
 SUBNET = "172.30.92"
-
-
-def helm_tests():
-    loader = importlib.machinery.SourceFileLoader("helm_tests", str(HELM_TESTS))
-    module = importlib.util.module_from_spec(importlib.util.spec_from_loader("helm_tests", loader))
-    loader.exec_module(module)
-    return module
 
 
 def docker(*words):
@@ -140,9 +133,8 @@ def run(image, until, note):
 def run_release(image, until, note, setting):
     import yaml
 
-    tests = helm_tests()
-    helm = tests.fetch_helm()
-    text = subprocess.run([helm, "template", RELEASE, str(tests.CHART), "--namespace", NAMESPACE, "--set", setting,
+    helm = fetch_helm()
+    text = subprocess.run([helm, "template", RELEASE, str(ROOT / "helm/strom"), "--namespace", NAMESPACE, "--set", setting,
                            "--set", "clusterId=c3Ryb20taGVsbS10ZXN0MA"],
                           check=True, text=True, capture_output=True).stdout
     with Pods([m for m in yaml.safe_load_all(text) if m], image) as pods:

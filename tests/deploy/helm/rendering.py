@@ -9,10 +9,6 @@ from api import Api
 CHART = pathlib.Path(__file__).resolve().parents[3] / "helm/strom"
 
 
-class Skip(Exception):
-    """A program that the tests need is missing and cannot be installed."""
-
-
 def output(*command):
     return subprocess.run(command, check=True, text=True, capture_output=True).stdout
 

@@ -10,7 +10,9 @@ import tempfile
 
 import jsonschema
 import yaml
-from rendering import CHART, Skip, check_rejected, named, output, pod_spec, render, settings, template
+from rendering import CHART, check_rejected, named, output, pod_spec, render, settings, template
+
+from harness.helm import Skip
 
 FILES = [CHART / "ci/tls-route-values.yaml"]
 GROUP = "gateway.networking.k8s.io"

@@ -17,9 +17,10 @@ import statistics
 import tempfile
 import time
 
-import s3
 from security import NAMESPACE, PORT, RELEASE, TOPIC, kubectl, output, staying_pods, strom
 from volumes import WAIT_MAX, wait_for
+
+from harness import s3
 
 RECORDS_PER_SECOND, RECORD_BYTES = 200, 1000
 # Between the recovery from one deletion and the next.

@@ -5,10 +5,9 @@ import dataclasses
 import struct
 from collections.abc import Iterator
 
-import wire
-from wire import array, i8, i16, i32, i64, string
-
 from chaos.txn_wire import compact, one
+from harness import wire
+from harness.wire import array, i8, i16, i32, i64, string
 
 DELETE_TOPICS, DELETE_RECORDS, ALTER_PARTITION_REASSIGNMENTS = 20, 21, 45
 OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS, TOPIC_ALREADY_EXISTS = 1, 3, 5, 19, 36

@@ -4,10 +4,10 @@ import pathlib
 import subprocess
 
 import java
-import servers
 
 from chaos.everything.client import Client
 from chaos.everything.nodes import DEADLINE_S, Node, Nodes
+from harness import servers
 
 
 def download() -> None:

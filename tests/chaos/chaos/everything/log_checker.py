@@ -6,10 +6,9 @@ import struct
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
-import wire
-
 from chaos.everything.client import Entry, Log
 from chaos.everything.ledger import NEVER, Change, Ledger, Record, Topic, Transaction
+from harness import wire
 
 # The kind of a violation, and its description.
 Anomaly = tuple[str, str]

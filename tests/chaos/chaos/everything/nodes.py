@@ -10,15 +10,14 @@ import subprocess
 import urllib.request
 from collections.abc import Callable
 
-import servers
-
 from chaos.cluster import ADMIN_OFFSET, ScenarioFailed, wait_for
 from chaos.everything.client import LEADER_NOT_AVAILABLE, Client, Refused
+from harness import ROOT, servers
 
 Node = tuple[str, int]
 BROKERS = [("broker", n) for n in range(3)]
 GATEWAY = ("gateway", 0)
-SHIMS = pathlib.Path(__file__).resolve().parents[2] / "shim"
+SHIMS = ROOT / "tests/harness/shim"
 # All deadlines are long, because a slow machine must not fail the test.
 DEADLINE_S = 90
 LOCAL = urllib.request.build_opener(urllib.request.ProxyHandler({}))

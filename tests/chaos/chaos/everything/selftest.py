@@ -5,8 +5,6 @@ import dataclasses
 from collections.abc import Iterable
 from typing import Any
 
-import wire
-
 from chaos.everything import campaign, schema_checker
 from chaos.everything.checks.cost import Usage, Work, check_usage
 from chaos.everything.client import Entry, Log
@@ -15,6 +13,7 @@ from chaos.everything.log_checker import Anomaly, PartitionLog, check_crcs, chec
 from chaos.everything.mirror_checker import SOURCE, TARGET, Relation, Stay, Write, check_copy, check_stays
 from chaos.everything.schema_checker import Deletion, Read, Registration, SchemaHistory, Version
 from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
+from harness import wire
 
 BEFORE, MOMENT, AFTER = 10.0, 20.0, 30.0
 COMMITTED = {"commit_sent_at": BEFORE, "committed_at": BEFORE}

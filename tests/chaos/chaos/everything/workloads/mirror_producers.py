@@ -2,7 +2,6 @@
 
 import random
 
-import wire
 from confluent_kafka import Producer
 
 from chaos.cluster import ScenarioFailed
@@ -11,6 +10,7 @@ from chaos.everything.ledger import Record, Topic
 from chaos.everything.mirror_checker import ACKS_ALL, SOURCE, TARGET, Write
 from chaos.everything.run import Workload
 from chaos.everything.workloads.mirror import Application, Mirror
+from harness import wire
 
 # A request that the producer has given up could be written after a promotion, so it waits longer than any pause lasts.
 REPLY_SECONDS = 30

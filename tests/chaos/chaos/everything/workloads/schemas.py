@@ -7,8 +7,6 @@ import struct
 import time
 from collections.abc import Callable, Iterable, Iterator
 
-import wire
-
 from chaos.everything import schema_checker as checker
 from chaos.everything.client import FAILURES, INVALID_RECORD, TOPIC, Client, Log, Refused
 from chaos.everything.ledger import Period, Topic
@@ -28,6 +26,7 @@ from chaos.everything.run import Run, Workload
 from chaos.everything.schema_checker import Deletion, Read, Registration, Request, SchemaHistory, Version, context_of
 from chaos.everything.workloads.backups import DAY_MS
 from chaos.everything.workloads.zero_copy import gateway_in
+from harness import wire
 
 SCHEMAS, VALIDATED = "_schemas", "validated"
 # No client deletes this subject.

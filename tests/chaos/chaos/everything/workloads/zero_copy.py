@@ -6,13 +6,12 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
-import wire
-
 from chaos.everything.client import FAILURES, Client
 from chaos.everything.ledger import Topic
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_crcs, check_logs
 from chaos.everything.nodes import BROKERS, Node
 from chaos.everything.run import Workload
+from harness import wire
 
 # A broker copies ranges of less than 64 KiB, and a segment may have only one record.
 RECORD_BYTES = 70_000

@@ -13,8 +13,9 @@ import urllib.request
 from collections.abc import Iterator
 from typing import Any
 
-HERE = pathlib.Path(__file__).resolve().parent
-VENV = HERE / ".venv"
+from harness import ROOT
+
+VENV = ROOT / "tests/object-store/.venv"
 READY_S = 60
 BUCKET = "strom-test"
 KEYS = ("access", "secret")
@@ -22,7 +23,7 @@ KEYS = ("access", "secret")
 
 def install() -> str | None:
     """Installs the servers. Returns an error message."""
-    requirements = HERE / "requirements.txt"
+    requirements = ROOT / "tests/harness/requirements-s3.txt"
     installed = VENV / "installed.txt"
     if installed.exists() and installed.read_text() == requirements.read_text():
         return None

@@ -10,7 +10,8 @@ import socket
 import subprocess
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+from harness import ROOT, wire
+
 READY_SECONDS = 60
 STOP_SECONDS = 60
 PORTS_OF_CLUSTER = 300
@@ -54,8 +55,6 @@ def find_binary(quick):
 
 def wait_ready(bootstrap, alive, log, seconds=READY_SECONDS, addresses=()):
     """Waits until the metadata of the server contains a broker, and a broker at each of `addresses`."""
-    import wire
-
     deadline = time.monotonic() + seconds
     while True:
         try:
