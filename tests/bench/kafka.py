@@ -10,6 +10,7 @@ from collections.abc import Sequence
 import java
 
 from harness import servers
+from harness.ports import free_base_port
 
 # The same options as in Kafka's scripts. The last one keeps compiler threads alive, so that their CPU time can be read.
 OPTIONS = [
@@ -41,7 +42,7 @@ class Kafka:
     def __init__(
         self, directory: pathlib.Path, brokers: int = 1, settings: Sequence[str] = (), certificate: pathlib.Path | None = None
     ) -> None:
-        port = servers.free_base_port()
+        port = free_base_port()
         self.secured = f"127.0.0.1:{port + 100}"
         more = list(settings)
         if certificate:

@@ -10,12 +10,13 @@ import subprocess
 import tempfile
 import time
 
-from chaos.cluster import wait_for
-from chaos.everything.nodes import Nodes
 from clients import Clients
 
 from harness import servers
 from harness.authority import Authority
+from harness.nodes import NodeProcesses
+from harness.processes import spawn
+from harness.waiting import Wait
 
 CONSOLE_TESTS = pathlib.Path(__file__).resolve().parents[1] / "console"
 SETTINGS = {
@@ -25,6 +26,7 @@ SETTINGS = {
     "remote.log.storage.system.enable": "true",
 }
 SMALL_DISK = ("broker", 2)
+wait_for = Wait(60, tolerated=(Exception,))
 
 
 class Skipped(Exception):
@@ -63,13 +65,12 @@ class Testbed:
             self.closers.callback(subprocess.run, ["umount", "--lazy", directory])
         return is_mounted
 
-    def _spawn(self, command, **options):
-        process = subprocess.Popen(list(map(str, command)), **options)
+    def _kill_at_end(self, process):
         self.closers.callback(lambda: (process.kill(), process.wait()))
         return process
 
     def _start_cluster(self):
-        self.nodes = Nodes(self.dir, self.binary, self.base_port, controllers=3, gateways=2)
+        self.nodes = NodeProcesses(self.dir, self.binary, self.base_port, controllers=3, gateways=2)
         self._mount(self.nodes.data_dir(SMALL_DISK), "512m")
         self.authority, self.bucket = Authority(self.dir, "ca"), self.dir / "bucket"
         self.bucket.mkdir()
@@ -100,8 +101,8 @@ class Testbed:
     def start_source(self):
         options = ["--data-dir", self.dir / "source", "--admin", "127.0.0.1:0", "--console", "none"]
         listeners = ["--set", f"listeners=PLAINTEXT://{self.source_address}", "--set", "strom.schema.registry.listener="]
-        self.source = self._spawn([self.binary, "standalone", *options, *listeners], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        wait_for("the mirror's source", lambda: self.strom("topic create legacy --if-not-exists", self.source_address) is not None, 60)
+        self.source = self._kill_at_end(spawn([self.binary, "standalone", *options, *listeners], self.dir / "source.log"))
+        wait_for("the mirror's source", lambda: self.strom("topic create legacy --if-not-exists", self.source_address) is not None)
 
     def _start_traffic(self):
         (self.dir / "order.json").write_text('{"type": "object"}')
@@ -132,8 +133,8 @@ class Testbed:
         # The console's tests may be installing it at the same time.
         subprocess.run(["flock", "package.json", "sh", "-c", "test -d node_modules/playwright-core || npm ci --silent"], cwd=CONSOLE_TESTS, check=True)
         address = f"127.0.0.1:{self.base_port + 40}"
-        console = self._spawn([self.binary, "console", "-b", self.bootstrap, "--listen", address], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-        console.stdout.readline()
+        console = subprocess.Popen([self.binary, "console", "-b", self.bootstrap, "--listen", address], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        self._kill_at_end(console).stdout.readline()
         self.browser = subprocess.Popen(
             ["node", CONSOLE_TESTS / "first-finding.js", f"http://{address}/"],
             env=os.environ | {"CHROMIUM": chromium}, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,

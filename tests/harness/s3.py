@@ -4,16 +4,17 @@ import contextlib
 import json
 import os
 import pathlib
-import socket
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from typing import Any
 
 from harness import ROOT
+from harness.ports import DIRECT, free_ports
+from harness.processes import spawn, wait_started
+from harness.waiting import Wait
 
 VENV = ROOT / "tests/object-store/.venv"
 READY_S = 60
@@ -42,25 +43,12 @@ def enter_venv() -> None:
         os.execv(VENV / "bin/python", [str(VENV / "bin/python"), *sys.argv])
 
 
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
-
-
 @contextlib.contextmanager
 def server(command: list[str], port: int, log: pathlib.Path, host: str = "127.0.0.1", **variables: str) -> Iterator[None]:
     """Runs a server until the end of the block."""
-    with log.open("w") as output:
-        process = subprocess.Popen(command, stdout=output, stderr=output, env=environment(**variables), cwd=log.parent)
+    process = spawn(command, log, env=environment(**variables), cwd=log.parent)
     try:
-        deadline = time.monotonic() + READY_S
-        while not answers(host, port):
-            if process.poll() is not None or time.monotonic() > deadline:
-                raise RuntimeError(f"{command[0]} did not start:\n{log.read_text()[-2000:]}")
-            time.sleep(0.1)
+        wait_started(command[0], lambda: answers(host, port), lambda: process.poll() is None, log, Wait(READY_S))
         yield
     finally:
         # Its data is not needed any more, and SeaweedFS takes 15 s for a clean stop.
@@ -69,9 +57,8 @@ def server(command: list[str], port: int, log: pathlib.Path, host: str = "127.0.
 
 
 def answers(host: str, port: int) -> bool:
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
-        direct.open(f"http://{host}:{port}/", timeout=5).close()
+        DIRECT.open(f"http://{host}:{port}/", timeout=5).close()
     except urllib.error.HTTPError as error:
         return error.code < 500
     except OSError:

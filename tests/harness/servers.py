@@ -6,40 +6,17 @@ import os
 import pathlib
 import re
 import signal
-import socket
 import subprocess
 import time
+from collections.abc import Callable, Sequence
 
 from harness import ROOT, wire
+from harness.ports import free_base_port
+from harness.processes import cluster_pids, is_running, spawn, tail, wait_started
+from harness.waiting import Wait
 
 READY_SECONDS = 60
 STOP_SECONDS = 60
-PORTS_OF_CLUSTER = 300
-_reservations = []
-
-
-def free_base_port():
-    """Returns an unused base port for scripts/cluster. All ports that the cluster derives from it are free. They are below
-    the range of ephemeral ports. The last of them stays bound, so that no other test gets them while this process runs."""
-    for base in range(20000, 32000, PORTS_OF_CLUSTER):
-        reservation = socket.socket()
-        with contextlib.suppress(OSError):
-            reservation.bind(("127.0.0.1", base + PORTS_OF_CLUSTER - 1))
-            if all(_is_free(base + offset) for offset in (*range(5), *range(50, 100), *range(100, 105))):
-                _reservations.append(reservation)
-                return base
-        reservation.close()
-    raise RuntimeError("no free ports between 20000 and 32000")
-
-
-def _is_free(port):
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-    return True
 
 
 def find_binary(quick):
@@ -53,43 +30,19 @@ def find_binary(quick):
     return str((ROOT / target / ("debug" if quick else "release") / "strom").resolve())
 
 
-def wait_ready(bootstrap, alive, log, seconds=READY_SECONDS, addresses=()):
+def wait_ready(
+    bootstrap: str, alive: Callable[[], object], log: pathlib.Path, seconds: float = READY_SECONDS, addresses: Sequence[str] = ()
+) -> None:
     """Waits until the metadata of the server contains a broker, and a broker at each of `addresses`."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            with wire.Connection(bootstrap, 5) as connection:
-                reply = connection.request(wire.METADATA, 1, wire.array([]))
-                brokers = reply.array(lambda: (reply.i32(), reply.string(), reply.i32(), reply.string()))
-                if brokers and {f"{host}:{port}" for _id, host, port, _rack in brokers}.issuperset(addresses):
-                    return
-        except (OSError, EOFError, wire.Closed):
-            pass
-        if not alive():
-            raise RuntimeError(f"the server has exited. The end of its log {log}:\n{tail(log)}")
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"the server is not ready after {seconds} s. The end of its log {log}:\n{tail(log)}")
-        time.sleep(0.05)
 
+    def has_brokers() -> bool:
+        with contextlib.suppress(OSError, EOFError, wire.Closed), wire.Connection(bootstrap, 5) as connection:
+            reply = connection.request(wire.METADATA, 1, wire.array([]))
+            brokers = reply.array(lambda: (reply.i32(), reply.string(), reply.i32(), reply.string()))
+            return bool(brokers) and {f"{host}:{port}" for _id, host, port, _rack in brokers}.issuperset(addresses)
+        return False
 
-def tail(log, lines=15):
-    try:
-        return "\n".join(line[:400] for line in pathlib.Path(log).read_text(errors="replace").splitlines()[-lines:])
-    except OSError as error:
-        return str(error)
-
-
-FAULTS = re.compile(r"panicked at|cannot be encoded|internal error: entered unreachable")
-
-
-def faults(logs):
-    """Returns log lines that show a bug in the server, even if no client saw an error."""
-    found = []
-    for log in logs:
-        for line in pathlib.Path(log).read_text(errors="replace").splitlines():
-            if FAULTS.search(line):
-                found.append(f"{log}: {line[:400]}")
-    return found
+    wait_started("the server", has_brokers, alive, log, Wait(seconds, every=0.05))
 
 
 class Process:
@@ -103,11 +56,8 @@ class Process:
         self.process = None
 
     def spawn(self) -> None:
-        settings = sum((["--set", setting] for setting in self.settings), [])
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(
-                [*self.command, *settings], stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
-            )
+        settings = [word for setting in self.settings for word in ("--set", setting)]
+        self.process = spawn([*self.command, *settings], self.log, start_new_session=True)
 
     def replace_binary(self, binary):
         """Applies at the next start."""
@@ -199,17 +149,14 @@ class Cluster:
         return [f"{role}-{n}" for n in range(most) for role, count in self.counts.items() if n < count]
 
     def pids(self):
-        if not (self.directory / "pids").exists():
-            return {}
-        lines = (self.directory / "pids").read_text().split("\n")
-        return {name: int(pid) for name, pid in (line.split() for line in lines if line)}
+        return cluster_pids(self.directory)
 
     def logs(self):
         return sorted((self.directory / "logs").glob("*.log"))
 
     def dead(self):
         pids = self.pids()
-        return [name for name in self.names() if name not in pids or not _is_running(pids[name])]
+        return [name for name in self.names() if name not in pids or not is_running(pids[name])]
 
     def kill(self, name):
         role, number = name.rsplit("-", 1)
@@ -289,11 +236,3 @@ FORMS = {
     "cluster": Cluster,
     "cluster3": lambda binary, directory: Cluster(binary, directory, 3, 3, 2),
 }
-
-
-def _is_running(pid):
-    try:
-        state = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0]
-    except OSError:
-        return False
-    return state != "Z"

@@ -7,12 +7,12 @@ import pathlib
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 import time
-import urllib.request
 from collections.abc import Iterator
+
+from harness.ports import DIRECT, is_free
 
 # Those of the node, and the first ones of the cluster's gateways.
 PORTS = (8080, 8081, 9092, 9192, 9644)
@@ -86,7 +86,7 @@ class Terminals:
             assert self.node.poll() is None and time.monotonic() < deadline, log.read_text()
             time.sleep(0.1)
         for url in ("8080", "8081/subjects", "9644/readyz", "9644/metrics", "9644/status"):
-            urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{url}", timeout=WAIT_MAX).close()
+            DIRECT.open(f"http://127.0.0.1:{url}", timeout=WAIT_MAX).close()
 
     def stop_node(self) -> None:
         """Presses Ctrl-C."""
@@ -139,12 +139,8 @@ def checkout(root: pathlib.Path, binary: pathlib.Path | None) -> Iterator[Termin
 
 def check(root: pathlib.Path, binary: pathlib.Path | None) -> None:
     for port in PORTS:
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                raise Skip(f"port {port} is in use") from None
+        if not is_free(port):
+            raise Skip(f"port {port} is in use")
     pages = [commands_of(root / page) for page in ("README.md", "docs/start.md")]
     gone = PROMISES.keys() - {(command.section, command.text) for page in pages for command in page}
     assert not gone, f"the pages no longer have these commands: {gone}"

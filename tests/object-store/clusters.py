@@ -8,10 +8,11 @@ import tempfile
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
-from harness import s3, servers
+from harness import processes, s3, servers
 from harness.s3_proxy import Proxy
+from harness.waiting import Wait
 
 WAIT_S = 120
 TOPIC = "orders"
@@ -21,13 +22,7 @@ REFUSALS = [
     (507, "QuotaExceeded", "full or over its quota"),
     (400, "ExpiredToken", "the session token has expired"),
 ]
-
-
-def wait_for(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_S
-    while not condition():
-        assert time.monotonic() < deadline, f"waited in vain for: {what}"
-        time.sleep(0.2)
+wait_for = Wait(WAIT_S, every=0.2)
 
 
 class Site:
@@ -65,9 +60,9 @@ class Site:
             try:
                 server.start()
                 yield Node(self, server, cluster)
-                assert not servers.faults(server.logs())
+                assert not processes.faults(server.logs())
             except AssertionError as error:
-                error.add_note(servers.tail(server.log))
+                error.add_note(processes.tail(server.log))
                 raise
             finally:
                 server.kill()

@@ -5,34 +5,24 @@ import pathlib
 import shutil
 import subprocess
 import tempfile
-import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from bench.servers.measurement import Clients, Target
 from bench.servers.throughput import LARGE, PARTITIONS, RECORD_BYTES
 from harness import s3, servers
+from harness.ports import ADMIN_OFFSET
+from harness.waiting import Wait
 
 BACKUPS = "strom.backup.enable=true"
-WAIT_SECONDS = 900
-POLL_SECONDS = 0.25
-# Added to the base port of scripts/cluster.
-FIRST_BROKER_ADMIN = 60
+wait_for = Wait(900, every=0.25)
 
 
 def show(label: str, *figures: float) -> None:
     """Prints a row of the table."""
     cells = (f"{figure:,.3g}" if figure < 1000 else f"{figure:,.0f}" for figure in figures)
     print(f"| {label} | {' / '.join(cells)} |", flush=True)
-
-
-def wait_for(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"{what} did not happen within {WAIT_SECONDS} s")
-        time.sleep(POLL_SECONDS)
 
 
 class Running:
@@ -112,7 +102,7 @@ class Testbed:
         try:
             cluster.start()
             target = Target("cluster", cluster.bootstrap, list(cluster.pids().values()))
-            yield Running(Clients(self.strom, "", 3), target, f"127.0.0.1:{cluster.base + FIRST_BROKER_ADMIN}")
+            yield Running(Clients(self.strom, "", 3), target, f"127.0.0.1:{cluster.base + ADMIN_OFFSET['broker']}")
         finally:
             # A clean stop takes long with many partitions.
             for name in cluster.pids():

@@ -16,35 +16,20 @@ import urllib.request
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from harness import servers
+from harness import ROOT, processes
+from harness.ports import ADMIN_OFFSET
+from harness.waiting import Wait
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 SCRIPT = ROOT / "scripts" / "cluster"
 ROLES = {"controller": 3, "broker": 3, "gateway": 2}
-ADMIN_OFFSET = {"controller": 50, "broker": 60, "gateway": 80}
 
 
 class ScenarioFailed(Exception):
     """A deadline has passed, or a check has failed."""
 
 
-def wait_for(what, condition, seconds, every=0.1):
-    """Waits until `condition` returns a true value, and returns it. Raises ScenarioFailed after `seconds`. Exceptions of
-    `condition` count as false."""
-    deadline, last = time.monotonic() + seconds, None
-    while time.monotonic() < deadline:
-        try:
-            answer = condition()
-            if answer:
-                return answer
-        except ScenarioFailed:
-            raise
-        except Exception as error:  # noqa: BLE001 a stopped server may cause any exception
-            last = error
-        time.sleep(every)
-    raise ScenarioFailed(f"timeout after {seconds} s: {what}" + (f" (last error: {last})" if last else ""))
-
-
+# A stopped server may cause any exception.
+wait_for = Wait(60, tolerated=(Exception,), failure=ScenarioFailed)
 _STOP_EVENTS = []
 
 
@@ -121,20 +106,11 @@ class Cluster:
                     pass
         for pid in self.pids().values():
             deadline = time.monotonic() + 10
-            while pathlib.Path(f"/proc/{pid}/fd").exists() and self._alive(pid) and time.monotonic() < deadline:
+            while pathlib.Path(f"/proc/{pid}/fd").exists() and processes.is_running(pid) and time.monotonic() < deadline:
                 time.sleep(0.02)
 
-    @staticmethod
-    def _alive(pid):
-        try:
-            return pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] not in "ZX"
-        except OSError:
-            return False
-
     def pids(self):
-        path = self.dir / "pids"
-        lines = path.read_text().split("\n") if path.exists() else []
-        return {name: int(pid) for name, pid in (line.split() for line in lines if line)}
+        return processes.cluster_pids(self.dir)
 
     def signal(self, role, n, sign):
         """Sends a signal. Returns the monotonic time immediately before it."""
@@ -231,7 +207,7 @@ class Cluster:
 
     def panics(self):
         """Returns log lines that show a bug in the server, also while faults are injected."""
-        return servers.faults(sorted((self.dir / "logs").glob("*.log")))
+        return processes.faults(sorted((self.dir / "logs").glob("*.log")))
 
 
 def leader_of(status):

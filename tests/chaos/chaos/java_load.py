@@ -6,7 +6,8 @@ import shutil
 import subprocess
 import threading
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+from harness import ROOT
+
 SOURCE = ROOT / "tests" / "chaos" / "java" / "IdempotentLoad.java"
 LIBS = pathlib.Path(os.environ.get("CHAOS_KAFKA_LIBS", ROOT / "tests" / "compat" / "java" / "target" / "libs"))
 

@@ -24,7 +24,7 @@ from checks import Results, equal, expect, wait_for
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from harness import servers
+from harness import processes, servers
 
 SECONDS = 120
 TOPIC, REPLICAS, LOST = "moved", [[0, 1, 4], [1, 2, 4], [4, 2, 3]], 4
@@ -149,7 +149,7 @@ class Scenario:
         equal([value[:40] for value in (expected - read) + (read - expected)], [], "lost, repeated or aborted records")
 
     def no_log_shows_a_bug(self) -> None:
-        equal(servers.faults(self.cluster.logs()), [], "log lines")
+        equal(processes.faults(self.cluster.logs()), [], "log lines")
 
     def close(self) -> None:
         self.librdkafka.stopping.set()

@@ -14,7 +14,10 @@ import traceback
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
+from harness.waiting import Wait, shortened
+
 CHECKS = []
+wait_for = Wait(40, every=0.05)
 
 
 class Skip(Exception):
@@ -48,25 +51,7 @@ def expect(condition, text):
 
 def equal(actual, wanted, what):
     if actual != wanted:
-        raise AssertionError(f"{what}: {_short(actual)}, expected {_short(wanted)}")
-
-
-def _short(value):
-    text = repr(value)
-    return text if len(text) <= 400 else f"{text[:400]}… ({len(text)} characters)"
-
-
-def wait_for(what, condition, seconds=40):
-    """Polls until condition() returns a true value, and returns it. After the deadline, the error contains the last
-    value."""
-    deadline = time.monotonic() + seconds
-    while True:
-        value = condition()
-        if value:
-            return value
-        if time.monotonic() > deadline:
-            raise AssertionError(f"waited {seconds} s for {what}; last seen: {_short(value)}")
-        time.sleep(0.05)
+        raise AssertionError(f"{what}: {shortened(actual)}, expected {shortened(wanted)}")
 
 
 class Results:

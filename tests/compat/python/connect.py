@@ -2,7 +2,6 @@
 
 import json
 import pathlib
-import socket
 import tempfile
 import threading
 import urllib.request
@@ -12,16 +11,12 @@ import java
 from checks import check, equal, expect, main, wait_for
 from target import Target, settings_of
 
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+from harness.ports import free_ports
 
 
 class Worker(java.Program):
     def __init__(self, target: Target, folder: pathlib.Path, **settings: object) -> None:
-        self.url = f"http://127.0.0.1:{free_port()}"
+        self.url = f"http://127.0.0.1:{free_ports(1)[0]}"
         storage = {f"{what}.storage.topic": target.name(what) for what in ("config", "offset", "status")}
         replication = {f"{what}.storage.replication.factor": 1 for what in ("config", "offset", "status")}
         properties = storage | replication | {

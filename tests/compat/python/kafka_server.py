@@ -2,12 +2,12 @@
 
 import pathlib
 import struct
-import subprocess
 
 import java
 from delaying_proxy import DelayingProxy
 
-from harness import servers
+from harness import processes, servers
+from harness.ports import free_base_port
 
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
 START_SECONDS = 120
@@ -30,7 +30,7 @@ class KafkaServer:
         self.directory, self.version, self.secured = pathlib.Path(directory), version, secured
         self.data, self.log = self.directory / "data", self.directory / "kafka.log"
         self.directory.mkdir(parents=True, exist_ok=True)
-        base = servers.free_base_port()
+        base = free_base_port()
         self.bootstrap, self.sasl_address, self.metadata_address = (f"127.0.0.1:{base + n}" for n in range(3))
         self.joins, self.java_options = joins, java_options
         self.proxy = DelayingProxy(base + 3, base + 4, round_trip_ms) if round_trip_ms else None
@@ -41,7 +41,7 @@ class KafkaServer:
         if not self.has_zookeeper:
             storage = self._spawn("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", self.properties)
             if storage.wait(START_SECONDS):
-                raise RuntimeError(f"Kafka's storage cannot be formatted:\n{servers.tail(self.log)}")
+                raise RuntimeError(f"Kafka's storage cannot be formatted:\n{processes.tail(self.log)}")
 
     def _settings(self):
         listeners = f"PLAINTEXT://{self.bootstrap}" + (f",SASL_PLAINTEXT://{self.sasl_address}" if self.secured else "")
@@ -94,8 +94,7 @@ class KafkaServer:
         else:
             options = [f"-Dlog4j.configuration=file:{OLDER_PROJECT}/log4j.properties", "-Dzookeeper.admin.enableServer=false"]
             command = ["java", *java.OPTIONS, *options, "-cp", f"{OLDER_PROJECT}/target/{self.version}/*", main_class, *arguments]
-        with open(self.log, "ab") as log:
-            return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+        return processes.spawn(command, self.log, start_new_session=True)
 
     def start(self):
         if self.has_zookeeper and not self.zookeeper:

@@ -18,7 +18,7 @@ from checks import Results, end, equal, expect, wait_for
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
-from harness import servers
+from harness import processes, servers
 
 SECONDS = 120
 COMMAND_SECONDS = 150
@@ -250,7 +250,7 @@ class Migration:
                 results.add("FAIL", name, time.monotonic() - started, f"{type(error).__name__}: {error}")
                 if not is_independent:
                     break
-        found = servers.faults(log for log in self.target.logs() if log.exists())
+        found = processes.faults(log for log in self.target.logs() if log.exists())
         if found:
             results.add("FAIL", f"{self.prefix}server_log", 0, found[0])
 

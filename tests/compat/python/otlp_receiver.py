@@ -10,12 +10,12 @@ from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2_grpc import (
     add_MetricsServiceServicer_to_server,
 )
 
-from harness import servers
+from harness.ports import free_base_port
 
 
 class Receiver(MetricsServiceServicer):
     def __init__(self):
-        self.address = f"127.0.0.1:{servers.free_base_port()}"
+        self.address = f"127.0.0.1:{free_base_port()}"
         self.received = []  # (attributes of the client, names of its metrics)
         self.answering = threading.Event()
         self.server = None

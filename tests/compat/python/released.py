@@ -17,7 +17,7 @@ from checks import Results, equal, expect, wait_for
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
-from harness import servers, wire
+from harness import processes, servers, wire
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "released"
 ARCHIVE_NAMES = {
@@ -170,7 +170,7 @@ def check_archive(form, archive, directory, results):
                 except Exception as error:  # noqa: BLE001 the remaining checks may show the cause
                     results.add("FAIL", name, time.monotonic() - began, f"{type(error).__name__}: {error}")
             server.stop()
-        found = servers.faults(server.logs())
+        found = processes.faults(server.logs())
         results.add("FAIL" if found else "ok", f"{archive}: logs without signs of a bug", 0, found[0] if found else "")
     except RuntimeError as error:
         results.add("FAIL", f"{archive}: start and stop", 0, str(error))

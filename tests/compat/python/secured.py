@@ -17,8 +17,9 @@ import checks
 from checks import expect
 from target import Target
 
-from harness import servers
+from harness import processes, servers
 from harness.authority import AUDIENCE, ISSUER, Authority, TokenIssuer
+from harness.ports import free_base_port
 
 MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
 PROTOCOLS = ["SSL", "SASL_SSL", "SASL_PLAINTEXT"]
@@ -90,7 +91,7 @@ class SecuredServer:
         self.token_secret, self.token_file = self.new_password(), self.folder / "client.jwt"
         self.binary = os.environ.get("STROM_BIN") or servers.find_binary(True)
         self.server = servers.FORMS[form](self.binary, str(self.folder / "server"))
-        self.ports = dict(zip(PROTOCOLS, range(servers.free_base_port(), 65536)))
+        self.ports = dict(zip(PROTOCOLS, range(free_base_port(), 65536)))
         self.server.settings = [f"{key}={value}" for key, value in self.settings().items()]
 
     def new_password(self):
@@ -224,7 +225,7 @@ def main(description, jobs=4, make=SecuredServer):
         secured.start()
         results = checks.run(lambda name: SecuredTarget(secured, name), jobs, args.only)
         server.stop()
-        found = servers.faults(server.logs())
+        found = processes.faults(server.logs())
         results.add("FAIL" if found else "ok", "logs_without_signs_of_a_bug", 0, found[0] if found else "")
     except (RuntimeError, AssertionError) as error:
         sys.exit(f"{error}. The logs are in {directory}")

@@ -26,7 +26,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from harness import servers
+from harness import processes, servers
 
 SECONDS = 60
 TOPIC, GROUP, PARTITIONS, WORKERS = "jobs", "workers", 6, 3
@@ -114,7 +114,7 @@ def check(form, directory, results):
         # Each failure can repeat what the consumers have just received.
         expect(repeated < count / 2, f"{repeated} of {count} records were processed more than once")
         server.stop()
-        found = servers.faults(server.logs())
+        found = processes.faults(server.logs())
         expect(not found, f"a log line that shows a bug: {found[:1]}")
         results.add("ok", "no_record_is_lost", time.monotonic() - started)
     except Exception as error:  # noqa: BLE001

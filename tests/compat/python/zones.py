@@ -14,7 +14,6 @@ import sys
 import tempfile
 import threading
 import time
-import urllib.request
 from collections.abc import Callable
 
 import java
@@ -22,7 +21,8 @@ from checks import Results, equal, expect, wait_for
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from harness import servers
+from harness import processes, servers
+from harness.ports import DIRECT
 
 SECONDS = 90
 TOPIC, PARTITIONS = "zoned", 6
@@ -57,8 +57,7 @@ class Zone(servers.GatewaysInBrokers):
 
     def reply_bytes(self) -> list[float]:
         """What the free-standing gateway and the gateway of each broker have sent to clients."""
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        pages = [opener.open(f"http://127.0.0.1:{self.base + port}/metrics", timeout=SECONDS).read() for port in (70, 60, 61, 62)]
+        pages = [DIRECT.open(f"http://127.0.0.1:{self.base + port}/metrics", timeout=SECONDS).read() for port in (70, 60, 61, 62)]
         return [float(re.findall(rb"^strom_gateway_reply_bytes_total (\S+)$", page, re.MULTILINE)[0]) for page in pages]
 
 
@@ -154,7 +153,7 @@ class Scenario:
             equal(by_partition, sorted(range(self.written), key=lambda number: number % PARTITIONS), name)
 
     def no_log_shows_a_bug(self) -> None:
-        equal(servers.faults(process.log for process in self.zone.processes()), [], "log lines")
+        equal(processes.faults(process.log for process in self.zone.processes()), [], "log lines")
 
     def run(self, results: Results) -> None:
         steps = [self.consumers_are_redirected, self.a_stopped_follower, self.a_killed_follower,

@@ -13,9 +13,11 @@ import urllib.request
 
 from harness import ROOT
 from harness.helm import fetch_helm
+from harness.waiting import Wait
 
 NAMESPACE, RELEASE = "log", "chart"
 SUBNET = "172.30.92"
+wait_for = Wait(60, every=0.3, tolerated=(AssertionError,))
 
 
 def docker(*words):
@@ -124,13 +126,13 @@ class Pods:
         return True
 
 
-def run(image, until, note):
+def run(image, note):
     """With default values, and with gateways in the brokers, every probe succeeds and the chart's own test passes."""
     for setting in ("broker.gateway.enabled=false", "broker.gateway.enabled=true"):
-        run_release(image, until, lambda text: note(f"{setting}: {text}"), setting)
+        run_release(image, lambda text: note(f"{setting}: {text}"), setting)
 
 
-def run_release(image, until, note, setting):
+def run_release(image, note, setting):
     import yaml
 
     helm = fetch_helm()
@@ -140,7 +142,7 @@ def run_release(image, until, note, setting):
     with Pods([m for m in yaml.safe_load_all(text) if m], image) as pods:
         pods.start_all()
         for kind in ("startupProbe", "livenessProbe", "readinessProbe"):
-            until(kind, 60, lambda: pods.probe(kind))
+            wait_for(kind, lambda: pods.probe(kind))
         note(f"the chart's {len(pods.names)} pods run as containers, and their probes succeed")
         (name, test), = [(name, m) for (kind, name), m in pods.manifests.items() if kind == "Pod"]
         pods.run(name, test["spec"])

@@ -6,6 +6,8 @@ import shutil
 import subprocess
 import tempfile
 
+from chart import wait_for
+
 FILES = sorted(pathlib.Path(__file__).with_name("compose").glob("*.yaml"))
 # A user that the image does not have, like the owner of a developer's folder.
 HOST_USER = 1234
@@ -43,14 +45,14 @@ class Project:
         return inspected.stdout.strip()
 
 
-def run(command, image, until, note):
+def run(command, image, note):
     """A record must survive `down` and `up`, and the file's own health check must work."""
     for file in FILES:
         folder = tempfile.mkdtemp()
         os.chown(folder, HOST_USER, HOST_USER)
         try:
             with Project(command, file, image, folder) as project:
-                keeps_its_data(project, until)
+                keeps_its_data(project)
                 foreign = [path for path in pathlib.Path(folder).rglob("*") if path.stat().st_uid != HOST_USER]
                 assert not foreign, f"files in the user's folder have another owner: {foreign[:3]}"
                 assert file.stem != "apache" or any(pathlib.Path(folder).iterdir()), "the folder is empty"
@@ -59,15 +61,15 @@ def run(command, image, until, note):
             shutil.rmtree(folder)
 
 
-def keeps_its_data(project, until):
+def keeps_its_data(project):
     server = ["--bootstrap-server", "localhost:9092"]
     project("up", "-d")
-    until("its health check passes", 60, lambda: project.health() == "healthy")
+    wait_for("its health check passes", lambda: project.health() == "healthy")
     project.inside("kafka-topics.sh", *server, "--create", "--if-not-exists", "--topic", "orders")
     project.inside("kafka-console-producer.sh", *server, "--topic", "orders", stdin="one\n")
     project("down")
     project("up", "-d")
-    until("its health check passes again", 60, lambda: project.health() == "healthy")
+    wait_for("its health check passes again", lambda: project.health() == "healthy")
     read = project.inside("kafka-console-consumer.sh", *server, "--topic", "orders", "--from-beginning",
                           "--max-messages", "1")
     assert read == "one\n", f"read {read!r}"

@@ -9,6 +9,8 @@ import subprocess
 import tempfile
 import time
 
+from harness.waiting import Wait
+
 NAMESPACE, RELEASE, TOPIC, PORT = "strom-test", "strom", "release", 30092
 USER, OTHER = "app", "other"
 ACLS = [f"--allow-principal User:{USER} --topic {TOPIC} --group {TOPIC} --resource-pattern-type prefixed",
@@ -150,10 +152,7 @@ class Security:
 
         before, pods = self.certificate(), pod_ids()
         self.upgrade()
-        deadline = time.monotonic() + RENEWED_MAX
-        while self.certificate() == before:
-            assert time.monotonic() < deadline, "the gateway still uses the old certificate"
-            time.sleep(2)
+        Wait(RENEWED_MAX, every=2)("a new certificate of the gateway", lambda: self.certificate() != before)
         assert TOPIC in self.topics(self.cluster.login)
         assert pod_ids() == pods, "pods were replaced to renew the certificate"
 

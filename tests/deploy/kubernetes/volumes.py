@@ -12,17 +12,13 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from security import NAMESPACE, RELEASE, kubectl, output, strom
 from storage_driver import STORAGE_CLASS, StorageDriver
 
+from harness.waiting import Wait
+
 SIZE, GROWN_SIZE, SIZE_MAX = "512Mi", "768Mi", "1Gi"
 REPLACE_AFTER = 20
 WAIT_MAX = 180
 ROLE = f"role/{RELEASE}-operator-volumes-{NAMESPACE}"
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + WAIT_MAX
-    while not condition():
-        assert time.monotonic() < deadline, f"timeout after {WAIT_MAX} s: {what}"
-        time.sleep(1)
+wait_for = Wait(WAIT_MAX, every=1)
 
 
 def field(name, path):

@@ -13,11 +13,12 @@ import json
 import re
 import subprocess
 import time
-import urllib.request
 
 from security import NAMESPACE, RELEASE, kubectl, output, strom
 
 from console import port_forward
+from harness.ports import DIRECT
+from harness.waiting import Wait
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
 RECORD_BYTES, MEASURED_RECORDS = 10_000, 4_000
@@ -27,6 +28,7 @@ CROSSINGS, CROSSINGS_TOLERANCE = 2 + 2 / 3, 0.15
 # traffic. A single consumer group that reads from other zones without being counted would add 0.25.
 NODE_RATIO_MIN, NODE_RATIO_MAX = 0.98, 1.15
 WAIT_MAX = 60
+wait_for = Wait(WAIT_MAX, every=1)
 # Gateways close the connections from an outage 30 s after its end.
 RETURN_SECONDS = 35
 # Writes up to 200 records per second with the keys NAME-0, NAME-1, ..., until COUNT is reached or /tmp/stop exists.
@@ -48,13 +50,6 @@ def zone_labels(nodes):
     """Returns the zone of each node, or None for a node without the label."""
     items = json.loads(output("kubectl", "get", "nodes", "-o", "json"))["items"]
     return [node["metadata"]["labels"].get(ZONE_LABEL) for node in items if node["metadata"]["name"] in nodes]
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + WAIT_MAX
-    while not condition():
-        assert time.monotonic() < deadline, f"timeout after {WAIT_MAX} s: {what}"
-        time.sleep(1)
 
 
 def pods(tier, *more):
@@ -81,8 +76,7 @@ def wait_ready(*names):
 def counter(pod, pattern):
     """Returns the sum of the pod's metrics whose names match the pattern."""
     with port_forward(NAMESPACE, pod, 9644) as address:
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        text = opener.open(f"http://{address}/metrics", timeout=30).read().decode()
+        text = DIRECT.open(f"http://{address}/metrics", timeout=30).read().decode()
     values = re.findall(rf"^{pattern}(?:{{.*}})? (\S+)$", text, re.MULTILINE)
     assert values, f"{pod} has no metric {pattern}"
     return sum(map(float, values))

@@ -1,10 +1,11 @@
 """The chart, installed in Kubernetes. A Strom node with its certificate, passwords and settings replaces its pods."""
 
-import pathlib
 
-from servers import Kubernetes, Node, start_operator, wait_for
+from servers import Kubernetes, start_operator
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+from harness import ROOT
+from harness.sandbox import Node, wait_for
+
 CHART = ROOT / "helm/strom"
 # The namespaces of the release and of the resources.
 HOME, NAMESPACE = "log", "kafka"

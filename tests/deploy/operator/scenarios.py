@@ -1,7 +1,8 @@
 """What people do with KafkaTopic and KafkaUser resources. The tests share one cluster, and each one uses its own names."""
 
 from release import CHART, CLUSTER, HOME, NAMESPACE, RESTORE_TIME, TOPIC, USER, VALUES, path
-from servers import Node, wait_for
+
+from harness.sandbox import Node, wait_for
 
 ALL = []
 SCRAM = {"authentication": {"type": "scram-sha-512"}}

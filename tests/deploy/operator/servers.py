@@ -1,82 +1,15 @@
-"""A Kubernetes control plane without nodes, Strom nodes, and the operator, as processes on 127.0.0.1."""
+"""A Kubernetes control plane without nodes, and the operator, as processes on 127.0.0.1."""
 
 import base64
 import contextlib
 import json
 import secrets
-import socket
 import ssl
-import subprocess
-import time
 import urllib.error
 import urllib.request
 
-DEADLINE_S = 120
-
-
-def wait_for(what, probe):
-    """Returns the first result of `probe` that is true."""
-    deadline = time.monotonic() + DEADLINE_S
-    while not (result := probe()):
-        assert time.monotonic() < deadline, f"gave up waiting for {what}"
-        time.sleep(0.15)
-    return result
-
-
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
-
-
-class Processes:
-    """Runs programs in a folder, without the user's settings for other clusters. Stops them at the end of the block."""
-
-    def __init__(self, folder, path, strom):
-        self.folder = folder
-        (folder / "strom").symlink_to(strom)
-        self.environment = {"PATH": f"{folder}:{path}", "HOME": str(folder), "KUBECONFIG": str(folder / "kubeconfig")}
-        self.running = {}
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for name in list(self.running):
-            self.kill(name)
-
-    def run(self, *command, check=True, text=None):
-        ran = subprocess.run(command, input=text, text=True, capture_output=True, env=self.environment, cwd=self.folder)
-        assert not check or ran.returncode == 0, f"{command}: {ran.stderr}"
-        return ran
-
-    def start(self, name, command, variables=None):
-        with (self.folder / f"{name}.log").open("a") as log:
-            self.running[name] = subprocess.Popen(command, stdout=log, stderr=log, cwd=self.folder,
-                                                  env=self.environment | (variables or {}))
-
-    def stop(self, name):
-        """Returns the exit code."""
-        process = self.running.pop(name)
-        process.terminate()
-        return process.wait(DEADLINE_S)
-
-    def kill(self, name):
-        process = self.running.pop(name)
-        process.kill()
-        process.wait()
-
-    def log(self, name):
-        return (self.folder / f"{name}.log").read_text()
-
-    def wait_until_ready(self, name, probe):
-        def is_ready():
-            assert self.running[name].poll() is None, f"{name} has ended:\n{self.log(name)[-2000:]}"
-            return probe()
-
-        wait_for(name, is_ready)
+from harness.ports import free_ports
+from harness.sandbox import DEADLINE_S
 
 
 class Kubernetes:
@@ -146,29 +79,6 @@ class Kubernetes:
         """Returns the decoded data, or None."""
         found = self.call("GET", f"/api/v1/namespaces/{namespace}/secrets/{name}")
         return found and {key: base64.b64decode(value).decode() for key, value in found["data"].items()}
-
-
-class Node:
-    """A standalone Strom node. `client` is the file with the properties of its administrator."""
-
-    def __init__(self, processes, name, protocol="PLAINTEXT", properties="", client=""):
-        self.processes, self.name = processes, name
-        self.address = f"127.0.0.1:{free_ports(1)[0]}"
-        self.client = processes.folder / f"{name}-client.properties"
-        self.client.write_text(client)
-        (processes.folder / f"{name}.properties").write_text(f"{properties}\nlisteners={protocol}://{self.address}\n")
-        self.start()
-
-    def start(self):
-        self.processes.start(self.name, ["strom", "standalone", f"--data-dir={self.name}", f"--properties={self.name}.properties",
-                                         "--admin=127.0.0.1:0", "--console=none"])
-        self.processes.wait_until_ready(self.name, lambda: self.run("broker", "list", check=False).returncode == 0)
-
-    def run(self, *words, client=None, **options):
-        return self.processes.run("strom", *words, "-b", self.address, f"--command-config={client or self.client}", **options)
-
-    def json(self, *words):
-        return json.loads(self.run(*words, "-o", "json").stdout)
 
 
 def start_operator(kubernetes, node, namespace, deployment, *more):

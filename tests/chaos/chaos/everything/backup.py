@@ -12,10 +12,11 @@ from chaos.cluster import ScenarioFailed, wait_for
 from chaos.everything.client import FAILURES, UNKNOWN_TOPIC, Refused
 from chaos.everything.ledger import Topic
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs
-from chaos.everything.nodes import DEADLINE_S, Nodes, environment
+from chaos.everything.nodes import DEADLINE_S, Nodes
 from chaos.everything.run import BUCKET, Run
 from chaos.restore import milliseconds
 from chaos.s3_server import OBSERVER
+from harness.nodes import environment
 
 
 class CommandFailed(Exception):

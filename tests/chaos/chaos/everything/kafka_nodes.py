@@ -6,8 +6,9 @@ import subprocess
 import java
 
 from chaos.everything.client import Client
-from chaos.everything.nodes import DEADLINE_S, Node, Nodes
+from chaos.everything.nodes import DEADLINE_S, Nodes
 from harness import servers
+from harness.nodes import Node
 
 
 def download() -> None:
@@ -25,7 +26,6 @@ class KafkaNodes(Nodes):
         super().__init__(directory, pathlib.Path("java"), base_port, brokers=2)
         self.all, self.controllers = self.brokers, self.brokers[:1]
         self.bootstrap = self.broker_address(0)
-        self.client = Client(self.bootstrap)
 
     def _command(self, node: Node) -> list[str]:
         file = self.data_dir(node).with_suffix(".properties")

@@ -5,10 +5,11 @@ import time
 
 from chaos.cluster import wait_for
 from chaos.everything.mirror_checker import SOURCE
-from chaos.everything.nodes import DEADLINE_S, Node
+from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Fault
 from chaos.everything.workloads.mirror import Mirror
 from chaos.everything.workloads.mirror_producers import PlainWriter
+from harness.nodes import Node
 
 
 class SourceFault(Fault):

@@ -1,8 +1,9 @@
 """All clients are sent to the gateways in the brokers' processes."""
 
-from chaos.everything.nodes import BROKERS, Node
+from chaos.everything.nodes import BROKERS
 from chaos.everything.run import Workload
 from chaos.everything.workloads.zero_copy import gateway_in
+from harness.nodes import Node
 
 
 class DirectAddresses(Workload):

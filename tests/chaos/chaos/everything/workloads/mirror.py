@@ -18,9 +18,10 @@ from chaos.everything.client import BROKER, FAILURES
 from chaos.everything.kafka_nodes import KafkaNodes
 from chaos.everything.ledger import Period, Topic
 from chaos.everything.mirror_checker import SOURCE, Relation, Write
-from chaos.everything.nodes import DEADLINE_S, Nodes, environment
+from chaos.everything.nodes import DEADLINE_S, Nodes
 from chaos.everything.run import Run, Workload
 from chaos.everything.workloads.producers import flush
+from harness.nodes import environment
 
 NAME, GROUP = "old", "moving"
 SESSION_MS = 15_000

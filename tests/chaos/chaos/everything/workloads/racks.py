@@ -1,7 +1,8 @@
 """Each broker has its own rack, and gateways read from the replica in theirs."""
 
-from chaos.everything.nodes import BROKERS, GATEWAY, Node
+from chaos.everything.nodes import BROKERS, GATEWAY
 from chaos.everything.run import Workload
+from harness.nodes import Node
 
 
 class OwnRack(Workload):

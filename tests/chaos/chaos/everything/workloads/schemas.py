@@ -11,7 +11,7 @@ from chaos.everything import schema_checker as checker
 from chaos.everything.client import FAILURES, INVALID_RECORD, TOPIC, Client, Log, Refused
 from chaos.everything.ledger import Period, Topic
 from chaos.everything.log_checker import Anomaly
-from chaos.everything.nodes import BROKERS, DEADLINE_S, GATEWAY, Node, Nodes
+from chaos.everything.nodes import BROKERS, DEADLINE_S, GATEWAY, Nodes
 from chaos.everything.registry_client import (
     INVALID_SCHEMA,
     NOT_FOUND,
@@ -27,6 +27,7 @@ from chaos.everything.schema_checker import Deletion, Read, Registration, Reques
 from chaos.everything.workloads.backups import DAY_MS
 from chaos.everything.workloads.zero_copy import gateway_in
 from harness import wire
+from harness.nodes import Node
 
 SCHEMAS, VALIDATED = "_schemas", "validated"
 # No client deletes this subject.

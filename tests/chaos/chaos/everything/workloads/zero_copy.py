@@ -9,9 +9,10 @@ from collections.abc import Callable
 from chaos.everything.client import FAILURES, Client
 from chaos.everything.ledger import Topic
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_crcs, check_logs
-from chaos.everything.nodes import BROKERS, Node
+from chaos.everything.nodes import BROKERS
 from chaos.everything.run import Workload
 from harness import wire
+from harness.nodes import Node
 
 # A broker copies ranges of less than 64 KiB, and a segment may have only one record.
 RECORD_BYTES = 70_000

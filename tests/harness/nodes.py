@@ -1,0 +1,145 @@
+"""The processes of a cluster. Unlike scripts/cluster, it gives each process its own clock and settings, and starts no
+other programs to watch them."""
+
+import base64
+import os
+import pathlib
+import re
+import signal
+import subprocess
+from collections.abc import Callable
+
+from harness import ROOT
+from harness.ports import ADMIN_OFFSET, DIRECT
+from harness.processes import faults, spawn
+from harness.waiting import Wait
+
+Node = tuple[str, int]
+SHIMS = ROOT / "tests/harness/shim"
+DEADLINE_S = 90
+
+
+def environment(access_key: str) -> dict[str, str]:
+    """An environment without settings, proxies and credentials of the user. With keys, no process looks for others."""
+    return {"PATH": os.environ["PATH"], "AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": "secret"}
+
+
+class NodeProcesses:
+    """Controllers, brokers and gateways. They use 100 ports for each gateway, as with scripts/cluster."""
+
+    # Raised if a process does not start.
+    failure: type[Exception] = RuntimeError
+
+    def __init__(
+        self, directory: pathlib.Path, binary: pathlib.Path, base_port: int, controllers: int = 1, brokers: int = 3, gateways: int = 1
+    ) -> None:
+        self.dir, self.binary, self.base_port = directory, binary, base_port
+        self.controllers = [("controller", n) for n in range(controllers)]
+        self.brokers = [("broker", n) for n in range(brokers)]
+        self.gateways = [("gateway", n) for n in range(gateways)]
+        self.all = [*self.controllers, *self.brokers, *self.gateways]
+        self.cluster_id = base64.b64encode(os.urandom(16), b"A_").decode().rstrip("=")
+        self.bootstrap = f"127.0.0.1:{base_port}"
+        # These apply to processes that start later.
+        self.settings: dict[str, object] = {}
+        # Each is called at every start of a process, and returns further settings for it.
+        self.own_settings: list[Callable[[Node], dict[str, object]]] = []
+        self.access_key = "strom"
+        self.clock_offsets: dict[Node, int] = {}
+        self.records_syncs = False
+        self.sync_delays_us: dict[Node, int] = {}
+        self.processes: dict[Node, subprocess.Popen[bytes]] = {}
+        self.is_destroyed = False
+        (self.dir / "logs").mkdir(parents=True)
+
+    def data_dir(self, node: Node) -> pathlib.Path:
+        return self.dir / f"{node[0]}-{node[1]}"
+
+    def log_file(self, node: Node) -> pathlib.Path:
+        return self.dir / "logs" / f"{node[0]}-{node[1]}.log"
+
+    def broker_address(self, broker: int) -> str:
+        return f"127.0.0.1:{self.base_port + 1 + broker}"
+
+    def _admin(self, node: Node) -> str:
+        return f"127.0.0.1:{self.base_port + ADMIN_OFFSET[node[0]] + node[1]}"
+
+    def _grpc(self, node: Node) -> str:
+        return f"127.0.0.1:{self.base_port + (95 if node[0] == 'broker' else 90) + node[1]}"
+
+    def _command(self, node: Node) -> list[str]:
+        role, n = node
+        port = self.base_port + 100 * n
+        voters = ",".join(f"{9000 + voter[1]}@{self._grpc(voter)}" for voter in self.controllers)
+        storage = ["--data-dir", self.data_dir(node), "--grpc", self._grpc(node)]
+        own = {
+            "controller": ["--node-id", 9000 + n, *storage, "--voters", voters],
+            "broker": ["--node-id", n, *storage, "--controllers", voters],
+            "gateway": ["--kafka", f"127.0.0.1:{port}", "--broker-ports", port + 1, "--controllers", voters],
+        }[role]
+        values = self.settings | {key: value for source in self.own_settings for key, value in source(node).items()}
+        settings = [word for key, value in values.items() for word in ("--set", f"{key}={value}")]
+        command = [self.binary, role, *own, "--cluster-id", self.cluster_id, "--admin", self._admin(node), *settings]
+        return list(map(str, command))
+
+    def _shim(self, name: str) -> str:
+        library = self.dir / f"{name}.so"
+        if not library.exists():
+            flags = ["-O1", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC"]
+            subprocess.run(["gcc", *flags, "-o", library, SHIMS / f"{name}.c"], check=True, timeout=DEADLINE_S)
+        return str(library)
+
+    def launch(self, node: Node) -> None:
+        variables, shims = environment(self.access_key), []
+        if offset := self.clock_offsets.get(node):
+            shims.append(self._shim("clock"))
+            variables["CHAOS_CLOCK_OFFSET_S"] = str(offset)
+        if delay := self.sync_delays_us.get(node, 3000 if self.records_syncs and node not in self.gateways else 0):
+            shims.append(self._shim("synced"))
+            root = self.data_dir(node)
+            variables |= {"CHAOS_SYNC_ROOT": str(root), "CHAOS_SYNC_LOG": f"{root}.synced", "CHAOS_SYNC_DELAY_US": str(delay)}
+        if self.is_destroyed:
+            raise self.failure("the run has ended")
+        self.processes[node] = spawn(self._command(node), self.log_file(node), env=variables | {"LD_PRELOAD": " ".join(shims)})
+
+    def start(self, *nodes: Node) -> None:
+        """Starts the processes, and waits until they are ready."""
+        for node in nodes:
+            self.launch(node)
+        wait_for = Wait(DEADLINE_S, every=0.15, tolerated=(Exception,), failure=self.failure)
+        for node in nodes:
+            wait_for(f"{node[0]}-{node[1]} is ready", lambda: self._is_ready(node))
+
+    def _expect_running(self, node: Node) -> None:
+        if self.processes[node].poll() is not None:
+            last_lines = self.log_file(node).read_text(errors="replace")[-400:]
+            raise self.failure(f"{node[0]}-{node[1]} has exited: {last_lines}")
+
+    def _is_ready(self, node: Node) -> bool:
+        self._expect_running(node)
+        return self.get(node, "/readyz") is not None
+
+    def get(self, node: Node, path: str) -> str:
+        with DIRECT.open(f"http://{self._admin(node)}{path}", timeout=5) as reply:
+            return reply.read().decode()
+
+    def metric(self, node: Node, name: str) -> int:
+        """The sum over all labels."""
+        return sum(map(int, re.findall(rf"^{name}(?:{{.*}})? (\d+)", self.get(node, "/metrics"), re.MULTILINE)))
+
+    def stop(self, *nodes: Node, sign: signal.Signals = signal.SIGKILL) -> None:
+        for node in nodes:
+            self.processes[node].send_signal(sign)
+        for node in nodes:
+            self.processes[node].wait(DEADLINE_S)
+
+    def restart(self, node: Node) -> None:
+        self.stop(node, sign=signal.SIGTERM)
+        self.start(node)
+
+    def destroy(self) -> None:
+        self.is_destroyed = True
+        self.stop(*self.processes)
+
+    def panics(self) -> list[str]:
+        return faults(sorted((self.dir / "logs").glob("*.log")))
