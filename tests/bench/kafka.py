@@ -7,10 +7,9 @@ import subprocess
 import uuid
 from collections.abc import Sequence
 
-import java
-
 from harness import servers
 from harness.ports import free_base_port
+from harness.tools import COMPAT
 
 # The same options as in Kafka's scripts. The last one keeps compiler threads alive, so that their CPU time can be read.
 OPTIONS = [
@@ -72,7 +71,7 @@ class Kafka:
                 self.settings.append(settings)
 
     def _command(self, *arguments: str) -> list[str]:
-        return ["java", *OPTIONS, "-cp", str(java.COMPAT / "java" / "target" / "libs" / "*"), *arguments]
+        return ["java", *OPTIONS, "-cp", str(COMPAT / "java" / "target" / "libs" / "*"), *arguments]
 
     def start(self) -> None:
         cluster = uuid.uuid4().hex[:22]

@@ -7,7 +7,9 @@ import signal
 import time
 
 from confluent_kafka import AcknowledgeType, Producer
-from testbed import SMALL_DISK, Skipped
+from testbed import SMALL_DISK
+
+from harness.results import Missing
 
 INCIDENTS = {}
 BROKER, GATEWAY = ("broker", 1), ("gateway", 0)
@@ -95,7 +97,7 @@ def restarting_broker(bed):
 @incident
 def full_disk(bed):
     if not bed.has_own_disks:
-        raise Skipped("a small file system cannot be mounted without root")
+        raise Missing("the right to mount a small file system (root)")
     filler = bed.nodes.data_dir(SMALL_DISK) / "filler"
     with open(filler, "wb") as file, repaired_by(filler.unlink):
         space = os.statvfs(filler)

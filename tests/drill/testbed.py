@@ -12,13 +12,14 @@ import time
 
 from clients import Clients
 
-from harness import servers
+from harness import ROOT, servers
 from harness.authority import Authority
 from harness.nodes import NodeProcesses
 from harness.processes import spawn
+from harness.results import Missing
 from harness.waiting import Wait
 
-CONSOLE_TESTS = pathlib.Path(__file__).resolve().parents[1] / "console"
+CONSOLE_TESTS = ROOT / "tests/console"
 SETTINGS = {
     "default.replication.factor": 3, "min.insync.replicas": 2, "offsets.topic.num.partitions": 6,
     "transaction.state.log.num.partitions": 6, "log.retention.check.interval.ms": 2000, "strom.backup.enable": "true",
@@ -27,10 +28,6 @@ SETTINGS = {
 }
 SMALL_DISK = ("broker", 2)
 wait_for = Wait(60, tolerated=(Exception,))
-
-
-class Skipped(Exception):
-    """Something that the drill needs is missing."""
 
 
 class Testbed:
@@ -45,7 +42,7 @@ class Testbed:
     def __enter__(self):
         chromium = shutil.which(os.environ.get("CHROMIUM", "chromium"))
         if not (chromium and shutil.which("node")):
-            raise Skipped("it needs Node and Chromium (apt-get install nodejs npm chromium)")
+            raise Missing("Node or Chromium (apt-get install nodejs npm chromium)")
         with contextlib.ExitStack() as self.closers:
             self.dir = pathlib.Path(self.closers.enter_context(tempfile.TemporaryDirectory(prefix="strom-drill-")))
             self.has_own_disks = self._mount(self.dir, "4g")

@@ -13,14 +13,11 @@ import time
 from collections.abc import Iterator
 
 from harness.ports import DIRECT, is_free
+from harness.results import Missing
 
 # Those of the node, and the first ones of the cluster's gateways.
 PORTS = (8080, 8081, 9092, 9192, 9644)
 WAIT_MAX, BUILD_MAX = 120, 3600
-
-
-class Skip(Exception):
-    """The test cannot run on this machine now."""
 
 
 @dataclasses.dataclass
@@ -140,7 +137,7 @@ def checkout(root: pathlib.Path, binary: pathlib.Path | None) -> Iterator[Termin
 def check(root: pathlib.Path, binary: pathlib.Path | None) -> None:
     for port in PORTS:
         if not is_free(port):
-            raise Skip(f"port {port} is in use")
+            raise Missing(f"port {port}, which is in use")
     pages = [commands_of(root / page) for page in ("README.md", "docs/start.md")]
     gone = PROMISES.keys() - {(command.section, command.text) for page in pages for command in page}
     assert not gone, f"the pages no longer have these commands: {gone}"

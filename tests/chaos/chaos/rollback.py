@@ -2,8 +2,6 @@
 level 8, and must continue where they were."""
 
 import os
-import pathlib
-import runpy
 
 from checks import equal, wait_for
 from share_groups import EXPLICIT, commit, joined, poll, share_group
@@ -12,11 +10,12 @@ from target import Target
 
 from chaos.cluster import ROLES
 from chaos.scenarios import NODES
+from harness import tools
+from harness.results import Missing
 
 # The first level with these groups.
 LEVEL = 8
 JOBS = 100
-COMPAT = pathlib.Path(__file__).resolve().parents[2] / "compat"
 
 
 class ClusterTarget(Target):
@@ -55,11 +54,12 @@ class Jobs:
 
 def has_java_programs(context):
     """Builds the programs of tests/compat if necessary."""
-    compat = runpy.run_path(str(COMPAT / "run"))
     try:
-        compat["need"]("java")
-    except compat["MissingTool"] as missing:
-        context.log(f"Kafka Streams is not tested, because this is missing: {missing}")
+        tools.build_java()
+    except Missing as missing:
+        if missing.is_failure:
+            raise
+        context.log(f"Kafka Streams is not tested, {missing}")
         return False
     return True
 

@@ -14,17 +14,17 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import tempfile
 import threading
 import time
 
 import java
-from checks import Results, equal, expect, wait_for
+from checks import equal, expect, run_in_order, wait_for
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness import processes, servers
+from harness.results import Results
 
 SECONDS = 120
 TOPIC, REPLICAS, LOST = "moved", [[0, 1, 4], [1, 2, 4], [4, 2, 3]], 4
@@ -171,7 +171,7 @@ def main() -> None:
     try:
         cluster.start()
         with contextlib.closing(Scenario(cluster)) as scenario:
-            results.run_in_order([
+            run_in_order(results, [
                 scenario.the_tool_lists_the_repair, scenario.the_tool_overrides_a_move, scenario.the_tool_cancels_a_move,
                 scenario.the_repair_completes, scenario.each_committed_record_is_read_once, scenario.no_log_shows_a_bug,
             ])
@@ -179,8 +179,7 @@ def main() -> None:
         cluster.stop()
     if not args.dir and not results.counts["FAIL"]:
         shutil.rmtree(directory, ignore_errors=True)
-    print(results.closing_line(), flush=True)
-    sys.exit(1 if results.counts["FAIL"] else 0)
+    results.exit()
 
 
 if __name__ == "__main__":

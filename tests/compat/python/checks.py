@@ -14,14 +14,11 @@ import traceback
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
+from harness.results import Results, Skip, verdict_of
 from harness.waiting import Wait, shortened
 
 CHECKS = []
 wait_for = Wait(40, every=0.05)
-
-
-class Skip(Exception):
-    """Raised by a check that cannot run here, with the reason."""
 
 
 class Check:
@@ -54,30 +51,16 @@ def equal(actual, wanted, what):
         raise AssertionError(f"{what}: {shortened(actual)}, expected {shortened(wanted)}")
 
 
-class Results:
-    def __init__(self):
-        self.counts = {"ok": 0, "FAIL": 0, "skip": 0}
-        self.lock = threading.Lock()
-
-    def add(self, verdict, name, seconds, text=""):
-        with self.lock:
-            self.counts[verdict] += 1
-            detail = f": {text}" if text else ""
-            print(f"  {verdict:<4}  {name} ({seconds:.1f} s){detail}", flush=True)
-
-    def run_in_order(self, steps: Iterable[Callable[[], None]]) -> None:
-        """Runs steps that build on each other, up to the first failure."""
-        for step in steps:
-            started = time.monotonic()
-            try:
-                step()
-            except Exception as error:  # noqa: BLE001
-                self.add("FAIL", step.__name__, time.monotonic() - started, f"{type(error).__name__}: {error}{_where(error)}")
-                return
-            self.add("ok", step.__name__, time.monotonic() - started)
-
-    def closing_line(self):
-        return f"{self.counts['ok']} passed, {self.counts['FAIL']} failed, {self.counts['skip']} skipped"
+def run_in_order(results: Results, steps: Iterable[Callable[[], None]]) -> None:
+    """Runs steps that build on each other, up to the first failure."""
+    for step in steps:
+        started = time.monotonic()
+        try:
+            step()
+        except Exception as error:  # noqa: BLE001
+            results.add("FAIL", step.__name__, time.monotonic() - started, f"{type(error).__name__}: {error}{_where(error)}")
+            return
+        results.add("ok", step.__name__, time.monotonic() - started)
 
 
 def _where(error):
@@ -96,7 +79,7 @@ def _run(one, make_context, results):
             one.function(context)
             outcome.append(("ok", ""))
         except Skip as reason:
-            outcome.append(("skip", str(reason)))
+            outcome.append((verdict_of(reason), str(reason)))
         except BaseException as error:  # noqa: B902 any exception fails the check
             kind = "" if isinstance(error, AssertionError) else f"{type(error).__name__}: "
             outcome.append(("FAIL", f"{kind}{error}{_where(error)}"))

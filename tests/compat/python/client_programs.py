@@ -1,13 +1,11 @@
 """Runs client programs in other languages with each authentication method. Each program is run as PROGRAM
 LOGIN-AS-JSON TOPIC GROUP. It writes ten records, and prints the records that it reads."""
 
-import pathlib
 import subprocess
 
 import secured
 from checks import check, equal, expect
 
-COMPAT = pathlib.Path(__file__).resolve().parent.parent
 LINES = [f"line {n}" for n in range(10)]
 
 

@@ -4,13 +4,14 @@ import re
 import time
 
 import java
-from checks import Skip, check, equal, expect, main, wait_for
+from checks import check, equal, expect, main, wait_for
 from confluent_kafka import KafkaException
 from member import Member, balanced
 from rebalances import fill
 from target import REQUEST_SECONDS, Target, poll_messages
 
 from harness import wire
+from harness.results import Skip
 
 TRANSACTIONS = "org.apache.kafka.tools.TransactionsCommand"
 GROUPS = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"

@@ -7,6 +7,9 @@ from checks import check, equal, expect
 from confluent_kafka import KafkaError
 from target import kafka_error
 
+from harness import wire
+from harness.results import Skip
+
 
 def produce_error(target, topic, record, **settings):
     error = target.send(topic, [record], **settings)[0][0]
@@ -108,9 +111,6 @@ def producing_to_a_deleted_topic_fails(target):
 @check()
 def transactions_fail_cleanly_if_not_supported(target):
     """If the server does not support transactions, a transactional producer gets an error and does not hang."""
-    from checks import Skip
-
-    from harness import wire
 
     if 24 in wire.api_versions(target.bootstrap):
         raise Skip("the server supports transactions, which the suite `transactions` tests")

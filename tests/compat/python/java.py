@@ -1,15 +1,16 @@
 """Runs Java programs with the jars of Kafka and Flink, which tests/compat/run downloads to java/ and flink/."""
 
 import os
-import pathlib
 import signal
 import subprocess
 import threading
 import time
 
-from checks import Skip, expect
+from checks import expect
 
-COMPAT = pathlib.Path(__file__).resolve().parent.parent
+from harness.results import Missing
+from harness.tools import COMPAT
+
 # Small heaps and only the C1 compiler, because these programs run for a few seconds.
 OPTIONS = ["-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"]
 
@@ -18,7 +19,7 @@ def command(main_class, *arguments, client="", project="java", options=()):
     """Returns the command line of a program. `client` names a folder in target with another version of Kafka's client."""
     target = COMPAT / project / "target"
     if not (target / "libs").is_dir():
-        raise Skip(f"the jars of {project}/ are missing. tests/compat/run downloads them if Java and Maven are installed")
+        raise Missing(f"the jars of {project}/. tests/compat/run downloads them if Java and Maven are installed")
     folders = [target / "classes", *([target / client / "*"] if client else []), target / "libs" / "*"]
     classpath = os.pathsep.join(map(str, folders))
     return ["java", *OPTIONS, *options, "-cp", classpath, main_class, *map(str, arguments)]

@@ -10,9 +10,10 @@ import time
 import uuid
 
 import java
-from checks import Skip, check, equal, expect, main, wait_for
+from checks import check, equal, expect, main, wait_for
 
 from harness import wire
+from harness.results import Skip
 
 TOOLS = "org.apache.kafka.tools"
 PRODUCER, CONSUMER = f"{TOOLS}.ConsoleProducer", f"{TOOLS}.consumer.ConsoleConsumer"

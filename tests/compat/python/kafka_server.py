@@ -4,16 +4,18 @@ import pathlib
 import struct
 
 import java
+from confluent_kafka import admin
 from delaying_proxy import DelayingProxy
 
 from harness import processes, servers
 from harness.ports import free_base_port
+from harness.tools import COMPAT, OLDER_KAFKA_VERSIONS
 
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
 START_SECONDS = 120
 # The jars of the current version are in java/, and those of the older versions in older_kafka/.
-CURRENT, OLDER = "4.3.1", ("3.9.1", "2.8.2")
-OLDER_PROJECT = java.COMPAT / "older_kafka"
+CURRENT, OLDER = "4.3.1", OLDER_KAFKA_VERSIONS
+OLDER_PROJECT = COMPAT / "older_kafka"
 USER, PASSWORD, MECHANISM = "mirror", "mirror-secret", "SCRAM-SHA-512"
 SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 
@@ -128,9 +130,6 @@ class KafkaServer:
 
     def create_user(self, permissions):
         """Creates USER. `permissions` maps the type and name of resources to the allowed operations."""
-        # tests/compat/run imports this module without confluent-kafka.
-        from confluent_kafka import admin
-
         client = admin.AdminClient({"bootstrap.servers": self.bootstrap})
         credential = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_512, 4096)
         user = client.alter_user_scram_credentials([admin.UserScramCredentialUpsertion(USER, credential, PASSWORD.encode())])

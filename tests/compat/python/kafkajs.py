@@ -1,7 +1,9 @@
 """Tests authentication with kafkajs over TLS: client certificates, PLAIN and SCRAM."""
 
-from client_programs import COMPAT, register_checks
+from client_programs import register_checks
 from secured import main
+
+from harness.tools import COMPAT
 
 if __name__ == "__main__":
     program = ["node", COMPAT / "node" / "login.js"]

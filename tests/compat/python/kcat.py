@@ -1,18 +1,18 @@
 """Tests kcat, which uses an older librdkafka: metadata, producing, consuming, groups and offsets by timestamp."""
 
 import json
-import shutil
 import subprocess
 import time
 import uuid
 
-from checks import Skip, check, equal, expect, main, wait_for
+from checks import check, equal, expect, main, wait_for
+
+from harness import tools
 
 
 class Kcat:
     def __init__(self, bootstrap, check_name):
-        if not shutil.which("kcat"):
-            raise Skip("kcat is not installed")
+        tools.require("kcat")
         self.bootstrap = bootstrap
         self.topic = f"kcat-{check_name.replace('_', '-')}-{uuid.uuid4().hex[:6]}"
 

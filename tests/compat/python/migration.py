@@ -14,11 +14,12 @@ import tempfile
 import time
 import traceback
 
-from checks import Results, end, equal, expect, wait_for
+from checks import end, equal, expect, wait_for
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
 from harness import processes, servers
+from harness.results import Results
 
 SECONDS = 120
 COMMAND_SECONDS = 150

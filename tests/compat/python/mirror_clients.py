@@ -17,6 +17,8 @@ from confluent_kafka.admin import AdminClient
 from member import Member
 from migration import SECONDS
 
+from harness.tools import COMPAT
+
 
 def _poll(partition, offset, value):
     """Returns the operations of an event for one record. Producers pad their values after the last colon."""
@@ -86,7 +88,7 @@ class Clients:
             load = Load(cluster, self.history, topic, f"{topic}.{self.starts}", 1, self.rate, consumers=0, partitions=partitions)
             self.loads.append(load.start())
         if self.all_libraries:
-            commands = {"java": java.command("IdempotentLoad"), "franz-go": [java.COMPAT / "go" / "target" / "compat", "load"]}
+            commands = {"java": java.command("IdempotentLoad"), "franz-go": [COMPAT / "go" / "target" / "compat", "load"]}
             for proc, command in commands.items():
                 self.processes.append(ProducerProcess(self.loads[0], proc, command, self.rate))
         self.wait_for_producers()

@@ -4,17 +4,19 @@ import pathlib
 import subprocess
 
 import java
-from checks import Skip, check, equal, main
+from checks import check, equal, main
 from target import Target
 
-COMPAT = pathlib.Path(__file__).resolve().parent.parent
+from harness.results import Missing
+from harness.tools import COMPAT
+
 CODECS = ("none", "gzip", "snappy", "lz4")
 COUNT = 500
 
 
 def _installed(command):
     if not pathlib.Path(command[0]).exists():
-        raise Skip(f"{command[0]} is missing. tests/compat/run creates it")
+        raise Missing(f"{command[0]}. tests/compat/run creates it")
     return command
 
 

@@ -8,16 +8,16 @@ import argparse
 import os
 import pathlib
 import shutil
-import sys
 import tarfile
 import tempfile
 import time
 
-from checks import Results, equal, expect, wait_for
+from checks import equal, expect, wait_for
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
 from harness import processes, servers, wire
+from harness.results import Results
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "released"
 ARCHIVE_NAMES = {
@@ -191,8 +191,7 @@ def main():
         check_archive(args.form, archive, str(unpacked), results)
     if not args.dir and not results.counts["FAIL"]:
         shutil.rmtree(directory, ignore_errors=True)
-    print(results.closing_line(), flush=True)
-    sys.exit(1 if results.counts["FAIL"] else 0)
+    results.exit()
 
 
 if __name__ == "__main__":

@@ -8,11 +8,12 @@ import subprocess
 
 import java
 from checks import check, equal, expect
-from client_programs import COMPAT
 from confluent_kafka.schema_registry import header_schema_id_serializer
 from registry_server import RegistryServer, validated_topic
 from secured import main
 from serializers import AVRO, CART_LINE, JSON_SCHEMA, ORDERS, PROTOBUF, Protobuf
+
+from harness.tools import COMPAT
 
 PROGRAMS = {"go": [COMPAT / "go" / "target" / "compat", "schemas"], "javascript": ["node", COMPAT / "node" / "schemas.js"]}
 CLIENTS = ["python", *PROGRAMS]

@@ -2,15 +2,15 @@
 clients."""
 
 import dataclasses
-import shutil
 import subprocess
 import time
 
-from checks import Skip, check, equal, expect, wait_for
+from checks import check, equal, expect, wait_for
 from confluent_kafka import KafkaError
 from secured import ALICE, Login, register_login_checks
 from target import kafka_error, poll_messages
 
+from harness import tools
 from harness.authority import Authority, TokenIssuer
 
 VALUES = [b"value %d" % n for n in range(10)]
@@ -30,8 +30,7 @@ register_login_checks(writes_and_reads)
 
 @check()
 def kcat_logs_in_with_the_installed_librdkafka(target):
-    if not shutil.which("kcat"):
-        raise Skip("kcat is not installed")
+    tools.require("kcat")
     topic, _ = target.topic_for_alice()
     for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
         login = target.secured.login(ALICE, mechanism)

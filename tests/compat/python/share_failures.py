@@ -8,14 +8,13 @@ import itertools
 import os
 import pathlib
 import shutil
-import sys
 import tempfile
 import threading
 import time
 from collections import Counter
 
 import java
-from checks import Results, expect, wait_for
+from checks import expect, wait_for
 from confluent_kafka import Producer
 from confluent_kafka.admin import (
     AdminClient,
@@ -27,6 +26,7 @@ from confluent_kafka.admin import (
 )
 
 from harness import processes, servers
+from harness.results import Results
 
 SECONDS = 60
 TOPIC, GROUP, PARTITIONS, WORKERS = "jobs", "workers", 6, 3
@@ -134,8 +134,7 @@ def main():
     check(args.form, directory, results)
     if not args.dir and not results.counts["FAIL"]:
         shutil.rmtree(directory, ignore_errors=True)
-    print(results.closing_line(), flush=True)
-    sys.exit(1 if results.counts["FAIL"] else 0)
+    results.exit()
 
 
 if __name__ == "__main__":

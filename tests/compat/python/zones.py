@@ -10,19 +10,19 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable
 
 import java
-from checks import Results, equal, expect, wait_for
+from checks import equal, expect, run_in_order, wait_for
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness import processes, servers
 from harness.ports import DIRECT
+from harness.results import Results
 
 SECONDS = 90
 TOPIC, PARTITIONS = "zoned", 6
@@ -159,7 +159,7 @@ class Scenario:
         steps = [self.consumers_are_redirected, self.a_stopped_follower, self.a_killed_follower,
                  self.each_record_is_read_once_and_in_order, self.no_log_shows_a_bug]
         try:
-            results.run_in_order(steps)
+            run_in_order(results, steps)
         finally:
             for reader in self.readers.values():
                 reader.close()
@@ -180,8 +180,7 @@ def main() -> None:
             process.stop()
     if not args.dir and not results.counts["FAIL"]:
         shutil.rmtree(directory, ignore_errors=True)
-    print(results.closing_line(), flush=True)
-    sys.exit(1 if results.counts["FAIL"] else 0)
+    results.exit()
 
 
 if __name__ == "__main__":

@@ -6,7 +6,9 @@ import tempfile
 
 from api import Api
 
-CHART = pathlib.Path(__file__).resolve().parents[3] / "helm/strom"
+from harness import ROOT
+
+CHART = ROOT / "helm/strom"
 
 
 def output(*command):

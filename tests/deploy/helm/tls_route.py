@@ -4,7 +4,6 @@ import base64
 import json
 import os
 import pathlib
-import shutil
 import subprocess
 import tempfile
 
@@ -12,7 +11,8 @@ import jsonschema
 import yaml
 from rendering import CHART, check_rejected, named, output, pod_spec, render, settings, template
 
-from harness.helm import Skip
+from harness import tools
+from harness.results import Missing
 
 FILES = [CHART / "ci/tls-route-values.yaml"]
 GROUP = "gateway.networking.k8s.io"
@@ -105,12 +105,11 @@ def check_certificates(helm):
 
 def served_schemas(release, channel):
     """Returns {API version: schema} of TLSRoute in a release of the Gateway API, from the Go module proxy."""
-    if not shutil.which("go"):
-        raise Skip("go is not installed")
+    tools.require("go", "golang-go")
     with tempfile.TemporaryDirectory() as directory:
         ran = subprocess.run(["go", "mod", "download", "-json", f"sigs.k8s.io/gateway-api@{release}"], cwd=directory, text=True, capture_output=True)
     if ran.returncode != 0:
-        raise Skip(f"Gateway API {release} cannot be downloaded: {ran.stdout}{ran.stderr}")
+        raise Missing(f"Gateway API {release} (Go module proxy): {ran.stdout}{ran.stderr}")
     definition = pathlib.Path(json.loads(ran.stdout)["Dir"], "config/crd", channel, f"{GROUP}_tlsroutes.yaml")
     versions = yaml.safe_load(definition.read_text())["spec"]["versions"]
     return {f"{GROUP}/{version['name']}": version["schema"]["openAPIV3Schema"] for version in versions if version["served"]}

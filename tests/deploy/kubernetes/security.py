@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import time
 
+from harness.results import Missing
 from harness.waiting import Wait
 
 NAMESPACE, RELEASE, TOPIC, PORT = "strom-test", "strom", "release", 30092
@@ -112,13 +113,14 @@ class Security:
     def java_tools(self):
         """Runs Kafka's kafka-topics with the same client.properties, if tests/compat has downloaded Kafka."""
         import java
-        from checks import Skip
 
         self.create_client_files(USER)
         arguments = ["--bootstrap-server", self.cluster.bootstrap, "--command-config", "client.properties", "--list"]
         try:
             command = java.command("org.apache.kafka.tools.TopicCommand", *arguments)
-        except Skip as reason:
+        except Missing as reason:
+            if reason.is_failure:
+                raise
             print(f"kubernetes: SKIPPED: Kafka's tools: {reason}", flush=True)
             return
         assert TOPIC in output(*command, cwd=self.folder).split()

@@ -83,11 +83,11 @@ class Soak:
         with socket.socket(type=socket.SOCK_DGRAM) as route:
             route.connect((node, PORT))
             host = route.getsockname()[0]
-        assert not (error := s3.install()), error
+        python = s3.install()
         scratch = pathlib.Path(self.servers.enter_context(tempfile.TemporaryDirectory()))
         port = self.servers.enter_context(s3.seaweedfs(scratch, volumes=200, host=host))
-        create = f"import s3; s3.client('s3', {port}, '{host}').create_bucket(Bucket=s3.BUCKET)"
-        output(s3.VENV / "bin/python", "-c", create, cwd=s3.HERE, env=s3.environment())
+        create = f"from harness import s3; s3.client('s3', {port}, '{host}').create_bucket(Bucket=s3.BUCKET)"
+        output(python, "-c", create, env=s3.environment())
         return f"{{aws_endpoint=http://{host}:{port},aws_allow_http=true,aws_region=us-east-1}}"
 
     def remove(self):

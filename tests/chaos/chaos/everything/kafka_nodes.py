@@ -7,16 +7,7 @@ import java
 
 from chaos.everything.client import Client
 from chaos.everything.nodes import DEADLINE_S, Nodes
-from harness import servers
 from harness.nodes import Node
-
-
-def download() -> None:
-    """Installs Java and Maven if they are missing and this runs as root, and gets the jars from Maven Central."""
-    project = java.COMPAT / "java"
-    if not (project / "target" / "libs").is_dir():
-        subprocess.run([servers.ROOT / "scripts" / "setup-clients", "--java"], stdin=subprocess.DEVNULL, check=False)
-        subprocess.run(["mvn", "-q", "-B", "-f", project / "pom.xml", "package"], stdin=subprocess.DEVNULL, check=True)
 
 
 class KafkaNodes(Nodes):
