@@ -121,7 +121,7 @@ class NodeProcesses:
 
     def get(self, node: Node, path: str) -> str:
         with DIRECT.open(f"http://{self._admin(node)}{path}", timeout=5) as reply:
-            return reply.read().decode()
+            return str(reply.read(), "utf-8")
 
     def metric(self, node: Node, name: str) -> int:
         """The sum over all labels."""

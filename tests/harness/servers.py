@@ -19,7 +19,7 @@ READY_SECONDS = 60
 STOP_SECONDS = 60
 
 
-def find_binary(quick):
+def find_binary(quick: bool) -> str:
     """Returns the strom binary: STROM_BIN, or a new build. The quick run uses a debug build, like `cargo test`."""
     if os.environ.get("STROM_BIN"):
         return os.environ["STROM_BIN"]
@@ -52,37 +52,38 @@ class Process:
         self.name, self.command = name, command
         directory.mkdir(parents=True, exist_ok=True)
         self.log = directory / f"{name}.log"
-        self.settings = []  # key=value, applied at the next start
-        self.process = None
+        self.settings: list[str] = []  # key=value, applied at the next start
+        self.process: subprocess.Popen[bytes] | None = None
 
     def spawn(self) -> None:
         settings = [word for setting in self.settings for word in ("--set", setting)]
         self.process = spawn([*self.command, *settings], self.log, start_new_session=True)
 
-    def replace_binary(self, binary):
+    def replace_binary(self, binary: str) -> None:
         """Applies at the next start."""
         self.command[0] = binary
 
-    def names(self):
+    def names(self) -> list[str]:
         return [self.name]
 
-    def pids(self):
-        return {self.name: self.process.pid}
+    def pids(self) -> dict[str, int]:
+        return {self.name: self.process.pid} if self.process else {}
 
-    def logs(self):
+    def logs(self) -> list[pathlib.Path]:
         return [self.log]
 
-    def dead(self):
+    def dead(self) -> list[str]:
         return [] if self.process and self.process.poll() is None else [self.name]
 
-    def kill(self, _name=None):
+    def kill(self, _name: str | None = None) -> None:
+        assert self.process, f"{self.name} was never started"
         self.process.kill()
         self.process.wait()
 
-    def stop(self):
+    def stop(self) -> float:
         """Stops the server cleanly. Returns the time in seconds. Fails if the server does not exit."""
         started = time.monotonic()
-        if not self.dead():
+        if self.process and not self.dead():
             self.process.send_signal(signal.SIGTERM)
             try:
                 self.process.wait(STOP_SECONDS)
@@ -95,30 +96,30 @@ class Process:
 class Standalone(Process):
     """`strom standalone`: controller, broker and gateway in one process."""
 
-    def __init__(self, binary, directory):
+    def __init__(self, binary: str, directory: str | pathlib.Path) -> None:
         base = free_base_port()
         self.bootstrap, self.admin = f"127.0.0.1:{base}", f"127.0.0.1:{base + 1}"
         command = [binary, "standalone", "--data-dir", f"{directory}/data", "--kafka", self.bootstrap, "--admin", self.admin]
         super().__init__("standalone", command, pathlib.Path(directory))
 
-    def start(self, _name=None):
+    def start(self, _name: str | None = None) -> None:
         self.spawn()
-        wait_ready(self.bootstrap, lambda: self.process.poll() is None, self.log)
+        wait_ready(self.bootstrap, lambda: not self.dead(), self.log)
 
 
 class Cluster:
     """Separate controllers, brokers and gateways, started by scripts/cluster. One of each by default."""
 
-    def __init__(self, binary, directory, controllers=1, brokers=1, gateways=1):
+    def __init__(self, binary: str, directory: str | pathlib.Path, controllers: int = 1, brokers: int = 1, gateways: int = 1) -> None:
         self.counts = {"controller": controllers, "broker": brokers, "gateway": gateways}
         self.directory = pathlib.Path(directory)
         self.directory.mkdir(parents=True, exist_ok=True)
         self.base = free_base_port()
         self.environment = os.environ | {"STROM_BIN": binary}
-        self.settings = []  # key=value, applied at the first start
+        self.settings: list[str] = []  # key=value, applied at the first start
         self.bootstrap = f"127.0.0.1:{self.base}"
 
-    def _script(self, *arguments, seconds=90, settings=()):
+    def _script(self, *arguments: str, seconds: float = 90, settings: Sequence[str] = ()) -> str:
         command = [str(ROOT / "scripts" / "cluster"), *arguments, "--dir", str(self.directory), "--", *settings]
         with open(self.directory / "script.log", "ab") as log:
             done = subprocess.run(
@@ -130,39 +131,39 @@ class Cluster:
             raise RuntimeError(f"scripts/cluster {' '.join(arguments)} failed with {done.returncode}:\n{text}")
         return done.stdout
 
-    def start(self, name=None):
+    def start(self, name: str | None = None) -> None:
         if name:
             role, number = name.rsplit("-", 1)
             self._script("restart", role, number)
         else:
-            counts = sum(([f"--{role}s", str(count)] for role, count in self.counts.items()), [])
+            counts = [word for role, count in self.counts.items() for word in (f"--{role}s", str(count))]
             out = self._script("up", "--base-port", str(self.base), *counts, settings=self.settings)
             self.bootstrap = out.strip().splitlines()[-1]
         wait_ready(self.bootstrap, lambda: not self.dead(), self.directory / "logs")
 
-    def replace_binary(self, binary):
+    def replace_binary(self, binary: str) -> None:
         """Applies at the next start."""
         self.environment["STROM_BIN"] = binary
 
-    def names(self):
+    def names(self) -> list[str]:
         most = max(self.counts.values())
         return [f"{role}-{n}" for n in range(most) for role, count in self.counts.items() if n < count]
 
-    def pids(self):
+    def pids(self) -> dict[str, int]:
         return cluster_pids(self.directory)
 
-    def logs(self):
+    def logs(self) -> list[pathlib.Path]:
         return sorted((self.directory / "logs").glob("*.log"))
 
-    def dead(self):
+    def dead(self) -> list[str]:
         pids = self.pids()
         return [name for name in self.names() if name not in pids or not is_running(pids[name])]
 
-    def kill(self, name):
+    def kill(self, name: str) -> None:
         role, number = name.rsplit("-", 1)
         self._script("kill", role, number)
 
-    def stop(self):
+    def stop(self) -> float:
         """Stops all processes cleanly. Returns the time in seconds. Fails if one of them does not exit."""
         started = time.monotonic()
         if (self.directory / "pids").exists():
@@ -222,7 +223,7 @@ class GatewaysInBrokers:
             wait_ready(address, lambda: not broker.dead(), broker.log, addresses=self.addresses)
 
     def pids(self) -> dict[str, int]:
-        return {node.name: node.process.pid for node in [*self.controllers, *self.brokers]}
+        return {name: pid for node in [*self.controllers, *self.brokers] for name, pid in node.pids().items()}
 
     def stop(self) -> None:
         """Stops the brokers, and then the controllers. Stops all of them even if one does not exit in time."""
@@ -231,7 +232,7 @@ class GatewaysInBrokers:
                 stopping.callback(node.stop)
 
 
-FORMS = {
+FORMS: dict[str, Callable[[str, pathlib.Path], Standalone | Cluster]] = {
     "standalone": Standalone,
     "cluster": Cluster,
     "cluster3": lambda binary, directory: Cluster(binary, directory, 3, 3, 2),
