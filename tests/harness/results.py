@@ -1,11 +1,14 @@
 """Prints a line for each check, and `N passed, N failed, N skipped` at the end."""
 
+import os
 import sys
 import threading
 import time
 import traceback
 from collections.abc import Callable
 from typing import Self
+
+IS_CI = bool(os.environ.get("CI"))
 
 
 class Skip(Exception):
@@ -15,7 +18,9 @@ class Skip(Exception):
 
 
 class Missing(Skip):
-    """A check needs something that is missing and cannot be installed."""
+    """A check needs something that is missing and cannot be installed. In CI, nobody would notice a skip, so it is a failure."""
+
+    is_failure = IS_CI
 
     def __init__(self, what: str) -> None:
         super().__init__(f"missing: {what}")
