@@ -28,6 +28,7 @@ class ClientThread(threading.Thread):
     def __exit__(self, *_):
         self.stopped.set()
         self.join(60)
+        assert not self.is_alive(), "a client did not stop within 60 s"
 
 
 class Clients:

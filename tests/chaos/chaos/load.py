@@ -155,6 +155,12 @@ class Load:
                 self._commit(consumer, proc, positions)
                 due = time.monotonic() + 0.5
         self._commit(consumer, proc, positions)
+        # A rebalance callback during close() can hang in librdkafka while it holds Python's lock, so revoke the partitions first.
+        consumer.unsubscribe()
+        deadline = time.monotonic() + 10
+        consumer.poll(0.1)
+        while consumer.assignment() and time.monotonic() < deadline:
+            consumer.poll(0.1)
         consumer.close()
 
     def _message(self, proc, message, found, positions):
