@@ -40,7 +40,8 @@ class Testbed:
         self.ignored = {"nearly-full-disk", "slow-disk", "not-checked"} if is_busy else {"nearly-full-disk"}
 
     def __enter__(self):
-        chromium = shutil.which(os.environ.get("CHROMIUM", "chromium"))
+        names = (os.environ.get("CHROMIUM", "chromium"), "chromium-browser", "google-chrome")
+        chromium = next(filter(None, map(shutil.which, names)), None)
         if not (chromium and shutil.which("node")):
             raise Missing("Node or Chromium (apt-get install nodejs npm chromium)")
         with contextlib.ExitStack() as self.closers:

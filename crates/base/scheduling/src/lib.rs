@@ -155,6 +155,7 @@ mod tests {
                 .output()
         };
         if !in_container("true".as_ref(), &[]).is_ok_and(|output| output.status.success()) {
+            assert!(std::env::var_os("CI").is_none(), "unshare has failed");
             return eprintln!("SKIPPED: this machine allows no new PID namespace");
         }
         let test = "tests::new_threads_inherit_the_niceness_and_an_earlier_one_is_kept";

@@ -195,6 +195,7 @@ async fn a_disk_filled_to_the_last_byte_loses_nothing_and_recovers_after_deletio
 
 async fn fill_up(wiring: Wiring, reserve: u64, refusals: &[i16]) {
     let Some(disk) = SmallDisk::mount(40) else {
+        assert!(std::env::var_os("CI").is_none(), "cannot mount a tmpfs");
         eprintln!("SKIPPED: a small tmpfs cannot be mounted here; this test needs root");
         return;
     };

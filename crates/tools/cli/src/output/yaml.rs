@@ -176,6 +176,7 @@ lists:
         };
         let has_yaml = python("import yaml").and_then(|child| child.wait_with_output());
         if !has_yaml.is_ok_and(|output| output.status.success()) {
+            assert!(std::env::var_os("CI").is_none(), "python3 has no yaml");
             let _ = writeln!(std::io::stderr(), "SKIPPED: python3 has no yaml");
             return;
         }
