@@ -106,7 +106,7 @@ chaos: setup ## Inject faults into a cluster under load (30 minutes)
 	@tests/chaos/run
 
 drill: setup-prebuilt ## Cause 26 incidents, and check that the tools name their causes (22 minutes)
-	@scripts/build
+	@scripts/build --profile test
 	@scripts/setup-clients --drill
 	@STROM_BIN=$(CURDIR)/target/debug/strom tests/drill/run
 

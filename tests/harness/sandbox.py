@@ -4,7 +4,7 @@ import json
 import pathlib
 import subprocess
 from collections.abc import Callable, Iterable
-from typing import Any, Self
+from typing import Any
 
 from harness.ports import free_ports
 from harness.processes import spawn, wait_started
@@ -23,7 +23,7 @@ class Processes:
         self.environment = {"PATH": f"{folder}:{path}", "HOME": str(folder), "KUBECONFIG": str(folder / "kubeconfig")}
         self.running: dict[str, subprocess.Popen[bytes]] = {}
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> "Processes":
         return self
 
     def __exit__(self, *_: object) -> None:
