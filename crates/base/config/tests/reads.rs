@@ -48,9 +48,10 @@ fn sources() -> String {
     text
 }
 
+/// The file up to its inline tests.
 fn production(path: &PathBuf) -> String {
     let text = fs::read_to_string(path).expect("a source file");
-    text.split("#[cfg(test)]\nmod ")
+    text.split("#[cfg(test)]\nmod tests {")
         .next()
         .unwrap_or_default()
         .to_owned()
