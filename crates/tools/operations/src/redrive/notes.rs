@@ -52,8 +52,8 @@ fn topic_notes(report: &TopicReport) -> Vec<String> {
     if report.without_topic_id > 0 {
         let letters = quantity(report.without_topic_id, "dead letter");
         notes.push(format!(
-                "The topic id is missing in {letters}. If {topic} was created again, the wrong records may be sent."
-            ));
+            "The topic id is missing in {letters}. If {topic} was created again, the wrong records may be sent."
+        ));
     }
     notes
 }
