@@ -8,6 +8,7 @@ mod disk_file;
 mod durable;
 #[cfg(any(test, feature = "fault-storage"))]
 mod fault;
+mod socket_sender;
 mod stall_detector;
 mod uncached;
 mod whole_sync;
@@ -51,12 +52,12 @@ pub trait StorageFile: Send + Sync + fmt::Debug {
     /// Called if these bytes were read and found intact, and stay in the page cache.
     fn set_checked(&self, _bytes: Range<u64>) {}
     /// Whether these bytes were written or [checked](Self::set_checked) since the file was opened, and not dropped from the
-    /// page cache. Always false if the file cannot be [sent](Self::send).
+    /// page cache. Always false if the file cannot be [sent](Self::send) without a copy.
     fn is_checked(&self, _bytes: Range<u64>) -> bool {
         false
     }
-    /// Sends some of these bytes to a socket without a copy. May wait for the disk. The socket refers to the cached pages
-    /// until its peer has read them, so they must never change afterwards.
+    /// Sends some of these bytes to a socket, without a copy if the file system supports that. May wait for the disk. The
+    /// socket refers to the cached pages until its peer has read them, so they must never change afterwards.
     fn send(&self, _socket: BorrowedFd<'_>, _bytes: Range<u64>) -> io::Result<usize> {
         Err(io::ErrorKind::Unsupported.into())
     }

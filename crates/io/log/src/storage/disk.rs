@@ -12,6 +12,7 @@ use rustix::fs::FlockOperation;
 use super::dirty_files::DirtyFiles;
 use super::disk_file::DiskFile;
 use super::durable::{DirectFile, DurableFile, SyncAfterWrite};
+use super::socket_sender::SocketSender;
 use super::stall_detector::StallDetector;
 use super::uncached::{DirectReader, DropAfterRead, UncachedFile};
 use super::whole_sync::{WholeSync, for_each_file};
@@ -26,6 +27,7 @@ pub struct DiskStorage {
     whole_sync: WholeSync,
     changes: Arc<DirtyFiles>,
     stalls: Arc<StallDetector>,
+    sender: Arc<SocketSender>,
 }
 
 impl DiskStorage {
@@ -54,6 +56,7 @@ impl DiskStorage {
             whole_sync,
             changes: Arc::new(changes),
             stalls,
+            sender: Arc::new(SocketSender::new(path)),
         })
     }
 
@@ -103,6 +106,7 @@ impl Storage for DiskStorage {
             file,
             self.changes.clone(),
             self.stalls.clone(),
+            self.sender.clone(),
         )))
     }
 

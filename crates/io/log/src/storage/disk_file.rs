@@ -16,6 +16,7 @@ use strom_locks::Mutex;
 use super::StorageFile;
 use super::checked_bytes::CheckedBytes;
 use super::dirty_files::{DirtyFiles, TrackedFile};
+use super::socket_sender::SocketSender;
 use super::stall_detector::StallDetector;
 
 /// Linux's `IOV_MAX`.
@@ -26,15 +27,22 @@ pub(super) struct DiskFile {
     tracked: Arc<TrackedFile>,
     changes: Arc<DirtyFiles>,
     stalls: Arc<StallDetector>,
+    sender: Arc<SocketSender>,
     checked: Mutex<CheckedBytes>,
 }
 
 impl DiskFile {
-    pub(super) fn new(file: File, changes: Arc<DirtyFiles>, stalls: Arc<StallDetector>) -> Self {
+    pub(super) fn new(
+        file: File,
+        changes: Arc<DirtyFiles>,
+        stalls: Arc<StallDetector>,
+        sender: Arc<SocketSender>,
+    ) -> Self {
         DiskFile {
             tracked: Arc::new(file.into()),
             changes,
             stalls,
+            sender,
             checked: Mutex::default(),
         }
     }
@@ -92,7 +100,7 @@ impl StorageFile for DiskFile {
 
     fn prefetch(&self, bytes: Range<u64>) {
         if let Some(len) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start))
-            && !self.is_checked(bytes.clone())
+            && !self.checked.lock().contains(&bytes)
         {
             let _ = rustix::fs::fadvise(self.file(), bytes.start, Some(len), Advice::WillNeed);
         }
@@ -103,13 +111,12 @@ impl StorageFile for DiskFile {
     }
 
     fn is_checked(&self, bytes: Range<u64>) -> bool {
-        self.checked.lock().contains(&bytes)
+        self.sender.is_zero_copy() && self.checked.lock().contains(&bytes)
     }
 
     fn send(&self, socket: BorrowedFd<'_>, bytes: Range<u64>) -> io::Result<usize> {
-        let mut position = bytes.start;
-        let len = usize::try_from(bytes.end.saturating_sub(position)).unwrap_or(usize::MAX);
-        let send = || rustix::fs::sendfile(socket, self.file(), Some(&mut position), len);
+        let len = usize::try_from(bytes.end.saturating_sub(bytes.start)).unwrap_or(usize::MAX);
+        let send = || self.sender.send(socket, self.file(), bytes.start, len);
         let error = match rustix::io::retry_on_intr(send) {
             Ok(0) if len > 0 => io::ErrorKind::UnexpectedEof.into(),
             Ok(sent) => return Ok(sent),

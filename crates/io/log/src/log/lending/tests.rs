@@ -5,6 +5,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
+use rustix::fs::{OFlags, fcntl_setfl};
 use strom_datadriven::Random;
 use strom_records::{BatchBuilder, NewRecord};
 use strom_types::{LeaderEpoch, TopicId, TopicIdPartition, WallMs};
@@ -153,6 +154,37 @@ fn only_checkpointed_and_checked_records_are_lent() {
     );
     lender.read_all();
     assert_eq!(lender.lend_all().unwrap().next_offset, 6);
+}
+
+#[test]
+fn without_sendfile_lent_ranges_are_copied_and_no_more_are_lent() {
+    for has_sendfile in [true, false] {
+        let temporary = tempfile::tempdir().unwrap();
+        let lender = Lender::on_disk(temporary.path());
+        lender.append([10_000; 10], 1);
+        lender.checkpoint();
+        let chunk = lender.lend_all().unwrap();
+        let (socket, mut consumer) = UnixStream::pair().unwrap();
+        if !has_sendfile {
+            // With this flag, `sendfile` returns EINVAL, as it does on a file system that does not support it.
+            fcntl_setfl(&socket, OFlags::APPEND).unwrap();
+        }
+        let (mut rest, mut received) = (chunk.rest.clone(), chunk.header.to_vec());
+        while !rest.is_empty() {
+            let mut sent = vec![0; chunk.file.send(socket.as_fd(), rest.clone()).unwrap()];
+            consumer.read_exact(&mut sent).unwrap();
+            rest.start += sent.len() as u64;
+            received.extend(sent);
+        }
+        assert!(received == bytes_of(&chunk), "other bytes were sent");
+        assert_eq!(lender.lend_all().is_some(), has_sendfile);
+        // The last batch begins a new file.
+        lender.append([400_000; 3], 2);
+        lender.checkpoint();
+        assert_eq!(lender.log.extent().segments, 2);
+        let last = lender.log.lending().lend(24, ALL, Offset::MAX, true).unwrap();
+        assert_eq!(last.is_some(), has_sendfile);
+    }
 }
 
 #[test]
