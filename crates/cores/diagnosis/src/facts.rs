@@ -138,6 +138,10 @@ impl Facts {
             .filter_map(|node| Some((node, node.status.as_ref()?)))
     }
 
+    pub(crate) fn is_up(&self, broker: i32) -> bool {
+        self.brokers.get(&broker).is_some_and(|broker| broker.is_up)
+    }
+
     pub(crate) fn broker_status(&self, id: i32) -> Option<(&NodeDescription, &NodeStatus)> {
         self.statuses().find(|(_, status)| status.broker_id == Some(id))
     }

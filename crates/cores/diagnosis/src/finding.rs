@@ -21,6 +21,13 @@ pub enum Severity {
 pub enum FindingKind {
     Unreachable,
     NoQuorum,
+    BadNetwork,
+    BadZone,
+    BadMachine,
+    CutOffNode,
+    SlowNode,
+    BrokenLink,
+    SlowLink,
     HangingGateway,
     FailedDirectory,
     RestartLoop,
@@ -52,6 +59,7 @@ pub enum FindingKind {
     ReplicasOutOfSync,
     Balancer,
     NearlyFullDisk,
+    DemotedBroker,
     Restarting,
     UnknownTopic,
     StoppedGroup,
@@ -115,6 +123,12 @@ pub struct Finding {
     /// The id of a consumer that this problem holds up.
     #[serde(skip)]
     pub(crate) consumer: Option<String>,
+    /// The brokers whose bad links this explains, with or without the subject.
+    #[serde(skip)]
+    pub(crate) brokers: BTreeSet<i32>,
+    /// The id of the controller that is down.
+    #[serde(skip)]
+    pub(crate) controller: Option<i32>,
     /// The unreachable addresses that this explains.
     #[serde(skip)]
     pub addresses: Vec<String>,
@@ -139,6 +153,8 @@ impl Finding {
             command: None,
             age_ms: None,
             consumer: None,
+            brokers: BTreeSet::new(),
+            controller: None,
             addresses: Vec::new(),
         }
     }
@@ -166,6 +182,14 @@ impl Finding {
     pub(crate) fn since(mut self, age_ms: u64) -> Self {
         self.age_ms = Some(age_ms);
         self
+    }
+
+    pub(crate) fn is_about_broker(&self, id: i32) -> bool {
+        self.subject == (Subject::Broker { id }) || self.brokers.contains(&id)
+    }
+
+    pub(crate) fn is_about_brokers(&self) -> bool {
+        matches!(self.subject, Subject::Broker { .. }) || !self.brokers.is_empty()
     }
 
     /// Makes another finding a symptom of this one.

@@ -7,6 +7,7 @@ mod disks;
 pub(crate) mod gateways;
 mod groups;
 mod mirrors;
+mod network;
 mod partitions;
 mod restarts;
 mod services;
@@ -24,6 +25,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     controllers::add(facts, &mut findings);
     brokers::add(facts, &mut findings);
     gateways::add(facts, &mut findings);
+    network::add(facts, &mut findings);
     partitions::add(facts, &mut findings);
     services::add(facts, &mut findings);
     clients::add(facts, &mut findings);

@@ -2,6 +2,7 @@
 
 mod clients;
 mod groups;
+mod network;
 mod nodes;
 
 use strom_proto::v1::{NodeDescription, NodeStatus};

@@ -28,9 +28,13 @@ pub(crate) fn rate(per_second: f64) -> String {
 
 /// A message of a server, with a capital letter and a period.
 pub(crate) fn sentence(message: &str) -> String {
-    let mut letters = message.trim_end_matches('.').chars();
+    format!("{}.", capitalized(message.trim_end_matches('.')))
+}
+
+pub(crate) fn capitalized(text: &str) -> String {
+    let mut letters = text.chars();
     let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(letters).chain(['.']).collect()
+    first.chain(letters).collect()
 }
 
 /// The verb for a number of subjects.

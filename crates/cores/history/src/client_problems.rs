@@ -6,10 +6,10 @@ use strom_proto::v1::ClientProblem;
 use strom_proto::v1::client_problem::Kind;
 use strom_types::Mono;
 
+use crate::text::cut;
+
 /// For each kind, so that failed logins with invented names cannot displace other problems.
 const PROBLEMS_MAX: usize = 50;
-/// Clients choose their own names, so long ones are cut.
-const TEXT_CHARS_MAX: usize = 256;
 /// A problem has ended after three times its usual pause, within these limits.
 const QUIET_MS_MIN: u64 = 20_000;
 const QUIET_MS_MAX: u64 = 120_000;
@@ -93,13 +93,10 @@ impl ClientProblems {
     }
 }
 
-fn cut(text: &str) -> String {
-    text.chars().take(TEXT_CHARS_MAX).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::text::TEXT_CHARS_MAX;
 
     fn at(seconds: u64) -> Mono {
         Mono(seconds * 1_000_000_000)

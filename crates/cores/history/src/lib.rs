@@ -6,6 +6,7 @@
 mod client_problems;
 mod group_history;
 mod node_history;
+mod text;
 
 pub use client_problems::{ClientEvent, ClientProblems};
 pub use group_history::{GroupHistory, GroupSample, PartitionSample};

@@ -6,6 +6,8 @@ use strom_proto::v1::node_description::State;
 use strom_proto::v1::{NodeDescription, NodeRun, NodeStatus};
 use strom_types::Mono;
 
+use crate::text::cut;
+
 /// Nodes report every two seconds.
 const SILENT_MS: u64 = 8_000;
 /// A gateway that is gone may have been replaced by one with another name.
@@ -15,6 +17,7 @@ const BROKER_KEPT_MS: u64 = 7 * 86_400_000;
 const RUNS_KEPT_MS: u64 = 1_800_000;
 const RUNS_MAX: usize = 10;
 const NODES_MAX: usize = 10_000;
+const LINK_PROBLEMS_MAX: usize = 64;
 
 /// Stays the same when the node restarts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +52,8 @@ struct NodeRecord {
 }
 
 impl NodeHistory {
-    pub fn record(&mut self, now: Mono, stream: u64, status: NodeStatus) {
+    pub fn record(&mut self, now: Mono, stream: u64, mut status: NodeStatus) {
+        limit_links(&mut status);
         let name = NodeName::of(&status);
         if !self.0.contains_key(&name) {
             self.forget_old(now);
@@ -89,6 +93,18 @@ impl NodeHistory {
     }
 }
 
+fn limit_links(status: &mut NodeStatus) {
+    status.rack = cut(&status.rack);
+    status.link_problems.truncate(LINK_PROBLEMS_MAX);
+    status.link_problems.shrink_to_fit();
+    for problem in &mut status.link_problems {
+        problem.error = cut(&problem.error);
+        for peer in problem.peer.iter_mut().chain(&mut problem.relay) {
+            peer.endpoint = cut(&peer.endpoint);
+        }
+    }
+}
+
 impl NodeRecord {
     fn describe(&self, now: Mono) -> NodeDescription {
         let reported_ms_ago = now.ms_since(self.reported);
@@ -111,7 +127,10 @@ impl NodeRecord {
 
 #[cfg(test)]
 mod tests {
+    use strom_proto::v1::{LinkPeer, LinkProblem};
+
     use super::*;
+    use crate::text::TEXT_CHARS_MAX;
 
     const NAME: NodeName = NodeName::Broker(1);
 
@@ -156,6 +175,33 @@ mod tests {
             [false, true]
         );
         assert_eq!(nodes.describe(at(1802))[0].earlier_runs, []);
+    }
+
+    #[test]
+    fn link_problems_are_kept_within_limits() {
+        let report = |problems: usize, chars: usize| {
+            let text = "é".repeat(chars);
+            let peer = LinkPeer {
+                endpoint: text.clone(),
+                ..LinkPeer::default()
+            };
+            let problem = LinkProblem {
+                peer: Some(peer.clone()),
+                relay: Some(peer),
+                error: text.clone(),
+                ..LinkProblem::default()
+            };
+            NodeStatus {
+                link_problems: vec![problem; problems],
+                rack: text,
+                has_stepped_aside: true,
+                ..NodeStatus::default()
+            }
+        };
+        let mut nodes = NodeHistory::default();
+        nodes.record(at(0), 1, report(100, 1000));
+        let kept = nodes.describe(at(0)).remove(0).status;
+        assert_eq!(kept, Some(report(LINK_PROBLEMS_MAX, TEXT_CHARS_MAX)));
     }
 
     #[test]

@@ -231,6 +231,10 @@ impl KafkaError {
     /// What the operator can do about it.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
+            Self::Unreachable(reasons) if reasons.contains("Connection refused") => Some(
+                "check the address and that the server is up; set another with --bootstrap-server or STROM_BOOTSTRAP_SERVERS. \
+                 A gateway that has lost its cluster closes its ports, and /readyz on its admin port names the cause",
+            ),
             Self::Connect { .. } | Self::Unreachable(_) => Some(
                 "check the address and that the server is up; set another with --bootstrap-server or STROM_BOOTSTRAP_SERVERS",
             ),

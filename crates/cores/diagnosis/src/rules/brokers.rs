@@ -12,7 +12,7 @@ use crate::finding::{Finding, Subject};
 use crate::text::duration;
 
 /// A fenced broker that has missed a report hangs.
-const MISSED_REPORT_MS: u64 = 4_000;
+pub(super) const MISSED_REPORT_MS: u64 = 4_000;
 
 /// The first finding of a broker is the one that explains its missing replicas.
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {

@@ -36,7 +36,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
 
 /// Controllers do not report why they stop.
 fn silent_voter(id: i32, silent_ms: Option<u64>) -> Finding {
-    let finding = match silent_ms {
+    let mut finding = match silent_ms {
         Some(..RESTART_MS_MAX) => Finding::new(
             Notice,
             Restarting,
@@ -50,6 +50,7 @@ fn silent_voter(id: i32, silent_ms: Option<u64>) -> Finding {
             format!("Controller {id} is down"),
         ),
     };
+    finding.controller = Some(id);
     let since = silent_ms.map_or_else(
         || "since the last election".to_owned(),
         |ms| format!("for {}", duration(ms)),

@@ -14,6 +14,8 @@ use crate::text::sentence;
 
 /// Free space, as in the alert StromDiskNearlyFull.
 const NEARLY_FULL_PERCENT: u64 = 15;
+pub(super) const CHECK_DISK: &str =
+    "Check the disk, its limits for IOPS and throughput, and other processes that use it.";
 const MORE_ROOM: &str =
     "Enlarge the disk, reduce retention.ms or retention.bytes, or move replicas to other brokers.";
 
@@ -80,7 +82,7 @@ pub(super) fn strained_disks(id: i32, broker: &BrokerFacts, status: Option<&Node
             .symptom(
                 "Producers with acks=all wait for it in all partitions that have a replica on this broker.",
             )
-            .advice("Check the disk, its limits for IOPS and throughput, and other processes that use it.")
+            .advice(CHECK_DISK)
     }));
     let is_tight = |(free, total): (u64, u64)| free / NEARLY_FULL_PERCENT < total / 100;
     let tight = spaces

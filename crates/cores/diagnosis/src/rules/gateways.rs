@@ -6,7 +6,9 @@ use strom_proto::v1::{NodeDescription, NodeStatus};
 
 use super::restarts::{RESTART_MS_MAX, restart_loop};
 use crate::facts::{AddressFault, Facts};
-use crate::finding::FindingKind::{GatewayDown, HangingGateway, Restarting, Unreachable, UnreachableAddress};
+use crate::finding::FindingKind::{
+    CutOffNode, GatewayDown, HangingGateway, Restarting, Unreachable, UnreachableAddress,
+};
 use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Severity, Subject};
 use crate::text::{duration, listed, sentence};
@@ -22,7 +24,7 @@ pub struct GatewaySummary {
     pub name: String,
     pub machine: String,
     pub addresses: Vec<String>,
-    /// `up`, `silent`, `crashed` or `stopped`.
+    /// `up`, `stepped_aside`, `silent`, `crashed` or `stopped`.
     pub state: &'static str,
     pub uptime_ms: u64,
 }
@@ -34,6 +36,7 @@ pub fn gateways(facts: &Facts) -> Vec<GatewaySummary> {
         machine: status.machine.clone(),
         addresses: status.addresses.clone(),
         state: match state_of(node) {
+            State::Running if status.has_stepped_aside => "stepped_aside",
             State::Running => "up",
             State::Silent => "silent",
             State::Crashed => "crashed",
@@ -140,6 +143,17 @@ fn hanging_gateway(severity: Severity, name: &str) -> Finding {
     .command("strom cluster doctor")
 }
 
+fn closed_gateway(name: &str) -> Finding {
+    let subject = Subject::Gateway {
+        name: name.to_owned(),
+    };
+    let cause = format!("Gateway {name} has lost contact with the brokers, and has closed its ports");
+    Finding::new(Warning, CutOffNode, subject, cause)
+        .evidence("It still reports to the controller.")
+        .symptom("Its clients move to the other gateways.")
+        .advice("Check the network between it and the brokers. It opens its ports when it has contact again.")
+}
+
 fn of_gateway(
     name: &str,
     node: &NodeDescription,
@@ -188,12 +202,21 @@ fn of_gateway(
                 .evidence(format!("It has been running for {}.", duration(status.uptime_ms)))
                 .advice("Nothing needs to be done if it was restarted on purpose.")
         }
+        (State::Running, _) if status.has_stepped_aside && status.uptime_ms >= STARTED_MS_MAX => {
+            closed_gateway(name)
+        }
         (State::Stopped | State::Running, _) => return None,
     };
     Some(finding.since(age_ms))
 }
 
 fn unreachable(error: &str) -> Finding {
+    let closed = match error.contains("Connection refused") {
+        true => {
+            " A gateway that has lost its cluster closes its ports, and /readyz on its admin port names the cause."
+        }
+        false => "",
+    };
     Finding::new(
         Failure,
         Unreachable,
@@ -202,7 +225,9 @@ fn unreachable(error: &str) -> Finding {
     )
     .evidence(sentence(error))
     .evidence("Whether other clients can reach it is unknown.")
-    .advice("Check that the gateways run, and check the address and the login of this tool.")
+    .advice(format!(
+        "Check that the gateways run, and check the address and the login of this tool.{closed}"
+    ))
     .command("strom cluster doctor")
 }
 

@@ -74,7 +74,7 @@ fn disturbs(facts: &Facts, cause: &Finding, group: &GroupFacts, age_ms: Option<u
     if group.progress.members == 0 {
         return false;
     }
-    let is_node = matches!(cause.subject, Subject::Broker { .. } | Subject::Gateway { .. });
+    let is_node = cause.is_about_brokers() || matches!(cause.subject, Subject::Gateway { .. });
     let coincides = |cause_ms: u64| {
         cause_ms < RECOVERY_MS && age_ms.is_none_or(|own| own.abs_diff(cause_ms) < COINCIDENCE_MS)
     };

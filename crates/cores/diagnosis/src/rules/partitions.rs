@@ -46,7 +46,7 @@ type Shortages<'a> = BTreeMap<Shortage, Vec<&'a TopicPartition>>;
 
 /// Whether the finding is the reason why replicas of this broker are missing.
 pub(super) fn explains_replicas(finding: &Finding, id: i32) -> bool {
-    finding.kind == NoQuorum || finding.subject == (Subject::Broker { id }) && finding.kind != NearlyFullDisk
+    finding.kind == NoQuorum || finding.is_about_broker(id) && finding.kind != NearlyFullDisk
 }
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {

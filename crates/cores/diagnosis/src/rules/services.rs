@@ -25,8 +25,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     findings.extend(object_store(facts));
     if let Some(finding) = restore_points(facts) {
         add_effect(findings, finding, |cause| {
-            cause.kind == ObjectStore
-                || cause.severity == Failure && matches!(cause.subject, Subject::Broker { .. })
+            cause.kind == ObjectStore || cause.severity == Failure && cause.is_about_brokers()
         });
     }
     findings.extend(facts.waits_for_backup.then(|| {
@@ -43,10 +42,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     for obstacle in &facts.balancer {
         if let Some(finding) = balancer(obstacle) {
             add_effect(findings, finding, |cause| {
-                cause.kind != Balancer
-                    && obstacle
-                        .broker
-                        .is_some_and(|id| cause.subject == Subject::Broker { id })
+                cause.kind != Balancer && obstacle.broker.is_some_and(|id| cause.is_about_broker(id))
             });
         }
     }

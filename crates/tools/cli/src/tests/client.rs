@@ -207,6 +207,7 @@ async fn a_refused_connection_fails_immediately() {
     assert_eq!(ran.code, ExitCode::Failed);
     assert!(ran.err.contains("no bootstrap server answers"), "{}", ran.err);
     assert!(ran.err.contains("try: check the address"), "{}", ran.err);
+    assert!(ran.err.contains("/readyz on its admin port"), "{}", ran.err);
 }
 
 #[tokio::test]

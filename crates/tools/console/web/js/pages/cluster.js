@@ -227,6 +227,7 @@ function brokerState(broker) {
 const GATEWAY_STATES = {
   up: ["up", "Up"],
   silent: ["failed", "No response"],
+  stepped_aside: ["failed", "Cut off"],
   crashed: ["failed", "Down"],
   stopped: ["stopped", "Stopped"],
 };

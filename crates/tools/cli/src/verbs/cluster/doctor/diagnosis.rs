@@ -140,6 +140,14 @@ fn check_of(kind: Kind) -> &'static str {
         Kind::Unreachable | Kind::HangingGateway | Kind::GatewayDown => "bootstrap",
         Kind::UnreachableAddress | Kind::BrokerDown | Kind::HangingBroker => "address",
         Kind::NoQuorum | Kind::ControllerDown => "quorum",
+        Kind::BadNetwork
+        | Kind::BadZone
+        | Kind::BadMachine
+        | Kind::CutOffNode
+        | Kind::SlowNode
+        | Kind::BrokenLink
+        | Kind::SlowLink
+        | Kind::DemotedBroker => "network",
         Kind::RestartLoop | Kind::Restarting | Kind::NotChecked => "nodes",
         Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk => "disks",
         Kind::NoLeader | Kind::ReplicasOutOfSync => "partitions",
