@@ -11,6 +11,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "mirror",
         "balancer",
         "health",
+        "links",
         "controller",
         "raft",
         "broker",

@@ -61,6 +61,10 @@ const TABLE: &[(&str, &[Role])] = &[
     // Between brokers. The hello message names the follower, which must be the caller.
     ("Replication/Replicate", &[Broker]),
     ("BrokerControl/CollectRestorePoint", &[Broker]),
+    ("BrokerControl/AwaitRelease", &[Broker]),
+    // Brokers and gateways test their links. The node at the end of a tunnel checks the caller itself.
+    ("Links/Ping", &[Broker, Gateway]),
+    ("Links/Tunnel", &[Broker, Gateway]),
     // Each broker may call these only for itself.
     ("Controller/RegisterBroker", &[Broker]),
     ("Controller/BrokerHeartbeat", &[Broker]),

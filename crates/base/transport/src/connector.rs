@@ -1,17 +1,22 @@
 //! Connects to internal gRPC servers over TCP, with TLS if it is configured, or over a unix socket.
 
+use std::io;
 use std::time::Duration;
 
+use futures::TryFutureExt;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use strom_settings::memory_limit;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint as Http2};
 use tower::{Service, ServiceExt, service_fn};
 
+use crate::breakable_socket::BreakableSocket;
 use crate::endpoint::EndpointError;
-use crate::resolved_socket::ResolvedSocket;
+use crate::moved_host::host_moved;
+use crate::route::{Route, rerouted};
 use crate::{Endpoint, InternalTls, UnixSocket};
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -71,6 +76,7 @@ pub struct Connector {
     connect_timeout: Duration,
     tcp: HttpConnector,
     http2: Http2,
+    route: watch::Receiver<Route>,
 }
 
 impl Connector {
@@ -103,7 +109,13 @@ impl Connector {
             connect_timeout: timeouts.connect,
             tcp,
             http2,
+            route: watch::Sender::default().subscribe(),
         })
+    }
+
+    /// Connections take this route, and break whenever it is set.
+    pub fn with_route(self, route: watch::Receiver<Route>) -> Self {
+        Connector { route, ..self }
     }
 
     /// Returns a channel that connects at the first call, and reconnects when the connection breaks.
@@ -121,27 +133,46 @@ impl Connector {
     ) -> impl Service<Uri, Response = TokioIo<Box<dyn Socket>>, Error = BoxError, Future: Send> + Send + 'static
     {
         let this = self.clone();
-        service_fn(move |uri| this.clone().dial(uri))
+        service_fn(move |_| this.clone().open_socket().map_ok(TokioIo::new))
     }
 
-    async fn dial(self, uri: Uri) -> Result<TokioIo<Box<dyn Socket>>, BoxError> {
-        let socket: Box<dyn Socket> = match self.address {
-            Endpoint::Unix(path) => Box::new(UnixSocket::connect(&path).await?),
-            Endpoint::Tcp(name) => {
-                let socket = self.tcp.oneshot(uri).await?.into_inner();
-                let peer = socket.peer_addr()?.ip();
-                let socket = ResolvedSocket::new(socket, name, peer, self.connect_timeout);
-                match &self.tls {
-                    Some(tls) => Box::new(tls.connect(socket).await?),
-                    None => Box::new(socket),
-                }
+    /// Returns a connection without HTTP/2.
+    pub async fn open_socket(mut self) -> Result<Box<dyn Socket>, BoxError> {
+        let route = self.route.borrow_and_update().clone();
+        let mut rerouted = Box::pin(rerouted(self.route.clone()));
+        tokio::select! {
+            socket = self.dial(route) => Ok(Box::new(BreakableSocket::new(socket?, rerouted))),
+            error = &mut rerouted => Err(error.into()),
+        }
+    }
+
+    async fn dial(&self, route: Route) -> Result<Box<dyn Socket>, BoxError> {
+        let socket: Box<dyn Socket> = match (route, &self.address) {
+            (Route::Closed, _) => {
+                return Err(io::Error::new(io::ErrorKind::TimedOut, "the node answers no pings").into());
+            }
+            (Route::Tunnel(open), _) => Box::new(open().await?),
+            (Route::Direct, Endpoint::Unix(path)) => Box::new(UnixSocket::connect(path).await?),
+            (Route::Direct, Endpoint::Tcp(name)) => {
+                let socket = self
+                    .tcp
+                    .clone()
+                    .oneshot(self.http2.uri().clone())
+                    .await?
+                    .into_inner();
+                let moved = host_moved(name.clone(), socket.peer_addr()?.ip(), self.connect_timeout);
+                Box::new(BreakableSocket::new(socket, moved))
             }
         };
-        Ok(TokioIo::new(socket))
+        match (&self.tls, &self.address) {
+            (Some(tls), Endpoint::Tcp(_)) => Ok(Box::new(tls.connect(socket).await?)),
+            _ => Ok(socket),
+        }
     }
 }
 
-trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+/// A stream of bytes in both directions.
+pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
@@ -149,6 +180,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 mod tests {
     use http::Request;
     use strom_tasks::Shutdown;
+    use tokio::io::AsyncReadExt;
     use tokio::net::TcpListener;
     use tokio::task::JoinHandle;
     use tonic::body::Body;
@@ -194,6 +226,22 @@ mod tests {
             Ok(channel) => channel.call(request).await.is_ok(),
             Err(_) => false,
         }
+    }
+
+    #[tokio::test]
+    async fn a_new_route_breaks_the_connection_and_applies_to_the_next_one() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string().parse().unwrap();
+        let route = watch::Sender::new(Route::Direct);
+        let connector = Connector::new(address, None, ConnectionTimeouts::SERVICES).unwrap();
+        let connector = connector.with_route(route.subscribe());
+        let mut socket = connector.clone().open_socket().await.unwrap();
+        route.send_replace(Route::Closed);
+        let broken = socket.read_u8().await.unwrap_err();
+        assert_eq!(broken.kind(), io::ErrorKind::ConnectionAborted);
+        assert!(connector.clone().open_socket().await.is_err());
+        route.send_replace(Route::Direct);
+        assert!(connector.open_socket().await.is_ok());
     }
 
     #[tokio::test]

@@ -18,6 +18,7 @@ integer_id! {
 }
 integer_id! {
     /// An index in the metadata log, which is the raft index. 0 = before the first entry.
+    #[derive(Default)]
     MetadataOffset(u64)
 }
 

@@ -11,7 +11,7 @@ use strom_proto::v1::bulk_partition_change_record::Event as EventCode;
 use strom_types::{BrokerId, DirectoryIndex, TopicId, TopicIdPartition};
 
 use crate::image::{ConfigResource, DynamicConfigs, Image, ImageError, PartitionState};
-use crate::liveness::{change_among_brokers, replica_is_online};
+use crate::liveness::{change_among_brokers, replica_is_healthy, replica_is_online};
 use crate::partition_change::{ChangedPartition, PartitionChange};
 use crate::topic_settings::{TopicSettings, is_page_cache};
 
@@ -38,6 +38,14 @@ impl BrokerExit {
     }
 }
 
+/// Why a broker is demoted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DemotionCause {
+    BadLinks,
+    /// No other broker gets an answer from it.
+    Unreachable,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Event {
     /// The broker is out of service. It leaves every ISR, and the ELR if it may have lost records.
@@ -48,6 +56,8 @@ pub(crate) enum Event {
     DirectoryLost(BrokerId, DirectoryIndex),
     /// The broker's disk is full. In-sync replicas with free space take over its leaderships.
     DiskFull(BrokerId),
+    /// The broker is demoted. Other replicas take over its leaderships, and it leaves the ISRs that can do without it.
+    BrokerDemoted(BrokerId, DemotionCause),
     /// The broker is in service again. Its partitions without a leader elect one, if possible.
     BrokerReturned(BrokerId),
     /// `min.insync.replicas` has changed.
@@ -118,6 +128,15 @@ impl BulkChange {
             }
             Event::DirectoryLost(..) => None,
             Event::DiskFull(id) => (state.leader == Some(id)).then(PartitionChange::default),
+            Event::BrokerDemoted(id, cause) => state.isr.contains(&id).then(|| {
+                // Records with acks=all cannot be written again until an eligible replica leads.
+                let is_stuck = cause == DemotionCause::Unreachable && state.isr == [id];
+                let has_successor = state.elr.iter().any(|id| replica_is_healthy(image, state, *id));
+                PartitionChange {
+                    isr: (is_stuck && has_successor).then(Vec::new),
+                    ..Default::default()
+                }
+            }),
             Event::BrokerReturned(id) => (leaderless && state.replicas.contains(&id)).then(elect),
             Event::LeaderlessElection => leaderless.then(elect),
             Event::MinIsrChanged => {
@@ -151,6 +170,8 @@ impl BulkChange {
                 (EventCode::DirectoryLost, Some(id))
             }
             Event::DiskFull(id) => (EventCode::BrokerDiskFull, Some(id)),
+            Event::BrokerDemoted(id, DemotionCause::BadLinks) => (EventCode::BrokerDemoted, Some(id)),
+            Event::BrokerDemoted(id, DemotionCause::Unreachable) => (EventCode::BrokerUnreachable, Some(id)),
             Event::BrokerReturned(id) => (EventCode::BrokerReturned, Some(id)),
             Event::MinIsrChanged => (EventCode::MinIsrChanged, None),
             Event::LeaderlessElection => (EventCode::LeaderlessElection, None),
@@ -180,6 +201,8 @@ impl BulkChange {
                 Event::DirectoryLost(id, DirectoryIndex(index.map_err(|_| ImageError::UnknownRecord)?))
             }
             EventCode::BrokerDiskFull => Event::DiskFull(id),
+            EventCode::BrokerDemoted => Event::BrokerDemoted(id, DemotionCause::BadLinks),
+            EventCode::BrokerUnreachable => Event::BrokerDemoted(id, DemotionCause::Unreachable),
             EventCode::BrokerReturned => Event::BrokerReturned(id),
             EventCode::MinIsrChanged => Event::MinIsrChanged,
             EventCode::LeaderlessElection => Event::LeaderlessElection,

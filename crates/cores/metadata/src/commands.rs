@@ -14,6 +14,7 @@ mod create_partitions;
 mod create_topics;
 mod delegation_tokens;
 mod delete_topics;
+mod demote_broker;
 mod elect_leaders;
 mod forget_removed_topics;
 mod gateways;
@@ -44,6 +45,7 @@ pub use change_broker::BrokerChange;
 pub use change_controllers::ControllerChange;
 pub use delegation_tokens::DelegationTokenChange;
 pub(crate) use delete_topics::needs_restore_point;
+pub use demote_broker::Demotion;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 
 use crate::balancer::BalancerMove;
@@ -73,6 +75,7 @@ pub enum Command {
     UnregisterBroker(v1::UnregisterBrokerRequest),
     /// Changes a broker's state after a heartbeat, or after its session has expired.
     ChangeBroker(BrokerChange),
+    DemoteBroker(Demotion),
     /// Takes damaged replicas out of the ISRs. The broker has found damage in flushed data.
     DropDamaged {
         broker: BrokerId,
@@ -310,6 +313,7 @@ fn dispatch(
             unregister_broker::unregister_broker(builder, context, &request)
         }
         Command::ChangeBroker(change) => change_broker::change_broker(builder, context, &change),
+        Command::DemoteBroker(demotion) => demote_broker::demote_broker(builder, context, demotion),
         Command::DropDamaged {
             broker,
             epoch,

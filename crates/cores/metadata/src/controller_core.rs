@@ -1,6 +1,7 @@
 //! The core of the active controller: it turns queued commands into batches, and commits into replies.
 
 mod deletions;
+mod demotions;
 mod failed_points;
 mod gateway_leases;
 mod heartbeat;
@@ -20,14 +21,17 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, MetadataOffset, Mono, WallMs};
 
 use crate::commands::{BrokerChange, Command, Context, Outcome, evaluate};
-use crate::image::Image;
+use crate::depositions::Depositions;
+use crate::image::{Delta, Image};
 use crate::sessions::BrokerSessions;
 use deletions::PendingDeletions;
+use demotions::Demotions;
 use gateway_leases::GatewayLeases;
 use in_flight::{Entries, InFlight, Waiting, leaving};
 use quota_shares::QuotaShares;
 use restore_points::{MetadataWork, RestorePointContext, RestorePoints};
 
+pub use demotions::DemotionTimes;
 pub use heartbeat::unconfirmed_heartbeat;
 pub use hold_limit::restore_point_hold_max;
 pub use model::{Answer, BrokerCommand, CoreConfig, CoreEvent, NextBatch, RequestId, RestorePointStatus};
@@ -52,10 +56,14 @@ pub struct ControllerCore {
     quotas: QuotaShares,
     restore_points: RestorePoints,
     deletions: PendingDeletions,
+    demotions: Demotions,
+    depositions: Depositions,
     /// Brokers whose change is queued or in flight.
     changing: BTreeSet<BrokerId>,
     /// Brokers that the batch in flight takes out of service. Heartbeats no longer extend their leases.
     leaving: BTreeSet<BrokerId>,
+    /// Brokers that lose a leadership with the batch in flight. They get no grants.
+    deposed: BTreeSet<BrokerId>,
     /// For each broker in controlled shutdown, the index at which it has lost its leaderships.
     shutdown_at: BTreeMap<BrokerId, MetadataOffset>,
     next_rebalance: Option<Mono>,
@@ -73,6 +81,9 @@ impl ControllerCore {
             quotas: QuotaShares::default(),
             restore_points: RestorePoints::new(config.restore_point_rules),
             deletions: PendingDeletions::new(&Image::empty(), Mono(0)),
+            demotions: Demotions::new(config.demotion, &Image::empty(), Mono(0)),
+            depositions: Depositions::default(),
+            deposed: BTreeSet::new(),
             changing: BTreeSet::new(),
             leaving: BTreeSet::new(),
             shutdown_at: BTreeMap::new(),
@@ -99,6 +110,8 @@ impl ControllerCore {
         self.quotas.restart(now);
         self.restore_points.restart(&image, &self.config.settings, now);
         self.deletions = PendingDeletions::new(&image, now);
+        self.demotions = Demotions::new(self.config.demotion, &image, now);
+        self.depositions = Depositions::from_snapshot(image.index);
         self.image = image;
         self.update_shutdowns();
         self.next_rebalance = self.config.rebalance_interval.map(|interval| now + interval);
@@ -114,8 +127,7 @@ impl ControllerCore {
     /// This node no longer leads. The batch in flight may still be committed. Queued commands are not.
     pub fn lost_leadership(&mut self) -> Vec<Answer> {
         self.leading = false;
-        self.changing.clear();
-        self.leaving.clear();
+        self.end_batch();
         self.shutdown_at.clear();
         self.next_rebalance = None;
         self.restore_points.reset();
@@ -240,6 +252,8 @@ impl ControllerCore {
         }
         if !work.entries.is_empty() {
             self.leaving = leaving(&self.image, &work.image);
+            let changes = Delta::between(&self.image, &work.image).leader_changes;
+            self.deposed = changes.iter().map(|change| change.from).collect();
         }
         self.in_flight = InFlight::begin(work.entries, work.waiting);
         next.batch = self.next_entry(wall);
@@ -257,6 +271,7 @@ impl ControllerCore {
     /// The entry in flight is committed at `index`. `image` has this index or a later one.
     pub fn committed(&mut self, index: MetadataOffset, image: &Image, now: Mono) -> Vec<Answer> {
         self.image = image.clone();
+        self.depositions.record(index, self.deposed.iter().copied());
         self.restore_points.committed(index, now);
         if let Some(latest) = self.deletions.committed(index, &self.image, now) {
             self.restore_points.take_by(latest);
@@ -266,8 +281,7 @@ impl ControllerCore {
         if self.in_flight.as_mut().is_some_and(|change| !change.committed()) {
             return Vec::new();
         }
-        self.changing.clear();
-        self.leaving.clear();
+        self.end_batch();
         let queued = self
             .queue
             .iter()
@@ -291,8 +305,7 @@ impl ControllerCore {
     /// Raft has definitely refused the entry in flight, because this node does not lead or is overloaded.
     pub fn refused(&mut self, error: &v1::ServiceError, now: Mono) -> Vec<Answer> {
         self.restore_points.refused(now);
-        self.changing.clear();
-        self.leaving.clear();
+        self.end_batch();
         if self.in_flight.as_ref().is_some_and(InFlight::begun) {
             return self.fail_in_flight(&service_error(
                 ErrorCode::Indeterminate,
@@ -316,6 +329,12 @@ impl ControllerCore {
         .into_iter()
         .flatten()
         .min()
+    }
+
+    fn end_batch(&mut self) {
+        self.changing.clear();
+        self.leaving.clear();
+        self.deposed.clear();
     }
 
     fn push(&mut self, command: Command, request: Option<RequestId>) {
@@ -342,6 +361,13 @@ impl ControllerCore {
         for id in self.gateways.take_expired(now) {
             next.events.push(CoreEvent::GatewayGone(id));
             self.push(Command::RemoveGateway(id), None);
+        }
+        for demotion in self.demotions.take_due(&self.image, now) {
+            next.events.push(CoreEvent::Demotion(demotion));
+            self.push(Command::DemoteBroker(demotion), None);
+        }
+        if self.demotions.take_handover(&self.image, now) {
+            next.events.push(CoreEvent::SlowController);
         }
         if self.next_rebalance.is_some_and(|due| due <= now) {
             self.next_rebalance = self.config.rebalance_interval.map(|interval| now + interval);

@@ -88,10 +88,14 @@ pub const HEALTH_LEVEL: i32 = 9;
 /// condition of an append, and older gateways would not validate.
 pub const SCHEMA_REGISTRY_LEVEL: i32 = 9;
 
+/// Nodes ping each other and bypass broken links, leases are short, and brokers can be demoted. Older nodes would refuse
+/// the calls, and older leaders would answer before the lease of their predecessor has ended.
+pub const LINKS_LEVEL: i32 = 10;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,
-    max: PENDING_DELETIONS_LEVEL,
+    max: LINKS_LEVEL,
 };
 
 /// The levels of `strom.version` that a process supports.

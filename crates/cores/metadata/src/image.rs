@@ -29,7 +29,7 @@ use uuid::Uuid;
 pub use broker::{BrokerImage, LogDirectory};
 pub use config::{ConfigResource, UnknownConfigResource};
 pub use controller::{ControllerId, ControllerImage};
-pub use delta::{Delta, RemovedTopic};
+pub use delta::{Delta, LeaderChange, RemovedTopic};
 pub use error::ImageError;
 pub use gateway::{DirectAddress, GatewayImage, GatewayListener};
 pub use mirror::{MirrorImage, MirrorPartitionState, MirrorTopicImage, Mirrors};

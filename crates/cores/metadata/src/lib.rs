@@ -6,6 +6,7 @@ mod batch_builder;
 mod bulk_change;
 mod commands;
 mod controller_core;
+mod depositions;
 mod directory_placement;
 mod election;
 mod features;
@@ -21,26 +22,30 @@ mod testing;
 mod topic_settings;
 
 pub use balancer::{Balancer, BalancerMove, BalancerRule};
+pub use bulk_change::DemotionCause;
 pub use commands::{
-    BrokerChange, Command, Context, ControllerChange, ControllerSettings, DelegationTokenChange, Outcome,
-    PRODUCER_ID_BLOCK, Reply, evaluate,
+    BrokerChange, Command, Context, ControllerChange, ControllerSettings, DelegationTokenChange, Demotion,
+    Outcome, PRODUCER_ID_BLOCK, Reply, evaluate,
 };
 pub use controller_core::{
-    Answer, BrokerCommand, ControllerCore, CoreConfig, CoreEvent, NextBatch, QUOTA_REPORT_INTERVAL,
-    RequestId, RestorePointRules, RestorePointStatus, restore_point_hold_max, unconfirmed_heartbeat,
+    Answer, BrokerCommand, ControllerCore, CoreConfig, CoreEvent, DemotionTimes, NextBatch,
+    QUOTA_REPORT_INTERVAL, RequestId, RestorePointRules, RestorePointStatus, restore_point_hold_max,
+    unconfirmed_heartbeat,
 };
+pub use depositions::Depositions;
 pub use election::{Candidates, ElectedLeader, ElectionKind, elect};
 pub use features::{
     BACKUP_LEVEL, BALANCER_LEVEL, COMPACTION_LEVEL, DEAD_LETTER_FAILURES_LEVEL, FIRST_LEVEL, FeatureRange,
-    HEALTH_LEVEL, MIRRORS_LEVEL, PENDING_DELETIONS_LEVEL, RETENTION_LEVEL, SCHEMA_REGISTRY_LEVEL,
-    SECURITY_LEVEL, SHARE_GROUPS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION,
+    HEALTH_LEVEL, LINKS_LEVEL, MIRRORS_LEVEL, PENDING_DELETIONS_LEVEL, RETENTION_LEVEL,
+    SCHEMA_REGISTRY_LEVEL, SECURITY_LEVEL, SHARE_GROUPS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION,
     SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL,
 };
 pub use image::{
     BrokerImage, ConfigResource, ControllerId, ControllerImage, Delta, DirectAddress, DynamicConfigs,
-    GatewayImage, GatewayListener, Image, ImageError, LogDirectory, MirrorImage, MirrorPartitionState,
-    MirrorTopicImage, Mirrors, PartitionState, RemovedTopic, RemovedTopicImage, RestoreOrigin,
-    RestorePointImage, RestoredCluster, TopicImage, TopicRestore, UnknownConfigResource, UserCredentials,
+    GatewayImage, GatewayListener, Image, ImageError, LeaderChange, LogDirectory, MirrorImage,
+    MirrorPartitionState, MirrorTopicImage, Mirrors, PartitionState, RemovedTopic, RemovedTopicImage,
+    RestoreOrigin, RestorePointImage, RestoredCluster, TopicImage, TopicRestore, UnknownConfigResource,
+    UserCredentials,
 };
 pub use liveness::{replica_is_online, restoring_broker};
 pub use log_levels::log_directives_of;

@@ -12,6 +12,24 @@ pub(crate) fn replica_is_live(image: &Image, state: &PartitionState, id: BrokerI
         .is_some_and(|broker| broker.is_active() && replica_is_online(broker, state))
 }
 
+/// The same, and its broker is not demoted.
+pub(crate) fn replica_is_healthy(image: &Image, state: &PartitionState, id: BrokerId) -> bool {
+    replica_is_live(image, state, id) && !is_demoted(image, id)
+}
+
+pub(crate) fn is_demoted(image: &Image, id: BrokerId) -> bool {
+    image.broker(id).is_some_and(|broker| broker.demoted)
+}
+
+/// The ISR without demoted brokers. `None` if it has none, or would be too small without them.
+pub(crate) fn without_demoted(image: &Image, isr: &[BrokerId], min_isr: i32) -> Option<Vec<BrokerId>> {
+    let others = || isr.iter().copied().filter(|id| !is_demoted(image, *id));
+    let enough = usize::try_from(min_isr).unwrap_or(1).max(1);
+    (enough..isr.len())
+        .contains(&others().count())
+        .then(|| others().collect())
+}
+
 /// Whether the directory of the broker's replica is online.
 pub fn replica_is_online(broker: &BrokerImage, state: &PartitionState) -> bool {
     directory_is_online(broker, state.directory_of(broker.id))
@@ -41,20 +59,41 @@ pub(crate) fn change_among_brokers(
     old: &PartitionState,
     change: &PartitionChange,
 ) -> Option<ChangedPartition> {
+    let reassigned = (old.is_reassigning() || change.assignment.is_some() || change.min_isr.is_some())
+        .then(|| before_election(old, change));
+    let (state, isr) = match &reassigned {
+        Some(state) => (state, &state.isr),
+        None => (old, change.isr.as_ref().unwrap_or(&old.isr)),
+    };
     let live = |id: BrokerId| replica_is_live(image, old, id);
+    let healthy = |id: BrokerId| replica_is_healthy(image, old, id);
     let has_room = |id: BrokerId| {
         live(id)
             && image
                 .broker(id)
                 .is_some_and(|broker| replica_has_room(broker, old))
     };
-    // A broker with a full disk leads only if no other in-sync replica can. Reads are still possible then.
-    let reassigned =
-        (old.is_reassigning() || change.assignment.is_some()).then(|| before_election(old, change));
-    let isr = reassigned
-        .as_ref()
-        .map_or(change.isr.as_ref().unwrap_or(&old.isr), |state| &state.isr);
-    let pick_by_room = isr.iter().any(|id| !change.unclean.contains(id) && has_room(*id));
-    let may_lead = |id: BrokerId| if pick_by_room { has_room(id) } else { live(id) };
-    change_partition(old, change, may_lead)
+    // A broker that is demoted or has a full disk leads only if no other in-sync replica can.
+    let preferences: [&dyn Fn(BrokerId) -> bool; 4] =
+        [&|id| healthy(id) && has_room(id), &healthy, &has_room, &live];
+    let has_one = |ids: &[BrokerId], fits: &dyn Fn(BrokerId) -> bool| {
+        ids.iter().any(|id| !change.unclean.contains(id) && fits(*id))
+    };
+    let may_lead = match preferences.into_iter().find(|fits| has_one(isr, fits)) {
+        Some(fits) => fits,
+        None if has_one(&state.elr, &healthy) => &healthy,
+        None => &live,
+    };
+    let smaller = without_demoted(image, isr, state.min_isr_in_force());
+    match smaller.filter(|isr| isr.iter().all(|id| live(*id) && !change.unclean.contains(id))) {
+        None => change_partition(old, change, may_lead),
+        isr => change_partition(
+            old,
+            &PartitionChange {
+                isr,
+                ..change.clone()
+            },
+            may_lead,
+        ),
+    }
 }

@@ -59,7 +59,7 @@ pub(crate) fn unavailability(image: &Image, broker: &BrokerImage) -> Option<&'st
 /// Brokers for new replicas, ordered so that neighbours are in different racks.
 pub struct Placement {
     active: Vec<(BrokerId, Option<String>)>,
-    /// Brokers that are fenced or shut down. They are used only if there are too few active ones, and never as
+    /// Brokers that are fenced, demoted or shut down. They are used only if there are too few active ones, and never as
     /// preferred leader.
     reserve: Vec<(BrokerId, Option<String>)>,
     cordoned: usize,
@@ -73,7 +73,9 @@ impl Placement {
     pub fn of(image: &Image) -> Placement {
         let (cordoned, usable): (Vec<_>, Vec<_>) =
             image.brokers().partition(|broker| is_cordoned(image, broker));
-        let (active, reserve) = usable.into_iter().partition(|broker| broker.is_active());
+        let (active, reserve) = usable
+            .into_iter()
+            .partition(|broker| broker.is_active() && !broker.demoted);
         Placement {
             active: interleaved(active),
             reserve: interleaved(reserve),

@@ -21,8 +21,8 @@ struct Session {
 }
 
 /// Sessions of registered brokers. They are not replicated. A new leader starts a full session for every broker in
-/// service, because it does not know the last heartbeats. A broker's lease counts from the sending of its last answered
-/// heartbeat, so it never ends after the session.
+/// service, because it does not know the last heartbeats. Below feature level 10, a broker's lease counts from the sending
+/// of its last answered heartbeat, so it never ends after the session.
 #[derive(Clone, Debug)]
 pub struct BrokerSessions {
     timeout: Duration,

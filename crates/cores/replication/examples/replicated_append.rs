@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use strom_replication::{
     AckWait, Acks, AcksState, BrokerState, Effect, EpochEnd, EpochStart, Event, FetchPosition, FollowerFetch,
-    Lease, LogUnreadable, LogView, PartitionState, RecoveryState, Replica, ReplicaConfig, TimeWithLease,
-    end_offset_for, step_and_carry_out,
+    Grant, Grants, LogUnreadable, LogView, PartitionState, RecoveryState, Replica, ReplicaConfig,
+    TimeWithLease, end_offset_for, step_and_carry_out,
 };
 use strom_types::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Mono, Offset, PartitionEpoch, TopicId, TopicIdPartition,
@@ -56,7 +56,7 @@ impl Broker {
     fn handle(&mut self, event: Event) {
         let step = |broker: &mut Broker, event| {
             let mut effects = Vec::new();
-            broker.replica.step(broker.at, &broker.log, event, &mut effects);
+            broker.replica.step(&broker.at, &broker.log, event, &mut effects);
             effects
         };
         step_and_carry_out(self, event, step, |broker, effect| match effect {
@@ -71,19 +71,19 @@ impl Broker {
 }
 
 fn main() -> Result<(), ErrorCode> {
-    let mut lease = Lease::NONE;
-    lease.renewed(Mono(0), Duration::from_secs(6));
+    let mut grants = Grants::default();
+    grants.add_of_controller(Grant::default(), Duration::from_secs(6));
     let log = CountingLog::default();
     let config = ReplicaConfig::new(PARTITION, LEADER, BrokerEpoch(1));
     let mut broker = Broker {
         replica: Replica::new(config, &log, 0),
         log,
-        at: TimeWithLease { now: Mono(0), lease },
+        at: grants.at(Mono(0)),
     };
     broker.handle(elected());
 
     // The leader accepts the record, but does not acknowledge it yet.
-    let leader_epoch = broker.replica.admit_produce(broker.at, Acks::All, None)?;
+    let leader_epoch = broker.replica.admit_produce(&broker.at, Acks::All, None)?;
     broker.log.end = 1;
     broker.handle(Event::LogAdvanced);
     let append = AckWait {
@@ -91,7 +91,7 @@ fn main() -> Result<(), ErrorCode> {
         leader_epoch,
         last_offset: 0,
     };
-    assert_eq!(broker.replica.acks_state(broker.at, &append), AcksState::Pending);
+    assert_eq!(broker.replica.acks_state(&broker.at, &append), AcksState::Pending);
 
     // The follower's next fetch shows that it has the record, so the high watermark advances.
     broker.handle(Event::FollowerFetch(FollowerFetch {
@@ -107,7 +107,7 @@ fn main() -> Result<(), ErrorCode> {
         },
     }));
     assert_eq!(broker.replica.high_watermark(), 1);
-    assert_eq!(broker.replica.acks_state(broker.at, &append), AcksState::Done);
+    assert_eq!(broker.replica.acks_state(&broker.at, &append), AcksState::Done);
     println!("the record is committed");
     Ok(())
 }
@@ -119,6 +119,7 @@ fn elected() -> Event {
         epoch: BrokerEpoch(1),
         fenced: false,
         shutting_down: false,
+        demoted: false,
     };
     Event::MetadataApplied {
         partition: PartitionState {

@@ -162,9 +162,9 @@ impl DirMove {
         let mut effects = Vec::new();
         let at = TimeWithLease {
             now: Mono(0),
-            lease: Lease::NONE,
+            lease: Lease::default(),
         };
-        self.replica.step(at, copy, event, &mut effects);
+        self.replica.step(&at, copy, event, &mut effects);
         effects
     }
 
@@ -192,6 +192,7 @@ impl DirMove {
             epoch: BrokerEpoch(0),
             fenced: false,
             shutting_down: false,
+            demoted: false,
         };
         let brokers = vec![broker(LOG), broker(COPY)];
         // The caller gets the position from `position` instead.

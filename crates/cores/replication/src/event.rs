@@ -94,6 +94,11 @@ pub enum Event {
     },
     /// A broker registration changed, but not the record of the partition.
     BrokerChanged(BrokerState),
+    /// A metadata entry that the replica gets later has ended its leadership in this epoch. It refuses reads and
+    /// appends from now on, but still sends its records to the followers.
+    Deposed { epoch: LeaderEpoch },
+    /// The leader of this epoch has confirmed that it no longer answers, so its successor need not wait.
+    Released { epoch: LeaderEpoch },
     /// The partition was removed from this broker.
     Removed(Removal),
 
@@ -118,7 +123,8 @@ pub enum Event {
     RemoteEndFound { epoch: LeaderEpoch, end: Option<Offset> },
 
     /// Time has passed. Due at [`crate::Replica::next_tick`]. Also due when the lease becomes valid again and high
-    /// watermarks move, if [`crate::Replica::waits_for_lease`] returns true.
+    /// watermarks move, if [`crate::Replica::waits_for_lease`] returns true, and periodically while
+    /// [`crate::Lease::is_partial`].
     Tick,
     /// The broker closes its logs, in the last step of a controlled shutdown.
     Shutdown,

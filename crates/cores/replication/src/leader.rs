@@ -1,6 +1,7 @@
 //! The leader role in one leader epoch.
 
 mod fetch;
+mod handover;
 mod high_watermark;
 mod isr;
 mod progress;
@@ -41,6 +42,8 @@ pub(crate) struct Leader {
     refused_until: Option<Mono>,
     /// Whether the high watermark could not advance because there was no valid lease, or because of a restore point.
     waits_for_lease: bool,
+    /// Whether a tick is due when the leases of former leaders have ended.
+    waits_for_predecessors: bool,
 }
 
 impl Leader {
@@ -61,6 +64,7 @@ impl Leader {
             attempts: 0,
             refused_until: None,
             waits_for_lease: false,
+            waits_for_predecessors: cx.at.now < core.predecessors_end,
         };
         leader.adopt_replicas(core, cx.at.now);
         let is_unclean = core.partition.recovery_state == RecoveryState::Recovering;
@@ -176,6 +180,7 @@ impl Leader {
         cx: &StepContext<'_>,
         effects: &mut Vec<Effect>,
     ) {
+        self.waits_for_predecessors = cx.at.now < core.predecessors_end;
         self.retry_proposal(core, cx, effects);
         self.maybe_propose(core, cx, effects);
         self.maybe_advance_high_watermark(core, cx, effects);
@@ -209,6 +214,13 @@ impl Leader {
 
     pub(crate) fn is_serving(&self) -> bool {
         self.phase == Phase::Serving
+    }
+
+    pub(crate) fn next_tick(&self, core: &ReplicaCore) -> Option<Mono> {
+        match self.waits_for_predecessors {
+            true => Some(core.predecessors_end),
+            false => self.next_proposal_tick(core),
+        }
     }
 
     pub(crate) fn waits_for_lease(&self) -> bool {

@@ -1,139 +1,145 @@
-//! The lease of a broker: without acknowledged heartbeats, the broker acts as if it were fenced.
+//! The lease of a broker: until when it may answer as a leader. `grants.rs` derives it from the replies of other nodes.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use strom_types::Mono;
+use strom_types::{BrokerId, Mono};
 
-/// Each broker process has one. It is valid while `now − (send time of the last acknowledged heartbeat) ≤ session
-/// timeout`. The lease counts from the time when the heartbeat was sent, the controller's session from the time when it
-/// was received. So the lease always expires first.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+/// The times of short leases. All nodes of a cluster must use the same.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LeaseTimes {
+    /// How long a grant lasts, from the time when the broker has asked for it.
+    pub grant: Duration,
+    /// How long requests wait for the next grant before they fail.
+    pub gap_max: Duration,
+}
+
+impl LeaseTimes {
+    pub const DEFAULT: LeaseTimes = LeaseTimes {
+        grant: Duration::from_millis(500),
+        gap_max: Duration::from_secs(2),
+    };
+
+    /// The time between two requests for a grant.
+    pub fn interval(self) -> Duration {
+        self.grant / 5
+    }
+}
+
+/// Whether a leader may answer. The order is from worst to best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum LeaseState {
+    /// Requests fail.
+    Expired,
+    /// Records are appended, but acknowledgements and reads wait.
+    Pending,
+    Valid,
+}
+
+/// Each broker process has one. All times are those at which the broker sent a request, so the lease ends before the
+/// promise of the node that has answered. Cheap to clone.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Lease {
-    held: Option<(Mono, Duration)>,
+    /// The last grant of the active controller. `None` while the broker is fenced.
+    pub(crate) controller: Option<Mono>,
+    /// The last grant of each other broker, and the oldest of these among the unfenced brokers.
+    pub(crate) brokers: Option<Arc<BTreeMap<BrokerId, Mono>>>,
+    pub(crate) all_brokers: Option<Mono>,
+    /// The last time at which the controller or a majority of the brokers was in contact with this one.
+    pub(crate) contact: Option<Mono>,
+    pub(crate) session_timeout: Duration,
+    /// `None` if contact is enough: for the only broker of a cluster, and below feature level 10.
+    pub(crate) times: Option<LeaseTimes>,
     /// High watermarks stand still until this time, while a restore point is taken.
-    pause_end: Mono,
+    pub(crate) pause_end: Mono,
 }
 
 impl Lease {
-    /// No heartbeat has been acknowledged yet.
-    pub const NONE: Lease = Lease {
-        held: None,
-        pause_end: Mono(0),
-    };
+    /// The time since the last contact. `None` while the broker is fenced.
+    pub fn contact_age(&self, now: Mono) -> Option<Duration> {
+        self.contact.map(|contact| now.since(contact))
+    }
 
-    /// A heartbeat sent at `sent_at` was acknowledged without an error, and the broker is not fenced. Acknowledgements
-    /// may arrive out of order. The heartbeat that was sent last counts.
-    pub fn renewed(&mut self, sent_at: Mono, session_timeout: Duration) {
-        if self.held.is_none_or(|(last, _)| sent_at >= last) {
-            self.held = Some((sent_at, session_timeout));
+    /// Contact is enough for reads from followers, which may lag anyway, and for partitions that no other broker can lead.
+    pub fn has_contact(&self, now: Mono) -> bool {
+        self.contact_age(now)
+            .is_some_and(|age| age <= self.session_timeout)
+    }
+
+    /// The state for a partition that all unfenced brokers could take over.
+    pub fn state(&self, now: Mono) -> LeaseState {
+        self.state_with(now, || self.all_brokers)
+    }
+
+    /// Whether the state depends on the partition, because the controller's grant has ended.
+    pub fn is_partial(&self, now: Mono) -> bool {
+        self.state_with(now, || None) != LeaseState::Valid
+    }
+
+    /// Whether to ask the other brokers for grants, because that of the controller is about to end.
+    pub fn needs_brokers(&self, now: Mono) -> bool {
+        let both = self.times.zip(self.controller);
+        both.is_some_and(|(times, granted)| now.since(granted) >= times.grant / 2)
+    }
+
+    /// How often to ask for a grant. `None` if contact is enough.
+    pub fn interval(&self) -> Option<Duration> {
+        self.times.map(LeaseTimes::interval)
+    }
+
+    /// How long another broker may still lead after this one has learned that it no longer does.
+    pub(crate) fn predecessor_wait(&self) -> Duration {
+        // Its clock may be 2 % slower.
+        self.times
+            .map_or(Duration::ZERO, |times| times.grant + times.grant / 50)
+    }
+
+    /// The state for a partition that these brokers could take over.
+    pub(crate) fn state_among(&self, now: Mono, successors: impl Iterator<Item = BrokerId>) -> LeaseState {
+        let granted = |id| self.brokers.as_ref()?.get(&id).copied();
+        self.state_with(now, || successors.map(granted).min().unwrap_or(Some(now)))
+    }
+
+    fn state_with(&self, now: Mono, of_brokers: impl FnOnce() -> Option<Mono>) -> LeaseState {
+        if !self.has_contact(now) {
+            return LeaseState::Expired;
         }
-    }
-
-    /// Call this when it is proven that no controller led at `since` (`NoLeaderProof` in `strom-grpc-client`). Then no
-    /// controller has fenced this broker by that time, so the lease is renewed as by a heartbeat sent at that time. Has
-    /// no effect if the lease has already expired.
-    pub fn extended(&mut self, now: Mono, since: Mono) {
-        if self.valid(now)
-            && let Some((_, session_timeout)) = self.held
-        {
-            self.renewed(since, session_timeout);
+        let Some(times) = self.times else {
+            return LeaseState::Valid;
+        };
+        let of = |granted: Option<Mono>| match granted.map(|at| now.since(at)) {
+            Some(age) if age <= times.grant => LeaseState::Valid,
+            Some(age) if age <= times.grant + times.gap_max => LeaseState::Pending,
+            _ => LeaseState::Expired,
+        };
+        match of(self.controller) {
+            LeaseState::Valid => LeaseState::Valid,
+            state => state.max(of(of_brokers())),
         }
-    }
-
-    /// The controller has fenced this broker or knows another broker epoch, so it must stop serving.
-    pub fn revoked(&mut self) {
-        self.held = None;
-    }
-
-    /// Stops the high watermarks of all leaders on this broker, at most until `end`. Everything else continues.
-    pub fn pause_high_watermarks(&mut self, end: Mono) {
-        self.pause_end = end;
-    }
-
-    /// Ends the pause. Returns whether it has lasted until now. Then no high watermark has advanced meanwhile.
-    pub fn resume_high_watermarks(&mut self, now: Mono) -> bool {
-        let is_paused = now < self.pause_end;
-        self.pause_end = Mono(0);
-        is_paused
-    }
-
-    pub fn valid(&self, now: Mono) -> bool {
-        self.held
-            .is_some_and(|(sent_at, session)| now <= sent_at + session)
     }
 }
 
 /// The time of a step or query, and the broker's lease at that time. Create a new one after every wait, because the
 /// process may have been paused.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TimeWithLease {
     pub now: Mono,
     pub lease: Lease,
 }
 
 impl TimeWithLease {
+    /// See [`Lease::state`].
     pub fn lease_valid(&self) -> bool {
-        self.lease.valid(self.now)
+        self.lease.state(self.now) == LeaseState::Valid
+    }
+
+    pub fn has_contact(&self) -> bool {
+        self.lease.has_contact(self.now)
     }
 
     /// Whether no restore point is being taken at the moment.
     pub fn high_watermarks_move(&self) -> bool {
         self.now >= self.lease.pause_end
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SESSION: Duration = Duration::from_secs(6);
-
-    #[test]
-    fn a_lease_counts_from_the_time_the_heartbeat_was_sent() {
-        let mut lease = Lease::NONE;
-        assert!(!lease.valid(Mono(0)));
-        lease.renewed(Mono(1_000), SESSION);
-        assert!(lease.valid(Mono(1_000) + SESSION));
-        assert!(!lease.valid(Mono(1_001) + SESSION));
-    }
-
-    #[test]
-    fn only_a_valid_lease_is_extended() {
-        let mut lease = Lease::NONE;
-        lease.renewed(Mono(1_000), SESSION);
-        lease.extended(Mono(3_000), Mono(2_000));
-        assert!(lease.valid(Mono(2_000) + SESSION));
-        lease.extended(Mono(2_001) + SESSION, Mono(9_000));
-        assert!(!lease.valid(Mono(2_001) + SESSION));
-    }
-
-    #[test]
-    fn a_pause_ends_by_itself() {
-        let mut lease = Lease::NONE;
-        lease.renewed(Mono(0), SESSION);
-        lease.pause_high_watermarks(Mono(100));
-        let moves = |lease, now| {
-            let at = TimeWithLease {
-                now: Mono(now),
-                lease,
-            };
-            assert!(at.lease_valid());
-            at.high_watermarks_move()
-        };
-        assert!(!moves(lease, 99) && moves(lease, 100));
-        assert!(lease.resume_high_watermarks(Mono(99)));
-        assert!(moves(lease, 99));
-        lease.pause_high_watermarks(Mono(200));
-        assert!(!lease.resume_high_watermarks(Mono(200)), "it was over");
-    }
-
-    #[test]
-    fn a_late_acknowledgement_of_an_earlier_heartbeat_is_ignored() {
-        let mut lease = Lease::NONE;
-        lease.renewed(Mono(2_000), SESSION);
-        lease.renewed(Mono(1_000), SESSION * 9);
-        assert!(!lease.valid(Mono(2_001) + SESSION));
-        lease.revoked();
-        assert!(!lease.valid(Mono(2_000)));
     }
 }

@@ -7,6 +7,7 @@ mod divergence;
 mod effect;
 mod event;
 mod follower;
+mod grants;
 pub mod invariants;
 mod leader;
 mod lease;
@@ -33,7 +34,8 @@ pub use effect::{Alarm, Effect, FetchAnswer, IsrChange, step_and_carry_out};
 pub use event::{
     AlterPartitionResult, Event, FetchPosition, FetchReply, FetchedRecords, FollowerFetch, Removal, ReplyBody,
 };
-pub use lease::{Lease, TimeWithLease};
+pub use grants::{Grant, Grantor, Grants};
+pub use lease::{Lease, LeaseState, LeaseTimes, TimeWithLease};
 pub use log_view::{EpochEnd, EpochStart, LogPosition, LogUnreadable, LogView, RemoteEnd};
 pub use metadata::{BrokerState, IsrMember, PartitionState, RecoveryState, ReplicaConfig};
 pub use query::{AckWait, Acks, AcksState, FetchBounds};

@@ -64,6 +64,7 @@ pub struct BrokerState {
     pub epoch: BrokerEpoch,
     pub fenced: bool,
     pub shutting_down: bool,
+    pub demoted: bool,
 }
 
 /// A member of a proposed ISR, with the broker epoch in which it was in sync (KIP-903).

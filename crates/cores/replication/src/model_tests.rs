@@ -103,8 +103,10 @@ fn first_detecting_seed(rule: &str, seeds: u64) -> Option<(u64, String)> {
 }
 
 /// Rules that the model cannot check, because it has no damaged records, no misbehaving leaders, no client errors, no
-/// compaction, no tiered storage and no restore points. `rule_tests` cover them.
-const NOT_DETECTED_BY_THE_MODEL: [&str; 10] = [
+/// compaction, no tiered storage, no restore points and no short leases. `rule_tests` cover them.
+const NOT_DETECTED_BY_THE_MODEL: [&str; 12] = [
+    "lease_needs_elr",
+    "wait_for_predecessors",
     "verify_records",
     "stop_truncation_below_hw",
     "batch_epoch_order",

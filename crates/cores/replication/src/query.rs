@@ -5,7 +5,8 @@ use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offse
 
 use crate::divergence::{PrefixCheck, check_prefix};
 use crate::event::FetchPosition;
-use crate::lease::TimeWithLease;
+use crate::leader::Leader;
+use crate::lease::{LeaseState, TimeWithLease};
 use crate::log_view::{EpochEnd, LogPosition, LogUnreadable, LogView};
 use crate::metadata::PartitionState;
 use crate::replica::Replica;
@@ -67,22 +68,22 @@ impl Replica {
     /// nothing was written. The returned epoch goes into the batches and into [`AckWait`].
     pub fn admit_produce(
         &self,
-        at: TimeWithLease,
+        at: &TimeWithLease,
         acks: Acks,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<LeaderEpoch, ErrorCode> {
-        let epoch = self.check_leader(current_leader_epoch)?;
-        if self.core.rules.lease_fences_acks && !at.lease_valid() {
+        let leader = self.check_leader(current_leader_epoch)?;
+        if self.core.rules.lease_fences_acks && leader.lease_state(&self.core, at) == LeaseState::Expired {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         if acks == Acks::All && self.core.rules.min_isr_before_append && self.under_min_isr() {
             return Err(ErrorCode::NotEnoughReplicas);
         }
-        Ok(epoch)
+        Ok(leader.epoch())
     }
 
     /// Whether an append is acknowledged. Call this immediately before sending the response, with a new `at`.
-    pub fn acks_state(&self, at: TimeWithLease, wait: &AckWait) -> AcksState {
+    pub fn acks_state(&self, at: &TimeWithLease, wait: &AckWait) -> AcksState {
         if wait.acks == Acks::None {
             return AcksState::Done;
         }
@@ -94,14 +95,19 @@ impl Replica {
             };
         };
         let same_epoch = leader.epoch() == wait.leader_epoch || !rules.fail_waiters_of_old_epochs;
-        if !same_epoch || (rules.lease_fences_acks && !at.lease_valid()) {
+        let lease = match rules.lease_fences_acks {
+            true => leader.lease_state(&self.core, at),
+            false => LeaseState::Valid,
+        };
+        if !same_epoch || lease == LeaseState::Expired {
             return AcksState::Failed(OUTCOME_UNKNOWN);
         }
-        let reached = match wait.acks {
-            Acks::All => self.core.high_watermark,
-            Acks::Leader | Acks::None => self.core.counted_end(),
+        // Rule L3: a deposed leader acknowledges only what its successor has.
+        let reached = match wait.acks == Acks::All || leader.has_resigned(&self.core) {
+            true => self.core.high_watermark,
+            false => self.core.counted_end(),
         };
-        if reached <= wait.last_offset {
+        if reached <= wait.last_offset || lease == LeaseState::Pending {
             AcksState::Pending
         } else if wait.acks == Acks::All && rules.min_isr_after_append && self.under_min_isr() {
             AcksState::Failed(ErrorCode::NotEnoughReplicasAfterAppend)
@@ -113,29 +119,29 @@ impl Replica {
     /// Returns the bounds of a consumer's fetch from the leader. Call this again after each wait.
     pub fn admit_fetch(
         &self,
-        at: TimeWithLease,
+        at: &TimeWithLease,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<FetchBounds, ErrorCode> {
-        self.check_leader(current_leader_epoch)?;
-        self.bounds(at)
+        let leader = self.check_leader(current_leader_epoch)?;
+        self.bounds(leader.lease_state(&self.core, at) == LeaseState::Valid)
     }
 
     /// Like [`admit_fetch`](Self::admit_fetch), but for a fetch from the leader or from a follower (KIP-392). A
     /// follower serves records below its own high watermark.
     pub fn admit_follower_read(
         &self,
-        at: TimeWithLease,
+        at: &TimeWithLease,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<FetchBounds, ErrorCode> {
         if matches!(self.role, Role::Follower(_)) {
             self.check_epoch(current_leader_epoch)?;
-            return self.bounds(at);
+            return self.bounds(at.has_contact());
         }
         self.admit_fetch(at, current_leader_epoch)
     }
 
-    fn bounds(&self, at: TimeWithLease) -> Result<FetchBounds, ErrorCode> {
-        if self.core.rules.lease_fences_reads && !at.lease_valid() {
+    fn bounds(&self, has_lease: bool) -> Result<FetchBounds, ErrorCode> {
+        if self.core.rules.lease_fences_reads && !has_lease {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         Ok(FetchBounds {
@@ -149,7 +155,7 @@ impl Replica {
     /// Returns OFFSET_NOT_AVAILABLE until the high watermark has reached the start of this leader epoch.
     pub fn latest_offset(
         &self,
-        at: TimeWithLease,
+        at: &TimeWithLease,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<Offset, ErrorCode> {
         let bounds = self.admit_fetch(at, current_leader_epoch)?;
@@ -177,7 +183,7 @@ impl Replica {
     /// The result for OffsetsForLeaderEpoch. `None` is returned to clients as `(-1, -1)`.
     pub fn end_offset_for_epoch(
         &self,
-        at: TimeWithLease,
+        at: &TimeWithLease,
         log: &dyn LogView,
         current_leader_epoch: Option<LeaderEpoch>,
         epoch: LeaderEpoch,
@@ -215,11 +221,11 @@ impl Replica {
     /// Whether compaction may drop tombstones that are older than `delete.retention.ms`. Stricter than Kafka: only
     /// while every replica is in sync. A replica that was offline would never see the tombstone, and would bring the
     /// old value back when it leads.
-    pub fn may_drop_tombstones(&self, at: TimeWithLease) -> bool {
+    pub fn may_drop_tombstones(&self, at: &TimeWithLease) -> bool {
         let PartitionState { isr, replicas, .. } = &self.core.partition;
         let all_in_sync = !isr.is_empty() && isr.len() == replicas.len();
-        // Without a lease, this broker may not know that a replica has left the ISR.
-        (all_in_sync && at.lease_valid()) || !self.core.rules.tombstones_wait_for_replicas
+        // Without contact, this broker may not know that a replica has left the ISR.
+        (all_in_sync && at.has_contact()) || !self.core.rules.tombstones_wait_for_replicas
     }
 
     /// The lowest log start of all live replicas, which DeleteRecords waits for. -1 while it is unknown. On a follower,
@@ -252,6 +258,14 @@ impl Replica {
     /// Whether an [`crate::Event::Tick`] is due as soon as the lease is valid again and high watermarks move.
     pub fn waits_for_lease(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.waits_for_lease())
+    }
+
+    /// After [`crate::Event::Deposed`]: whether nothing is left to send to these replicas.
+    pub fn has_sent_all(&self, to: &[BrokerId]) -> bool {
+        match &self.role {
+            Role::Leader(leader) => leader.has_sent_all(&self.core, to),
+            _ => true,
+        }
     }
 
     pub fn partition(&self) -> TopicIdPartition {
@@ -320,13 +334,13 @@ impl Replica {
         }
     }
 
-    fn check_leader(&self, given: Option<LeaderEpoch>) -> Result<LeaderEpoch, ErrorCode> {
+    fn check_leader(&self, given: Option<LeaderEpoch>) -> Result<&Leader, ErrorCode> {
         if let Role::Stopped(reason) = &self.role {
             return Err(reason.error());
         }
         self.check_epoch(given)?;
         match &self.role {
-            Role::Leader(leader) if leader.is_serving() => Ok(leader.epoch()),
+            Role::Leader(leader) if leader.is_serving() && !leader.has_resigned(&self.core) => Ok(leader),
             _ => Err(ErrorCode::NotLeaderOrFollower),
         }
     }

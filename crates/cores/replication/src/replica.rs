@@ -2,7 +2,7 @@
 
 mod role_changes;
 
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{LeaderEpoch, Mono, Offset};
 
 use crate::effect::{Alarm, Effect};
 use crate::event::{Event, Removal};
@@ -52,6 +52,9 @@ impl Replica {
                 high_watermark: checkpointed_hw.min(log.end).max(log.start),
                 is_partial: log.latest_epoch == LeaderEpoch::NONE,
                 copied_from: None,
+                predecessors_end: Mono(0),
+                released_epoch: LeaderEpoch::NONE,
+                resigned_epoch: LeaderEpoch::NONE,
                 log,
                 mutation: None,
             },
@@ -61,7 +64,7 @@ impl Replica {
     }
 
     /// Handles one event and appends the resulting effects, which must be carried out in order before the next step.
-    pub fn step(&mut self, at: TimeWithLease, log: &dyn LogView, event: Event, effects: &mut Vec<Effect>) {
+    pub fn step(&mut self, at: &TimeWithLease, log: &dyn LogView, event: Event, effects: &mut Vec<Effect>) {
         let cx = StepContext { at, log };
         let hw_before = self.core.high_watermark;
         self.observe_log(&cx);
@@ -70,6 +73,8 @@ impl Replica {
                 self.apply_metadata(&cx, partition, brokers, effects);
             }
             Event::BrokerChanged(broker) => self.apply_broker(&cx, broker, effects),
+            Event::Deposed { epoch } => self.core.resigned_epoch = epoch.max(self.core.resigned_epoch),
+            Event::Released { epoch } => self.core.released_epoch = epoch,
             Event::Removed(removal) => self.remove(removal, effects),
             Event::LogMutated => self.finish_mutation(&cx, effects),
             Event::EpochStartPersisted { epoch } => self.finish_epoch_start(&cx, epoch, effects),

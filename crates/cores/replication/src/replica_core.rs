@@ -1,6 +1,6 @@
 //! The state of a replica that does not depend on its role.
 
-use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, Mono, Offset};
 
 use crate::effect::Effect;
 use crate::lease::TimeWithLease;
@@ -10,7 +10,7 @@ use crate::rules::Rules;
 
 /// The input of a step besides the event.
 pub(crate) struct StepContext<'a> {
-    pub(crate) at: TimeWithLease,
+    pub(crate) at: &'a TimeWithLease,
     pub(crate) log: &'a dyn LogView,
 }
 
@@ -45,6 +45,12 @@ pub(crate) struct ReplicaCore {
     pub(crate) is_partial: bool,
     /// The leader that the records of an incomplete copy came from. `None` if unknown.
     pub(crate) copied_from: Option<BrokerId>,
+    /// The leases of all former leaders have ended by this time.
+    pub(crate) predecessors_end: Mono,
+    /// The leader of this epoch has confirmed that it no longer answers.
+    pub(crate) released_epoch: LeaderEpoch,
+    /// This replica's leaderships up to this epoch have ended.
+    pub(crate) resigned_epoch: LeaderEpoch,
 }
 
 impl ReplicaCore {

@@ -2,6 +2,7 @@
 
 mod divergence;
 mod follower;
+mod handover;
 mod isr;
 mod leader;
 mod produce;
@@ -36,7 +37,19 @@ fn registration(id: BrokerId) -> BrokerState {
         epoch: broker_epoch(id),
         fenced: false,
         shutting_down: false,
+        demoted: false,
     }
+}
+
+/// A lease that lasts for a session timeout from `now`.
+fn long_lease(now: Mono) -> TimeWithLease {
+    let grant = Grant {
+        sent_at: now,
+        ..Grant::default()
+    };
+    let mut grants = Grants::default();
+    grants.add_of_controller(grant, SESSION);
+    grants.at(now)
 }
 
 /// A replica on broker 1, with its log, clock and lease.
@@ -55,12 +68,10 @@ impl Bench {
     fn with(log: ToyLog, rules: Rules, tune: impl FnOnce(&mut ReplicaConfig)) -> Self {
         let mut config = ReplicaConfig::new(TopicIdPartition::new(TOPIC, 0), ME, broker_epoch(ME));
         tune(&mut config);
-        let mut lease = Lease::NONE;
-        lease.renewed(Mono(0), SESSION);
         Bench {
             replica: Replica::with_rules(config, &log, 0, rules),
             log,
-            at: TimeWithLease { now: Mono(0), lease },
+            at: long_lease(Mono(0)),
             partition: PartitionState {
                 leader: None,
                 leader_epoch: LeaderEpoch(0),
@@ -80,7 +91,7 @@ impl Bench {
 
     fn step(&mut self, event: Event) -> Vec<Effect> {
         let mut effects = Vec::new();
-        self.replica.step(self.at, &self.log, event, &mut effects);
+        self.replica.step(&self.at, &self.log, event, &mut effects);
         effects
     }
 
@@ -131,8 +142,7 @@ impl Bench {
     }
 
     fn pass(&mut self, time: Duration) {
-        self.at.now = self.at.now + time;
-        self.at.lease.renewed(self.at.now, SESSION);
+        self.at = long_lease(self.at.now + time);
     }
 
     fn hw(&self) -> Offset {

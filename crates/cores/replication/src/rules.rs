@@ -57,6 +57,10 @@ strom_types::switchable_rules! {
     lease_fences_acks,
     /// Without a valid lease, nothing is read (etcd#20418).
     lease_fences_reads,
+    /// L1: without the controller's grant, a leader also needs those of the ELR's members.
+    lease_needs_elr,
+    /// L2: a new leader answers only after the leases of former leaders have ended.
+    wait_for_predecessors,
     /// The latest offset is unavailable until the high watermark reaches the start of the epoch (KIP-207).
     latest_waits_for_epoch_start,
     /// Compaction keeps tombstones while a replica is out of sync.

@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_links::Topology;
 use strom_locks::Mutex;
 use strom_metadata::Image;
 use strom_proto::status::from_status;
@@ -20,7 +21,7 @@ use tonic::{Code, ConnectError, Response, Status};
 use crate::attempts::{Attempts, RetrySafety};
 use crate::known_controllers::KnownControllers;
 use crate::leader_search::LeaderSearch;
-use crate::{CallError, Peers, Transport, WrongNode};
+use crate::{CallError, Peers, SharedLinks, Transport, WrongNode};
 
 /// Maximum size of replies and watch messages.
 const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -65,6 +66,11 @@ impl ControllerClient {
         self
     }
 
+    /// What this process knows about its links.
+    pub fn links(&self) -> &SharedLinks {
+        self.peers.links()
+    }
+
     /// The endpoints of all members, in the order in which they are tried.
     pub fn endpoints(&self) -> Vec<String> {
         self.quorum.lock().controllers.members.clone()
@@ -96,9 +102,8 @@ impl ControllerClient {
             quorum.search.follow(controllers.members.clone());
             quorum.controllers = controllers;
         }
-        let brokers = image.brokers().map(|broker| broker.endpoint.clone());
-        let controllers = quorum.controllers.members.iter().cloned();
-        self.peers.follow(brokers.chain(controllers).collect());
+        self.peers
+            .follow(Topology::new(image, quorum.controllers.with_ids()));
     }
 
     /// The endpoint to call next: the last known leader, or the next controller to try.

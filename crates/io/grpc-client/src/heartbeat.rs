@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use strom_proto::convert::error_code;
 use strom_proto::v1;
+use strom_replication::{Grant, Grants, Lease};
 use strom_types::{ErrorCode, MetadataOffset, Mono};
 
-use crate::WrongNode;
+use crate::long_leases::{LongLeases, WrongNode};
 
 /// Number of heartbeats in each session timeout.
 const PER_SESSION: u32 = 6;
@@ -36,16 +37,32 @@ pub struct BrokerSession {
     pub may_shut_down: bool,
     /// The index that the quorum leader has committed. Controllers of older versions send 0.
     pub committed: MetadataOffset,
+    /// See [`Grant::deposed_at`]. `None` if the reply is no grant.
+    pub deposed_at: Option<MetadataOffset>,
 }
 
 impl BrokerSession {
     /// The time until the next heartbeat. It is `waiting` while the broker waits to be unfenced or for its controlled
     /// shutdown.
-    pub fn interval(&self, wants_shutdown: bool, waiting: Duration) -> Duration {
-        if self.fenced || wants_shutdown {
-            waiting
-        } else {
-            self.timeout / PER_SESSION
+    pub fn interval(&self, lease: &Lease, wants_shutdown: bool, waiting: Duration) -> Duration {
+        let longest = match self.fenced || wants_shutdown {
+            true => waiting,
+            false => self.timeout / PER_SESSION,
+        };
+        lease.interval().map_or(longest, |interval| interval.min(longest))
+    }
+
+    /// Renews or revokes the broker's lease.
+    pub fn renew(&self, grants: &mut Grants, long_leases: &mut LongLeases) {
+        let unfenced = (!self.fenced).then_some((self.sent_at, self.timeout));
+        let substitute = long_leases.deposed_at(unfenced, self.committed);
+        match self.deposed_at.or((!grants.is_short()).then_some(substitute)) {
+            _ if self.fenced => grants.revoke(),
+            Some(deposed_at) => {
+                let sent_at = self.sent_at;
+                grants.add_of_controller(Grant { sent_at, deposed_at }, self.timeout);
+            }
+            None => {}
         }
     }
 }
@@ -61,6 +78,7 @@ impl HeartbeatAnswer {
                 fenced: reply.fenced,
                 may_shut_down: reply.may_shut_down,
                 committed: MetadataOffset(reply.metadata_offset),
+                deposed_at: reply.deposed_at.map(MetadataOffset),
             }),
             error @ (ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered) => {
                 HeartbeatAnswer::Ended(error)
@@ -127,9 +145,12 @@ mod tests {
             panic!("it counted");
         };
         let waiting = Duration::from_millis(100);
-        assert_eq!(session.interval(false, waiting), Duration::from_secs(1));
-        assert_eq!(session.interval(true, waiting), waiting);
+        assert_eq!(
+            session.interval(&Lease::default(), false, waiting),
+            Duration::from_secs(1)
+        );
+        assert_eq!(session.interval(&Lease::default(), true, waiting), waiting);
         session.fenced = true;
-        assert_eq!(session.interval(false, waiting), waiting);
+        assert_eq!(session.interval(&Lease::default(), false, waiting), waiting);
     }
 }

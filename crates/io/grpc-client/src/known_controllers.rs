@@ -52,6 +52,14 @@ impl KnownControllers {
         })
     }
 
+    /// The members' endpoints, each with its id if that is known.
+    pub fn with_ids(&self) -> impl Iterator<Item = (String, Option<NodeId>)> {
+        self.members.iter().map(|endpoint| {
+            let known = self.ids.iter().rfind(|(_, at)| at == endpoint);
+            (endpoint.clone(), known.map(|(id, _)| *id))
+        })
+    }
+
     /// Checks that `replier` is the controller at `endpoint`. If the host name is outdated, another controller can
     /// reply. Without both ids, the reply cannot be checked and counts.
     pub fn wrong_node(&self, endpoint: &str, replier: Option<NodeId>) -> Option<WrongNode> {

@@ -1,5 +1,5 @@
 //! Internal clients: connections to other services, calls to the controller quorum, the metadata cache, produce and
-//! fetch streams to brokers, and the error codes that Kafka clients get for failed calls.
+//! fetch streams to brokers, pings and tunnels, and the error codes that Kafka clients get for failed calls.
 
 mod alter_partition;
 mod attempts;
@@ -11,14 +11,17 @@ mod error;
 mod heartbeat;
 mod known_controllers;
 mod leader_search;
+mod link_metrics;
+mod link_monitor;
+mod long_leases;
 mod metadata;
-mod no_leader_proof;
 mod peers;
-mod refused_connections;
+mod routes;
+mod shared_links;
 mod status_reports;
+mod tunnel;
 mod unary_calls;
 mod watch_state;
-mod wrong_node;
 
 pub use alter_partition::{ALTER_PARTITION, alter_partition_outcomes};
 pub use attempts::{Attempts, RetrySafety};
@@ -31,10 +34,11 @@ pub use error::{CallError, EndpointError};
 pub use heartbeat::{BrokerSession, HeartbeatAnswer};
 pub use known_controllers::KnownControllers;
 pub use leader_search::LeaderSearch;
+pub use link_monitor::LinkMonitor;
+pub use long_leases::{LongLeases, RefusedConnections, WrongNode};
 pub use metadata::{MetadataCache, MetadataWatcher};
-pub use no_leader_proof::NoLeaderProof;
 pub use peers::{LOCAL_SCHEME, Peers, Transport};
-pub use refused_connections::RefusedConnections;
+pub use shared_links::{BrokerLinks, ControllerLinks, SharedLinks};
 pub use status_reports::StatusReporter;
+pub use tunnel::{TUNNEL_MESSAGE_BYTES_MAX, TUNNEL_QUEUE, carry_tunnel};
 pub use watch_state::{MetadataChange, WatchError, WatchState, WatchTimes};
-pub use wrong_node::WrongNode;

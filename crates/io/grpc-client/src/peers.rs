@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use http::{Request, Response};
+use strom_links::Topology;
 use strom_locks::{Mutex, RwLock};
 use strom_proto::local_channel::LocalChannel;
 use strom_telemetry::trace_context;
-use strom_transport::{ConnectionTimeouts, Connector, Endpoint, InternalTls};
+use strom_transport::{ConnectionTimeouts, Connector, Endpoint, InternalTls, Route};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tonic::body::Body;
@@ -21,6 +22,8 @@ use tracing::Instrument;
 
 use crate::EndpointError;
 use crate::connections::{Connections, Purpose};
+use crate::routes::PeerRoutes;
+use crate::shared_links::SharedLinks;
 use crate::unary_calls::CallSlot;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -43,6 +46,8 @@ struct Inner {
     local: RwLock<BTreeMap<String, Routes>>,
     local_channel: LocalChannel,
     connections: Mutex<Connections>,
+    routes: Mutex<PeerRoutes>,
+    links: SharedLinks,
 }
 
 impl Peers {
@@ -83,8 +88,19 @@ impl Peers {
     pub fn end_local_services(&self) {
         let mut local = self.inner.local.write();
         let ended = Vec::from_iter(local.values_mut().map(std::mem::take));
+        let links = &self.inner.links;
+        let roles = (links.broker.write().take(), links.controller.write().take());
         // A service may use these transports while it is dropped.
-        drop((local, ended));
+        drop((local, ended, roles));
+    }
+
+    pub(crate) fn local_endpoints(&self) -> BTreeSet<String> {
+        self.inner.local.read().keys().cloned().collect()
+    }
+
+    /// What this process knows about its links.
+    pub fn links(&self) -> &SharedLinks {
+        &self.inner.links
     }
 
     /// Carries ranges of files beside the streams within this process.
@@ -92,10 +108,26 @@ impl Peers {
         &self.inner.local_channel
     }
 
-    /// Sets the current addresses of nodes. Connections to other addresses close when they have been unused for a
-    /// while.
-    pub(crate) fn follow(&self, nodes: BTreeSet<String>) {
-        self.inner.connections.lock().follow(nodes);
+    /// Sets the nodes, unless another role of this process has set newer ones. Connections to other addresses close when
+    /// they have been unused for a while.
+    pub(crate) fn follow(&self, topology: Topology) {
+        self.inner.links.topology.send_if_modified(|known| {
+            if topology.index < known.index {
+                return false;
+            }
+            self.inner
+                .connections
+                .lock()
+                .follow(topology.peers.keys().cloned().collect());
+            self.inner.routes.lock().follow(known, &topology);
+            *known = Arc::new(topology);
+            true
+        });
+    }
+
+    /// Breaks the connections to the endpoint. New ones take this route.
+    pub(crate) fn set_route(&self, endpoint: &str, route: Route) {
+        self.inner.routes.lock().set(endpoint, route);
     }
 
     /// Transport for calls to a controller.
@@ -114,7 +146,7 @@ impl Peers {
         if let Some(local) = self.local(endpoint)? {
             return Ok(local);
         }
-        let connect = || self.connect(endpoint);
+        let connect = || self.connect(endpoint, false);
         let mut connections = self.inner.connections.lock();
         let (channel, slot) = connections.unary(Instant::now(), endpoint, connect)?;
         Ok(Transport::Remote(channel, Some(slot)))
@@ -137,7 +169,7 @@ impl Peers {
     }
 
     fn remote(&self, endpoint: &str, purpose: Purpose) -> Result<Transport, EndpointError> {
-        let connect = || self.connect(endpoint);
+        let connect = || self.connect(endpoint, purpose == Purpose::Controller);
         let mut connections = self.inner.connections.lock();
         let channel = connections.channel(Instant::now(), endpoint, purpose, connect)?;
         Ok(Transport::Remote(channel, None))
@@ -154,12 +186,17 @@ impl Peers {
     }
 
     /// Creates a connection, which is opened at its first call.
-    fn connect(&self, endpoint: &str) -> Result<Channel, EndpointError> {
+    fn connect(&self, endpoint: &str, is_for_controller: bool) -> Result<Channel, EndpointError> {
+        let connector = self.connector(endpoint)?;
+        let route = self.inner.routes.lock().subscribe(endpoint, is_for_controller);
+        Ok(connector.with_route(route).lazy())
+    }
+
+    /// Its connections are direct.
+    pub(crate) fn connector(&self, endpoint: &str) -> Result<Connector, EndpointError> {
         let malformed = |_| EndpointError::Malformed(endpoint.to_owned());
         let address: Endpoint = endpoint.parse().map_err(malformed)?;
-        let connector = Connector::new(address, self.inner.tls.clone(), ConnectionTimeouts::SERVICES)
-            .map_err(malformed)?;
-        Ok(connector.lazy())
+        Connector::new(address, self.inner.tls.clone(), ConnectionTimeouts::SERVICES).map_err(malformed)
     }
 }
 

@@ -55,6 +55,7 @@ impl StatusReporter {
             uptime_ms: self.clock.mono().ms_since(self.started),
             is_stopping,
             certificates: self.certificates(),
+            link_problems: self.controller.links().report().borrow().problems.clone(),
             ..status()
         };
         let (sender, reports) = watch::channel(complete(false));

@@ -17,6 +17,8 @@ use crate::leader_search::next_after;
 pub struct MetadataChange {
     pub image: Arc<Image>,
     pub delta: Arc<Delta>,
+    /// The delta may cover many entries.
+    pub is_snapshot: bool,
 }
 
 /// Why a watch ended.
@@ -278,7 +280,7 @@ impl WatchState {
         }
         self.needs_snapshot = false;
         let delta = Delta::between(&self.image, &new);
-        Ok(self.changed(new, delta))
+        Ok(self.changed(new, delta, true))
     }
 
     fn apply(
@@ -300,14 +302,15 @@ impl WatchState {
         };
         self.needs_snapshot = applied.as_ref().is_err_and(|error| !is_version(error));
         let delta = applied?;
-        Ok(Some(self.changed(image, delta)))
+        Ok(Some(self.changed(image, delta, false)))
     }
 
-    fn changed(&mut self, image: Image, delta: Delta) -> MetadataChange {
+    fn changed(&mut self, image: Image, delta: Delta, is_snapshot: bool) -> MetadataChange {
         self.image = Arc::new(image);
         MetadataChange {
             image: self.image.clone(),
             delta: Arc::new(delta),
+            is_snapshot,
         }
     }
 }

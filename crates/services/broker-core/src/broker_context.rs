@@ -9,7 +9,7 @@ use strom_backup::BackupNeeds;
 use strom_grpc_client::{MetadataCache, MetadataChange};
 use strom_locks::RwLock;
 use strom_metadata::{Image, RestorePointImage};
-use strom_replication::{IsrChange, Lease, TimeWithLease};
+use strom_replication::{Grants, IsrChange, TimeWithLease};
 use strom_tasks::Clock;
 use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition};
 use tokio::sync::{mpsc, watch};
@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 use crate::damaged_logs::DamagedLogs;
 use crate::expiry_clock::ExpiryClock;
 use crate::fetch_outbox::FetchOutbox;
+use crate::lease::SharedLease;
 use crate::metrics::Metrics;
 use crate::remote_log::RemoteStorage;
 use crate::replication_quota::ReplicationQuotas;
@@ -83,7 +84,7 @@ pub struct CommittedMetadata {
 pub struct BrokerContext {
     clock: Clock,
     expiry_clock: ExpiryClock,
-    lease: RwLock<Lease>,
+    lease: SharedLease,
     committed_metadata: watch::Sender<CommittedMetadata>,
     restore_point_image: watch::Sender<Option<Arc<Image>>>,
     last_restore_point: RwLock<Option<RestorePointImage>>,
@@ -112,8 +113,8 @@ impl BrokerContext {
         let (events, receiver) = mpsc::unbounded_channel();
         let context = BrokerContext {
             expiry_clock: ExpiryClock::new(clock.clone()),
+            lease: SharedLease::new(clock.clone(), metrics.clone()),
             clock,
-            lease: RwLock::new(Lease::NONE),
             committed_metadata: watch::Sender::new(CommittedMetadata {
                 as_of: Mono(0),
                 index: MetadataOffset(0),
@@ -174,37 +175,41 @@ impl BrokerContext {
         self.remote_storage.as_ref()
     }
 
+    pub fn lease(&self) -> &SharedLease {
+        &self.lease
+    }
+
     /// The current time and lease.
     pub fn now_with_lease(&self) -> TimeWithLease {
-        TimeWithLease {
-            now: self.clock.mono(),
-            lease: *self.lease.read(),
-        }
+        self.lease.now()
     }
 
+    /// For tests: a grant of the controller.
+    #[cfg(any(test, feature = "test-hooks"))]
     pub fn renew_lease(&self, sent_at: Mono, session_timeout: Duration) {
-        self.lease.write().renewed(sent_at, session_timeout);
-    }
-
-    /// Call this when it is proven that no controller led at `since`. See [`Lease::extended`].
-    pub fn extend_lease(&self, since: Mono) {
-        self.lease.write().extended(self.clock.mono(), since);
+        let grant = strom_replication::Grant {
+            sent_at,
+            ..Default::default()
+        };
+        self.lease
+            .update_grants(|grants| grants.add_of_controller(grant, session_timeout));
     }
 
     pub fn revoke_lease(&self) {
-        self.lease.write().revoked();
+        self.lease.update_grants(Grants::revoke);
     }
 
     /// Stops the high watermarks of all leaders for a restore point, at most for `limit`.
     pub fn pause_high_watermarks(&self, limit: Duration) {
         let end = self.clock.mono() + limit;
-        self.lease.write().pause_high_watermarks(end);
+        self.lease
+            .update_grants(|grants| grants.pause_high_watermarks(end));
     }
 
     /// Returns whether the pause has lasted until now.
     pub fn resume_high_watermarks(&self) -> bool {
-        let mut lease = self.lease.write();
-        lease.resume_high_watermarks(self.clock.mono())
+        self.lease
+            .update_grants(|grants| grants.resume_high_watermarks(self.clock.mono()))
     }
 
     /// As the last heartbeat reply reports it.

@@ -12,6 +12,7 @@ pub mod end_offsets;
 mod expiry_clock;
 mod fetch_outbox;
 pub mod groups;
+pub mod lease;
 pub mod log_events;
 pub mod metrics;
 pub mod partition;

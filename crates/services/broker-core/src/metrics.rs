@@ -45,6 +45,7 @@ struct Inner {
     traffic: TrafficByTopic,
     refused: Family<Code, Counter>,
     alarms: Counter,
+    lease_gaps: Counter,
     flush_rounds: Counter,
     sync_seconds: SyncSeconds,
     syncs: Counter,
@@ -121,6 +122,10 @@ impl Metrics {
 
     pub fn alarm(&self) {
         self.inner.alarms.inc();
+    }
+
+    pub(crate) fn lease_gap(&self) {
+        self.inner.lease_gaps.inc();
     }
 
     pub(crate) fn flush_round(&self) {
@@ -250,6 +255,11 @@ impl Inner {
             "strom_broker_replica_alarms",
             "Replica faults that need an operator",
             self.alarms.clone(),
+        );
+        registry.register(
+            "strom_broker_lease_gaps",
+            "Times that requests had to wait for the renewal of the lease",
+            self.lease_gaps.clone(),
         );
         registry.register(
             "strom_broker_flush_rounds",

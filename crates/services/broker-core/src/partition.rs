@@ -63,6 +63,7 @@ pub use waiters::{Ack, AckResult, AckSink, Deletion, Wake};
 pub(crate) use waiters::{AckTimes, FetchWaiters};
 
 use crate::broker_context::{BrokerContext, PartitionEvent};
+use crate::lease::SharedLease;
 use crate::metrics::Traffic;
 use crate::remote_log::remote_mode;
 use compaction_holds::CompactionHolds;
@@ -193,6 +194,10 @@ impl Partition {
         &self.log
     }
 
+    pub(crate) fn lease(&self) -> &SharedLease {
+        self.context.lease()
+    }
+
     pub fn clock(&self) -> &Clock {
         self.context.clock()
     }
@@ -259,6 +264,11 @@ impl Partition {
         self.inner.lock().replica.leader()
     }
 
+    /// See [`Replica::has_sent_all`].
+    pub fn has_sent_all(&self, to: &[BrokerId]) -> bool {
+        self.inner.lock().replica.has_sent_all(to)
+    }
+
     /// The follower that acknowledgements wait for.
     pub(crate) fn awaited_follower(&self) -> Option<BrokerId> {
         self.inner.lock().replica.slowest_follower()
@@ -287,7 +297,7 @@ impl Partition {
     /// Whether a compacted log keeps tombstones although they are due.
     pub fn keeps_tombstones(&self) -> bool {
         let inner = self.inner.lock();
-        let may_drop = inner.replica.may_drop_tombstones(self.now_with_lease());
+        let may_drop = inner.replica.may_drop_tombstones(&self.now_with_lease());
         self.is_moving.load(Ordering::Relaxed) || !may_drop
     }
 
@@ -311,7 +321,7 @@ impl Partition {
     fn complete_acks(&self, inner: &mut MutexGuard<'_, Inner>) {
         let inner = &mut **inner;
         if !inner.acks.is_empty() {
-            let at = self.context.now_with_lease();
+            let at = &self.context.now_with_lease();
             inner
                 .acks
                 .complete_decided(at.now, inner.stepping_follower, |wait| {
@@ -319,6 +329,9 @@ impl Partition {
                 });
             let safe = inner.replica.log_position().durable;
             inner.acks.mark_synced(safe, at.now);
+            if !inner.acks.is_empty() && !at.lease_valid() {
+                inner.ticks.await_lease(self.key, self.context.tick_queue());
+            }
         }
     }
 }

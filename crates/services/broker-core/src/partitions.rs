@@ -111,7 +111,7 @@ impl Partitions {
 
     /// Applies one metadata change to the replicas. Pass every change, in order.
     pub fn apply(&self, change: &MetadataChange) {
-        let MetadataChange { image, delta } = change;
+        let MetadataChange { image, delta, .. } = change;
         self.context.emit(PartitionEvent::MetadataChanged(change.clone()));
         if image.index.timeline() > self.broker_epoch.timeline() {
             self.dirs.keep_strays();
@@ -146,7 +146,7 @@ impl Partitions {
     /// since a later one could delete the new log of a partition that was created again. One durable write covers all
     /// logs.
     fn remove_gone(&self, change: &MetadataChange) {
-        let MetadataChange { image, delta } = change;
+        let MetadataChange { image, delta, .. } = change;
         let topics: HashSet<TopicId> = delta.removed_topics.iter().map(|topic| topic.id).collect();
         let is_deleted = |key: &&TopicIdPartition| topics.contains(&key.topic_id);
         let deleted = match topics.is_empty() {

@@ -36,7 +36,7 @@ impl TickQueue {
     }
 
     /// Removes and returns at most `max` partitions that are due.
-    pub fn take_due(&self, at: TimeWithLease, max: usize) -> Vec<TopicIdPartition> {
+    pub fn take_due(&self, at: &TimeWithLease, max: usize) -> Vec<TopicIdPartition> {
         let mut state = self.state.lock();
         let mut taken = Vec::new();
         while taken.len() < max {
@@ -68,20 +68,13 @@ impl TickQueue {
 mod tests {
     use std::time::Duration;
 
-    use strom_replication::Lease;
+    use strom_replication::{Grant, Grants};
     use strom_types::TopicId;
 
     use super::*;
 
     fn key(partition: i32) -> TopicIdPartition {
         TopicIdPartition::new(TopicId::from_bytes([7; 16]), partition)
-    }
-
-    fn at(now: u64, lease: Lease) -> TimeWithLease {
-        TimeWithLease {
-            now: Mono(now),
-            lease,
-        }
     }
 
     #[test]
@@ -91,7 +84,7 @@ mod tests {
         queue.schedule(key(2), None, Mono(20));
         queue.schedule(key(3), None, Mono(10));
         queue.schedule(key(3), Some(Mono(10)), Mono(25));
-        let take = |now, max| queue.take_due(at(now, Lease::NONE), max);
+        let take = |now, max| queue.take_due(&Grants::default().at(Mono(now)), max);
         assert!(take(19, 9).is_empty());
         assert_eq!(take(25, 1), [key(2)]);
         assert_eq!(take(25, 9), [key(3)]);
@@ -104,10 +97,10 @@ mod tests {
         let queue = TickQueue::default();
         queue.await_lease(key(1));
         queue.await_lease(key(1));
-        assert!(queue.take_due(at(5, Lease::NONE), 9).is_empty());
-        let mut lease = Lease::NONE;
-        lease.renewed(Mono(5), Duration::from_secs(1));
-        assert_eq!(queue.take_due(at(6, lease), 9), [key(1)]);
-        assert!(queue.take_due(at(6, lease), 9).is_empty());
+        let mut grants = Grants::default();
+        assert!(queue.take_due(&grants.at(Mono(5)), 9).is_empty());
+        grants.add_of_controller(Grant::default(), Duration::from_secs(1));
+        assert_eq!(queue.take_due(&grants.at(Mono(6)), 9), [key(1)]);
+        assert!(queue.take_due(&grants.at(Mono(6)), 9).is_empty());
     }
 }

@@ -20,7 +20,9 @@ use strom_broker_core::partition::TransactionCoordinators;
 use strom_broker_core::replication::Replication;
 use strom_broker_core::transactions::TransactionTasks;
 use strom_broker_mirrors::BrokerMirrors;
-use strom_grpc_client::{ControllerClient, MetadataCache, MetadataChange, MetadataWatcher, Peers};
+use strom_grpc_client::{
+    BrokerLinks, ControllerClient, MetadataCache, MetadataChange, MetadataWatcher, Peers,
+};
 use strom_proto::splice::SplicedServer;
 use strom_proto::v1::broker_control_server::BrokerControlServer;
 use strom_proto::v1::broker_group_progress_server::BrokerGroupProgressServer;
@@ -41,7 +43,9 @@ use tracing::{error, info, warn};
 
 use crate::error::BrokerError;
 use crate::grpc::{Control, Groups, Mirrors, Transactions};
-use crate::lifecycle::{AlterPartitions, BrokerStatus, Heartbeat};
+use crate::lifecycle::{
+    AlterPartitions, BrokerPings, BrokerStatus, Handovers, Heartbeat, ask_for_grants, check_leases,
+};
 use crate::tasks::{
     Cleaner, GroupSampler, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records,
     report_health, report_load, report_status, run_coordinators, scrub, sort_partition_events, tick,
@@ -84,7 +88,7 @@ pub struct Environment {
 pub struct App {
     broker: Broker,
     probes: Probes,
-    controller: ControllerClient,
+    peers: Peers,
     control: Handle,
     watcher: MetadataWatcher,
     changes: mpsc::UnboundedReceiver<MetadataChange>,
@@ -104,6 +108,11 @@ pub struct App {
 impl App {
     pub fn metadata(&self) -> MetadataCache {
         self.broker.metadata().clone()
+    }
+
+    /// The broker's part in pings.
+    pub fn links(&self) -> Arc<dyn BrokerLinks> {
+        Arc::new(BrokerPings(self.broker.clone()))
     }
 
     /// Answers `/replication` of the admin server. The total counts from the start of the broker.
@@ -163,7 +172,7 @@ impl App {
         let App {
             broker,
             probes,
-            controller,
+            peers,
             control,
             watcher,
             changes,
@@ -184,28 +193,25 @@ impl App {
         let heartbeat = Heartbeat {
             broker: broker.clone(),
             cluster_id: broker.dirs().cluster_id().unwrap_or_default(),
-            controller: controller.clone(),
+            controller: broker.controller().clone(),
             applied: broker.applied().subscribe(),
             want_shutdown: want_shutdown_rx,
             status,
         };
         let alter = AlterPartitions {
             broker: broker.clone(),
-            controller,
+            controller: broker.controller().clone(),
             changes: isr_receiver,
         };
         // Each loop is a separate task, so that heartbeats do not wait for the disk operations of another one.
         let failure = Shutdown::new();
         let tasks = TaskGroup::detached(COMPONENT, failure.clone());
-        spawn_watcher(&control, &tasks, watcher);
-        spawn_on(&control, &tasks, "metadata changes", |stop| {
-            apply_metadata(broker.clone(), changes, stop)
-        });
+        spawn_metadata(&control, &tasks, &broker, peers, watcher, changes);
         spawn_on(&control, &tasks, "partition events", |stop| {
             sort_partition_events(partition_events, isr_changes, leaderships, stop)
         });
         spawn_on(&control, &tasks, "ISR changes", |stop| alter.run(stop));
-        spawn_on(&control, &tasks, "ticks", |stop| tick(broker.clone(), stop));
+        spawn_timers(&control, &tasks, &broker);
         spawn_on(&control, &tasks, "restore points", |stop| backup.run(stop));
         spawn_coordinators(&tasks, &broker, &remote_logs, leaderships_rx, transaction_tasks);
         spawn(&tasks, "replication", |stop| replication.run(stop));
@@ -231,9 +237,35 @@ impl App {
     }
 }
 
-fn spawn_watcher(control: &Handle, tasks: &TaskGroup, watcher: MetadataWatcher) {
+/// A metadata change passes these three tasks in turn.
+fn spawn_metadata(
+    control: &Handle,
+    tasks: &TaskGroup,
+    broker: &Broker,
+    peers: Peers,
+    watcher: MetadataWatcher,
+    received: mpsc::UnboundedReceiver<MetadataChange>,
+) {
     let _entered = control.enter();
+    let (to_apply, changes) = mpsc::unbounded_channel();
+    let handovers = Handovers {
+        broker: broker.clone(),
+        peers,
+        received,
+        to_apply,
+    };
     tasks.spawn("metadata watch", OnFailure::Shutdown, |stop| watcher.run(stop));
+    spawn(tasks, "leader changes", |stop| handovers.run(stop));
+    spawn(tasks, "metadata changes", |stop| {
+        apply_metadata(broker.clone(), changes, stop)
+    });
+}
+
+fn spawn_timers(control: &Handle, tasks: &TaskGroup, broker: &Broker) {
+    let _entered = control.enter();
+    spawn(tasks, "ticks", |stop| tick(broker.clone(), stop));
+    spawn(tasks, "grants", |stop| ask_for_grants(broker.clone(), stop));
+    spawn(tasks, "lease checks", |stop| check_leases(broker.clone(), stop));
 }
 
 /// Spawns a loop that ends only with the broker.
@@ -341,9 +373,9 @@ mod tests {
             let text = std::fs::read_to_string(path).unwrap();
             let services = text.lines().filter_map(|line| line.strip_prefix("service "));
             for service in services.filter_map(|rest| rest.split(' ').next()) {
-                let of_controllers = ["Controller", "Raft", "Security"].contains(&service);
+                let of_others = ["Controller", "Links", "Raft", "Security"].contains(&service);
                 let is_offered = SERVICES.contains(&format!("strom.v1.{service}").as_str());
-                assert_ne!(of_controllers, is_offered, "{service}");
+                assert_ne!(of_others, is_offered, "{service}");
             }
         }
     }

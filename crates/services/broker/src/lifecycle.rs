@@ -1,10 +1,14 @@
 //! The broker's lifecycle with the controllers (Kafka's `BrokerLifecycleManager`): registration, heartbeats and
-//! lease, ISR changes, controlled shutdown.
+//! lease, leader changes, ISR changes, controlled shutdown.
 
 mod alter_partition;
+mod grants;
+mod handover;
 mod heartbeat;
 mod registration;
 
 pub(crate) use alter_partition::AlterPartitions;
+pub(crate) use grants::{BrokerPings, ask_for_grants, check_leases};
+pub(crate) use handover::Handovers;
 pub(crate) use heartbeat::{BrokerStatus, Heartbeat};
 pub(crate) use registration::register;

@@ -160,7 +160,7 @@ impl RemoteLogs {
         let due = self
             .inner
             .ticks
-            .take_due(self.inner.broker.context().now_with_lease(), usize::MAX);
+            .take_due(&self.inner.broker.context().now_with_lease(), usize::MAX);
         for partition in due
             .into_iter()
             .filter_map(|key| self.inner.broker.partitions().get(key))

@@ -2,6 +2,7 @@
 
 mod broker_streams;
 mod handle;
+mod heartbeat_confirmations;
 #[cfg(test)]
 mod tests;
 
@@ -14,15 +15,16 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use prost::Message;
-use strom_metadata::{Answer, CoreConfig, CoreEvent, RequestId, unconfirmed_heartbeat};
+use strom_metadata::{Answer, CoreConfig, CoreEvent, Demotion, RequestId};
 use strom_proto::v1;
-use strom_raft_node::{ProposeError, RaftHandle, RaftRole, RaftStatus};
+use strom_raft_node::{ProposeError, RaftHandle, RaftStatus};
 use strom_tasks::{Clock, Shutdown};
 use strom_types::Mono;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
+use crate::handover::hand_over;
 use crate::leadership::{Leadership, unconfirmed};
 use crate::metrics::Metrics;
 use crate::state_machine::MetadataLog;
@@ -31,6 +33,7 @@ use broker_streams::BrokerStreams;
 pub(crate) use broker_streams::{CommandSender, NewBrokerStream};
 pub(crate) use handle::ActiveControllerHandle;
 use handle::{Outcome, Request};
+use heartbeat_confirmations::{UnconfirmedReply, confirm_heartbeats, still_leads};
 
 const REQUESTS_MAX: usize = 1024;
 /// Longest pause between two turns of the loop. Only a paused process takes longer.
@@ -68,6 +71,7 @@ pub(crate) struct ActiveController {
     last_request: u64,
     proposed_at: Mono,
     confirmations: FuturesUnordered<Confirmation>,
+    heartbeats: mpsc::UnboundedSender<UnconfirmedReply>,
     broker_streams: BrokerStreams,
     /// When the status of restore points was published last.
     status_at: Mono,
@@ -77,7 +81,11 @@ impl ActiveController {
     pub(crate) fn new(parts: Dependencies) -> (Self, ActiveControllerHandle) {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
         let now = parts.clock.mono();
+        let (heartbeats, to_confirm) = mpsc::unbounded_channel();
+        let confirmer = confirm_heartbeats(parts.raft.clone(), to_confirm);
         let active = ActiveController {
+            heartbeats,
+            confirmations: FuturesUnordered::from_iter([without_answers(confirmer)]),
             leadership: Leadership::new(parts.core, parts.cluster_id, TURN_MAX + PAUSE_MIN, now),
             raft: parts.raft,
             log: parts.log,
@@ -87,7 +95,6 @@ impl ActiveController {
             waiting: BTreeMap::new(),
             last_request: 0,
             proposed_at: Mono(0),
-            confirmations: FuturesUnordered::new(),
             broker_streams: BrokerStreams::default(),
             status_at: Mono(0),
         };
@@ -165,10 +172,8 @@ impl ActiveController {
                 let answer = self.leadership.core().heartbeat(&heartbeat, now);
                 self.confirm_heartbeat(answer, reply);
             }
-            Request::Gateway { id, connected: true } => self.leadership.core().gateway_connected(id),
-            Request::Gateway { id, connected: false } => {
-                self.leadership.core().gateway_disconnected(id, now);
-            }
+            Request::GatewayConnected(id) => self.leadership.core().gateway_connected(id),
+            Request::GatewayDisconnected(id, since) => self.leadership.core().gateway_disconnected(id, since),
             Request::Quotas(request, reply) => {
                 let _ = reply.send(self.leadership.core().share_quotas(&request, now));
             }
@@ -226,45 +231,22 @@ impl ActiveController {
         if answers.is_empty() {
             return;
         }
-        let leads = self.still_leads();
+        let leads = still_leads(self.raft.clone(), self.leadership.term());
         self.confirmations
             .push(Box::pin(async move { (answers, leads.await) }));
     }
 
-    /// Accepts a heartbeat once it is certain that this node still leads. The answer extends the broker's lease, and a
-    /// new leader may have fenced the broker.
     fn confirm_heartbeat(
-        &mut self,
-        answer: v1::BrokerHeartbeatReply,
-        reply: oneshot::Sender<v1::BrokerHeartbeatReply>,
+        &self,
+        reply: v1::BrokerHeartbeatReply,
+        to: oneshot::Sender<v1::BrokerHeartbeatReply>,
     ) {
-        if answer.error != 0 {
-            // Sending fails only if the caller has gone, here and below.
-            let _ = reply.send(answer);
-            return;
-        }
-        let leads = self.still_leads();
-        self.confirmations.push(Box::pin(async move {
-            let answer = if leads.await {
-                answer
-            } else {
-                unconfirmed_heartbeat(&answer)
-            };
-            let _ = reply.send(answer);
-            (Vec::new(), true)
-        }));
-    }
-
-    /// Confirms with a majority that this node still leads.
-    fn still_leads(&self) -> impl Future<Output = bool> + Send + 'static {
-        let (raft, mut status, term) = (self.raft.clone(), self.raft.status(), self.leadership.term());
-        async move {
-            let replaced = |now: &RaftStatus| now.role != RaftRole::Leader || now.term != term;
-            tokio::select! {
-                biased;
-                _ = status.wait_for(replaced) => false,
-                read = raft.read_index() => read.is_ok(),
-            }
+        let term = self.leadership.term();
+        // Sending fails only if the caller has gone.
+        if reply.error == 0 {
+            let _ = self.heartbeats.send(UnconfirmedReply { term, reply, to });
+        } else {
+            let _ = to.send(reply);
         }
     }
 
@@ -304,6 +286,27 @@ impl ActiveController {
             CoreEvent::BrokerStopped(id) => {
                 info!(broker = id.get(), "fencing a broker in controlled shutdown");
             }
+            CoreEvent::Demotion(Demotion {
+                broker,
+                cause: Some(cause),
+                ..
+            }) => {
+                self.metrics.demotions.inc();
+                warn!(
+                    broker = broker.get(),
+                    ?cause,
+                    "demoting a broker because of slow or broken links"
+                );
+            }
+            CoreEvent::Demotion(Demotion { broker, .. }) => {
+                info!(broker = broker.get(), "ending the demotion of a broker")
+            }
+            CoreEvent::SlowController => {
+                warn!("most brokers reach another controller faster; transferring the leadership");
+                let raft = self.raft.clone();
+                self.confirmations
+                    .push(without_answers(async move { hand_over(&raft).await }));
+            }
             CoreEvent::UncleanElection(partitions) => {
                 let count = u64::try_from(partitions.len()).unwrap_or(u64::MAX);
                 self.metrics.unclean_elections.inc_by(count);
@@ -317,6 +320,14 @@ impl ActiveController {
             CoreEvent::GatewayGone(id) => info!(gateway = %id, "the gateway is gone"),
         }
     }
+}
+
+/// Lets work run beside the confirmations.
+fn without_answers(work: impl Future<Output = ()> + Send + 'static) -> Confirmation {
+    Box::pin(async move {
+        work.await;
+        (Vec::new(), true)
+    })
 }
 
 async fn concluded(proposal: &mut Option<Proposal>) -> (u64, Result<u64, ProposeError>) {

@@ -23,7 +23,7 @@ use crate::balancer::{BalancerHandle, BalancerTask};
 use crate::cluster_id;
 use crate::config::ControllerConfig;
 use crate::error::{BuildError, RunError};
-use crate::grpc::{Inner, Service};
+use crate::grpc::{ControllerPings, Inner, Service};
 use crate::handover::hand_over;
 use crate::members::{self, Admission};
 use crate::metrics::Metrics;
@@ -153,6 +153,10 @@ impl App {
 
     pub fn metadata(&self) -> MetadataLog {
         self.log.clone()
+    }
+
+    pub fn pings(&self) -> ControllerPings {
+        ControllerPings(self.service.clone())
     }
 
     /// Lets this controller join a running quorum.

@@ -18,6 +18,7 @@ mod controller;
 mod gateway;
 mod heartbeat;
 mod nodes;
+mod pings;
 mod quorum;
 mod quorum_check;
 mod restore_points;
@@ -25,6 +26,7 @@ mod security;
 mod watch;
 
 pub use heartbeat::report_no_leader;
+pub use pings::ControllerPings;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -23,7 +23,7 @@ mod tests;
 pub use app::{App, Environment, SERVICES};
 pub use config::ControllerConfig;
 pub use error::{BuildError, RunError};
-pub use grpc::report_no_leader;
+pub use grpc::{ControllerPings, report_no_leader};
 pub use leadership::{Leadership, RoleChange, unconfirmed};
 pub use members::Admission;
 pub use quorum_change::{QuorumChange, QuorumRequest, QuorumStep, QuorumView};

@@ -28,6 +28,7 @@ const IN_CONTACT_MAX: Duration = Duration::from_secs(3);
 pub(crate) struct Metrics {
     pub(crate) unclean_elections: Counter,
     pub(crate) fencings: Counter,
+    pub(crate) demotions: Counter,
     pub(crate) restore_points: watch::Sender<RestorePointStatus>,
     commit_seconds: Histogram,
     commits: Arc<Commits>,
@@ -53,6 +54,7 @@ impl Metrics {
         let metrics = Metrics {
             unclean_elections: Counter::default(),
             fencings: Counter::default(),
+            demotions: Counter::default(),
             restore_points: watch::Sender::new(RestorePointStatus::default()),
             commit_seconds: Histogram::new(exponential_buckets(0.000_5, 2.0, 14)),
             commits: Arc::default(),
@@ -68,6 +70,11 @@ impl Metrics {
                 "strom_controller_broker_fencings",
                 "Brokers fenced because their session expired or their process ended, without a controlled shutdown",
                 metrics.fencings.clone(),
+            );
+            registry.register(
+                "strom_controller_broker_demotions",
+                "Brokers demoted because of slow or broken links",
+                metrics.demotions.clone(),
             );
             registry.register(
                 "strom_controller_commit_seconds",

@@ -1,7 +1,7 @@
 //! Membership changes of the quorum, step by step. Each step depends only on the current state, so that a new leader
 //! can resume a change. Nothing here waits, so that the simulator can use it too.
 //!
-//! Brokers must know every controller that may lead (`strom_grpc_client::NoLeaderProof`). So a voter is in the
+//! Brokers must know every controller that may lead (`strom_grpc_client::LongLeases`). So a voter is in the
 //! metadata, and all brokers in service have applied that record, before it gets its vote. Its record is removed only
 //! after it has lost its vote.
 

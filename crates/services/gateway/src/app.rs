@@ -3,16 +3,18 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use futures::future::try_join;
 use strom_grpc_client::{ControllerClient, MetadataCache, MetadataWatcher, Peers, StreamLimits};
+use strom_links::GatewayStance;
 use strom_settings::SecurityProtocol;
 use strom_tasks::{Clock, Shutdown};
 use strom_telemetry::{CertificateExpiries, GatewayReports, MetricsExporter, PastTraces, Probes};
-use tokio::sync::Notify;
-use tracing::{info, warn};
+use tokio::sync::{Notify, watch};
+use tracing::warn;
+use uuid::Uuid;
 
 use crate::backup_report::backup_report;
 use crate::brokers::Brokers;
@@ -25,9 +27,10 @@ use crate::listener_settings::keys_of_unknown_listeners;
 use crate::metrics::Metrics;
 use crate::quota_reports;
 use crate::rack_coverage::RackCoverage;
-use crate::readiness::wait_for_broker;
+use crate::readiness;
 use crate::registration;
 use crate::server::{BoundListener, Listeners};
+use crate::stance;
 use crate::status_reports;
 
 const COMPONENT: &str = "gateway";
@@ -140,7 +143,8 @@ impl App {
             probes,
             listeners,
         } = self;
-        let request = registration::request(gateway.config(), &listeners);
+        let (id, stance) = (Uuid::new_v4(), watch::Sender::new(GatewayStance::Serving));
+        let request = registration::request(id, gateway.config(), &listeners);
         let addresses = request.listeners.clone();
         let reports = quota_reports::report(&gateway, request.gateway_id.clone());
         let prepared = Notify::new();
@@ -151,8 +155,8 @@ impl App {
                 if !request.direct_addresses.is_empty() {
                     prepared.notified().await;
                 }
-                registration::register(gateway.controller().clone(), gateway.metadata().clone(), request)
-                    .await;
+                let (controller, metadata) = (gateway.controller().clone(), gateway.metadata().clone());
+                registration::register(controller, metadata, request, stance.subscribe()).await;
             };
             tokio::select! {
                 () = shutdown.cancelled() => {}
@@ -162,22 +166,20 @@ impl App {
         };
         // The watch does not stop at shutdown, because requests in flight still need the metadata.
         let watch = watcher.run(Shutdown::new());
-        let serve = serve(&gateway, listeners, &probes, &prepared, &shutdown);
-        let statuses = async {
-            status_reports::report(
-                &gateway,
-                &addresses,
-                admin_address,
-                certificates,
-                shutdown.clone(),
-            )
-            .await;
-            Ok(())
-        };
+        let serve = serve(&gateway, listeners, &probes, &prepared, &stance, &shutdown);
+        let statuses = status_reports::report(
+            &gateway,
+            &addresses,
+            admin_address,
+            certificates,
+            stance.subscribe(),
+            shutdown.clone(),
+        );
         tokio::select! {
-            served = try_join(serve, statuses) => served.map(drop),
+            served = try_join(serve, statuses.map(Ok)) => served.map(drop),
             watched = watch => watched.map_err(RunError::Metadata),
             never = registered => match never {},
+            never = stance::follow(&gateway, id, &stance) => match never {},
             never = reports => match never {},
             never = gateway.schema_registry().topic.follow() => match never {},
             never = gateway.client_telemetry().run() => match never {},
@@ -191,6 +193,7 @@ async fn serve(
     listeners: Vec<BoundListener>,
     probes: &Probes,
     prepared: &Notify,
+    stance: &watch::Sender<GatewayStance>,
     shutdown: &Shutdown,
 ) -> Result<(), RunError> {
     let metadata = gateway.metadata();
@@ -210,15 +213,11 @@ async fn serve(
         gateway.schema_registry().topic.start_following();
     }
     prepared.notify_one();
-    let mut served = pin!(Listeners::new(gateway.clone(), shutdown.clone()).run(listeners));
+    let served = Listeners::new(gateway.clone()).run(listeners, stance.subscribe(), shutdown.clone());
     tokio::select! {
-        () = &mut served => return Ok(()),
-        () = wait_for_broker(gateway, probes, COMPONENT) => {}
+        () = served => Ok(()),
+        never = readiness::report(gateway, probes, COMPONENT, stance.subscribe()) => match never {},
     }
-    info!("gateway is ready");
-    probes.set_ready(COMPONENT);
-    served.await;
-    Ok(())
 }
 
 /// Reads the security settings of each listener.

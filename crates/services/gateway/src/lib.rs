@@ -37,6 +37,7 @@ mod schema_registry;
 mod server;
 mod share_sessions;
 mod slow_requests;
+mod stance;
 mod status_reports;
 mod tls;
 

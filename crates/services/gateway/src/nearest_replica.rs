@@ -86,7 +86,9 @@ fn librdkafka_version(version: &str) -> Option<(u16, u16)> {
 pub(crate) fn follower_in_rack(image: &Image, state: &PartitionState, rack: &str) -> Option<BrokerId> {
     let is_there = |id: &BrokerId| {
         let broker = image.broker(*id);
-        broker.is_some_and(|broker| broker.is_active() && broker.rack.as_deref() == Some(rack))
+        broker.is_some_and(|broker| {
+            broker.is_active() && !broker.demoted && broker.rack.as_deref() == Some(rack)
+        })
     };
     if state.leader.as_ref().is_none_or(is_there) {
         return None;

@@ -1,21 +1,52 @@
-//! Reports a gateway as ready once a broker answers it. A gateway that cannot reach brokers must not replace others
-//! that can.
+//! Reports a gateway as ready while it is in contact with brokers. A gateway that cannot reach them must not replace
+//! others that can.
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::select_ok;
+use strom_links::GatewayStance;
 use strom_proto::v1;
 use strom_telemetry::Probes;
+use tokio::sync::watch;
 use tokio::time::sleep;
+use tracing::info;
 
 use crate::gateway_state::GatewayState;
+use crate::stance::lost_contact;
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 
+pub(crate) async fn report(
+    gateway: &GatewayState,
+    probes: &Probes,
+    component: &'static str,
+    mut stance: watch::Receiver<GatewayStance>,
+) -> Infallible {
+    wait_for_broker(gateway, probes, component).await;
+    info!("gateway is ready");
+    let mut links = gateway.controller().links().report();
+    loop {
+        let current = *stance.borrow_and_update();
+        let reason = lost_contact(&links.borrow_and_update());
+        match current {
+            GatewayStance::Serving => probes.set_ready(component),
+            GatewayStance::LastResort => probes.set_degraded(component, reason),
+            GatewayStance::SteppedAside => probes.set_not_ready(component, reason),
+        }
+        tokio::select! {
+            Ok(()) = stance.changed() => {}
+            Ok(()) = links.changed(), if current != GatewayStance::Serving => {}
+            else => return pending().await,
+        }
+    }
+}
+
 /// Waits for the first reply of a broker. Until then, the readiness probe shows the reason.
-pub(crate) async fn wait_for_broker(gateway: &GatewayState, probes: &Probes, component: &'static str) {
+async fn wait_for_broker(gateway: &GatewayState, probes: &Probes, component: &'static str) {
     loop {
         let image = gateway.metadata().image();
         let live = image.live_brokers();

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use strom_grpc_client::{ControllerClient, MetadataCache};
+use strom_links::GatewayStance;
 use strom_metadata::{DirectAddress, SUPPORTED_FEATURES};
 use strom_proto::v1;
 use strom_types::MetadataOffset;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::debug;
@@ -22,14 +23,18 @@ const REGISTRATION_PAUSE: Duration = Duration::from_millis(200);
 const REGISTRATION_INTERVAL: Duration = Duration::from_secs(2);
 const REGISTRATION_ANSWER_MAX: Duration = Duration::from_secs(5);
 
-/// Describes this gateway, with a new id.
-pub(crate) fn request(config: &GatewayConfig, listeners: &[BoundListener]) -> v1::RegisterGatewayRequest {
+/// Describes this gateway.
+pub(crate) fn request(
+    id: Uuid,
+    config: &GatewayConfig,
+    listeners: &[BoundListener],
+) -> v1::RegisterGatewayRequest {
     let listeners = listeners.iter().filter(|listener| !listener.serves_schemas);
     let direct = listeners
         .clone()
         .filter_map(|listener| listener.address.direct.as_ref());
     v1::RegisterGatewayRequest {
-        gateway_id: Bytes::copy_from_slice(Uuid::new_v4().as_bytes()),
+        gateway_id: Bytes::copy_from_slice(id.as_bytes()),
         listeners: listeners.map(advertised_listener).collect(),
         rack: config.rack.clone().unwrap_or_default(),
         features: Some(SUPPORTED_FEATURES.to_proto()),
@@ -54,15 +59,20 @@ fn advertised_listener(listener: &BoundListener) -> v1::GatewayListener {
     }
 }
 
-/// Keeps the gateway registered. The registration lasts as long as its stream.
+/// Keeps the gateway registered while it serves. The registration lasts as long as its stream.
 pub(crate) async fn register(
     controller: ControllerClient,
     metadata: MetadataCache,
     request: v1::RegisterGatewayRequest,
+    mut stance: watch::Receiver<GatewayStance>,
 ) {
-    loop {
+    let serves = |stance: &GatewayStance| *stance == GatewayStance::Serving;
+    while stance.wait_for(serves).await.is_ok() {
         let target = controller.target();
-        let Err(reason) = hold_registration(&controller, &target, &metadata, &request).await;
+        let Err(reason) = tokio::select! {
+            ended = hold_registration(&controller, &target, &metadata, &request) => ended,
+            _ = stance.wait_for(|stance| !serves(stance)) => continue,
+        };
         debug!(controller = %target, %reason, "gateway registration ended; trying again");
         controller.switch_controller(&target, "");
         sleep(REGISTRATION_PAUSE).await;

@@ -3,9 +3,11 @@
 use std::net::SocketAddr;
 
 use strom_grpc_client::StatusReporter;
+use strom_links::GatewayStance;
 use strom_proto::v1;
 use strom_tasks::Shutdown;
 use strom_telemetry::CertificateExpiries;
+use tokio::sync::watch;
 
 use crate::gateway_state::GatewayState;
 
@@ -14,6 +16,7 @@ pub(crate) async fn report(
     listeners: &[v1::GatewayListener],
     admin_address: SocketAddr,
     certificates: CertificateExpiries,
+    stance: watch::Receiver<GatewayStance>,
     shutdown: Shutdown,
 ) {
     let address = |listener: &v1::GatewayListener| match listener.host.contains(':') {
@@ -24,6 +27,8 @@ pub(crate) async fn report(
         addresses: listeners.iter().map(address).collect(),
         admin_address: admin_address.to_string(),
         client_problems: gateway.client_problems().report(),
+        rack: gateway.config().rack.clone().unwrap_or_default(),
+        has_stepped_aside: *stance.borrow() == GatewayStance::SteppedAside,
         ..v1::NodeStatus::default()
     };
     let (controller, metadata) = (gateway.controller().clone(), gateway.metadata().clone());

@@ -25,6 +25,7 @@ mod environment;
 mod error;
 mod join_quorum;
 mod known_controllers_file;
+mod link_service;
 mod node;
 mod roles;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use strom_broker::BrokerConfig;
 use strom_controller::ControllerConfig;
 use strom_gateway::{GatewayConfig, KafkaListener, SchemaRegistryListener};
-use strom_grpc_client::{ControllerClient, Peers};
+use strom_grpc_client::{ControllerClient, LinkMonitor, Peers};
 use strom_metadata::{Image, log_directives_of};
 use strom_proto::access;
 use strom_tasks::{OnFailure, TaskGroup};
@@ -23,6 +23,7 @@ use crate::environment::Environment;
 use crate::error::NodeError;
 use crate::join_quorum::{OtherControllers, join_quorum};
 use crate::known_controllers_file::KnownControllersFile;
+use crate::link_service::{self, LinkService, LocalController};
 
 /// How long a controller waits for a locked database. A killed process holds the lock until its last thread has
 /// ended, and so does an earlier node in this process.
@@ -87,6 +88,9 @@ impl RoleStarter {
             certificates.watch("grpc", move || shown.expires());
             watch_certificates(tls, &stages.grpc);
         }
+        if self.config.broker.is_some() || self.config.gateway.is_some() {
+            self.monitor_links(&stages.grpc);
+        }
         if let Some(config) = self.config.controller.take() {
             self.controller(config, &stages.controller).await?;
         }
@@ -102,11 +106,27 @@ impl RoleStarter {
     /// Serves the gRPC socket. This begins before the roles start, since a quorum must form before a broker can
     /// register.
     fn serve_grpc(&self, listener: GrpcListener, stage: &TaskGroup) {
+        self.services
+            .add(link_service::SERVICES, &LinkService::routes(self.peers.clone()));
         let services = self.services.clone();
         let tls = self.config.tls.clone();
         let guard = tls.map(|tls| CallerGuard::new(tls, access::callers, &self.environment.metrics));
         stage.spawn("grpc server", OnFailure::Shutdown, move |stop| async move {
             listener.serve(&services, guard, stop).await
+        });
+    }
+
+    fn monitor_links(&self, stage: &TaskGroup) {
+        let has_tunnels = self.config.settings.bool("strom.network.tunnels.enable");
+        let monitor = LinkMonitor::new(self.peers.clone(), self.environment.clock.clone(), has_tunnels);
+        self.environment
+            .metrics
+            .register(|registry| registry.register_collector(Box::new(monitor.metrics())));
+        self.on_control_threads(|| {
+            stage.spawn("links", OnFailure::Shutdown, move |stop| async move {
+                monitor.run(stop).await;
+                Ok::<(), Infallible>(())
+            });
         });
     }
 
@@ -131,6 +151,9 @@ impl RoleStarter {
             }
         };
         self.peers.serve_local(LOCAL_CONTROLLER, app.routes());
+        self.peers
+            .links()
+            .set_controller(Arc::new(LocalController(app.pings())));
         self.services.add(strom_controller::SERVICES, &app.routes());
         if self.broker_id.is_none() {
             let metadata = app.metadata();
@@ -186,6 +209,7 @@ impl RoleStarter {
         let app = strom_broker::App::build(config, environment, shutdown).await?;
         app.register_report(&self.environment.replication_report);
         self.peers.serve_local(&endpoint, app.routes());
+        self.peers.links().set_broker(app.links());
         self.services.add(strom_broker::SERVICES, &app.routes());
         let metadata = app.metadata();
         self.follow_log_levels(stage, metadata.changes(), move || metadata.image());
@@ -249,10 +273,13 @@ impl RoleStarter {
         let has_own = endpoints.iter().any(|known| known == LOCAL_CONTROLLER);
         let client =
             ControllerClient::new(self.peers.clone(), endpoints).with_ids(self.config.controller_ids.clone());
-        match self.config.settings.node_id() {
+        let client = match self.config.settings.node_id() {
             Some(node) if has_own => client.with_local_controller(NodeId(node), LOCAL_CONTROLLER),
             _ => client,
-        }
+        };
+        // The first metadata may need a tunnel.
+        client.follow(&Image::empty());
+        client
     }
 }
 
@@ -272,7 +299,12 @@ mod tests {
     /// Other processes cannot call a service that is missing in the lists.
     #[test]
     fn all_services_are_offered_to_other_processes() {
-        let offered = [strom_broker::SERVICES, strom_controller::SERVICES].concat();
+        let offered = [
+            strom_broker::SERVICES,
+            strom_controller::SERVICES,
+            link_service::SERVICES,
+        ]
+        .concat();
         let names: BTreeSet<String> = offered.iter().map(|name| (*name).to_owned()).collect();
         assert_eq!(names, access::services());
         assert_eq!(names.len(), offered.len(), "one role has each service");

@@ -51,12 +51,12 @@ pub(super) struct Outages {
 
 fn is_down(image: &Image, (id, index): Location) -> bool {
     let broker = image.broker(id);
-    broker.is_none_or(|broker| broker.fenced || !directory_is_online(broker, index))
+    broker.is_none_or(|broker| broker.fenced || broker.demoted || !directory_is_online(broker, index))
 }
 
 fn is_broker_down(image: &Image, id: BrokerId) -> bool {
     let broker = image.broker(id);
-    broker.is_none_or(|broker| broker.fenced || broker.has_no_directory())
+    broker.is_none_or(|broker| broker.fenced || broker.demoted || broker.has_no_directory())
 }
 
 /// Whether a third of the brokers are down, or a rack with several brokers.
@@ -176,7 +176,11 @@ impl Outages {
             (!wait.is_zero()).then_some((at.0, wait))
         });
         let describe = |(id, wait)| {
+            let is_running = image
+                .broker(id)
+                .is_some_and(|broker| broker.demoted && !broker.fenced);
             let state = match is_broker_down(image, id) {
+                true if is_running => "is demoted, and",
                 true => "is down, and",
                 false => "has an offline log directory, which",
             };

@@ -1,6 +1,7 @@
 //! What one plan is based on, and the questions that the rules ask about it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use strom_config::BalancerConfig;
 use strom_replica_planner::{Broker, Mobility, Move, Partition, Plan};
@@ -11,10 +12,13 @@ use super::obstacle::{Obstacle, Reason};
 use super::outages::Outages;
 use super::reports::{REPORT_INTERVALS, Reports};
 use super::survey::Survey;
+use crate::features::LINKS_LEVEL;
 use crate::image::{Image, PartitionState};
 
 /// Only repairs fill a disk to its limit. Other moves stay this many points below it, so that they do not undo each other.
 const DISK_MARGIN_PERCENT: u64 = 10;
+/// A broker that the others cannot reach is demoted within this time after its start.
+const LINK_TEST: Duration = Duration::from_secs(6);
 
 pub(super) struct Round<'a> {
     pub(super) image: &'a Image,
@@ -155,6 +159,15 @@ impl Round<'_> {
                 "balancing waits for replicas of {} to catch up",
                 quantity(lagging, "partition")
             )))
+        } else if let Some(broker) = self
+            .image
+            .live_brokers()
+            .find(|broker| self.is_untested(broker.id))
+        {
+            Some(wait(format!(
+                "balancing waits until other brokers have tested their links to broker {}",
+                broker.id
+            )))
         } else {
             let silent = active.find(|broker| self.reports.check(broker.id) != Some(Ok(())))?;
             Some(wait(format!(
@@ -162,6 +175,11 @@ impl Round<'_> {
                 silent.id
             )))
         }
+    }
+
+    /// A broker that nobody can call still copies replicas, and would become the leader of those that exist only once.
+    fn is_untested(&self, id: BrokerId) -> bool {
+        self.image.feature_level() >= LINKS_LEVEL && self.outages.unchanged_for(id, self.now) < LINK_TEST
     }
 
     /// The brokers that fail often, may have stray logs, or whose reports are missing or wrong.

@@ -96,6 +96,7 @@ impl<'a> Survey<'a> {
             id: broker.id.get(),
             rack: broker.rack.clone(),
             takes_replicas: broker.is_active()
+                && !broker.demoted
                 && unavailability(self.image, broker).is_none()
                 && self.reports.stray_risk(self.image, broker).is_none(),
             is_last_resort: is_unstable(broker.id),

@@ -108,13 +108,14 @@ fn check_isr(
     Ok(())
 }
 
-/// Each member must be in service with the broker epoch of its fetches.
+/// Each member must be in service with the broker epoch of its fetches. A demoted one joins only an ISR that needs it.
 fn check_members(image: &Image, state: &PartitionState, members: &[v1::IsrMember]) -> Result<(), ErrorCode> {
     let eligible = |member: &v1::IsrMember| {
         image.broker(BrokerId(member.broker_id)).is_some_and(|broker| {
             broker.is_active()
                 && broker.epoch == BrokerEpoch(member.broker_epoch)
                 && replica_is_online(broker, state)
+                && (!broker.demoted || state.isr.contains(&broker.id) || state.is_below_min_isr())
         })
     };
     if members.iter().all(eligible) {

@@ -5,6 +5,7 @@ use strom_types::{BrokerId, DirectoryIndex, ErrorCode, LeaderEpoch, PartitionEpo
 
 use super::{CommandError, refuse};
 use crate::image::{Image, PartitionState};
+use crate::liveness::{is_demoted, without_demoted};
 
 /// Checks manual assignments, in the order of their partitions. `replication_factor` is that of an existing topic.
 pub(super) fn check_assignments(
@@ -52,7 +53,8 @@ pub(super) fn check_replicas(image: &Image, brokers: &[i32]) -> Result<Vec<Broke
     Ok(replicas)
 }
 
-/// The first state of a partition. All replicas in service are in sync, and the first of them leads. Returns `None` if
+/// The first state of a partition. All replicas in service are in sync, and the first of them leads. Demoted
+/// brokers are used only where they are needed. Returns `None` if
 /// no replica is in service.
 ///
 /// Below the min ISR nothing is committed, so the other replicas lack no committed record and are eligible.
@@ -63,7 +65,8 @@ pub(super) fn new_partition(image: &Image, replicas: Vec<BrokerId>, min_isr: i32
             .is_some_and(|broker| broker.is_active() && !broker.has_no_directory())
     };
     let (isr, absent): (Vec<BrokerId>, Vec<BrokerId>) = replicas.iter().copied().partition(active);
-    let leader = isr.first().copied()?;
+    let isr = without_demoted(image, &isr, min_isr).unwrap_or(isr);
+    let leader = isr.iter().copied().min_by_key(|id| is_demoted(image, *id))?;
     let has_choice = |id: &BrokerId| {
         let broker = image.broker(*id);
         broker.is_some_and(|broker| broker.has_several_directories())

@@ -96,6 +96,7 @@ fn new_record(request: &v1::RegisterBrokerRequest) -> v1::BrokerRecord {
         fenced: true,
         in_controlled_shutdown: false,
         disk_full: false,
+        demoted: false,
         previous_clean_epoch: request.previous_clean_epoch,
         broker_epoch: None,
         features: request.features,

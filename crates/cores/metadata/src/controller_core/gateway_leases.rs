@@ -6,9 +6,10 @@ use std::time::Duration;
 use strom_types::Mono;
 use uuid::Uuid;
 
+use crate::features::LINKS_LEVEL;
 use crate::image::Image;
 
-/// A gateway needs longer than one grace period to notice that the previous leader hangs.
+/// Without pings, a gateway needs longer than one grace period to notice that the previous leader hangs.
 const GRACE_PERIODS_AFTER_ELECTION: u32 = 3;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,7 +36,13 @@ impl GatewayLeases {
     /// Gives every gateway time to connect to a new leader. Some have connected while it was applying earlier entries.
     pub(super) fn restart(&mut self, image: &Image, now: Mono) {
         self.leases.retain(|_, lease| lease.streams > 0);
-        self.add_missing(image, now + self.grace * GRACE_PERIODS_AFTER_ELECTION);
+        let has_pings = image.feature_level() >= LINKS_LEVEL;
+        let periods = if has_pings {
+            1
+        } else {
+            GRACE_PERIODS_AFTER_ELECTION
+        };
+        self.add_missing(image, now + self.grace * periods);
     }
 
     pub(super) fn follow(&mut self, image: &Image, now: Mono) {
@@ -54,11 +61,11 @@ impl GatewayLeases {
         self.leases.entry(id).or_default().streams += 1;
     }
 
-    pub(super) fn disconnected(&mut self, id: Uuid, now: Mono) {
-        let end = now + self.grace;
+    pub(super) fn disconnected(&mut self, id: Uuid, since: Mono) {
+        let end = since + self.grace;
         if let Some(lease) = self.leases.get_mut(&id) {
             lease.streams = lease.streams.saturating_sub(1);
-            lease.end = end;
+            lease.end = lease.end.max(end);
         }
     }
 

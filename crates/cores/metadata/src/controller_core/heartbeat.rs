@@ -16,6 +16,7 @@ pub fn unconfirmed_heartbeat(reply: &v1::BrokerHeartbeatReply) -> v1::BrokerHear
         error: ErrorCode::NotController as i32,
         fenced: true,
         may_shut_down: false,
+        deposed_at: None,
         ..*reply
     }
 }
@@ -40,6 +41,7 @@ impl ControllerCore {
         };
         let applied = MetadataOffset(request.metadata_offset);
         self.sessions.contact(broker.id, broker.epoch, applied, now);
+        self.demotions.report(request, self.image.brokers().count());
         let damaged = self.still_eligible_damaged(&broker, &request.damaged);
         if !damaged.is_empty() {
             if !self.changing.contains(&broker.id) {
@@ -59,6 +61,8 @@ impl ControllerCore {
         }
         // When this reply arrives, a fencing in flight may be committed, and another broker may lead.
         reply.fenced = broker.fenced || self.leaving.contains(&broker.id);
+        let is_granted = !reply.fenced && !self.deposed.contains(&broker.id);
+        reply.deposed_at = is_granted.then(|| self.depositions.deposed_at(broker.id).get());
         reply.may_shut_down = request.want_shutdown && self.may_shut_down(&broker);
         reply.metadata_offset = self.image.index.get();
         reply

@@ -6,8 +6,9 @@ use strom_proto::v1;
 use strom_types::{BrokerEpoch, BrokerId, TopicIdPartition};
 use uuid::Uuid;
 
+use super::demotions::DemotionTimes;
 use super::restore_points::Rules as RestorePointRules;
-use crate::commands::{ControllerSettings, Reply};
+use crate::commands::{ControllerSettings, Demotion, Reply};
 
 /// Identifies a queued command.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -27,6 +28,10 @@ pub enum CoreEvent {
     Fencing { broker: BrokerId, epoch: BrokerEpoch },
     /// The session of a broker has ended in a controlled shutdown, as expected. It is fenced too.
     BrokerStopped(BrokerId),
+    /// A broker's demotion begins or ends.
+    Demotion(Demotion),
+    /// Most brokers reach another controller faster. This one should transfer the leadership of the quorum.
+    SlowController,
     /// The new leaders of these partitions may lack committed records.
     UncleanElection(Vec<TopicIdPartition>),
     /// A gateway had no stream for longer than its grace period.
@@ -69,6 +74,7 @@ pub struct CoreConfig {
     /// Extension of all sessions by a new leader. The old leader may have answered heartbeats for this time after the
     /// election. It is at most the quorum's election timeout, because raft checks the quorum.
     pub handover_grace: Duration,
+    pub demotion: DemotionTimes,
     /// Time that a gateway stays in the image after its stream broke.
     pub gateway_grace: Duration,
     /// Interval of preferred leader elections. `None` = never.
@@ -89,6 +95,7 @@ impl Default for CoreConfig {
             settings: ControllerSettings::default(),
             session_timeout: Duration::from_secs(6),
             handover_grace: Duration::ZERO,
+            demotion: DemotionTimes::default(),
             gateway_grace: Duration::from_secs(5),
             rebalance_interval: Some(Duration::from_secs(300)),
             queue_max: 10_000,

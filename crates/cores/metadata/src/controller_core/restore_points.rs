@@ -288,7 +288,7 @@ impl RestorePoints {
         if image.is_being_restored() {
             return Some("the cluster does not have all records of its own backup yet".to_owned());
         }
-        // Fenced brokers show nothing to clients, because their leases have ended.
+        // A fenced broker can commit only records that its successor had when it began to lead.
         let is_away = |id: &&BrokerId| {
             let epoch = image.broker(**id).map(|broker| broker.epoch);
             self.connected.get(*id).copied() != epoch

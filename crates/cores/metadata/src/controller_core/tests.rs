@@ -1,6 +1,7 @@
 //! Tests of the controller core.
 
 mod deletions;
+mod grants;
 mod holds;
 mod large;
 mod restore_points;

@@ -60,6 +60,9 @@ pub struct BrokerImage {
     pub in_controlled_shutdown: bool,
     /// Its disk is full. It refuses appends, and leads only partitions that no other replica can lead.
     pub disk_full: bool,
+    /// Its links are slow or broken. It leads only partitions that no other replica can lead, and is only in ISRs that
+    /// would be too small without it.
+    pub demoted: bool,
     /// The epoch of its last clean shutdown. `NONE` after a crash.
     pub previous_clean_epoch: BrokerEpoch,
     /// Levels of `strom.version` that its process supports.
@@ -109,6 +112,7 @@ impl BrokerImage {
             fenced: record.fenced,
             in_controlled_shutdown: record.in_controlled_shutdown,
             disk_full: record.disk_full,
+            demoted: record.demoted,
             previous_clean_epoch: BrokerEpoch(record.previous_clean_epoch),
             features: FeatureRange::from_proto(record.features),
         })
@@ -119,6 +123,7 @@ impl BrokerImage {
             fenced: record.fenced,
             in_controlled_shutdown: record.in_controlled_shutdown,
             disk_full: record.disk_full,
+            demoted: record.demoted,
             directories: directories(&record.directories)?,
             features: record
                 .features
@@ -138,6 +143,7 @@ impl BrokerImage {
             in_controlled_shutdown: self.in_controlled_shutdown,
             previous_clean_epoch: self.previous_clean_epoch.get(),
             disk_full: self.disk_full,
+            demoted: self.demoted,
             broker_epoch: Some(self.epoch.get()),
             features: Some(self.features.to_proto()),
         }
@@ -151,6 +157,7 @@ impl BrokerImage {
             fenced: self.fenced,
             in_controlled_shutdown: self.in_controlled_shutdown,
             disk_full: self.disk_full,
+            demoted: self.demoted,
             directories: directory_records(&self.directories),
             features: Some(self.features.to_proto()),
         }

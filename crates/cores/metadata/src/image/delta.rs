@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
-use strom_types::{BrokerId, TopicId, TopicIdPartition};
+use strom_types::{BrokerId, LeaderEpoch, TopicId, TopicIdPartition};
 
-use super::{ConfigResource, Image, TopicImage};
+use super::{ConfigResource, Image, PartitionState, TopicImage};
 
 /// A deleted topic.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,11 +14,30 @@ pub struct RemovedTopic {
     pub name: Arc<str>,
 }
 
+/// The end of a leadership.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LeaderChange {
+    pub key: TopicIdPartition,
+    /// The former leader and its epoch.
+    pub from: BrokerId,
+    pub epoch: LeaderEpoch,
+}
+
+impl LeaderChange {
+    /// If epochs were skipped, another broker may have led in between.
+    fn between(key: TopicIdPartition, before: &PartitionState, after: &PartitionState) -> Option<Self> {
+        let (from, epoch) = (before.leader?, before.leader_epoch);
+        let has_skipped = after.leader_epoch.get() - epoch.get() > 1;
+        (after.leader != Some(from) || has_skipped).then_some(LeaderChange { key, from, epoch })
+    }
+}
+
 /// Keys whose values differ. The new image contains the values. All lists are sorted and have no duplicates.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Delta {
     /// Partitions that were created or changed.
     pub partitions: Vec<TopicIdPartition>,
+    pub leader_changes: Vec<LeaderChange>,
     pub removed_topics: Vec<RemovedTopic>,
     /// Topics that were created or got more partitions.
     pub topics: Vec<TopicId>,
@@ -95,7 +114,7 @@ impl Delta {
                 (None, after) => after.is_some(),
             });
         sort_unique(&mut touched.partitions);
-        let mut partitions = Vec::with_capacity(touched.partitions.len());
+        let (mut partitions, mut leader_changes) = (Vec::with_capacity(touched.partitions.len()), Vec::new());
         for group in touched.partitions.chunk_by(|a, b| a.topic_id == b.topic_id) {
             let Some(TopicIdPartition { topic_id, .. }) = group.first() else {
                 continue;
@@ -104,12 +123,13 @@ impl Delta {
             for key in group {
                 let before = old_topic.and_then(|topic| topic.partitions.get(&key.partition));
                 let after = new_topic.and_then(|topic| topic.partitions.get(&key.partition));
-                if after.is_none() || after == before {
-                    continue;
-                }
-                if before.is_none() {
+                match (before, after) {
                     // A new partition changes its topic too.
-                    touched.topics.push(*topic_id);
+                    (None, Some(_)) => touched.topics.push(*topic_id),
+                    (Some(before), Some(after)) if before != after => {
+                        leader_changes.extend(LeaderChange::between(*key, before, after));
+                    }
+                    _ => continue,
                 }
                 partitions.push(*key);
             }
@@ -126,6 +146,7 @@ impl Delta {
             .retain(|id| old.brokers.get(id) != new.brokers.get(id));
         Delta {
             partitions,
+            leader_changes,
             removed_topics,
             topics: touched.topics,
             configs: touched.configs,

@@ -14,7 +14,8 @@ use super::{
     BrokerImage, ConfigResource, ControllerImage, GatewayImage, Image, ImageError, PartitionState, TopicImage,
 };
 use crate::features::{
-    CONTROLLER_CHANGES, REASSIGNMENT_LEVEL, SEVERAL_LOG_DIRS, STROM_VERSION, SUPPORTED, TRANSACTIONS_LEVEL,
+    CONTROLLER_CHANGES, LINKS_LEVEL, REASSIGNMENT_LEVEL, SEVERAL_LOG_DIRS, STROM_VERSION, SUPPORTED,
+    TRANSACTIONS_LEVEL,
 };
 
 impl Image {
@@ -168,6 +169,9 @@ impl Image {
         let id = self.registered(record.broker_id, record.broker_epoch)?;
         let broker = self.brokers.get_mut(&id).ok_or(ImageError::UnknownBroker(id))?;
         *broker = Arc::new(broker.with_state(record)?);
+        if record.demoted {
+            self.raise_level_in_use(LINKS_LEVEL);
+        }
         Ok(id)
     }
 

@@ -4,6 +4,7 @@ use strom_types::{BrokerId, Offset};
 
 use super::Leader;
 use crate::effect::Effect;
+use crate::lease::LeaseState;
 use crate::replica_core::{ReplicaCore, StepContext};
 
 impl Leader {
@@ -18,12 +19,12 @@ impl Leader {
         if !self.is_serving() {
             return;
         }
-        let has_lease = cx.at.lease_valid() || !core.rules.lease_fences_acks;
-        if !has_lease || !cx.at.high_watermarks_move() {
-            self.waits_for_lease = true;
+        let has_lease = self.lease_state(core, cx.at) == LeaseState::Valid || !core.rules.lease_fences_acks;
+        let moves = cx.at.high_watermarks_move();
+        self.waits_for_lease = !moves || (!has_lease && !cx.at.lease_valid());
+        if !has_lease || !moves {
             return;
         }
-        self.waits_for_lease = false;
         if core.rules.hw_needs_min_isr && core.partition.isr.len() < core.partition.min_isr {
             return;
         }

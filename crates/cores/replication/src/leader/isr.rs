@@ -72,7 +72,9 @@ impl Leader {
         effects: &mut Vec<Effect>,
     ) {
         let resting = self.refused_until.is_some_and(|until| cx.at.now < until);
-        if self.pending.is_some() || resting || !self.is_serving() {
+        // A new member could take over before the lease of a former leader has ended.
+        let is_early = cx.at.now < core.predecessors_end;
+        if self.pending.is_some() || resting || is_early || !self.is_serving() {
             return;
         }
         self.refused_until = None;
@@ -105,11 +107,12 @@ impl Leader {
 
     /// Whether a follower may join the ISR: it must have all committed records and all records from before this
     /// leadership. Stricter than Kafka, only durable records count, since the follower stays eligible after a crash. It
-    /// must also have fetched with its registered broker epoch.
+    /// must also have fetched with its registered broker epoch. A demoted broker joins only an ISR that needs it.
     fn may_join(&self, core: &ReplicaCore, cx: &StepContext<'_>, follower: &FollowerProgress) -> bool {
+        let is_needed = core.partition.isr.len() < core.partition.min_isr;
         let eligible = core
             .broker(follower.id)
-            .is_some_and(|broker| !broker.fenced && !broker.shutting_down);
+            .is_some_and(|broker| !broker.fenced && !broker.shutting_down && (!broker.demoted || is_needed));
         let enough = follower.counted(core).is_some_and(|reached| {
             reached >= core.high_watermark
                 && (reached >= self.start_offset() || !core.rules.join_needs_epoch_start)
@@ -258,7 +261,7 @@ impl Leader {
         self.maybe_advance_high_watermark(core, cx, effects);
     }
 
-    pub(crate) fn next_tick(&self, core: &ReplicaCore) -> Option<Mono> {
+    pub(super) fn next_proposal_tick(&self, core: &ReplicaCore) -> Option<Mono> {
         if let Some(pending) = &self.pending {
             return match pending.state {
                 ProposalState::Sent { at } => Some(at + core.config.alter_timeout),

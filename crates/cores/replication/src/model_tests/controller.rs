@@ -38,6 +38,7 @@ impl Controller {
             epoch: BrokerEpoch(0),
             fenced: false,
             shutting_down: false,
+            demoted: false,
         };
         let mut controller = Controller {
             brokers: ids.iter().map(registered).collect(),

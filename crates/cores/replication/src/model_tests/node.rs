@@ -6,7 +6,7 @@ use strom_datadriven::Random;
 use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, Mono, Offset, TopicId, TopicIdPartition};
 
 use crate::toy_log::{ToyLog, ToyRecord};
-use crate::{AckWait, Lease, Replica, ReplicaConfig, Rules, TimeWithLease};
+use crate::{AckWait, Grants, Replica, ReplicaConfig, Rules};
 
 /// A requested change of the log, which is carried out later.
 pub(super) enum LogWork {
@@ -29,7 +29,7 @@ pub(super) struct Node {
     pub(super) wiped: bool,
     /// The number of applied metadata entries.
     pub(super) applied: usize,
-    pub(super) lease: Lease,
+    pub(super) grants: Grants,
     pub(super) incoming: Vec<ToyRecord>,
     pub(super) work: Option<LogWork>,
     pub(super) waiters: Vec<(AckWait, u64)>,
@@ -52,7 +52,7 @@ impl Node {
             blind_until: Mono(0),
             wiped: false,
             applied: 0,
-            lease: Lease::NONE,
+            grants: Grants::default(),
             incoming: vec![],
             work: None,
             waiters: vec![],
@@ -85,7 +85,7 @@ impl Node {
         self.log.flush();
         self.replica = None;
         self.up_at = up_at;
-        self.lease = Lease::NONE;
+        self.grants = Grants::default();
         self.work = None;
         self.waiters.clear();
     }
@@ -98,13 +98,6 @@ impl Node {
 
     pub(super) fn is_running(&self, now: Mono) -> bool {
         self.replica.is_some() && now >= self.paused_until
-    }
-
-    pub(super) fn now_with_lease(&self, now: Mono) -> TimeWithLease {
-        TimeWithLease {
-            now,
-            lease: self.lease,
-        }
     }
 
     pub(super) fn describe(&self) -> String {

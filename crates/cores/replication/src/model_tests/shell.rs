@@ -45,9 +45,13 @@ impl World {
             Message::Altered(result) => self.feed(i, Event::AlterPartitionResult(result), &[]),
             Message::HeartbeatAck { sent_at, renewed } => {
                 if renewed {
-                    self.nodes[i].lease.renewed(sent_at, SESSION);
+                    let grant = Grant {
+                        sent_at,
+                        ..Grant::default()
+                    };
+                    self.nodes[i].grants.add_of_controller(grant, SESSION);
                 } else {
-                    self.nodes[i].lease.revoked();
+                    self.nodes[i].grants.revoke();
                 }
                 Ok(())
             }
@@ -126,7 +130,7 @@ impl World {
         let mut events = VecDeque::from([event]);
         while let Some(event) = events.pop_front() {
             let node = &mut self.nodes[i];
-            let at = node.now_with_lease(now);
+            let at = &node.grants.at(now);
             let Some(replica) = &mut node.replica else {
                 return Ok(());
             };

@@ -233,7 +233,7 @@ impl World {
         let Some(Ok(epoch)) = node
             .replica
             .as_ref()
-            .map(|r| r.admit_produce(node.now_with_lease(now), acks, None))
+            .map(|r| r.admit_produce(&node.grants.at(now), acks, None))
         else {
             return Ok(());
         };
@@ -264,7 +264,7 @@ impl World {
         let Some(replica) = &node.replica else {
             return Ok(());
         };
-        let at = node.now_with_lease(self.now);
+        let at = &node.grants.at(self.now);
         if replica.admit_follower_read(at, None).is_ok() && self.controller.is_fenced(node.id) {
             return Err(format!(
                 "StaleRead: {} serves reads after its session has expired",
@@ -282,7 +282,7 @@ impl World {
         let waiters = std::mem::take(&mut self.nodes[i].waiters);
         for (wait, value) in waiters {
             let node = &mut self.nodes[i];
-            let at = node.now_with_lease(now);
+            let at = &node.grants.at(now);
             let Some(replica) = &node.replica else {
                 continue;
             };

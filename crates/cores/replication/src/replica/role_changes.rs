@@ -8,6 +8,7 @@ use crate::event::FollowerFetch;
 use crate::follower::{Follower, mixes_leaders};
 use crate::invariants;
 use crate::leader::Leader;
+use crate::lease::TimeWithLease;
 use crate::metadata::{BrokerState, PartitionState};
 use crate::replica_core::{ReplicaCore, StepContext};
 use crate::role::Role;
@@ -47,6 +48,20 @@ impl ReplicaCore {
         self.partition.may_be_only_copy && other.is_some_and(|leader| mixes_leaders(self, leader))
     }
 
+    /// Rule L2: notes until when former leaders may answer, before the next partition record is applied.
+    fn await_predecessors(&mut self, at: &TimeWithLease, next: &PartitionState) {
+        let PartitionState {
+            leader, leader_epoch, ..
+        } = self.partition;
+        let is_other = leader.is_some_and(|leader| leader != self.config.broker);
+        let is_deposed = is_other && leader != next.leader && leader_epoch != self.released_epoch;
+        // The leaders of skipped epochs are unknown. This includes the first record after a start.
+        let has_skipped = next.leader_epoch.get() - leader_epoch.get() > 1;
+        if (is_deposed || has_skipped) && self.rules.wait_for_predecessors {
+            self.predecessors_end = at.now + at.lease.predecessor_wait();
+        }
+    }
+
     /// Updates whether the log is an incomplete copy, and of which leader, before the next partition record is applied.
     fn update_copy_state(&mut self, next: &PartitionState) {
         let me = self.config.broker;
@@ -78,6 +93,7 @@ impl Replica {
         if partition.partition_epoch > old.0 && partition.leader_epoch >= old.1 {
             debug_assert!(invariants::record_is_sound(&partition), "{partition:?}");
             let was_paused = self.core.pauses_copy();
+            self.core.await_predecessors(cx.at, &partition);
             self.core.update_copy_state(&partition);
             self.core.partition = partition;
             if self.core.pauses_copy() && !was_paused {

@@ -184,7 +184,7 @@ fn delete_records_waits_for_the_lowest_log_start() {
 #[test]
 fn tombstones_are_dropped_only_while_every_replica_is_in_sync() {
     let mut bench = Bench::new(ToyLog::of(&[(1, 4)]));
-    let may_drop = |bench: &Bench| bench.replica.may_drop_tombstones(bench.at);
+    let may_drop = |bench: &Bench| bench.replica.may_drop_tombstones(&bench.at);
     assert!(!may_drop(&bench), "there is no metadata yet");
     bench.follow(B2, 2);
     assert!(may_drop(&bench));

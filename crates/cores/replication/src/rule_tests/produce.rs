@@ -19,11 +19,11 @@ fn a_partition_with_one_replica_needs_no_special_case() {
     assert_eq!(
         bench
             .replica
-            .admit_produce(bench.at, Acks::All, Some(LeaderEpoch(1))),
+            .admit_produce(&bench.at, Acks::All, Some(LeaderEpoch(1))),
         Ok(LeaderEpoch(1))
     );
     assert_eq!(bench.append(1, 3), []);
-    let state = |bench: &Bench, acks| bench.replica.acks_state(bench.at, &wait(acks, 2));
+    let state = |bench: &Bench, acks| bench.replica.acks_state(&bench.at, &wait(acks, 2));
     assert_eq!(state(&bench, Acks::All), AcksState::Pending);
     assert_eq!(state(&bench, Acks::Leader), AcksState::Pending);
     assert_eq!(state(&bench, Acks::None), AcksState::Done);
@@ -43,7 +43,7 @@ fn admission_checks_epoch_leadership_lease_and_min_isr() {
     let admit = |bench: &Bench, acks, epoch: Option<i32>| {
         bench
             .replica
-            .admit_produce(bench.at, acks, epoch.map(LeaderEpoch))
+            .admit_produce(&bench.at, acks, epoch.map(LeaderEpoch))
             .err()
     };
     assert_eq!(
@@ -103,7 +103,7 @@ fn an_isr_that_shrinks_after_the_append_fails_the_acknowledgement() {
     assert_eq!(bench.hw(), 1);
     bench.apply(|p| p.isr = vec![ME]);
     assert_eq!(
-        bench.replica.acks_state(bench.at, &wait(Acks::All, 0)),
+        bench.replica.acks_state(&bench.at, &wait(Acks::All, 0)),
         AcksState::Failed(ErrorCode::NotEnoughReplicasAfterAppend)
     );
 }
@@ -119,7 +119,7 @@ fn the_lease_fences_acks_reads_and_the_high_watermark() {
     bench.fetch(B2, 1, 1, 1, 1);
     assert_eq!(bench.hw(), 0);
     assert!(bench.replica.waits_for_lease());
-    let at = bench.at;
+    let at = &bench.at.clone();
     for acks in [Acks::Leader, Acks::All] {
         assert_eq!(
             bench.replica.acks_state(at, &wait(acks, 0)),
@@ -144,14 +144,11 @@ fn a_restore_point_stops_the_high_watermark_but_nothing_else() {
     bench.lead(1, &[ME, B2]);
     bench.append(1, 1);
     bench.flush();
-    bench
-        .at
-        .lease
-        .pause_high_watermarks(bench.at.now + Duration::from_millis(100));
+    bench.at.lease.pause_end = bench.at.now + Duration::from_millis(100);
     let effects = bench.fetch(B2, 1, 1, 1, 1);
     assert_eq!(refusal(&effects), None);
     assert_eq!(bench.replica.restore_point_end(), Some((LeaderEpoch(1), 0)));
-    let at = bench.at;
+    let at = &bench.at.clone();
     assert!(bench.replica.admit_produce(at, Acks::All, None).is_ok());
     assert!(bench.replica.admit_fetch(at, None).is_ok());
     assert_eq!(
@@ -159,7 +156,7 @@ fn a_restore_point_stops_the_high_watermark_but_nothing_else() {
         AcksState::Pending
     );
     assert!(bench.replica.waits_for_lease());
-    assert!(bench.at.lease.resume_high_watermarks(at.now));
+    bench.at.lease.pause_end = Mono(0);
     assert_eq!(
         bench.step(Event::Tick),
         [Effect::HighWatermarkAdvanced { high_watermark: 1 }]
@@ -180,7 +177,7 @@ fn a_restore_point_has_what_former_leaders_have_shown() {
 fn latest_is_unavailable_until_the_epoch_start_is_committed_kip_207() {
     let mut bench = Bench::new(ToyLog::of(&[(1, 4)]));
     bench.lead(2, &[ME, B2]);
-    let at = bench.at;
+    let at = &bench.at.clone();
     assert_eq!(
         bench.replica.latest_offset(at, None),
         Err(ErrorCode::OffsetNotAvailable)
@@ -202,11 +199,11 @@ fn followers_serve_consumers_below_their_own_high_watermark() {
         log_start: 0,
         body: ReplyBody::Empty,
     }));
-    let at = bench.at;
+    let at = &bench.at.clone();
     let read = |bench: &Bench, epoch| {
         bench
             .replica
-            .admit_follower_read(bench.at, Some(LeaderEpoch(epoch)))
+            .admit_follower_read(&bench.at, Some(LeaderEpoch(epoch)))
     };
     assert_eq!(read(&bench, 2).map(|bounds| bounds.high_watermark), Ok(3));
     assert_eq!(read(&bench, 1), Err(ErrorCode::FencedLeaderEpoch));
@@ -214,7 +211,7 @@ fn followers_serve_consumers_below_their_own_high_watermark() {
         bench.replica.admit_fetch(at, None),
         Err(ErrorCode::NotLeaderOrFollower)
     );
-    bench.at.lease.revoked();
+    bench.at.lease = Lease::default();
     assert_eq!(read(&bench, 2), Err(ErrorCode::NotLeaderOrFollower));
 }
 

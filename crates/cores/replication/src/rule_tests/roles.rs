@@ -12,7 +12,7 @@ fn e3_a_leader_persists_its_epoch_start_before_it_serves() {
     let epoch = LeaderEpoch(3);
     assert_eq!(effects, [Effect::AssignEpochStart { epoch, offset: 4 }]);
     assert_eq!(bench.replica.role(), RoleKind::LeaderPreparing);
-    let refused = bench.replica.admit_produce(bench.at, Acks::Leader, None);
+    let refused = bench.replica.admit_produce(&bench.at, Acks::Leader, None);
     assert_eq!(refused, Err(ErrorCode::NotLeaderOrFollower));
     bench.log.assign_epoch(epoch, 4);
     assert_eq!(
@@ -26,7 +26,7 @@ fn e3_a_leader_persists_its_epoch_start_before_it_serves() {
         [Effect::LeaderReady { epoch }]
     );
     assert_eq!(
-        bench.replica.admit_produce(bench.at, Acks::Leader, None),
+        bench.replica.admit_produce(&bench.at, Acks::Leader, None),
         Ok(epoch)
     );
 }
@@ -119,11 +119,11 @@ fn e4_waiting_requests_fail_even_if_the_same_broker_leads_again() {
         leader_epoch: LeaderEpoch(1),
         last_offset: 0,
     };
-    assert_eq!(bench.replica.acks_state(bench.at, &wait), AcksState::Pending);
+    assert_eq!(bench.replica.acks_state(&bench.at, &wait), AcksState::Pending);
     let effects = bench.apply(|p| p.leader_epoch = LeaderEpoch(3));
     assert_eq!(effects.first(), Some(&Effect::FailWaiters));
     assert_eq!(
-        bench.replica.acks_state(bench.at, &wait),
+        bench.replica.acks_state(&bench.at, &wait),
         AcksState::Failed(OUTCOME_UNKNOWN)
     );
 }
@@ -206,7 +206,7 @@ fn a_replica_without_a_leader_serves_nothing() {
         p.leader_epoch = LeaderEpoch(2);
     });
     assert_eq!(bench.replica.role(), RoleKind::Idle);
-    let at = bench.at;
+    let at = &bench.at.clone();
     assert_eq!(
         bench.replica.admit_fetch(at, None),
         Err(ErrorCode::NotLeaderOrFollower)
@@ -256,9 +256,9 @@ fn deleted_unassigned_closed_and_failed_replicas_stay_stopped() {
             leader_epoch: LeaderEpoch(1),
             last_offset: 0,
         };
-        assert_eq!(bench.replica.acks_state(bench.at, &wait), AcksState::Pending);
+        assert_eq!(bench.replica.acks_state(&bench.at, &wait), AcksState::Pending);
         assert_eq!(bench.step(event), [Effect::FailWaiters, effect]);
-        let answer = bench.replica.acks_state(bench.at, &wait);
+        let answer = bench.replica.acks_state(&bench.at, &wait);
         assert_eq!(
             answer,
             AcksState::Failed(OUTCOME_UNKNOWN),
@@ -266,7 +266,7 @@ fn deleted_unassigned_closed_and_failed_replicas_stay_stopped() {
         );
         bench.apply(|p| p.leader_epoch = LeaderEpoch(2));
         assert_eq!(
-            bench.replica.admit_produce(bench.at, Acks::None, None),
+            bench.replica.admit_produce(&bench.at, Acks::None, None),
             Err(error)
         );
     }

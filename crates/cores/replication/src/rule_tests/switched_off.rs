@@ -68,7 +68,7 @@ fn stop_truncation_below_hw() {
 fn min_isr_before_append() {
     let mut bench = without("min_isr_before_append", &[]);
     bench.lead(1, &[ME]);
-    let admitted = bench.replica.admit_produce(bench.at, Acks::All, None);
+    let admitted = bench.replica.admit_produce(&bench.at, Acks::All, None);
     assert_eq!(
         admitted,
         Ok(LeaderEpoch(1)),
@@ -87,7 +87,7 @@ fn min_isr_after_append() {
         leader_epoch: LeaderEpoch(2),
         last_offset: 0,
     };
-    assert_eq!(bench.replica.acks_state(bench.at, &wait), AcksState::Done);
+    assert_eq!(bench.replica.acks_state(&bench.at, &wait), AcksState::Done);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn tombstones_wait_for_replicas() {
     let mut bench = without("tombstones_wait_for_replicas", &[(1, 4)]);
     bench.lead(2, &[ME, B2]);
     assert!(
-        bench.replica.may_drop_tombstones(bench.at),
+        bench.replica.may_drop_tombstones(&bench.at),
         "B3 may lack a tombstone"
     );
 }

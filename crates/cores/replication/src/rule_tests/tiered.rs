@@ -201,7 +201,7 @@ fn an_unclean_leader_serves_nothing_before_it_has_restarted_at_the_remote_end() 
         bench.log.assign_epoch(epoch, 7);
         bench.step(Event::EpochStartPersisted { epoch });
         bench.step(Event::RecoveryDone { epoch });
-        assert_eq!(bench.replica.latest_offset(bench.at, None), Ok(7));
+        assert_eq!(bench.replica.latest_offset(&bench.at, None), Ok(7));
         for end in [4, 7] {
             assert_eq!(
                 refusal(&bench.fetch(B2, 5, 1, end, end)),

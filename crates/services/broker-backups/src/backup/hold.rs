@@ -130,7 +130,7 @@ impl Backup {
         // Acknowledgements wait for this.
         join(spawn_blocking(move || {
             loop {
-                let at = broker.context().now_with_lease();
+                let at = &broker.context().now_with_lease();
                 let due = broker.context().tick_queue().take_due(at, TICKS_PER_TURN);
                 if due.is_empty() {
                     return;

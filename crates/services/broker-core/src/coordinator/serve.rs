@@ -102,7 +102,10 @@ impl<C: Core> CoordinatorTask<C> {
                 Some(outcome) = acks.recv() => self.take_outcome(outcome),
                 Some(event) = self.events.recv() => self.coordinator.event(self.host.now(), event),
                 command = commands.recv() => match command {
-                    Some(command) => self.take_command(command),
+                    Some(command) => {
+                        self.host.partition.lease().await_grant().await;
+                        self.take_command(command);
+                    }
                     None => break,
                 },
                 () = sleep.wait_until(wake_at), if due.is_some() => {}

@@ -46,16 +46,16 @@ pub(super) async fn serve(
         let due = stream.next_deadline();
         tokio::select! {
             biased;
-            Some(correlation) = woken.recv() => stream.try_answer(correlation, false),
+            Some(correlation) = woken.recv() => stream.with_grant().await.try_answer(correlation, false),
             request = requests.next() => match request {
-                Some(Ok(request)) => stream.handle_request(request),
+                Some(Ok(request)) => stream.with_grant().await.handle_request(request),
                 Some(Err(error)) => {
                     warn!(%error, "a fetch stream broke");
                     return;
                 }
                 None => return,
             },
-            () = sleep.wait_until(due) => stream.expire(),
+            () = sleep.wait_until(due) => stream.with_grant().await.expire(),
         }
     }
 }
@@ -79,6 +79,11 @@ struct FetchStream {
 }
 
 impl FetchStream {
+    async fn with_grant(&mut self) -> &mut Self {
+        self.context.broker.lease().await_grant().await;
+        self
+    }
+
     fn handle_request(&mut self, request: SplicedMessage<FetchRequestHead>) {
         match request.head.request {
             Some(Request::Query(query)) => {

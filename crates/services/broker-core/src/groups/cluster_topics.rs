@@ -31,7 +31,7 @@ impl ClusterTopics {
     /// Applies a metadata change, and returns the names of topics that were created, deleted or changed. Pass every
     /// change, in order.
     pub(super) fn apply(&mut self, change: &MetadataChange) -> Vec<String> {
-        let MetadataChange { image, delta } = change;
+        let MetadataChange { image, delta, .. } = change;
         let mut changed = Vec::new();
         for removed in &delta.removed_topics {
             self.topics.remove(&removed.name);

@@ -34,7 +34,7 @@ impl Partition {
         };
         let mut inner = self.inner.lock();
         self.step_locked(&mut inner, Event::LogAdvanced);
-        inner.replica.admit_fetch(self.context.now_with_lease(), None)?;
+        inner.replica.admit_fetch(&self.context.now_with_lease(), None)?;
         if start.map_err(|error| error.code())? < offset {
             // Another leader's records have replaced the end of this log, so nothing was deleted.
             return Err(ErrorCode::NotLeaderOrFollower);
@@ -49,7 +49,7 @@ impl Partition {
     /// account.
     fn begin_deletion(&self, offset: Offset) -> Result<Offset, ErrorCode> {
         let inner = self.inner.lock();
-        inner.replica.admit_fetch(self.context.now_with_lease(), None)?;
+        inner.replica.admit_fetch(&self.context.now_with_lease(), None)?;
         // As in Kafka (`deleteRecordsOnLeader`), records of a log that is only compacted cannot be deleted by offset.
         let policy = inner.config.cleanup_policy;
         if policy.compact && !policy.delete {

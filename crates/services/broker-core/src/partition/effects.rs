@@ -34,7 +34,7 @@ impl Partition {
         let view = inner.view(&log).with_remote(self.log.remote());
         inner
             .replica
-            .step(self.now_with_lease(), &view, event, &mut effects);
+            .step(&self.now_with_lease(), &view, event, &mut effects);
         let Inner {
             replica,
             followers,

@@ -176,7 +176,7 @@ impl MirrorLog<'_> {
         if !inner.mirror.role().is_mirroring() {
             return Err(ErrorCode::InvalidRequest);
         }
-        let at = self.partition.now_with_lease();
+        let at = &self.partition.now_with_lease();
         inner
             .replica
             .admit_produce(at, Acks::All, Some(self.leader_epoch))

@@ -129,7 +129,7 @@ impl Partition {
         remote: Option<(i64, Offset)>,
     ) -> Result<ListedOffset, ErrorCode> {
         let inner = self.inner.lock();
-        let at = self.now_with_lease();
+        let at = &self.now_with_lease();
         let bounds = inner.replica.admit_fetch(at, lookup.leader_epoch)?;
         let high_watermark = inner.replica.latest_offset(at, lookup.leader_epoch);
         drop(inner);
@@ -148,12 +148,12 @@ impl Partition {
         if inner.mirror.role() != MirrorRole::None {
             let bounds = inner
                 .replica
-                .admit_fetch(self.context.now_with_lease(), current)?;
+                .admit_fetch(&self.context.now_with_lease(), current)?;
             let end_offset = bounds.log_end;
             return Ok(Some(EpochEnd { epoch, end_offset }));
         }
         let local = inner.replica.end_offset_for_epoch(
-            self.context.now_with_lease(),
+            &self.context.now_with_lease(),
             &inner.view(&log),
             current,
             epoch,

@@ -139,7 +139,10 @@ impl Partition {
             leader_epoch,
             last_offset,
         };
-        self.inner.lock().replica.acks_state(self.now_with_lease(), &wait)
+        self.inner
+            .lock()
+            .replica
+            .acks_state(&self.now_with_lease(), &wait)
     }
 
     fn append(
@@ -165,7 +168,7 @@ impl Partition {
         } = batch.options;
         let leader_epoch = inner
             .replica
-            .admit_produce(self.now_with_lease(), acks, leader_epoch)?;
+            .admit_produce(&self.now_with_lease(), acks, leader_epoch)?;
         inner.check_not_deleted().map(|()| leader_epoch)
     }
 

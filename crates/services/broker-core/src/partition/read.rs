@@ -67,7 +67,7 @@ impl Partition {
     /// missed.
     pub fn admit_fetch(&self, reader: Reader, wake: Option<WakeAt<'_>>) -> Result<ReadBounds, ErrorCode> {
         let mut inner = self.inner.lock();
-        let at = self.context.now_with_lease();
+        let at = &self.context.now_with_lease();
         let fetch = match reader.any_replica {
             true => inner.replica.admit_follower_read(at, reader.leader_epoch)?,
             false => inner.replica.admit_fetch(at, reader.leader_epoch)?,

@@ -61,7 +61,7 @@ impl Partition {
 impl RetentionLimits {
     fn of(inner: &Inner, log: &UnifiedLog, context: &BrokerContext) -> Self {
         let config = &inner.config;
-        let leads = inner.replica.admit_fetch(context.now_with_lease(), None).is_ok();
+        let leads = inner.replica.admit_fetch(&context.now_with_lease(), None).is_ok();
         let is_tiered = config.remote_log == RemoteLogMode::Enabled;
         if !leads || !deletes_records(config, inner.mirror.role().is_mirroring()) {
             return RetentionLimits::default();

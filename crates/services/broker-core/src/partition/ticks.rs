@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_replication::{Event, Replica, TimeWithLease};
+use strom_replication::{Event, Replica, RoleKind, TimeWithLease};
 use strom_types::{Mono, TopicIdPartition};
 
 use super::{Inner, Partition};
@@ -23,9 +23,8 @@ impl Ticks {
     /// Call this after each step. Usually it changes nothing: while followers keep up, the deadline only moves
     /// further away, and it is checked when the scheduled tick fires.
     pub(super) fn schedule(&mut self, replica: &Replica, key: TopicIdPartition, queue: &TickQueue) {
-        if replica.waits_for_lease() && !self.awaits_lease {
-            self.awaits_lease = true;
-            queue.await_lease(key);
+        if replica.waits_for_lease() {
+            self.await_lease(key, queue);
         }
         let Some(due) = replica.next_tick().map(|due| due.max(self.last + TICK)) else {
             return;
@@ -36,8 +35,14 @@ impl Ticks {
         }
     }
 
+    pub(super) fn await_lease(&mut self, key: TopicIdPartition, queue: &TickQueue) {
+        if !std::mem::replace(&mut self.awaits_lease, true) {
+            queue.await_lease(key);
+        }
+    }
+
     /// Returns whether the replica has something to do.
-    fn fire(&mut self, replica: &Replica, at: TimeWithLease) -> bool {
+    fn fire(&mut self, replica: &Replica, at: &TimeWithLease) -> bool {
         self.next = self.next.filter(|next| *next > at.now);
         self.awaits_lease = false;
         self.last = at.now;
@@ -51,10 +56,29 @@ impl Partition {
     pub fn tick(&self) {
         let mut inner = self.inner.lock();
         let Inner { replica, ticks, .. } = &mut *inner;
-        if ticks.fire(replica, self.now_with_lease()) {
+        if ticks.fire(replica, &self.now_with_lease()) {
             self.step_locked(&mut inner, Event::Tick);
         } else {
             ticks.schedule(replica, self.key, self.context.tick_queue());
+        }
+        // They may have waited for the lease.
+        self.complete_acks(&mut inner);
+    }
+
+    /// Completes or fails the requests that wait at a leader. Call this periodically while the lease
+    /// [is partial](strom_replication::Lease::is_partial), and once afterwards.
+    pub fn check_lease(&self) {
+        let mut inner = self.inner.lock();
+        if inner.replica.role() != RoleKind::Leader {
+            return;
+        }
+        if inner.replica.high_watermark() < inner.replica.log_position().end {
+            self.step_locked(&mut inner, Event::Tick);
+        }
+        self.complete_acks(&mut inner);
+        let at = self.now_with_lease();
+        if inner.replica.admit_fetch(&at, None).is_err() {
+            inner.wake_fetches();
         }
     }
 }

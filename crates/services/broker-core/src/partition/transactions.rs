@@ -135,7 +135,7 @@ impl Partition {
         let mut inner = self.inner.lock();
         let leader_epoch = inner
             .replica
-            .admit_produce(self.now_with_lease(), Acks::All, leader_epoch)?;
+            .admit_produce(&self.now_with_lease(), Acks::All, leader_epoch)?;
         let known = self.log.local().producer_state(marker.producer_id);
         let known = known.map_err(|error| error.code())?;
         let is_needed = inner.mirror.admit_marker(leader_epoch, marker.token.is_some())?;

@@ -42,7 +42,7 @@ impl Partitions {
     /// Takes replicas out of service that the recovered metadata wrongly lists as in sync. They are reported as
     /// damaged, so another replica leads and these are fetched again.
     pub(super) fn stop_overrated_replicas(&self, change: &MetadataChange) {
-        let MetadataChange { image, delta } = change;
+        let MetadataChange { image, delta, .. } = change;
         for key in delta.overrated_replicas(image, self.config.broker_id) {
             let Some(state) = image.partition(key) else {
                 continue;

@@ -42,7 +42,7 @@ impl CatchUp {
 
 impl Partitions {
     pub(super) fn track_reassignments(&self, change: &MetadataChange) {
-        let MetadataChange { image, delta } = change;
+        let MetadataChange { image, delta, .. } = change;
         let id = self.config.broker_id;
         let mut moving = self.reassignments.0.write();
         for key in &delta.partitions {

@@ -41,12 +41,14 @@ pub fn broker_state(image: &Image, id: BrokerId) -> BrokerState {
             epoch: broker.epoch,
             fenced: broker.fenced,
             shutting_down: broker.in_controlled_shutdown,
+            demoted: broker.demoted,
         },
         None => BrokerState {
             id,
             epoch: BrokerEpoch::NONE,
             fenced: true,
             shutting_down: false,
+            demoted: false,
         },
     }
 }

@@ -16,6 +16,7 @@ pub(super) fn apply_image(partitions: &Partitions, current: &mut Image, image: I
     let delta = Arc::new(Delta::between(current, &image));
     *current = image.clone();
     partitions.apply(&MetadataChange {
+        is_snapshot: false,
         image: Arc::new(image),
         delta,
     });

@@ -49,17 +49,17 @@ pub(super) async fn serve(
             .wait_until(stream.deadlines.first().map(|(due, _)| *due));
         tokio::select! {
             biased;
-            Some(correlation) = woken.recv() => stream.retry(correlation),
+            Some(correlation) = woken.recv() => stream.with_grant().await.retry(correlation),
             Some(fetch) = returned.recv() => stream.take_back(fetch),
             request = requests.next() => match request {
-                Some(Ok(request)) => stream.handle(request.head),
+                Some(Ok(request)) => stream.with_grant().await.handle(request.head),
                 Some(Err(error)) => {
                     warn!(%error, "a gateway's stream for share groups broke");
                     return;
                 }
                 None => return,
             },
-            () = sleep.wait_until(Instant::now() + due) => stream.expire(),
+            () = sleep.wait_until(Instant::now() + due) => stream.with_grant().await.expire(),
         }
     }
 }
@@ -95,6 +95,11 @@ impl Drop for ShareStream {
 impl ShareStream {
     fn context(&self) -> &ShareContext {
         self.groups.context()
+    }
+
+    async fn with_grant(&mut self) -> &mut Self {
+        self.groups.context().broker.lease().await_grant().await;
+        self
     }
 
     fn handle(&mut self, head: ShareRequestHead) {

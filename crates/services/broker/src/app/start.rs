@@ -143,7 +143,7 @@ impl OpenedBroker {
             context: self.context,
             partitions: self.partitions,
             metadata,
-            controller: controller.clone(),
+            controller,
             producer_ids,
             group_metrics: group_metrics.clone(),
             transactions,
@@ -154,7 +154,7 @@ impl OpenedBroker {
         let ends = EndOffsets::new(images.clone(), peers.clone());
         let mirrors = BrokerMirrors::new(broker.clone(), ends.clone(), &environment.metrics);
         let remote_logs = remote_logs(&broker, images.clone())?;
-        let backup = backup(&broker, images, peers, &remote_logs);
+        let backup = backup(&broker, images, peers.clone(), &remote_logs);
         let app = App {
             group_sampler: GroupSampler::new(broker.clone(), ends.clone()),
             certificates: environment.metrics.certificates().clone(),
@@ -164,7 +164,7 @@ impl OpenedBroker {
             remote_logs,
             backup,
             probes: environment.probes,
-            controller,
+            peers,
             control: environment.control,
             watcher,
             changes,

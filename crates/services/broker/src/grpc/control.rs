@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 
 use super::{log_dirs, txn_markers};
 
-/// Time limit for AwaitMetadata.
+/// Time limit for AwaitMetadata and AwaitRelease.
 const AWAIT_METADATA_MAX: Duration = Duration::from_secs(10);
 
 /// Time limit for looking up the timestamps of unread records in one request, so that a slow disk does not delay
@@ -85,6 +85,7 @@ impl Control {
         want: &v1::ListOffsetsPartition,
     ) -> Result<Option<(i64, Offset)>, ErrorCode> {
         let partition = self.partition(want.key.as_ref())?;
+        self.broker.context().lease().await_grant().await;
         let limit = (request.timeout_ms > 0).then(|| Duration::from_millis(request.timeout_ms.into()));
         let lookup = offset_lookup(request, want);
         self.broker
@@ -100,6 +101,7 @@ impl Control {
     ) -> Reply<T> {
         let this = self.clone();
         let _permit = self.permits.acquire().await;
+        self.broker.context().lease().await_grant().await;
         let done = tokio::task::spawn_blocking(move || work(this)).await;
         done.map(Response::new)
             .map_err(|_| Status::internal("the call failed"))
@@ -305,6 +307,23 @@ impl BrokerControl for Control {
             Ok(Ok(_)) => Ok(Response::new(v1::AwaitMetadataReply {})),
             _ => Err(Status::deadline_exceeded(
                 "this broker has not applied the metadata yet",
+            )),
+        }
+    }
+
+    async fn await_release(&self, request: Request<v1::AwaitReleaseRequest>) -> Reply<v1::AwaitReleaseReply> {
+        let wanted = request.into_inner();
+        let is_own =
+            (wanted.broker_id, wanted.broker_epoch) == (self.broker.id().get(), self.broker.epoch().get());
+        if !is_own || wanted.cluster_id != self.broker.metadata().peek().cluster_id() {
+            return Err(Status::failed_precondition("this is another broker"));
+        }
+        let mut released = self.broker.context().lease().released().subscribe();
+        let is_released = released.wait_for(|at| at.get() >= wanted.metadata_offset);
+        match timeout(AWAIT_METADATA_MAX, is_released).await {
+            Ok(Ok(_)) => Ok(Response::new(v1::AwaitReleaseReply {})),
+            _ => Err(Status::deadline_exceeded(
+                "this broker has not released its partitions yet",
             )),
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::CommittedMetadata;
 use strom_grpc_client::{
-    BrokerSession, ControllerClient, HeartbeatAnswer, NoLeaderProof, RefusedConnections, WrongNode,
+    BrokerSession, ControllerClient, HeartbeatAnswer, LongLeases, RefusedConnections, WrongNode,
     connect_error,
 };
 use strom_log::LogDir;
@@ -15,9 +15,9 @@ use strom_proto::v1;
 use strom_tasks::Shutdown;
 use strom_types::{ErrorCode, MetadataOffset, Mono, NodeId};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
+use tonic::{Status, Streaming};
 use tracing::{debug, info, warn};
 
 use crate::error::BrokerError;
@@ -29,6 +29,8 @@ const WAITING_INTERVAL: Duration = Duration::from_millis(100);
 const APPLIED_DELAY: Duration = Duration::from_millis(50);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// More would only queue at a slow controller, and their grants would have ended on arrival.
+const UNANSWERED_MAX: usize = 4;
 
 /// This broker's status on the controllers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -65,6 +67,12 @@ pub(crate) struct Heartbeat {
     pub status: watch::Sender<BrokerStatus>,
 }
 
+fn ticks(period: Duration) -> Interval {
+    let mut ticks = interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    ticks
+}
+
 impl Heartbeat {
     /// Runs until shutdown. Fails when the controllers no longer accept this broker epoch.
     pub(crate) async fn run(self, shutdown: Shutdown) -> Result<(), BrokerError> {
@@ -75,29 +83,55 @@ impl Heartbeat {
     }
 
     async fn run_streams(self) -> BrokerError {
-        let mut no_leader = NoLeaderProof::new(&self.controller.voters());
+        let mut long_leases = LongLeases::default();
         let mut refusals = RefusedConnections::default();
         loop {
             let target = self.controller.target();
-            match self.stream(&target, &mut refusals).await {
+            match self.stream(&target, &mut refusals, &mut long_leases).await {
                 Ok(ended) => return ended,
                 Err(StreamBroken {
                     reason,
                     not_leader_at,
                 }) => {
                     debug!(controller = %target, %reason, "heartbeat stream broke; trying another controller");
-                    no_leader.record(&target, not_leader_at);
+                    long_leases.heartbeat_failed(&self.controller.voters(), &target, not_leader_at);
                 }
             }
-            no_leader.follow(&self.controller.voters());
-            if let Some(since) = no_leader.since()
-                && self.broker.metadata().knows_controllers()
-            {
-                self.broker.context().extend_lease(since);
+            if self.broker.metadata().knows_controllers() {
+                let (lease, clock) = (self.broker.context().lease(), self.broker.clock());
+                lease.update_grants(|grants| long_leases.extend(grants, clock.mono()));
             }
             self.controller.switch_controller(&target, "");
             sleep(RECONNECT_PAUSE).await;
         }
+    }
+
+    async fn open(
+        &self,
+        controller: &str,
+        refusals: &mut RefusedConnections,
+    ) -> Result<
+        (
+            mpsc::Sender<v1::BrokerHeartbeatRequest>,
+            Streaming<v1::BrokerHeartbeatReply>,
+        ),
+        StreamBroken,
+    > {
+        let clock = self.broker.clock();
+        let asked = clock.mono();
+        let mut stub = self.controller.stub_at(controller).map_err(|e| e.to_string())?;
+        let (sender, requests) = mpsc::channel(UNANSWERED_MAX);
+        sender
+            .send(self.heartbeat(controller))
+            .await
+            .map_err(|e| e.to_string())?;
+        let open = timeout(ANSWER_MAX, stub.broker_heartbeat(ReceiverStream::new(requests))).await;
+        let open = open.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
+        let broken = |status: Status| StreamBroken {
+            reason: status.to_string(),
+            not_leader_at: refusals.failed(controller, connect_error(&status), asked, clock.mono()),
+        };
+        Ok((sender, open.map_err(broken)?.into_inner()))
     }
 
     /// Runs a heartbeat stream to one controller. `Err` = the stream broke.
@@ -105,32 +139,20 @@ impl Heartbeat {
         &self,
         controller: &str,
         refusals: &mut RefusedConnections,
+        long_leases: &mut LongLeases,
     ) -> Result<BrokerError, StreamBroken> {
-        let clock = self.broker.clock();
-        let asked = clock.mono();
-        let mut stub = self.controller.stub_at(controller).map_err(|e| e.to_string())?;
-        let (sender, requests) = mpsc::channel(4);
-        sender.send(self.heartbeat()).await.map_err(|e| e.to_string())?;
-        let open = timeout(ANSWER_MAX, stub.broker_heartbeat(ReceiverStream::new(requests))).await;
-        let open = open.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
-        let broken = |status: Status| StreamBroken {
-            reason: status.to_string(),
-            not_leader_at: refusals.failed(controller, connect_error(&status), asked, clock.mono()),
-        };
-        let mut replies = open.map_err(broken)?.into_inner();
-        let mut every = WAITING_INTERVAL;
-        let mut tick = interval(every);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let (mut silent_since, mut unanswered) = (Some(self.broker.clock().mono()), 1_usize);
+        let (sender, mut replies) = self.open(controller, refusals).await?;
+        let mut tick = ticks(WAITING_INTERVAL);
         let (mut applied, mut want_shutdown) = (self.applied.clone(), self.want_shutdown.clone());
         let mut damaged = self.broker.context().damaged_logs().found();
-        let mut unanswered = Some(asked);
         let mut applied_due = None;
         loop {
             let waits = !self.status.borrow().unfenced || *want_shutdown.borrow();
             tokio::select! {
                 biased;
                 reply = replies.message() => {
-                    unanswered = None;
+                    (silent_since, unanswered) = (None, unanswered.saturating_sub(1));
                     let session = match self.answer(controller, reply, refusals)? {
                         HeartbeatAnswer::Counted(session) => session,
                         HeartbeatAnswer::Ended(error) => return Ok(self.ended(error)),
@@ -139,12 +161,11 @@ impl Heartbeat {
                             not_leader_at: leaderless_at,
                         }),
                     };
-                    self.update_session(&session);
-                    let wanted = session.interval(*self.want_shutdown.borrow(), WAITING_INTERVAL);
-                    if wanted != every {
-                        every = wanted;
-                        tick = interval(every);
-                        tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+                    self.update_session(&session, long_leases);
+                    let lease = self.broker.context().now_with_lease().lease;
+                    let wanted = session.interval(&lease, *self.want_shutdown.borrow(), WAITING_INTERVAL);
+                    if wanted != tick.period() {
+                        tick = ticks(wanted);
                     }
                     continue;
                 }
@@ -162,11 +183,17 @@ impl Heartbeat {
                 changed = damaged.changed() => changed.map_err(|e| e.to_string())?,
             }
             let now = self.broker.clock().mono();
-            if now.since(*unanswered.get_or_insert(now)) > ANSWER_MAX {
+            if now.since(*silent_since.get_or_insert(now)) > ANSWER_MAX {
                 return Err("no answer for too long".into());
             }
             applied_due = None;
-            sender.send(self.heartbeat()).await.map_err(|e| e.to_string())?;
+            if unanswered < UNANSWERED_MAX {
+                unanswered += 1;
+                sender
+                    .send(self.heartbeat(controller))
+                    .await
+                    .map_err(|e| e.to_string())?;
+            }
         }
     }
 
@@ -198,7 +225,8 @@ impl Heartbeat {
         Ok(HeartbeatAnswer::new(&reply, wrong_node))
     }
 
-    fn heartbeat(&self) -> v1::BrokerHeartbeatRequest {
+    fn heartbeat(&self, controller: &str) -> v1::BrokerHeartbeatRequest {
+        let links = self.controller.links().report().borrow().clone();
         v1::BrokerHeartbeatRequest {
             broker_id: self.broker.id().get(),
             broker_epoch: self.broker.epoch().get(),
@@ -212,6 +240,8 @@ impl Heartbeat {
             features: Some(SUPPORTED_FEATURES.to_proto()),
             directories: self.directories(),
             cluster_id: self.cluster_id.clone(),
+            is_controller_slow: links.slow_controllers.iter().any(|slow| slow == controller),
+            bad_links: links.bad_brokers,
         }
     }
 
@@ -244,19 +274,14 @@ impl Heartbeat {
         }
     }
 
-    fn update_session(&self, session: &BrokerSession) {
+    fn update_session(&self, session: &BrokerSession, long_leases: &mut LongLeases) {
         self.broker.metadata().set_committed(session.committed);
         self.broker.context().set_committed_metadata(CommittedMetadata {
             as_of: session.sent_at,
             index: session.committed,
         });
-        if session.fenced {
-            self.broker.context().revoke_lease();
-        } else {
-            self.broker
-                .context()
-                .renew_lease(session.sent_at, session.timeout);
-        }
+        let lease = self.broker.context().lease();
+        lease.update_grants(|grants| session.renew(grants, long_leases));
         let status = BrokerStatus {
             unfenced: !session.fenced,
             may_shut_down: session.may_shut_down,

@@ -1,4 +1,4 @@
-//! Health of the broker for the probes: whether it is unfenced, its replicas have caught up since the start, and its
+//! Health of the broker for the probes: whether it has a lease, its replicas have caught up since the start, and its
 //! disks work.
 
 use std::time::Duration;
@@ -97,6 +97,10 @@ pub(crate) async fn report_health(
         let mut next_check = DISK_CHECK_INTERVAL;
         if !status.borrow_and_update().unfenced {
             probes.set_not_ready(component, "fenced by the controllers");
+        } else if !broker.context().now_with_lease().has_contact() {
+            let reason = "no lease: neither the active controller nor a majority of the brokers answers";
+            probes.set_not_ready(component, reason);
+            next_check = SYNC_CHECK_INTERVAL;
         } else if let Some(trouble) = disk_trouble(&broker)
             .or_else(|| store_trouble(&broker))
             .or_else(|| restore_state(&broker))
@@ -110,7 +114,12 @@ pub(crate) async fn report_health(
             next_check = SYNC_CHECK_INTERVAL;
         } else {
             has_caught_up = true;
-            probes.set_ready(component);
+            match broker.metadata().peek().broker(broker.id()) {
+                Some(own) if own.demoted => {
+                    probes.set_degraded(component, "demoted because of slow or broken links")
+                }
+                _ => probes.set_ready(component),
+            }
         }
         tokio::select! {
             () = stop.cancelled() => break,

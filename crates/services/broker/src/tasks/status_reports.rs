@@ -36,6 +36,7 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
         let others = others.filter_map(|(kind, detail)| Some(problem(kind, Path::new(""), detail?)));
         NodeStatus {
             broker_id: Some(broker.id().get()),
+            rack: broker.config().rack.clone().unwrap_or_default(),
             problems: directory_problems(&broker).into_iter().chain(others).collect(),
             ..NodeStatus::default()
         }

@@ -27,7 +27,7 @@ pub(crate) async fn tick(broker: Broker, stop: Shutdown) {
             let due = broker
                 .context()
                 .tick_queue()
-                .take_due(broker.context().now_with_lease(), TICKS_PER_TURN);
+                .take_due(&broker.context().now_with_lease(), TICKS_PER_TURN);
             if due.is_empty() {
                 break;
             }

@@ -3,7 +3,7 @@
 use strom_metadata::{Command, Reply};
 use strom_proto::convert::service_error;
 use strom_proto::v1;
-use strom_types::{BrokerEpoch, BrokerId, ErrorCode, MetadataOffset};
+use strom_types::{BrokerEpoch, BrokerId, ErrorCode, MetadataOffset, Mono};
 use tokio::sync::{mpsc, oneshot};
 use uuid::Uuid;
 
@@ -19,10 +19,9 @@ pub(super) enum Request {
         v1::BrokerHeartbeatRequest,
         oneshot::Sender<v1::BrokerHeartbeatReply>,
     ),
-    Gateway {
-        id: Uuid,
-        connected: bool,
-    },
+    GatewayConnected(Uuid),
+    /// The gateway's grace period begins at this time.
+    GatewayDisconnected(Uuid, Mono),
     Quotas(v1::ShareQuotasRequest, oneshot::Sender<QuotaAnswer>),
     BrokerDied(BrokerId, BrokerEpoch),
     /// Asks whether all brokers in service have applied this index.
@@ -66,8 +65,12 @@ impl ActiveControllerHandle {
         outcome.await.ok()
     }
 
-    pub(crate) async fn gateway(&self, id: Uuid, connected: bool) {
-        self.send(Request::Gateway { id, connected }).await;
+    pub(crate) async fn gateway_connected(&self, id: Uuid) {
+        self.send(Request::GatewayConnected(id)).await;
+    }
+
+    pub(crate) async fn gateway_disconnected(&self, id: Uuid, since: Mono) {
+        self.send(Request::GatewayDisconnected(id, since)).await;
     }
 
     pub(crate) async fn share_quotas(&self, request: v1::ShareQuotasRequest) -> QuotaAnswer {

@@ -1,19 +1,24 @@
 //! RegisterGateway: the metadata contains a gateway while its stream is open, and for a grace period after that.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
-use strom_metadata::{Command, Reply};
+use strom_metadata::{Command, LINKS_LEVEL, Reply};
 use strom_proto::convert::service_error;
 use strom_proto::v1;
 use strom_raft_node::{RaftRole, RaftStatus};
 use strom_tasks::{OnFailure, Shutdown};
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, Mono};
 use tokio::sync::{mpsc, watch};
+use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use uuid::Uuid;
 
 use super::Service;
+
+/// Twice the time between two registrations. Other gateways send clients to a gateway until it is removed.
+const SILENCE_MAX: Duration = Duration::from_secs(4);
 
 type Sender = mpsc::Sender<Result<v1::RegisterGatewayReply, Status>>;
 
@@ -28,17 +33,18 @@ impl Service {
             "gateway registration",
             OnFailure::Log,
             move |stop: Shutdown| async move {
-                let mut connected = None;
+                let (mut connected, mut silent_since) = (None, None);
                 tokio::select! {
                     () = stop.cancelled() => {}
-                    Err(status) = service.serve_gateway(requests, &sender, &mut connected) => {
+                    Err(status) = service.serve_gateway(requests, &sender, &mut connected, &mut silent_since) => {
                         // Sending fails only if the gateway has gone.
                         let _ = sender.send(Err(status)).await;
                     }
                     () = sender.closed() => {}
                 }
                 if let Some(id) = connected {
-                    service.inner.active.gateway(id, false).await;
+                    let since = silent_since.unwrap_or_else(|| service.inner.clock.mono());
+                    service.inner.active.gateway_disconnected(id, since).await;
                 }
                 Ok::<(), Infallible>(())
             },
@@ -53,11 +59,14 @@ impl Service {
         mut requests: Streaming<v1::RegisterGatewayRequest>,
         sender: &Sender,
         connected: &mut Option<Uuid>,
+        silent_since: &mut Option<Mono>,
     ) -> Result<(), Status> {
         let mut status = self.inner.raft.status();
         let term = leading_term(&status).ok_or_else(|| self.not_controller())?;
         loop {
+            let (since, level) = (self.inner.clock.mono(), self.inner.log.image().feature_level());
             tokio::select! {
+                biased;
                 request = requests.message() => {
                     let Some(request) = request? else {
                         return Err(Status::cancelled("the gateway ended the stream"));
@@ -70,6 +79,10 @@ impl Service {
                 ended = leadership_lost(&mut status, term) => {
                     ended?;
                     return Err(self.not_controller());
+                }
+                () = sleep(SILENCE_MAX), if level >= LINKS_LEVEL => {
+                    *silent_since = Some(since);
+                    return Err(Status::deadline_exceeded("the gateway has not repeated its registration"));
                 }
             }
         }
@@ -89,7 +102,7 @@ impl Service {
         match *connected {
             None => {
                 *connected = Some(id);
-                self.inner.active.gateway(id, true).await;
+                self.inner.active.gateway_connected(id).await;
             }
             Some(known) if known == id => {}
             Some(_) => {

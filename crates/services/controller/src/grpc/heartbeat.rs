@@ -3,7 +3,9 @@
 
 use std::convert::Infallible;
 use std::net::IpAddr;
+use std::pin::pin;
 
+use futures::StreamExt;
 use strom_proto::v1;
 use strom_raft_node::{RaftRole, RaftStatus};
 use strom_tasks::{OnFailure, Shutdown};
@@ -53,35 +55,35 @@ impl Service {
 async fn answer(
     inner: &Inner,
     caller: &Caller,
-    mut requests: Streaming<v1::BrokerHeartbeatRequest>,
+    requests: Streaming<v1::BrokerHeartbeatRequest>,
     sender: Sender,
 ) -> Option<(BrokerId, BrokerEpoch)> {
+    let handle = |request: Result<v1::BrokerHeartbeatRequest, Status>| async move {
+        let request = request.inspect_err(|status| debug!(%status, "heartbeat stream broke"))?;
+        let sent_by = (BrokerId(request.broker_id), BrokerEpoch(request.broker_epoch));
+        caller.check_broker(sent_by.0, "BrokerHeartbeat")?;
+        inner.check_cluster(&request.cluster_id)?;
+        Ok((sent_by, inner.active.heartbeat(request).await))
+    };
+    // A confirmation can take longer than the time between two heartbeats.
+    let mut replies = pin!(requests.map(handle).buffered(REPLIES_AHEAD));
     let mut broker = None;
-    loop {
-        match requests.message().await {
-            Ok(Some(request)) => {
-                let sent_by = (BrokerId(request.broker_id), BrokerEpoch(request.broker_epoch));
-                let permission = caller.check_broker(sent_by.0, "BrokerHeartbeat");
-                if let Err(status) = permission.and_then(|()| inner.check_cluster(&request.cluster_id)) {
-                    // Sending fails only if the caller has gone.
-                    let _ = sender.send(Err(status)).await;
-                    return broker;
-                }
-                let reply = inner.active.heartbeat(request).await?;
-                let mut reply = report_no_leader(&inner.raft.status().borrow(), reply);
+    while let Some(outcome) = replies.next().await {
+        let reply = match outcome {
+            Ok((sent_by, reply)) => {
+                let mut reply = report_no_leader(&inner.raft.status().borrow(), reply?);
                 reply.controller_id = Some(inner.node_id.get());
                 broker = (reply.error == 0).then_some(sent_by);
-                if sender.send(Ok(reply)).await.is_err() {
-                    return broker;
-                }
+                Ok(reply)
             }
-            Ok(None) => return broker,
-            Err(status) => {
-                debug!(%status, "heartbeat stream broke");
-                return broker;
-            }
+            Err(status) => Err(status),
+        };
+        let is_last = reply.is_err();
+        if sender.send(reply).await.is_err() || is_last {
+            break;
         }
     }
+    broker
 }
 
 /// Changes NOT_CONTROLLER to CONTROLLER_UNAVAILABLE if this controller knows no leader. When all controllers answer so

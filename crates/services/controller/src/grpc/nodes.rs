@@ -97,11 +97,14 @@ impl Service {
             self.inner.clock.mono(),
             self.inner.restore_points.borrow().clone(),
         );
+        let image = self.inner.log.image();
+        let demoted = image.live_brokers().filter(|broker| broker.demoted);
         let mut nodes = self.nodes.lock();
         let nodes = nodes.of_term(term, now);
         Ok(v1::DescribeNodesReply {
             nodes: nodes.history.describe(now),
             observed_ms: now.ms_since(nodes.began),
+            demoted_brokers: demoted.map(|broker| broker.id.get()).collect(),
             restore_point_obstacle: restore_points.obstacle,
             restore_point_age_ms: restore_points.age.and_then(|age| age.as_millis().try_into().ok()),
         })

@@ -5,19 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::OptionFuture;
-use itertools::Itertools;
+use futures::future::{OptionFuture, join_all};
+use strom_links::GatewayStance;
 use strom_settings::{HostPort, SecurityProtocol};
 use strom_tasks::Shutdown;
 use strom_types::BrokerId;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
+use super::bound_listener::BoundListener;
 use super::connection::Connection;
 use super::listener_security::{AdmittedClient, ListenerSecurity};
 use super::rack_outages::close_connections_after_outages;
@@ -37,29 +40,6 @@ const PORT_RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum delay of a connection whose address exceeds its quota.
 const NEW_CONNECTION_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// A listener with its open bootstrap socket.
-pub(crate) struct BoundListener {
-    pub socket: TcpListener,
-    /// Clients speak HTTP to the schema registry, instead of Kafka's protocol.
-    pub serves_schemas: bool,
-    pub address: Arc<Address>,
-    pub security: Arc<ListenerSecurity>,
-}
-
-impl BoundListener {
-    /// The port and the protocol, if this is the listener of the schema registry.
-    pub(crate) fn schema_registry(&self) -> Option<(u16, SecurityProtocol)> {
-        let port = self.socket.local_addr().ok()?.port();
-        self.serves_schemas.then(|| (port, self.security.protocol()))
-    }
-
-    /// Each one once, although listeners can share it.
-    pub(crate) fn securities(listeners: &[BoundListener]) -> Vec<&ListenerSecurity> {
-        let distinct = listeners.iter().unique_by(|listener| &listener.address.name);
-        distinct.map(|listener| &*listener.security).collect()
-    }
-}
-
 /// Shared by the connections of one port.
 #[derive(Clone)]
 struct Port {
@@ -72,7 +52,7 @@ struct Port {
     rate: AcceptRate,
     /// The broker to which the port belongs. `None` = the bootstrap port.
     broker: Option<BrokerId>,
-    /// Triggered when the gateway stops or the port's broker is removed.
+    /// Triggered when the gateway stops or steps aside, or the port's broker is removed.
     stop: Shutdown,
 }
 
@@ -82,13 +62,12 @@ pub(crate) struct Listeners {
     schema_registry: RestApi,
     counts: ConnectionCounts,
     unauthenticated: UnauthenticatedConnections,
-    shutdown: Shutdown,
     /// How long connections may answer requests in flight after the stop.
     drain_max: Duration,
 }
 
 impl Listeners {
-    pub(crate) fn new(gateway: Arc<GatewayState>, shutdown: Shutdown) -> Self {
+    pub(crate) fn new(gateway: Arc<GatewayState>) -> Self {
         let counts = ConnectionCounts::default();
         gateway.metrics().watch_connections(counts.clone());
         // The other half is for stopping the rest of the process.
@@ -99,19 +78,46 @@ impl Listeners {
             gateway,
             counts,
             unauthenticated: UnauthenticatedConnections::default(),
-            shutdown,
         }
     }
 
-    pub(crate) async fn run(self, listeners: Vec<BoundListener>) {
+    /// All ports are closed while the gateway has stepped aside.
+    pub(crate) async fn run(
+        self,
+        mut listeners: Vec<BoundListener>,
+        mut stance: watch::Receiver<GatewayStance>,
+        shutdown: Shutdown,
+    ) {
         let this = Arc::new(self);
+        let is_aside = |stance: &GatewayStance| *stance == GatewayStance::SteppedAside;
+        loop {
+            let reopened: Vec<_> = listeners.iter().flat_map(BoundListener::reopened).collect();
+            let stop = shutdown.child();
+            let mut served = pin!(this.clone().listen(listeners, stop.clone()));
+            tokio::select! {
+                () = &mut served => return,
+                true = async { stance.wait_for(is_aside).await.is_ok() } => stop.trigger("the gateway steps aside"),
+            }
+            served.await;
+            let returned = async {
+                let _ = stance.wait_for(|stance| !is_aside(stance)).await;
+                join_all(reopened).await
+            };
+            listeners = tokio::select! {
+                () = shutdown.cancelled() => return,
+                listeners = returned => listeners,
+            };
+        }
+    }
+
+    async fn listen(self: Arc<Self>, listeners: Vec<BoundListener>, stop: Shutdown) {
         let mut tasks = JoinSet::new();
         tasks.spawn(close_connections_after_outages(
-            this.gateway.clone(),
-            this.shutdown.clone(),
+            self.gateway.clone(),
+            stop.clone(),
         ));
         for security in BoundListener::securities(&listeners) {
-            tasks.spawn(security.watch(&this.shutdown));
+            tasks.spawn(security.watch(&stop));
         }
         for listener in listeners {
             let BoundListener {
@@ -127,13 +133,13 @@ impl Listeners {
                 security,
                 rate: AcceptRate::default(),
                 broker: None,
-                stop: this.shutdown.clone(),
+                stop: stop.clone(),
             };
             if port.address.broker_ports.is_some() {
                 let bind = socket.local_addr().map(|address| address.ip());
-                tasks.spawn(this.clone().open_broker_ports(bind, port.clone()));
+                tasks.spawn(self.clone().open_broker_ports(bind, port.clone()));
             }
-            tasks.spawn(this.clone().accept(socket, port));
+            tasks.spawn(self.clone().accept(socket, port));
         }
         while let Some(ended) = tasks.join_next().await {
             // A cancelled task is normal: the runtime is shutting down.
@@ -164,7 +170,7 @@ impl Listeners {
                     Ok(socket) => {
                         info!(broker = broker.id.get(), port, "opened a broker's port");
                         taken.remove(&broker.id);
-                        let stop = self.shutdown.child();
+                        let stop = bootstrap.stop.child();
                         open.insert(broker.id, stop.clone());
                         let port = Port {
                             broker: Some(broker.id),
@@ -188,7 +194,7 @@ impl Listeners {
             });
             taken.retain(|id| image.broker(*id).is_some());
             tokio::select! {
-                () = self.shutdown.cancelled() => break,
+                () = bootstrap.stop.cancelled() => break,
                 () = sleep(PORT_RETRY_PAUSE), if !taken.is_empty() => {}
                 Some(_) = tasks.join_next(), if !tasks.is_empty() => {}
                 changed = changes.changed() => if changed.is_err() { break },

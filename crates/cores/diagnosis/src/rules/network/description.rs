@@ -216,7 +216,7 @@ fn advice(cause: &Cause<'_>) -> &'static str {
             "Check the switches, and recent changes of firewall rules and network policies."
         }
         (Scope::Network, true) => {
-            "Check the network and the CPUs for overload. If such round trips are normal, raise strom.network.slow.ms."
+            "Check the network and the CPUs for overload. Strom needs round trips below 400 ms."
         }
     }
 }

@@ -15,10 +15,11 @@ use crate::rules::restarts::RESTART_MS_MAX;
 
 /// A problem that begins this soon after the start of a node may be caused by the start.
 const STARTING_MS: u64 = 5_000;
-/// Such a problem has ended by this uptime. A tunnel stays in use for 30 s after the direct path works again.
+/// Such a problem has ended by this uptime, or by the second one if only a tunnel remains of it.
+const STARTED_MS: u64 = 10_000;
 const SETTLED_MS: u64 = 45_000;
-/// The default of `strom.network.slow.ms`.
-const LATE_MS: u64 = 250;
+/// A ping is late after this time.
+const LATE_MS: u64 = 400;
 
 /// A process with a broker and a controller counts as a broker.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,9 +100,10 @@ impl<'a> BadLink<'a> {
 
     /// Reports lag, and a link counts as bad for some time after its peer has returned.
     fn may_be_restart(&self) -> bool {
-        let is_of_start = |ms: u64| ms < SETTLED_MS && self.lasted_ms.saturating_add(STARTING_MS) > ms;
+        let has_recovered = self.problem.round_trip_ms.is_some_and(|ms| ms < LATE_MS);
+        let end_ms = if has_recovered { SETTLED_MS } else { STARTED_MS };
+        let is_of_start = |ms: u64| ms < end_ms && self.lasted_ms.saturating_add(STARTING_MS) > ms;
         let is_of_controller = || {
-            let has_recovered = self.problem.round_trip_ms.is_some_and(|ms| ms < LATE_MS);
             let is_down_or_back = self.problem.state() == LinkState::Silent || has_recovered;
             self.to.is_silent || is_down_or_back && self.lasted_ms < RESTART_MS_MAX
         };

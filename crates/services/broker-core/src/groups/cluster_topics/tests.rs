@@ -25,6 +25,7 @@ impl Metadata {
         let index = MetadataOffset(self.image.index.get() + 1);
         let delta = self.image.apply(index, &batch).unwrap();
         self.known.apply(&MetadataChange {
+            is_snapshot: false,
             image: Arc::new(self.image.clone()),
             delta: Arc::new(delta),
         })

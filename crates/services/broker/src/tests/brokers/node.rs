@@ -295,6 +295,7 @@ impl Node {
         };
         let index = newest.index;
         self.partitions.apply(&MetadataChange {
+            is_snapshot: false,
             image: Arc::new(newest),
             delta,
         });
@@ -320,7 +321,7 @@ impl Node {
         let due = self
             .context
             .tick_queue()
-            .take_due(self.context.now_with_lease(), usize::MAX);
+            .take_due(&self.context.now_with_lease(), usize::MAX);
         for partition in due.into_iter().filter_map(|key| self.partitions.get(key)) {
             partition.tick();
         }

@@ -235,6 +235,7 @@ impl Node {
             let index = MetadataOffset(image.index.get() + 1);
             let delta = image.apply(index, &batch).unwrap();
             MetadataChange {
+                is_snapshot: false,
                 image: Arc::new(image.clone()),
                 delta: Arc::new(delta),
             }

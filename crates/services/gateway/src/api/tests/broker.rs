@@ -256,6 +256,13 @@ impl BrokerControl for FakeBroker {
         Ok(Response::new(v1::AwaitMetadataReply {}))
     }
 
+    async fn await_release(
+        &self,
+        _: Request<v1::AwaitReleaseRequest>,
+    ) -> Result<Response<v1::AwaitReleaseReply>, Status> {
+        Err(Status::unimplemented("only brokers call it"))
+    }
+
     async fn init_producer_id(
         &self,
         _: Request<v1::InitProducerIdRequest>,

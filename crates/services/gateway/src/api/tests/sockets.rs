@@ -65,8 +65,9 @@ pub(super) fn listen_on(cluster: &Cluster, socket: TcpListener) -> (u16, Shutdow
 }
 
 fn serve(cluster: &Cluster, listeners: Vec<(TcpListener, ListenerSecurity)>) -> (Vec<u16>, Shutdown) {
+    let stance = tokio::sync::watch::Sender::new(strom_links::GatewayStance::Serving).subscribe();
     let shutdown = Shutdown::new();
-    let serving = Listeners::new(cluster.gateway.clone(), shutdown.clone());
+    let serving = Listeners::new(cluster.gateway.clone());
     let (mut ports, mut served) = (Vec::new(), Vec::new());
     for (socket, security) in listeners {
         let port = socket.local_addr().unwrap().port();
@@ -87,7 +88,7 @@ fn serve(cluster: &Cluster, listeners: Vec<(TcpListener, ListenerSecurity)>) -> 
             security: Arc::new(security),
         });
     }
-    tokio::spawn(serving.run(served));
+    tokio::spawn(serving.run(served, stance, shutdown.clone()));
     (ports, shutdown)
 }
 

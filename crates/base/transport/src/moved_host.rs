@@ -1,18 +1,13 @@
-//! Breaks a connection when its host name has moved to another server.
+//! Notices when the host name of a connection has moved to another server.
 //!
 //! DNS can return the old address of a restarted node, which another node may have by then. A connection to that node
 //! stays healthy, so without this check the right node would never be reached.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use strom_settings::HostPort;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -21,32 +16,18 @@ use tracing::warn;
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(5 * 60);
 
-/// A socket whose read fails once its host name has moved.
-pub(crate) struct ResolvedSocket<S> {
-    socket: S,
-    moved: BoxFuture<'static, io::Error>,
-}
-
-impl<S> ResolvedSocket<S> {
-    /// `socket` is connected to `peer`, to which `name` has resolved.
-    pub(crate) fn new(socket: S, name: HostPort, peer: IpAddr, connect_timeout: Duration) -> Self {
-        let moved = async move {
-            let check = || async {
-                let addresses = lookup_host((name.host.as_str(), name.port)).await.ok()?;
-                find_new_address(addresses.collect(), peer, connect_timeout).await
-            };
-            let address = until_moved(check).await;
-            warn!(%name, old = %peer, new = %address, "the host name has a new address; reconnecting");
-            io::Error::new(
-                io::ErrorKind::ConnectionAborted,
-                format!("{name} has moved to {address}"),
-            )
-        };
-        ResolvedSocket {
-            socket,
-            moved: moved.fuse().boxed(),
-        }
-    }
+/// Returns when `name` no longer leads to `peer`, to which it has resolved.
+pub(crate) async fn host_moved(name: HostPort, peer: IpAddr, connect_timeout: Duration) -> io::Error {
+    let check = || async {
+        let addresses = lookup_host((name.host.as_str(), name.port)).await.ok()?;
+        find_new_address(addresses.collect(), peer, connect_timeout).await
+    };
+    let address = until_moved(check).await;
+    warn!(%name, old = %peer, new = %address, "the host name has a new address; reconnecting");
+    io::Error::new(
+        io::ErrorKind::ConnectionAborted,
+        format!("{name} has moved to {address}"),
+    )
 }
 
 async fn until_moved<F: Future<Output = Option<IpAddr>>>(check: impl Fn() -> F) -> IpAddr {
@@ -79,45 +60,6 @@ async fn find_new_address(
     None
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for ResolvedSocket<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        match Pin::new(&mut self.socket).poll_read(cx, buffer) {
-            Poll::Pending => self.moved.poll_unpin(cx).map(Err),
-            ready @ Poll::Ready(_) => ready,
-        }
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for ResolvedSocket<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write(cx, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write_vectored(cx, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.socket.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_shutdown(cx)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
@@ -128,6 +70,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::breakable_socket::BreakableSocket;
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
     const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
@@ -175,7 +118,7 @@ mod tests {
         let (_listener, address) = server().await;
         let (socket, mut wrong_server) = duplex(1);
         let name = address.to_string().parse().unwrap();
-        let mut socket = ResolvedSocket::new(socket, name, ELSEWHERE, TIMEOUT);
+        let mut socket = BreakableSocket::new(socket, host_moved(name, ELSEWHERE, TIMEOUT));
         socket.write_u8(1).await.unwrap();
         assert_eq!(wrong_server.read_u8().await.unwrap(), 1);
         wrong_server.write_u8(2).await.unwrap();

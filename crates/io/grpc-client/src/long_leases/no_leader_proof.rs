@@ -13,34 +13,28 @@ use strom_types::Mono;
 /// must have become the leader after that time, and a new leader gives every broker a full session. So a broker that
 /// cannot reach the controllers stops serving when its lease ends, but a broker whose controllers have lost their
 /// majority continues.
-#[derive(Debug)]
-pub struct NoLeaderProof {
+#[derive(Debug, Default)]
+pub(super) struct NoLeaderProof {
     not_leading_at: BTreeMap<String, Option<Mono>>,
 }
 
 impl NoLeaderProof {
-    pub fn new(endpoints: &[String]) -> Self {
-        NoLeaderProof {
-            not_leading_at: endpoints.iter().map(|e| (e.clone(), None)).collect(),
-        }
-    }
-
     /// Sets the endpoints of the controllers that may lead.
-    pub fn follow(&mut self, endpoints: &[String]) {
+    pub(super) fn follow(&mut self, endpoints: &[String]) {
         let known = std::mem::take(&mut self.not_leading_at);
         let seen = |endpoint: &String| (endpoint.clone(), known.get(endpoint).copied().flatten());
         self.not_leading_at = endpoints.iter().map(seen).collect();
     }
 
     /// Records when a controller provably did not lead. `None` = it may lead.
-    pub fn record(&mut self, endpoint: &str, at: Option<Mono>) {
+    pub(super) fn record(&mut self, endpoint: &str, at: Option<Mono>) {
         if let Some(not_leading_at) = self.not_leading_at.get_mut(endpoint) {
             *not_leading_at = at;
         }
     }
 
     /// No controller led at this time, so any later leader was elected after it.
-    pub fn since(&self) -> Option<Mono> {
+    pub(super) fn since(&self) -> Option<Mono> {
         let all: Option<Vec<Mono>> = self.not_leading_at.values().copied().collect();
         all?.into_iter().min()
     }
@@ -53,7 +47,8 @@ mod tests {
     #[test]
     fn every_controller_needs_a_proof_and_the_earliest_time_counts() {
         let endpoints = ["a:1".to_owned(), "b:1".to_owned(), "c:1".to_owned()];
-        let mut no_leader = NoLeaderProof::new(&endpoints);
+        let mut no_leader = NoLeaderProof::default();
+        no_leader.follow(&endpoints);
         no_leader.record("a:1", Some(Mono(30)));
         no_leader.record("b:1", Some(Mono(10)));
         no_leader.record("unknown:1", Some(Mono(20)));
@@ -62,14 +57,15 @@ mod tests {
         assert_eq!(no_leader.since(), Some(Mono(10)));
         no_leader.record("b:1", None);
         assert_eq!(no_leader.since(), None, "b may lead again");
-        assert_eq!(NoLeaderProof::new(&[]).since(), None);
+        assert_eq!(NoLeaderProof::default().since(), None);
     }
 
     #[test]
     fn an_added_controller_needs_a_proof_too() {
         let endpoints =
             |names: &[&str]| -> Vec<String> { names.iter().map(|name| (*name).to_owned()).collect() };
-        let mut no_leader = NoLeaderProof::new(&endpoints(&["a:1", "b:1"]));
+        let mut no_leader = NoLeaderProof::default();
+        no_leader.follow(&endpoints(&["a:1", "b:1"]));
         no_leader.record("a:1", Some(Mono(10)));
         no_leader.record("b:1", Some(Mono(20)));
         no_leader.follow(&endpoints(&["b:1", "c:1"]));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use strom_transport::Endpoint;
 use strom_types::Mono;
 
-use crate::WrongNode;
+use super::WrongNode;
 
 /// Twice the time for which the DNS of Kubernetes caches an address.
 const STALE_NAME_MAX: Duration = Duration::from_secs(60);

@@ -1,0 +1,275 @@
+//! Decides from the brokers' reports about their links which brokers are demoted, and when the active controller
+//! should hand over.
+
+#[cfg(test)]
+mod tests;
+
+use std::cell::LazyCell;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use strom_proto::v1;
+use strom_types::{BrokerEpoch, BrokerId, Mono};
+
+use crate::bulk_change::DemotionCause;
+use crate::commands::Demotion;
+use crate::image::{BrokerImage, Image};
+
+/// A demotion that follows another one within this many [`DemotionTimes::duration`]s lasts twice as long.
+const RELAPSE_DURATIONS: u32 = 60;
+const DURATIONS_MAX: u32 = 6;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DemotionTimes {
+    /// Reports by and about a broker count once it has been unfenced for this long. Until then, they may describe its
+    /// outage.
+    pub settle: Duration,
+    /// A broker is demoted when the reports have blamed it for this long. By then, all brokers have noticed the fault.
+    pub confirm: Duration,
+    /// How long the first demotion lasts after the last report that blames the broker.
+    pub duration: Duration,
+}
+
+impl Default for DemotionTimes {
+    fn default() -> Self {
+        DemotionTimes {
+            settle: Duration::from_secs(4),
+            confirm: Duration::from_secs(1),
+            duration: Duration::from_secs(10),
+        }
+    }
+}
+
+/// What the controller knows about one registration.
+struct BrokerLinks {
+    epoch: BrokerEpoch,
+    counts_from: Mono,
+    bad_links: Vec<v1::BadLink>,
+    is_controller_slow: bool,
+    blamed_since: Option<Mono>,
+    /// The last time at which it was blamed or fenced.
+    troubled_at: Mono,
+    /// When its last demotion ended, and the number of durations that the current or last one lasts.
+    restored_at: Option<Mono>,
+    durations: u32,
+}
+
+impl BrokerLinks {
+    fn new(epoch: BrokerEpoch, counts_from: Mono) -> Self {
+        BrokerLinks {
+            epoch,
+            counts_from,
+            bad_links: Vec::new(),
+            is_controller_slow: false,
+            blamed_since: None,
+            troubled_at: counts_from,
+            restored_at: None,
+            durations: 1,
+        }
+    }
+}
+
+/// A broker's report that its link to another one is bad.
+#[derive(Clone, Copy)]
+struct Complaint {
+    by: BrokerId,
+    about: BrokerId,
+    is_silent: bool,
+}
+
+/// The reports are not replicated. A new active controller gets them with the next heartbeats.
+pub(super) struct Demotions {
+    times: DemotionTimes,
+    brokers: BTreeMap<BrokerId, BrokerLinks>,
+    next_check: Mono,
+    next_handover: Mono,
+}
+
+impl Demotions {
+    pub(super) fn new(times: DemotionTimes, image: &Image, now: Mono) -> Self {
+        let links = |broker: &BrokerImage| (broker.id, BrokerLinks::new(broker.epoch, now));
+        Demotions {
+            times,
+            brokers: image.live_brokers().map(|broker| links(broker)).collect(),
+            next_check: now,
+            next_handover: now + times.duration,
+        }
+    }
+
+    /// Records a heartbeat of a registered broker.
+    pub(super) fn report(&mut self, heartbeat: &v1::BrokerHeartbeatRequest, brokers_max: usize) {
+        if let Some(links) = self.brokers.get_mut(&BrokerId(heartbeat.broker_id)) {
+            links.bad_links = heartbeat.bad_links.iter().take(brokers_max).copied().collect();
+            links.is_controller_slow = heartbeat.is_controller_slow;
+        }
+    }
+
+    /// Whether most brokers reach another controller faster than this one. True at most once in the longest duration.
+    pub(super) fn take_handover(&mut self, image: &Image, now: Mono) -> bool {
+        if now < self.next_handover {
+            return false;
+        }
+        let is_slow = |id| {
+            self.brokers
+                .get(&id)
+                .is_some_and(|links| links.is_controller_slow)
+        };
+        let slow = image.live_brokers().filter(|broker| is_slow(broker.id)).count();
+        let is_due = slow * 2 > image.live_brokers().count();
+        let durations = if is_due { DURATIONS_MAX } else { 0 };
+        self.next_handover = now + self.times.confirm + self.times.duration * durations;
+        is_due
+    }
+
+    /// Returns the demotions that end now, then those that begin.
+    pub(super) fn take_due(&mut self, image: &Image, now: Mono) -> Vec<Demotion> {
+        if now < self.next_check {
+            return Vec::new();
+        }
+        self.next_check = now + self.times.confirm / 10;
+        self.follow(image, now);
+        let complaints = self.complaints(now);
+        let blamed = blame(image, complaints.clone());
+        let live = image.live_brokers().count();
+        let limit = live.div_ceil(3).min(live.saturating_sub(1));
+        // If more are blamed, the fault is in the network, and other leaders would not help.
+        let helps = blamed.len() <= limit;
+        let (mut begun, mut kept, mut over) = (Vec::new(), Vec::new(), Vec::new());
+        for broker in image.live_brokers() {
+            let Some(links) = self.brokers.get_mut(&broker.id) else {
+                continue;
+            };
+            let is_blamed = blamed.contains(&broker.id);
+            links.blamed_since = (is_blamed && helps).then(|| links.blamed_since.unwrap_or(now));
+            if is_blamed {
+                links.troubled_at = now;
+            }
+            let is_confirmed = links
+                .blamed_since
+                .is_some_and(|since| now.since(since) >= self.times.confirm);
+            match broker.demoted {
+                false if is_confirmed => begun.push(broker),
+                true if now.since(links.troubled_at) >= self.times.duration * links.durations => {
+                    over.push(broker)
+                }
+                true => kept.push(broker),
+                false => {}
+            }
+        }
+        // Those that work again make room for those that do not.
+        kept.sort_by_key(|broker| !blamed.contains(&broker.id));
+        over.extend(kept.into_iter().skip(limit.saturating_sub(begun.len())));
+        let over = over.into_iter().map(|broker| (broker, None));
+        let begun = begun
+            .into_iter()
+            .map(|broker| (broker, Some(cause(broker.id, &complaints, live))));
+        over.chain(begun)
+            .map(|(broker, cause)| self.decided(broker, cause, now))
+            .collect()
+    }
+
+    fn follow(&mut self, image: &Image, now: Mono) {
+        let counts_from = now + self.times.settle;
+        self.brokers.retain(|id, links| {
+            image
+                .broker(*id)
+                .is_some_and(|broker| broker.epoch == links.epoch)
+        });
+        for broker in image.brokers() {
+            let links = self.brokers.entry(broker.id);
+            let links = links.or_insert_with(|| BrokerLinks::new(broker.epoch, counts_from));
+            if broker.fenced {
+                (links.counts_from, links.troubled_at, links.blamed_since) = (counts_from, now, None);
+            }
+        }
+    }
+
+    fn complaints(&self, now: Mono) -> Vec<Complaint> {
+        let counts = |id: BrokerId, epoch: BrokerEpoch| {
+            let links = self.brokers.get(&id);
+            links.is_some_and(|links| links.epoch == epoch && now >= links.counts_from)
+        };
+        let reporters = self
+            .brokers
+            .iter()
+            .filter(|(id, links)| counts(**id, links.epoch));
+        let all = reporters.flat_map(|(by, links)| links.bad_links.iter().map(|link| (*by, link)));
+        all.filter(|(by, link)| by.get() != link.broker_id)
+            .filter(|(_, link)| counts(BrokerId(link.broker_id), BrokerEpoch(link.broker_epoch)))
+            .map(|(by, link)| Complaint {
+                by,
+                about: BrokerId(link.broker_id),
+                is_silent: link.is_silent,
+            })
+            .collect()
+    }
+
+    fn decided(&mut self, broker: &BrokerImage, cause: Option<DemotionCause>, now: Mono) -> Demotion {
+        if let Some(links) = self.brokers.get_mut(&broker.id) {
+            let relapse_max = self.times.duration * RELAPSE_DURATIONS;
+            match (cause, links.restored_at.take()) {
+                (None, _) => links.restored_at = Some(now),
+                (Some(_), Some(at)) if now.since(at) < relapse_max => {
+                    links.durations = (links.durations * 2).min(DURATIONS_MAX);
+                }
+                (Some(_), _) => links.durations = 1,
+            }
+        }
+        Demotion {
+            broker: broker.id,
+            epoch: broker.epoch,
+            cause,
+        }
+    }
+}
+
+fn cause(id: BrokerId, complaints: &[Complaint], live: usize) -> DemotionCause {
+    let silent = complaints.iter().filter(|one| one.about == id && one.is_silent);
+    let reporters: BTreeSet<BrokerId> = silent.map(|one| one.by).collect();
+    match reporters.len() + 1 >= live {
+        true => DemotionCause::Unreachable,
+        false => DemotionCause::BadLinks,
+    }
+}
+
+/// Chooses brokers until each bad link has one at its end, those with the most bad links first. So a broker that
+/// wrongly complains about all others is blamed itself.
+fn blame(image: &Image, complaints: Vec<Complaint>) -> BTreeSet<BrokerId> {
+    let leaderships = LazyCell::new(|| {
+        let mut counts = BTreeMap::<BrokerId, usize>::new();
+        for leader in image.partitions().filter_map(|(_, state)| state.leader) {
+            *counts.entry(leader).or_default() += 1;
+        }
+        counts
+    });
+    let mut bad_links = BTreeMap::<BrokerId, BTreeSet<BrokerId>>::new();
+    let mut accusations = BTreeMap::<BrokerId, usize>::new();
+    for Complaint { by, about, .. } in complaints {
+        bad_links.entry(by).or_default().insert(about);
+        bad_links.entry(about).or_default().insert(by);
+        *accusations.entry(about).or_default() += 1;
+    }
+    let mut blamed = BTreeSet::new();
+    loop {
+        let rank = |(id, peers): (&BrokerId, &BTreeSet<BrokerId>)| {
+            let is_demoted = image.broker(*id).is_some_and(|broker| broker.demoted);
+            (peers.len(), is_demoted, accusations.get(id))
+        };
+        let Some(highest) = bad_links.iter().map(rank).max().filter(|rank| rank.0 > 0) else {
+            return blamed;
+        };
+        let equals = bad_links.iter().filter(|one| rank(*one) == highest);
+        // Counting leaderships takes long, so it is done only in a tie.
+        let worst = equals.map(|(id, _)| *id).max_by(|a, b| {
+            let rank = |id: &BrokerId| (Reverse(leaderships.get(id)), *id);
+            rank(a).cmp(&rank(b))
+        });
+        let Some(worst) = worst else { return blamed };
+        bad_links.remove(&worst);
+        for peers in bad_links.values_mut() {
+            peers.remove(&worst);
+        }
+        blamed.insert(worst);
+    }
+}

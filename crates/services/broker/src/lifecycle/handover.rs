@@ -1,0 +1,161 @@
+//! The first stage of a metadata change: the broker closes the partitions that it has lost, and lets planned leader
+//! changes wait for the last records. It is ahead of the replicas, so that opening logs does not delay the lease.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use strom_broker_core::broker::Broker;
+use strom_broker_core::lease::is_planned;
+use strom_grpc_client::{MetadataChange, Peers};
+use strom_metadata::{Image, LeaderChange};
+use strom_proto::v1;
+use strom_proto::v1::broker_control_client::BrokerControlClient;
+use strom_replication::Event;
+use strom_tasks::Shutdown;
+use strom_types::{BrokerId, MetadataOffset};
+use tokio::sync::mpsc;
+use tokio::task::coop::consume_budget;
+use tokio::time::{sleep, timeout};
+use tracing::{debug, warn};
+
+/// How long a former leader sends its last records, and how long the other replicas wait for that.
+const SEND_MAX: Duration = Duration::from_secs(2);
+const RELEASE_MAX: Duration = Duration::from_millis(2200);
+const SEND_CHECK: Duration = Duration::from_millis(1);
+
+pub(crate) struct Handovers {
+    pub broker: Broker,
+    pub peers: Peers,
+    pub received: mpsc::UnboundedReceiver<MetadataChange>,
+    pub to_apply: mpsc::UnboundedSender<MetadataChange>,
+}
+
+impl Handovers {
+    pub(crate) async fn run(mut self, stop: Shutdown) {
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = self.pass_on_changes() => {}
+        }
+    }
+
+    async fn pass_on_changes(&mut self) {
+        let mut progress = self.broker.metadata().changes();
+        let mut last = MetadataOffset(0);
+        loop {
+            tokio::select! {
+                biased;
+                change = self.received.recv() => {
+                    let Some(change) = change else { return };
+                    self.hand_over(&change, last).await;
+                    last = change.image.index;
+                    if self.to_apply.send(change).is_err() {
+                        return;
+                    }
+                }
+                // Entries without records change only the index. It is read first, since later changes have a higher one.
+                Ok(()) = progress.changed() => {
+                    let index = self.broker.metadata().applied();
+                    if self.broker.metadata().peek().index <= last {
+                        self.close_up_to(index);
+                    }
+                }
+            }
+        }
+    }
+
+    async fn hand_over(&self, change: &MetadataChange, previous: MetadataOffset) {
+        let (own, lease, image) = (self.broker.id(), self.broker.context().lease(), &change.image);
+        lease.update(|exchange| exchange.follow(own, change));
+        let mut by_leader = BTreeMap::<BrokerId, Vec<LeaderChange>>::new();
+        for ended in &change.delta.leader_changes {
+            by_leader.entry(ended.from).or_default().push(*ended);
+        }
+        let lost = by_leader.remove(&own).unwrap_or_default();
+        self.resign(&lost, previous).await;
+        self.close_up_to(image.index);
+        if timeout(SEND_MAX, self.send_last_records(image, &lost))
+            .await
+            .is_err()
+        {
+            warn!("the next leaders lack records of this broker; records with acks=1 may be lost");
+        }
+        lease.released().send_replace(image.index);
+        let others = by_leader.into_iter();
+        join_all(others.map(|(leader, ended)| self.await_release(image, leader, ended))).await;
+    }
+
+    fn close_up_to(&self, index: MetadataOffset) {
+        self.broker
+            .context()
+            .lease()
+            .update_grants(|grants| grants.closed(index));
+    }
+
+    async fn resign(&self, lost: &[LeaderChange], previous: MetadataOffset) {
+        for LeaderChange { key, epoch, .. } in lost {
+            if self.broker.partitions().get(*key).is_none() {
+                // An earlier change may still create the replica, and make it the leader.
+                let _ = self
+                    .broker
+                    .applied()
+                    .subscribe()
+                    .wait_for(|at| *at >= previous)
+                    .await;
+            }
+            if let Some(partition) = self.broker.partitions().get(*key) {
+                partition.step(Event::Deposed { epoch: *epoch });
+            }
+            consume_budget().await;
+        }
+    }
+
+    async fn send_last_records(&self, image: &Image, lost: &[LeaderChange]) {
+        for ended in lost.iter().filter(|ended| is_planned(image, ended)) {
+            let both = self
+                .broker
+                .partitions()
+                .get(ended.key)
+                .zip(image.partition(ended.key));
+            while both
+                .as_ref()
+                .is_some_and(|(partition, state)| !partition.has_sent_all(&state.isr))
+            {
+                sleep(SEND_CHECK).await;
+            }
+            consume_budget().await;
+        }
+    }
+
+    /// Until then, the replicas on this broker follow the former leader.
+    async fn await_release(&self, image: &Image, leader: BrokerId, mut ended: Vec<LeaderChange>) {
+        ended.retain(|ended| is_planned(image, ended) && self.broker.partitions().get(ended.key).is_some());
+        let Some(leader) = image.broker(leader).filter(|_| !ended.is_empty()) else {
+            return;
+        };
+        let request = v1::AwaitReleaseRequest {
+            cluster_id: image.cluster_id().to_owned(),
+            broker_id: leader.id.get(),
+            broker_epoch: leader.epoch.get(),
+            metadata_offset: image.index.get(),
+        };
+        let call = async {
+            let transport = self
+                .peers
+                .control(&leader.endpoint)
+                .map_err(|error| error.to_string())?;
+            let reply = BrokerControlClient::new(transport).await_release(request).await;
+            reply.map_err(|status| status.message().to_owned())
+        };
+        let outcome = timeout(RELEASE_MAX, call).await;
+        if let Err(reason) = outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
+            return debug!(broker = %leader.id, reason, "a former leader has not released its partitions");
+        }
+        for LeaderChange { key, epoch, .. } in ended {
+            if let Some(partition) = self.broker.partitions().get(key) {
+                partition.step(Event::Released { epoch });
+            }
+            consume_budget().await;
+        }
+    }
+}
