@@ -37,7 +37,8 @@ class Testbed:
         self.sasl_bootstrap, self.source_address = f"127.0.0.1:{base_port + 10}", f"127.0.0.1:{base_port + 30}"
         self.clients, self.closers = Clients(self.bootstrap), contextlib.ExitStack()
         # These are true of the machine.
-        self.ignored = {"nearly-full-disk", "slow-disk", "not-checked"} if is_busy else {"nearly-full-disk"}
+        of_busy_machine = {"slow-disk", "slow-link", "slow-node", "not-checked"}
+        self.ignored = {"nearly-full-disk"} | (of_busy_machine if is_busy else set())
 
     def __enter__(self):
         names = (os.environ.get("CHROMIUM", "chromium"), "chromium-browser", "google-chrome")

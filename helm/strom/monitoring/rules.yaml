@@ -111,6 +111,21 @@ groups:
           manual: docs/operating/findings.md#broker-down
           summary: "A broker was fenced because its heartbeats stopped."
           description: "It returns to service when it reaches the controllers again."
+      - alert: StromBrokerDemoted
+        expr: increase(strom_controller_broker_demotions_total{job="strom"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          manual: docs/operating/findings.md#demoted-broker
+          summary: "A broker was demoted because it was slow or unreachable."
+          description: "Other brokers lead its partitions. strom cluster health names the cause."
+      - alert: StromLinkBypassed
+        expr: strom_link_problems{job="strom",state="bypassed"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          manual: docs/operating/findings.md#broken-link
+          summary: "{{ $labels.instance }} reaches another node only through a tunnel."
+          description: "Clients are not affected. strom cluster health names the link."
       - alert: StromLogDirectoryOffline
         expr: kafka_log_logmanager_offlinelogdirectorycount{job="strom"} > 0
         labels: { severity: critical }

@@ -154,7 +154,13 @@ livenessProbe:
   failureThreshold: 6
 readinessProbe:
   httpGet: { path: /readyz, port: admin }
+  {{- if eq .tier "controller" }}
   periodSeconds: 3
+  {{- else }}
+  # A gateway that has lost the cluster closes its ports, so Services must drop it soon.
+  periodSeconds: 1
+  failureThreshold: 2
+  {{- end }}
   timeoutSeconds: 3
 {{- end }}
 {{- end -}}

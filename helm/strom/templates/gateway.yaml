@@ -134,6 +134,8 @@ metadata:
     app.kubernetes.io/component: gateway
 spec:
   clusterIP: None
+  # The admin port of a gateway that is not ready names the cause.
+  publishNotReadyAddresses: true
   selector:
     {{- $selector | nindent 4 }}
   ports:
