@@ -1,6 +1,7 @@
 //! A broker: replicas and coordinators on a virtual disk, with a synchronous copy of the broker service's code around
 //! them.
 
+mod answer_checks;
 mod backup;
 mod cleaner;
 mod controller_session;
@@ -9,7 +10,9 @@ mod damage;
 mod dir_moves;
 mod effects;
 mod groups;
+mod handover;
 mod heartbeats;
+mod lease;
 mod led_log;
 mod load_reports;
 mod metadata;
@@ -25,6 +28,7 @@ use std::collections::BTreeMap;
 
 use strom_broker_core::damaged_logs::DamagedLogs;
 use strom_broker_core::groups::ClusterEvents;
+use strom_broker_core::lease::GrantExchange;
 use strom_metadata::Image;
 use strom_replication::{Event, Lease, RoleKind, TimeWithLease};
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, FailedBatch, LeaderEpoch, ProducerId, TopicIdPartition};
@@ -32,6 +36,7 @@ use uuid::Uuid;
 
 use crate::clock::MS;
 use crate::disk::BrokerDisk;
+use crate::link_monitor::LinkMonitor;
 use crate::message::{Addr, Body};
 use crate::node_context::NodeContext;
 
@@ -39,9 +44,10 @@ use backup::{Backup, BackupParticipant};
 use controller_session::ControllerSession;
 use coordinator::Coordinators;
 pub(crate) use coordinator::coordinator_of;
+use handover::Handovers;
+use lease::LeaseUpkeep;
 use partition::Partition;
 use peers::PeerCall;
-use request_handler::RequestHandler;
 use shares::LedSharePartition;
 
 pub(crate) struct BrokerNode {
@@ -59,8 +65,13 @@ struct BrokerProcess {
     /// The epoch of the last process, if it shut down cleanly.
     clean: Option<BrokerEpoch>,
     epoch: Option<BrokerEpoch>,
+    /// The metadata that the replicas have applied.
     image: Image,
-    lease: Lease,
+    is_from_snapshot: bool,
+    exchange: GrantExchange,
+    upkeep: LeaseUpkeep,
+    handovers: Handovers,
+    links: LinkMonitor,
     partitions: BTreeMap<TopicIdPartition, Partition>,
     coordinators: Coordinators,
     shares: BTreeMap<TopicIdPartition, LedSharePartition>,
@@ -92,6 +103,17 @@ impl BrokerProcess {
     /// The broker epoch in requests: -1 before the registration.
     fn epoch_number(&self) -> i64 {
         self.epoch.map_or(-1, BrokerEpoch::get)
+    }
+
+    /// Handles the messages that do not concern a replica.
+    fn receive(&mut self, ctx: &mut NodeContext, from: Addr, body: Body) {
+        match body {
+            Body::RestorePointPart(part) => self.backup.collect(&part),
+            Body::Ping { path, request } => self.answer_ping(ctx, from, path, &request),
+            Body::PingReply { path, reply } => self.handle_ping_reply(ctx, path, reply),
+            Body::AwaitRelease { call, epoch, index } => self.await_release(ctx, (from, call), epoch, index),
+            _ => {}
+        }
     }
 
     fn refused(&mut self, gateway: Addr, key: TopicIdPartition, id: ProducerId) -> &mut FailedBatch {
@@ -134,7 +156,11 @@ impl BrokerNode {
             clean: self.disk.clean.take(),
             epoch: None,
             image: Image::empty(),
-            lease: Lease::NONE,
+            is_from_snapshot: false,
+            exchange: GrantExchange::new(ctx.times.lease),
+            upkeep: LeaseUpkeep::default(),
+            handovers: Handovers::default(),
+            links: LinkMonitor::new(ctx, self.addr(), self.controllers),
             partitions: BTreeMap::new(),
             coordinators: Coordinators::default(),
             shares: BTreeMap::new(),
@@ -194,16 +220,27 @@ impl BrokerNode {
     fn now_with_lease(&self, ctx: &NodeContext) -> TimeWithLease {
         TimeWithLease {
             now: ctx.mono(self.addr()),
-            lease: self.process.as_ref().map_or(Lease::NONE, |process| process.lease),
+            lease: self
+                .process
+                .as_ref()
+                .map_or_else(Lease::default, |process| process.exchange.grants.lease().clone()),
         }
     }
 
     pub(crate) fn wake(&mut self, ctx: &mut NodeContext) -> u64 {
         self.call_controllers(ctx);
+        if let Some(process) = &mut self.process {
+            process.links.advance(ctx);
+            process.ask_for_grants(ctx);
+        }
+        self.advance_handovers(ctx);
+        self.check_leases(ctx);
+        self.serve_waiting(ctx);
         self.report_load(ctx);
         self.check_damage(ctx);
         for key in self.partitions() {
             self.tick(ctx, key);
+            self.check_possible_answers(ctx, key);
         }
         self.clean_logs(ctx);
         self.advance_dir_moves(ctx);
@@ -231,18 +268,20 @@ impl BrokerNode {
                     self.handle_leader_reply(ctx, broker_id(leader), key, reply, entries);
                 }
             }
-            Body::Request { call, request } => RequestHandler::new(self, ctx, (from, call)).serve(request),
+            Body::Request { call, request } => self.handle_request(ctx, (from, call), request),
             Body::Answer { call, answer } => self.handle_answer(ctx, call, &answer),
             Body::BucketAnswer { call, answer } => {
                 BackupParticipant::new(self, ctx).handle_bucket_answer(call, &answer);
             }
-            Body::RestorePointPart(part) => {
+            Body::ReleaseReply { call, is_released } => self.handle_release(ctx, call, is_released),
+            body => {
                 if let Some(process) = &mut self.process {
-                    process.backup.collect(&part);
+                    process.receive(ctx, from, body);
                 }
             }
-            _ => {}
         }
+        self.advance_handovers(ctx);
+        self.serve_waiting(ctx);
         self.run_coordinators(ctx);
         self.close_if_ended(ctx);
     }
@@ -292,29 +331,6 @@ impl BrokerNode {
         let partition = process.partitions.get(&key)?;
         let leads = partition.replica.role() == RoleKind::Leader && partition.replica.leader().1 == epoch;
         leads.then(|| partition.replica.maximal_isr())
-    }
-
-    /// Invariant: a broker serves no data after its session has ended.
-    fn check_lease(&self, ctx: &mut NodeContext) {
-        let epoch = self.registered().unwrap_or(BrokerEpoch::NONE);
-        if ctx.invariants.is_out(self.id(), epoch) {
-            ctx.invariants.fail(format!(
-                "StaleRead: broker {} serves after its session",
-                self.index
-            ));
-        }
-    }
-
-    /// Invariant: a broker does not serve a partition if its own metadata assigns the partition to other brokers.
-    fn check_assignment(&self, ctx: &mut NodeContext, key: TopicIdPartition) {
-        let process = self.process.as_ref();
-        let state = process.and_then(|process| process.image.partition(key));
-        if state.is_some_and(|state| !state.replicas.contains(&self.id())) {
-            ctx.invariants.fail(format!(
-                "StaleReplica: broker {} serves {key}, which has moved away",
-                self.index
-            ));
-        }
     }
 
     pub(crate) fn image(&self) -> Option<&Image> {

@@ -4,6 +4,7 @@ mod admin;
 mod consumer;
 mod member;
 mod membership;
+mod prober;
 mod processor;
 mod producer;
 mod quiet;
@@ -19,10 +20,12 @@ use strom_types::TopicIdPartition;
 use crate::clock::MS;
 use crate::message::{Addr, Body, Request};
 use crate::node_context::NodeContext;
+use crate::times::Times;
 
 pub(crate) use admin::Admin;
 pub(crate) use consumer::{Consumer, Isolation};
 pub(crate) use member::{Member, TOPIC};
+pub(crate) use prober::Prober;
 pub(crate) use processor::Processor;
 pub(crate) use producer::{Mode, Producer};
 pub(crate) use quiet::{QUIET_GROUP, QuietReader};
@@ -31,7 +34,7 @@ pub(crate) use share_member::ShareMember;
 pub(crate) use writer::Writer;
 
 /// Timeout of most requests.
-const TIMEOUT: Duration = Duration::from_millis(1300);
+const TIMEOUT: Duration = Times::SHORT.client_request_max;
 
 pub(crate) enum ClientNode {
     Admin(Admin),
@@ -43,6 +46,7 @@ pub(crate) enum ClientNode {
     Quiet(Box<QuietReader>),
     Renewer(Renewer),
     Share(ShareMember),
+    Prober(Prober),
 }
 
 impl ClientNode {
@@ -57,6 +61,7 @@ impl ClientNode {
             ClientNode::Quiet(reader) => reader.wake(ctx),
             ClientNode::Renewer(renewer) => renewer.wake(ctx),
             ClientNode::Share(member) => member.wake(ctx),
+            ClientNode::Prober(prober) => prober.wake(ctx),
         }
         ctx.rng.range(8 * MS, 14 * MS)
     }
@@ -96,7 +101,19 @@ impl ClientNode {
             (ClientNode::Share(member), Body::Answer { call, answer }) => {
                 member.handle_answer(ctx, call, answer);
             }
+            (ClientNode::Prober(prober), Body::Answer { call, answer }) => {
+                prober.handle_answer(ctx, call, &answer);
+            }
             _ => {}
+        }
+    }
+
+    /// The kind of request that has had no success for the longest time, and the simulated time of its last one.
+    pub(crate) fn oldest_success(&self) -> Option<(u64, String)> {
+        match self {
+            ClientNode::Prober(prober) => prober.oldest_success(),
+            ClientNode::Writer(writer) => Some((writer.committed_at, "a transaction".to_owned())),
+            _ => None,
         }
     }
 }
@@ -133,6 +150,11 @@ impl Caller {
     fn connection(&self, ctx: &NodeContext) -> (u64, u64) {
         let gateway = Addr::Gateway(self.gateway);
         (ctx.incarnation(gateway), ctx.net.connection(self.addr(), gateway))
+    }
+
+    /// Whether the gateway has closed its ports.
+    fn is_refused(&self, ctx: &NodeContext) -> bool {
+        ctx.net.routes.refuses((self.addr(), Addr::Gateway(self.gateway)))
     }
 
     /// Closes the connection and uses the next gateway.

@@ -7,8 +7,10 @@ use crate::rng::Rng;
 pub(crate) const MS: u64 = 1_000_000;
 pub(crate) const SECOND: u64 = 1_000 * MS;
 
-/// The largest clock drift. Leases require that it is small.
+/// The largest clock drift. Long leases require that it is small.
 const DRIFT_PPM_MAX: u64 = 400;
+/// Short leases tolerate clocks whose speeds differ by 2 %.
+const LARGE_DRIFT_PPM_MAX: u64 = 9_900;
 const HOUR_MS: u64 = 3_600_000;
 const EPOCH_MS: i64 = 1_790_000_000_000;
 
@@ -20,12 +22,17 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    pub(crate) fn draw(rng: &mut Rng) -> Self {
+    pub(crate) fn draw(rng: &mut Rng, may_drift: bool) -> Self {
+        let drift_max = if may_drift {
+            LARGE_DRIFT_PPM_MAX
+        } else {
+            DRIFT_PPM_MAX
+        };
         let signed =
             |value: u64, half: u64| i64::try_from(value).unwrap_or(0) - i64::try_from(half).unwrap_or(0);
         Clock {
             start: rng.range(1, 100 * SECOND),
-            drift_ppm: signed(rng.below(2 * DRIFT_PPM_MAX), DRIFT_PPM_MAX),
+            drift_ppm: signed(rng.below(2 * drift_max), drift_max),
             wall_offset_ms: signed(rng.below(2 * HOUR_MS), HOUR_MS),
         }
     }

@@ -6,9 +6,10 @@ use strom_replication::Acks;
 use strom_types::{GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, TopicId, TopicIdPartition};
 
 use crate::clients::{
-    Admin, ClientNode, Consumer, Isolation, Keys, Member, Mode, Processor, Producer, QuietReader, Renewer,
-    ShareMember, Writer,
+    Admin, ClientNode, Consumer, Isolation, Keys, Member, Mode, Prober, Processor, Producer, QuietReader,
+    Renewer, ShareMember, Writer,
 };
+use crate::layout::Roles;
 use crate::message::TransactionalId;
 use crate::node_context::NodeContext;
 use crate::scenario::{COMPACTED_TOPIC, Scenario};
@@ -65,17 +66,39 @@ fn topic(name: &str, id: TopicId, partitions: i32, page_cache: bool) -> v1::NewT
     }
 }
 
+fn draw_brokers_and_gateways(ctx: &mut NodeContext) -> (usize, usize) {
+    let brokers = match ctx.scenario {
+        Scenario::Balancer => 5,
+        _ => 3 + usize::from(ctx.rng.one_in(4)),
+    };
+    match ctx.layout.roles {
+        // Clients can continue only if a gateway is left.
+        Roles::Separate if ctx.scenario == Scenario::Network => (brokers, 2 + ctx.rng.index(2)),
+        Roles::Separate => (brokers, 1 + ctx.rng.index(2)),
+        Roles::GatewaysInBrokers => (brokers, brokers),
+        Roles::AllOnThreeMachines => (3, 3),
+    }
+}
+
 impl ClusterPlan {
     pub(crate) fn draw(ctx: &mut NodeContext) -> ClusterPlan {
+        let (scenario, has_one_fault) = (ctx.scenario, ctx.scenario == Scenario::Network);
         let page_cache = ctx.rng.one_in(4);
         ctx.throttled = ctx.rng.one_in(4);
         let mut id = || TopicId::from_bytes(ctx.rng.bytes16());
         let ids = [id(), id(), id(), id()];
-        let ordered = 1 + i32::from(ctx.rng.one_in(2));
+        let ordered = if has_one_fault {
+            4
+        } else {
+            1 + i32::from(ctx.rng.one_in(2))
+        };
         let [a, b, c, offsets] = ids;
-        let founders = if ctx.rng.one_in(8) { 1 } else { 3 };
-        let joining = if ctx.quorum_rng.one_in(4) { 2 } else { 0 };
-        let scenario = ctx.scenario;
+        let founders = if !has_one_fault && ctx.rng.one_in(8) { 1 } else { 3 };
+        let joining = if !has_one_fault && ctx.quorum_rng.one_in(4) {
+            2
+        } else {
+            0
+        };
         let [d, state] = match scenario.has_transactions() {
             true => [0, 0].map(|_| TopicId::from_bytes(ctx.rng.bytes16())),
             false => [TopicId::ZERO; 2],
@@ -100,14 +123,12 @@ impl ClusterPlan {
             state,
             1,
         ));
+        let (brokers, gateways) = draw_brokers_and_gateways(ctx);
         ClusterPlan {
             controllers: founders + joining,
             founders,
-            brokers: match scenario {
-                Scenario::Balancer => 5,
-                _ => 3 + usize::from(ctx.rng.one_in(4)),
-            },
-            gateways: 1 + ctx.rng.index(2),
+            brokers,
+            gateways,
             page_cache,
             sole_copies: !page_cache && ctx.rng.one_in(3),
             ordered,
@@ -129,6 +150,14 @@ impl ClusterPlan {
             self.controllers,
             self.topics.clone(),
         ))];
+        if ctx.scenario == Scenario::Network {
+            for _ in 0..self.gateways {
+                let prober = Prober::new(clients.len(), self.gateways, &self.ordered);
+                clients.push(ClientNode::Prober(prober));
+            }
+            self.add_writers(ctx, &mut clients, &["0", "1"]);
+            return clients;
+        }
         let modes = [
             (Mode::Idempotent, &self.ordered),
             (Mode::Plain(Acks::All), &self.plain),
@@ -162,7 +191,7 @@ impl ClusterPlan {
                 }
                 return clients;
             }
-            Scenario::Mixed | Scenario::Plain | Scenario::Backups | Scenario::Balancer => return clients,
+            _ => return clients,
         }
         if ctx.scenario.has_groups() {
             for id in ["p", "q"] {

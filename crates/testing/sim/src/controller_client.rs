@@ -17,10 +17,5 @@ pub(crate) fn endpoints(controllers: usize) -> Vec<String> {
 }
 
 pub(crate) fn endpoint(controller: usize) -> String {
-    format!("c{controller}:1")
-}
-
-pub(crate) fn controller(endpoint: &str) -> Addr {
-    let number = endpoint.trim_start_matches('c').trim_end_matches(":1");
-    Addr::Controller(number.parse().unwrap_or(usize::MAX))
+    Addr::Controller(controller).endpoint()
 }

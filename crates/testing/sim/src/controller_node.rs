@@ -3,6 +3,8 @@
 mod active;
 mod balancing;
 mod broker_streams;
+mod demotion_check;
+mod heartbeat_replies;
 mod members;
 mod outbox;
 mod watchers;
@@ -11,7 +13,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use strom_controller::{LogLimits, MetadataStateMachine, QuorumChange};
-use strom_metadata::{Image, SUPPORTED_FEATURES};
+use strom_metadata::{FeatureRange, Image, SUPPORTED_FEATURES};
+use strom_proto::v1;
 use strom_raft_node::store::{FailAt, FailingStore, MemoryDisk, MemoryStore};
 use strom_raft_node::{Driver, DriverConfig, DriverError, RaftRole, StorageId, Tuning};
 use strom_types::{Mono, NodeId};
@@ -27,13 +30,11 @@ use outbox::{TurnOutput, send_all};
 use watchers::Watchers;
 
 const TICK: Duration = Duration::from_millis(50);
-const ELECTION_TICKS: u32 = 8;
 /// Entries that a learner may lack when its promotion begins, and entries that may follow until it ends.
 const PROMOTION_LAG_MAX: u64 = 10;
 const PROMOTION_SLACK: u64 = 100;
 /// Messages that are queued for the raft thread. Raft repeats those that are dropped.
 const INBOX_MAX: usize = 200;
-pub(crate) const HANDOVER_GRACE: Duration = Duration::from_millis(50 * 8);
 
 /// These limits are small, so that slow watchers and members get snapshots in several chunks.
 const LIMITS: LogLimits = LogLimits {
@@ -113,14 +114,19 @@ impl ControllerNode {
             incarnation: ctx.incarnation(self.addr()),
             tick: TICK,
             tuning: Tuning {
-                election_ticks: usize::try_from(ELECTION_TICKS).unwrap_or(8),
+                election_ticks: usize::try_from(ctx.times.election_ticks).unwrap_or(8),
                 heartbeat_ticks: 2,
                 snapshot_every_entries: 40,
                 keep_entries: 10,
                 promotion_lag_max: (!ctx.is_without(Mutant::LearnersFirst)).then_some(PROMOTION_LAG_MAX),
                 ..Tuning::default()
             },
-            features: SUPPORTED_FEATURES.to_proto(),
+            // A new cluster gets the highest level.
+            features: FeatureRange {
+                max: ctx.level.first(),
+                ..SUPPORTED_FEATURES
+            }
+            .to_proto(),
         };
         // Some disks fail after a random number of writes, which is a crash between two writes.
         let breaks = !ctx.healed && ctx.rng.one_in(4);
@@ -144,7 +150,7 @@ impl ControllerNode {
                 self.running = Some(Running {
                     raft,
                     active: Active::new(ctx, self.index, ticked),
-                    watchers: Watchers::new(ticked),
+                    watchers: Watchers::new(ticked, ctx.times.quorum_check),
                     ticked,
                     changing: None,
                     inbox: VecDeque::new(),
@@ -218,6 +224,19 @@ impl ControllerNode {
                 call,
                 request: ControllerRequest::Watch(request),
             } => return running.watchers.open(ctx, own, (from, call), &request),
+            Body::Ping { path, request } => {
+                let controller = v1::ControllerPingReply {
+                    cluster_id: CLUSTER_ID.to_owned(),
+                    node_id: node_id(self.index).get(),
+                    has_quorum: running.watchers.has_quorum(ctx.mono(own)),
+                };
+                let reply = v1::PingReply {
+                    sent_at: request.sent_at,
+                    controller: Some(controller),
+                    ..v1::PingReply::default()
+                };
+                return ctx.send(own, from, Body::PingReply { path, reply });
+            }
             body => body,
         };
         if ctx.now < self.hangs_until {

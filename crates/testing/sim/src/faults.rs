@@ -14,6 +14,8 @@ pub(crate) enum FaultKind {
     SlowDisk,
     Cut,
     Isolate,
+    Network,
+    RejectBroker,
     CrashBroker,
     CrashLeader,
     CrashController,
@@ -33,13 +35,15 @@ pub(crate) enum FaultKind {
     AlterLogDir,
 }
 
-const KINDS: [FaultKind; 23] = [
+const KINDS: [FaultKind; 25] = [
     FaultKind::Loss,
     FaultKind::Slow,
     FaultKind::Mute,
     FaultKind::SlowDisk,
     FaultKind::Cut,
     FaultKind::Isolate,
+    FaultKind::Network,
+    FaultKind::RejectBroker,
     FaultKind::CrashBroker,
     FaultKind::CrashLeader,
     FaultKind::CrashController,
@@ -78,6 +82,9 @@ pub(crate) enum Fault {
         at: usize,
         until: u64,
     },
+    /// One of the faults in `world/network_faults.rs`.
+    Network,
+    RejectBroker(Addr),
     Wipe(Addr),
     Rot(Addr),
     Pause {
@@ -193,7 +200,14 @@ impl Faults {
 
     /// Whether all cut links are restored now.
     pub(crate) fn heals(&self, rng: &mut Rng) -> bool {
-        let cutting = self.kinds.contains(&FaultKind::Cut) || self.kinds.contains(&FaultKind::Isolate);
+        let cutting = self
+            .kinds
+            .iter()
+            .any(|kind| (FaultKind::Cut..=FaultKind::RejectBroker).contains(kind));
+        if self.kinds.contains(&FaultKind::Network) {
+            // Tunnels and demotions need several rounds of pings.
+            return rng.one_in(300);
+        }
         rng.one_in(if cutting { 90 } else { 20 })
     }
 
@@ -232,6 +246,8 @@ impl Faults {
                 until,
             },
             FaultKind::PauseLeader if fires(25, rng) => Fault::PauseLeader { until },
+            FaultKind::Network if fires(15, rng) => Fault::Network,
+            FaultKind::RejectBroker if fires(25, rng) => Fault::RejectBroker(broker),
             FaultKind::Wipe if fires(40, rng) => Fault::Wipe(broker),
             FaultKind::Rot if fires(25, rng) => Fault::Rot(broker),
             FaultKind::Stop if fires(30, rng) => Fault::Stop(broker),

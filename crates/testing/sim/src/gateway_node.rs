@@ -1,12 +1,13 @@
 //! A gateway: routes requests by its watched metadata and translates errors. It has no other state.
 
 mod codes;
+mod stance;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
 
 use bytes::Bytes;
 use strom_grpc_client::{LeaderSearch, RetrySafety};
+use strom_links::GatewayStance;
 use strom_metadata::{Image, Reply};
 use strom_proto::v1;
 use strom_types::{
@@ -17,19 +18,18 @@ use strom_types::{
 use crate::broker_node::{broker_index, coordinator_of};
 use crate::clock::MS;
 use crate::controller_client::{Call, Watcher, endpoints};
+use crate::link_monitor::LinkMonitor;
 use crate::message::{Addr, Answer, Body, ControllerReply, ControllerRequest, Request};
+use crate::network::Link;
 use crate::node_context::NodeContext;
 
 use codes::{CallKind, call_kind, failed, refused, unanswered, unreachable};
-
-const REGISTER_AGAIN: Duration = Duration::from_millis(300);
-const CALL_TIMEOUT: Duration = Duration::from_millis(1000);
-const GROUP_TIMEOUT: Duration = Duration::from_millis(4000);
 
 struct Pending {
     client: (Addr, u64),
     kind: CallKind,
     deadline: Mono,
+    link: Link,
     ordered: Option<(TopicIdPartition, AdmittedBatch)>,
 }
 
@@ -46,6 +46,10 @@ struct Registration {
 
 struct Running {
     watcher: Watcher,
+    links: LinkMonitor,
+    stance: GatewayStance,
+    /// The metadata index that a returning gateway waits for, and until when.
+    catch_up: Option<(MetadataOffset, Mono)>,
     registration: Registration,
     pending: BTreeMap<u64, Pending>,
     /// The order of each client's batches, as in `crates/services/gateway/src/produce_order.rs`.
@@ -81,10 +85,15 @@ impl Running {
 
     fn register(&mut self, ctx: &mut NodeContext, own: Addr, now: Mono) {
         let registration = &mut self.registration;
-        if registration.call.is_none() && now >= registration.next {
-            registration.next = now + REGISTER_AGAIN;
+        if self.stance == GatewayStance::Serving && registration.call.is_none() && now >= registration.next {
+            registration.next = now + ctx.times.registration_interval;
             let request = ControllerRequest::RegisterGateway(registration.request.clone());
-            let call = Call::new(now, CALL_TIMEOUT, RetrySafety::Idempotent, request);
+            let call = Call::new(
+                now,
+                ctx.times.registration_answer_max,
+                RetrySafety::Idempotent,
+                request,
+            );
             registration.call = Some(call);
         }
         if let Some(call) = &mut registration.call
@@ -148,6 +157,9 @@ impl GatewayNode {
         let now = ctx.mono(self.addr());
         self.running = Some(Running {
             watcher: Watcher::new(ctx, now, self.controllers),
+            links: LinkMonitor::new(ctx, self.addr(), self.controllers),
+            stance: GatewayStance::Serving,
+            catch_up: None,
             registration: Registration {
                 request: registration(ctx, self.index),
                 search: LeaderSearch::new(endpoints(self.controllers)),
@@ -169,10 +181,12 @@ impl GatewayNode {
         let (now, addr) = (ctx.mono(self.addr()), self.addr());
         if let Some(running) = &mut self.running {
             running.watcher.advance(ctx, addr);
+            running.links.advance(ctx);
+            running.follow_stance(ctx, addr);
             running.register(ctx, addr, now);
-            let late = running
-                .pending
-                .extract_if(.., |_, pending| pending.deadline <= now);
+            let late = running.pending.extract_if(.., |_, pending| {
+                pending.deadline <= now || ctx.is_broken(pending.link)
+            });
             for (_, pending) in late.collect::<Vec<_>>() {
                 running.complete_batch(&pending, ErrorCode::RequestTimedOut);
                 let answer = failed(pending.kind, &unanswered(), LeaderEpoch::NONE);
@@ -186,6 +200,11 @@ impl GatewayNode {
         match body {
             Body::ControllerReply { call, reply } => self.handle_controller_reply(ctx, call, reply),
             Body::Request { call, request } => self.forward(ctx, (from, call), request),
+            Body::PingReply { path, reply } => {
+                if let Some(running) = &mut self.running {
+                    running.links.handle_reply(ctx, path, reply);
+                }
+            }
             Body::Answer { call, answer } => {
                 let addr = self.addr();
                 let Some(running) = &mut self.running else { return };
@@ -212,7 +231,9 @@ impl GatewayNode {
         let Some(running) = &mut self.running else { return };
         match reply {
             ControllerReply::Updates(updates) => {
-                running.watcher.handle_updates(ctx, own, call, updates);
+                for change in running.watcher.handle_updates(ctx, own, call, updates) {
+                    running.links.follow(ctx, &change.image);
+                }
                 if let Some(known) = running.watcher.controllers() {
                     running.registration.search.follow(known.members);
                 }
@@ -268,29 +289,31 @@ impl GatewayNode {
         if matches!(request, Request::Produce { .. }) {
             running.expect_reply(client);
         }
-        let reachable = target.filter(|index| ctx.is_up(Addr::Broker(*index)));
+        let link = target.and_then(|index| ctx.connect(addr, Addr::Broker(index)));
+        let reachable = link.and(target);
         let ordered = match ordered(&request) {
             None => Some(None),
             Some((key, batch)) => running.admit(ctx, addr, (client.0, key), batch, reachable),
         };
-        let (Some(target), Some(ordered)) = (reachable, ordered) else {
+        let (Some(link), Some(ordered)) = (link, ordered) else {
             let answer = failed(kind, &unreachable(), LeaderEpoch::NONE);
             return running.reply(ctx, addr, client, answer);
         };
         let call = ctx.number();
         let limit = if kind == CallKind::Coordinator {
-            GROUP_TIMEOUT
+            ctx.times.coordinator_call_max
         } else {
-            CALL_TIMEOUT
+            ctx.times.leader_call_max
         };
         let pending = Pending {
             client,
             kind,
             deadline: now + limit,
+            link,
             ordered,
         };
         running.pending.insert(call, pending);
-        ctx.send(addr, Addr::Broker(target), Body::Request { call, request });
+        ctx.send(addr, link.to, Body::Request { call, request });
     }
 }
 

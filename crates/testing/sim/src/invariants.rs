@@ -8,6 +8,7 @@ use strom_types::{
     BrokerId, LeaderEpoch, Offset, ProducerBatch, ProducerEpoch, ProducerId, TopicIdPartition,
 };
 
+use crate::answer_facts::AnswerFacts;
 use crate::disk::{Entry, ModelLog, RecordKey, uncommitted};
 use crate::share_facts::ShareFacts;
 
@@ -276,6 +277,7 @@ pub(crate) struct InvariantChecker {
     pub overrated: Option<(TopicIdPartition, BrokerId)>,
     pub facts: BTreeMap<TopicIdPartition, PartitionFacts>,
     pub shares: ShareFacts,
+    pub answers: AnswerFacts,
     terms: BTreeMap<u64, usize>,
     producer_ids: BTreeMap<i64, usize>,
     /// Learners of the quorum, with the term of the leader that listed them.
@@ -303,6 +305,7 @@ impl InvariantChecker {
     /// All controllers have the same metadata at the same index.
     pub(crate) fn on_image(&mut self, controller: usize, image: &Image) {
         if image.index > self.image.index {
+            self.answers.follow(&self.image, image);
             self.image = image.clone();
             self.overrated.take_if(|(key, id)| {
                 let state = image.partition(*key);

@@ -1,6 +1,7 @@
 //! Deterministic simulator: runs the production cores on a virtual network with virtual disks and clocks. A seed
 //! defines the whole run. See `OVERVIEW.md`.
 
+mod answer_facts;
 mod broker_node;
 mod bucket;
 mod bucket_node;
@@ -13,9 +14,12 @@ mod controller_node;
 mod convergence;
 mod disk;
 mod faults;
+mod feature_level;
 mod gateway_node;
 pub mod history;
 mod invariants;
+mod layout;
+mod link_monitor;
 mod losses;
 mod message;
 pub mod mutants;
@@ -29,6 +33,7 @@ mod run;
 mod scenario;
 mod settings;
 mod share_facts;
+mod times;
 mod trace;
 mod world;
 

@@ -9,7 +9,7 @@ use strom_sim::report::{first_failure, replay, run_many};
 use strom_sim::{Mutant, Scenario, Settings, run};
 
 const USAGE: &str = "strom-sim [--seeds N] [--first N] [--threads N] [--seed N [--trace]] [--without RULE] [--mutants] \
-                     [--scenario plain|shares|transactions|late-end-txn|idle|backups|balancer]";
+                     [--scenario plain|shares|transactions|late-end-txn|idle|backups|balancer|network]";
 
 #[derive(Default)]
 struct Arguments {

@@ -1,5 +1,7 @@
 //! Messages between processes: raft, calls to controllers, replication, and requests of clients.
 
+mod address;
+
 use bytes::Bytes;
 use strom_backup::{BackupObjectId, FullLogUploadId, IncrementSection, RestorePoint, RestorePointId};
 use strom_groups as groups;
@@ -8,22 +10,12 @@ use strom_raft_node::{IncomingSnapshot, RaftId};
 use strom_replication::{Acks, EpochEnd, FetchReply, FollowerFetch};
 use strom_transactions as transactions;
 use strom_types::{
-    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, ProducerBatch, ProducerId, TopicIdPartition,
-    WallMs,
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, Offset, ProducerBatch, ProducerId,
+    TopicIdPartition, WallMs,
 };
 
 use crate::disk::Entries;
-
-/// The address of a process.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Addr {
-    Controller(usize),
-    Broker(usize),
-    Gateway(usize),
-    Client(usize),
-    /// The object store.
-    Bucket,
-}
+pub(crate) use address::{Addr, PingPath, Route};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Body {
@@ -72,6 +64,24 @@ pub(crate) enum Body {
     },
     /// From a broker to the one that writes the restore point.
     RestorePointPart(v1::RestorePointPart),
+    Ping {
+        path: PingPath,
+        request: v1::PingRequest,
+    },
+    PingReply {
+        path: PingPath,
+        reply: v1::PingReply,
+    },
+    /// To a former leader with this broker epoch, about the partitions that it has lost up to `index`.
+    AwaitRelease {
+        call: u64,
+        epoch: BrokerEpoch,
+        index: MetadataOffset,
+    },
+    ReleaseReply {
+        call: u64,
+        is_released: bool,
+    },
 }
 
 impl Body {
@@ -94,7 +104,19 @@ impl Body {
             },
             Body::BucketAnswer { .. } => "stored",
             Body::RestorePointPart(_) => "restore-point-part",
+            Body::Ping { .. } => "ping",
+            Body::PingReply { .. } => "ping-reply",
+            Body::AwaitRelease { .. } => "await-release",
+            Body::ReleaseReply { .. } => "release",
         }
+    }
+
+    /// Whether a message between two brokers goes to the one that has opened the connection.
+    pub(crate) fn is_reply(&self) -> bool {
+        matches!(
+            self,
+            Body::Leader { .. } | Body::Answer { .. } | Body::PingReply { .. } | Body::ReleaseReply { .. }
+        )
     }
 
     /// Whether the message uses a connection, so that it arrives in order and only once. That is so for client requests,
@@ -185,6 +207,7 @@ pub(crate) enum ControllerRequest {
     ElectLeaders(v1::ElectLeadersRequest),
     Reassign(v1::AlterPartitionReassignmentsRequest),
     RegisterGateway(v1::RegisterGatewayRequest),
+    UpdateFeatures(v1::UpdateFeaturesRequest),
     /// Opens a stream of metadata updates.
     Watch(v1::WatchMetadataRequest),
     RestorePoint(v1::RestorePointReport),
@@ -210,6 +233,7 @@ impl ControllerRequest {
             ControllerRequest::ElectLeaders(_) => "elect-leaders",
             ControllerRequest::Reassign(_) => "reassign",
             ControllerRequest::RegisterGateway(_) => "register-gateway",
+            ControllerRequest::UpdateFeatures(_) => "update-features",
             ControllerRequest::Watch(_) => "watch",
             ControllerRequest::RestorePoint(_) => "restore-point",
             ControllerRequest::Load(_) => "load",

@@ -64,10 +64,26 @@ pub enum Mutant {
     ShareWrites,
     /// Compaction drops tombstones that the next restore point needs.
     BackupTombstones,
+    /// Grants count although the broker has not closed the partitions that it has lost.
+    DeposedAt,
+    /// After a snapshot or a change of the active controller, grants name no lost leadership.
+    SnapshotDeposes,
+    /// A broker that learns of its leadership from a snapshot does not wait for its predecessor.
+    SnapshotWaits,
+    /// Planned leader changes do not wait for the last records.
+    LastRecords,
+    /// The cluster stays at the feature level with long leases.
+    ShortLeases,
+    /// Broken links are not bypassed.
+    Tunnels,
+    /// Brokers do not report their bad links.
+    Demotion,
+    /// A gateway that has lost the cluster keeps its clients.
+    StepAside,
 }
 
 /// Mutants that are not rules of `strom_replication::Rules`.
-const OTHERS: [(&str, Mutant); 26] = [
+const OTHERS: [(&str, Mutant); 34] = [
     ("raft_sync", Mutant::RaftSync),
     ("lost_answer_stays_unknown", Mutant::LostAnswer),
     ("watch_needs_quorum", Mutant::WatchQuorum),
@@ -94,6 +110,14 @@ const OTHERS: [(&str, Mutant); 26] = [
     ("idle_ids_make_room", Mutant::IdleIds),
     ("share_acknowledgements_are_stored_first", Mutant::ShareWrites),
     ("backups_keep_tombstones", Mutant::BackupTombstones),
+    ("grants_name_lost_leaderships", Mutant::DeposedAt),
+    ("grants_name_snapshots", Mutant::SnapshotDeposes),
+    ("leaders_wait_after_snapshots", Mutant::SnapshotWaits),
+    ("handovers_wait_for_last_records", Mutant::LastRecords),
+    ("leases_are_short", Mutant::ShortLeases),
+    ("tunnels_bypass_links", Mutant::Tunnels),
+    ("brokers_are_demoted", Mutant::Demotion),
+    ("gateways_step_aside", Mutant::StepAside),
 ];
 
 /// Number of seeds within which the absence of a rule must be found.
@@ -196,6 +220,7 @@ impl Mutant {
             | Mutant::Rule("restore_points_have_epoch_start")
             | Mutant::BackupTombstones => Scenario::Backups,
             Mutant::OffsetRetention | Mutant::TopicIds | Mutant::IdleIds => Scenario::Idle,
+            Mutant::ShortLeases | Mutant::Tunnels | Mutant::Demotion | Mutant::StepAside => Scenario::Network,
             _ => Scenario::Plain,
         }
     }

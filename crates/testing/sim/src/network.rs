@@ -1,12 +1,17 @@
 //! The virtual network with delays, losses, repetitions, reordering and cut links, and the queue of future events.
 
+mod routes;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use strom_types::TopicIdPartition;
 
 use crate::clock::MS;
-use crate::message::{Addr, Body, ControllerReply, Death};
+use crate::message::{Addr, Body, ControllerReply, Death, Route};
 use crate::rng::Rng;
+
+use routes::Routes;
+pub(crate) use routes::{Obstacle, Reach, Way};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Packet {
@@ -16,6 +21,7 @@ pub(crate) struct Packet {
     pub to_incarnation: u64,
     /// The connection, for ordered messages.
     connection: Option<u64>,
+    pub way: Way,
     pub body: Body,
 }
 
@@ -27,6 +33,11 @@ impl Packet {
             to: own,
             to_incarnation: incarnation,
             connection: None,
+            way: Way {
+                caller: own,
+                callee: own,
+                route: Route::Direct,
+            },
             body,
         }
     }
@@ -69,6 +80,8 @@ pub(crate) struct Link {
     pub to: Addr,
     pub to_incarnation: u64,
     pub connection: u64,
+    /// How often `from` has closed its connections to `to` before.
+    pub resets: u64,
 }
 
 /// Probabilities of network faults, per mille, and limits of delays.
@@ -100,6 +113,9 @@ pub(crate) struct Network {
     next: u64,
     pub cuts: BTreeSet<(Addr, Addr)>,
     pub link_faults: LinkFaults,
+    pub routes: Routes,
+    /// A broker that reports all its links as broken.
+    pub false_reporter: Option<Addr>,
     /// Number of the current connection between two processes.
     connections: BTreeMap<(Addr, Addr), u64>,
     /// Arrival time of the last ordered packet from one process to another.
@@ -146,6 +162,24 @@ impl Network {
         *self.connections.entry(pair(a, b)).or_default() += 1;
     }
 
+    /// The caller closes its connections. It notices that even if the link is cut.
+    pub(crate) fn reset(&mut self, caller: Addr, callee: Addr) {
+        self.break_connection(caller, callee);
+        self.routes.count_reset(caller, callee);
+    }
+
+    /// Whether a packet of `from` is lost on this way.
+    fn blocks(&self, way: Way, from: Addr) -> bool {
+        let is_cut = |(a, b)| {
+            if from == way.caller {
+                self.is_cut(a, b)
+            } else {
+                self.is_cut(b, a)
+            }
+        };
+        way.route == Route::Closed || way.hops().any(|hop| is_cut(hop) || self.routes.refuses(hop))
+    }
+
     /// Number of the current connection between two processes.
     pub(crate) fn connection(&self, a: Addr, b: Addr) -> u64 {
         self.connections.get(&pair(a, b)).copied().unwrap_or_default()
@@ -166,6 +200,10 @@ impl Network {
         to_incarnation: u64,
         body: Body,
     ) {
+        let mut way = self.routes.way(from, to, body.is_reply());
+        if let Body::Ping { path, .. } | Body::PingReply { path, .. } = &body {
+            way.route = path.route;
+        }
         let between_brokers = matches!((from, to), (Addr::Broker(_), Addr::Broker(_)));
         let ordered = body.is_ordered() && !between_brokers;
         let muted = accepts_isr_change(&body) && rng.per_mille(self.link_faults.mute);
@@ -174,7 +212,7 @@ impl Network {
         } else {
             self.link_faults.loss
         };
-        if self.is_cut(from, to) || muted || rng.per_mille(loss) {
+        if self.blocks(way, from) || muted || rng.per_mille(loss) {
             self.lost += 1;
             self.answer_lost |= muted;
             if ordered || muted {
@@ -182,7 +220,8 @@ impl Network {
             }
             return;
         }
-        let mut due = now + self.delay(rng);
+        let now = now + self.routes.delay(way);
+        let mut due = now + way.hops().map(|_| self.delay(rng)).sum::<u64>();
         let connection = ordered.then(|| *self.connections.entry(pair(from, to)).or_default());
         if ordered {
             let last = self.ordered.entry((from, to)).or_default();
@@ -195,6 +234,7 @@ impl Network {
                 to,
                 to_incarnation,
                 connection,
+                way,
                 body: body.clone(),
             };
             self.schedule(again, SimEvent::Packet(Box::new(packet)));
@@ -204,18 +244,19 @@ impl Network {
             to,
             to_incarnation,
             connection,
+            way,
             body,
         };
         self.schedule(due, SimEvent::Packet(Box::new(packet)));
     }
 
-    /// Whether the packet is delivered: its connection must still exist, and the link must not be cut.
-    pub(crate) fn arrives(&mut self, packet: &Packet) -> bool {
+    /// Whether the packet is delivered: its connection must still exist, and its way must be free.
+    pub(crate) fn arrives(&mut self, packet: &Packet, has_lost_relay: bool) -> bool {
         let (from, to) = (packet.from, packet.to);
         let same = packet
             .connection
             .is_none_or(|connection| self.connection(from, to) == connection);
-        let arrives = same && !self.is_cut(from, to);
+        let arrives = same && !has_lost_relay && !self.blocks(packet.way, from);
         if arrives {
             self.delivered += 1;
         } else {
@@ -227,8 +268,14 @@ impl Network {
         arrives
     }
 
-    pub(crate) fn calm(&mut self) {
+    pub(crate) fn repair_links(&mut self) {
         self.cuts.clear();
+        self.routes.obstacles.clear();
+        self.false_reporter = None;
+    }
+
+    pub(crate) fn calm(&mut self) {
+        self.repair_links();
         self.link_faults = LinkFaults::CALM;
     }
 }

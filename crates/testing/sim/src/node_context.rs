@@ -6,15 +6,18 @@ use strom_replication::Rules;
 use strom_types::{Mono, TopicIdPartition, WallMs};
 
 use crate::clock::{Clock, MS};
+use crate::feature_level::FeatureLevel;
 use crate::history::{History, Operation};
 use crate::invariants::InvariantChecker;
-use crate::message::{Addr, Answer, Body};
+use crate::layout::Layout;
+use crate::message::{Addr, Answer, Body, Route};
 use crate::mutants::Mutant;
-use crate::network::{Link, Network, SimEvent};
+use crate::network::{Link, Network, Reach, SimEvent, Way};
 use crate::restore_points::RestorePointFacts;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::settings::Settings;
+use crate::times::Times;
 use crate::trace::Trace;
 
 /// The state of a process.
@@ -50,11 +53,17 @@ pub(crate) struct NodeContext {
     pub rules: Rules,
     /// The rule that is switched off.
     pub mutant: Option<Mutant>,
-    /// The phase with faults is over.
+    /// The phase with faults is over, or the scenario has none.
     pub healed: bool,
     /// Replicas that are out of sync are copied slowly, so that leaders change during a copy.
     pub throttled: bool,
     pub scenario: Scenario,
+    pub level: FeatureLevel,
+    pub layout: Layout,
+    pub times: Times,
+    /// How often a process has switched to a tunnel.
+    pub tunnels: u64,
+    pub demotions: u64,
     /// EndTxn requests that arrived while a later transaction of their producer was open.
     pub late_ends: u64,
     /// When the balancer has started its moves.
@@ -67,9 +76,12 @@ pub(crate) struct NodeContext {
 impl NodeContext {
     pub(crate) fn new(settings: Settings) -> Self {
         let Settings { seed, mutant, .. } = settings;
+        let (mut rng, scenario) = (Rng::new(seed), settings.scenario.of(seed));
+        let has_one_fault = scenario == Scenario::Network;
         NodeContext {
             now: 0,
-            rng: Rng::new(seed),
+            layout: Layout::draw(&mut rng, scenario),
+            rng,
             quorum_rng: Rng::new(!seed),
             trace: Trace::new(settings.print),
             net: Network::default(),
@@ -79,9 +91,21 @@ impl NodeContext {
             restore_points: RestorePointFacts::default(),
             rules: mutant.map(Mutant::rules).unwrap_or_default(),
             mutant,
-            healed: false,
+            healed: has_one_fault,
             throttled: false,
-            scenario: settings.scenario.of(seed),
+            scenario,
+            level: match mutant {
+                Some(Mutant::ShortLeases) => FeatureLevel::Previous,
+                _ if has_one_fault => FeatureLevel::Current,
+                _ => FeatureLevel::of(seed),
+            },
+            times: if has_one_fault {
+                Times::production()
+            } else {
+                Times::SHORT
+            },
+            demotions: 0,
+            tunnels: 0,
             late_ends: 0,
             balancer_moves: Vec::new(),
             balancer_paused: false,
@@ -96,7 +120,9 @@ impl NodeContext {
     }
 
     pub(crate) fn add(&mut self, addr: Addr) {
-        let mut clock = Clock::draw(&mut self.rng);
+        let may_drift =
+            self.level == FeatureLevel::Current && matches!(addr, Addr::Broker(_) | Addr::Controller(_));
+        let mut clock = Clock::draw(&mut self.rng, may_drift);
         if matches!(self.scenario, Scenario::Idle | Scenario::Backups) {
             clock.synchronize();
         }
@@ -119,6 +145,12 @@ impl NodeContext {
         self.process(addr).is_some_and(|process| process.up)
     }
 
+    /// Whether the process is up and not paused.
+    pub(crate) fn is_running(&self, addr: Addr) -> bool {
+        self.process(addr)
+            .is_some_and(|process| process.up && !process.is_paused(self.now))
+    }
+
     pub(crate) fn mono(&self, addr: Addr) -> Mono {
         self.process(addr)
             .map_or(Mono(0), |process| process.clock.mono(self.now))
@@ -137,6 +169,7 @@ impl NodeContext {
             process.incarnation += 1;
             process.paused_until = 0;
             process.held.clear();
+            self.net.routes.restart(addr);
             let incarnation = process.incarnation;
             self.trace
                 .line(now, format_args!("{addr:?} starts life {incarnation}"));
@@ -162,14 +195,30 @@ impl NodeContext {
         self.mutant == Some(mutant)
     }
 
-    /// Opens a connection. `None` = refused, because the process is down. Over a cut link the sender does not notice
-    /// that.
+    pub(crate) fn reach(&self, way: Way) -> Reach {
+        if way.route == Route::Closed {
+            return Reach::Refused;
+        }
+        let failure = way.hops().find_map(|(caller, callee)| {
+            let is_cut = self.net.is_cut(caller, callee) || self.net.is_cut(callee, caller);
+            let refuses = self.net.routes.refuses((caller, callee)) || !self.is_up(callee);
+            is_cut
+                .then_some(Reach::Silent)
+                .or(refuses.then_some(Reach::Refused))
+        });
+        failure.unwrap_or(Reach::Open)
+    }
+
+    /// Opens a connection, or accepts one. `None` = refused. Over a cut link the sender does not notice that the other
+    /// process is down.
     pub(crate) fn connect(&self, from: Addr, to: Addr) -> Option<Link> {
-        (self.is_up(to) || self.is_cut(from, to)).then(|| Link {
+        let reach = self.reach(self.net.routes.way(from, to, false));
+        (reach == Reach::Silent || (reach == Reach::Open && self.is_up(to))).then(|| Link {
             from,
             to,
             to_incarnation: self.incarnation(to),
             connection: self.net.connection(from, to),
+            resets: self.net.routes.resets(from, to),
         })
     }
 
@@ -181,11 +230,10 @@ impl NodeContext {
 
     /// Whether the sender can notice that the connection is gone.
     pub(crate) fn is_broken(&self, link: Link) -> bool {
-        !self.is_cut(link.from, link.to) && self.connect(link.from, link.to) != Some(link)
-    }
-
-    fn is_cut(&self, from: Addr, to: Addr) -> bool {
-        self.net.is_cut(from, to) || self.net.is_cut(to, from)
+        let Link { from, to, .. } = link;
+        let is_silent = || self.reach(self.net.routes.way(from, to, false)) == Reach::Silent;
+        self.connect(from, to) != Some(link)
+            && (self.net.routes.resets(from, to) != link.resets || !is_silent())
     }
 
     pub(crate) fn answer(&mut self, from: Addr, (to, call): (Addr, u64), answer: Answer) {

@@ -42,6 +42,8 @@ impl Summary {
                 total.expired_points += outcome.expired_points;
                 total.log_copies += outcome.log_copies;
                 total.balancer_moves += outcome.balancer_moves;
+                total.tunnels += outcome.tunnels;
+                total.demotions += outcome.demotions;
             }
             Err(what) => {
                 self.failed.push((seed, what));
@@ -55,7 +57,7 @@ impl Summary {
         format!(
             "{} seeds, {} s simulated: {} faults, {} leader epochs, {} controller terms, {} acked, {} read, {} commits, \
              {} transactions, {} late ends, {} recoveries, {} shared, {} restore points, {} expired, {} log copies, \
-             {} failed",
+             {} tunnels, {} demotions, {} failed",
             self.seeds,
             total.nanos / 1_000_000_000,
             total.faults_injected,
@@ -71,6 +73,8 @@ impl Summary {
             total.restore_points,
             total.expired_points,
             total.log_copies,
+            total.tunnels,
+            total.demotions,
             self.failed.len()
         )
     }

@@ -9,7 +9,6 @@ use crate::clients::ClientNode;
 use crate::clock::{MS, SECOND};
 use crate::cluster_plan::ClusterPlan;
 use crate::disk::uncommitted;
-use crate::invariants::PartitionFacts;
 use crate::message::Addr;
 use crate::node_context::NodeContext;
 use crate::scenario::Scenario;
@@ -58,6 +57,9 @@ pub struct Outcome {
     pub log_copies: u64,
     /// Reassignments that the balancer has started.
     pub balancer_moves: u64,
+    /// How often a process has switched to a tunnel.
+    pub tunnels: u64,
+    pub demotions: u64,
 }
 
 /// Runs a seed. An error describes the violation and the state of the cluster.
@@ -75,6 +77,11 @@ pub fn run(settings: Settings) -> Result<Outcome, String> {
 fn run_phases(settings: Settings) -> Result<Outcome, String> {
     let mut world = World::new(NodeContext::new(settings));
     world.boot_up()?;
+    if world.ctx.scenario == Scenario::Network {
+        world.continue_during_fault()?;
+        return Ok(world.outcome());
+    }
+    world.hand_over_calmly()?;
     world.start_faults();
     let storm = world.ctx.rng.range(6, 14) * SECOND;
     let end = world.ctx.now + storm;
@@ -135,11 +142,12 @@ impl World {
         let wanted = self.plan.keys();
         self.until(BOOT_MAX, "the topics have leaders", |world| {
             let image = &world.ctx.invariants.image;
-            wanted.iter().all(|key| {
-                image
-                    .partition(*key)
-                    .is_some_and(|state| state.leader.is_some() && state.isr.len() == 3)
-            })
+            image.feature_level() >= world.wanted_level
+                && wanted.iter().all(|key| {
+                    image
+                        .partition(*key)
+                        .is_some_and(|state| state.leader.is_some() && state.isr.len() == 3)
+                })
         })
     }
 
@@ -294,7 +302,6 @@ impl World {
     }
 
     fn outcome(&self) -> Outcome {
-        let facts = self.ctx.invariants.facts.values();
         Outcome {
             hash: self.ctx.trace.hash(),
             events: self.ctx.trace.lines(),
@@ -304,8 +311,10 @@ impl World {
             commits: self.ctx.history.committed,
             transactions: self.ctx.history.transactions,
             late_ends: self.ctx.late_ends,
+            tunnels: self.ctx.tunnels,
+            demotions: self.ctx.demotions,
             faults_injected: self.faults_injected,
-            leader_epochs: facts.map(PartitionFacts::leader_epochs).sum(),
+            leader_epochs: self.leader_epochs(),
             terms: u64::try_from(self.ctx.invariants.terms()).unwrap_or(0),
             recoveries: u64::from(self.recovered),
             deliveries: self.ctx.invariants.shares.deliveries,

@@ -19,7 +19,7 @@ pub(crate) const COPY_INTERVAL: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Scenario {
     #[default]
-    /// Each seed has one of the scenarios `Plain`, `Shares`, `Transactions`, `Idle`, `Backups` and `Balancer`.
+    /// Each seed has one of the scenarios `Plain`, `Shares`, `Transactions`, `Idle`, `Backups`, `Balancer` and `Network`.
     Mixed,
     /// No transactions.
     Plain,
@@ -34,6 +34,8 @@ pub enum Scenario {
     Backups,
     /// No transactions. Five brokers have a balancer, and one of them is lost after the healing.
     Balancer,
+    /// One fault of the network is never repaired, and clients must continue. All times are those of production.
+    Network,
 }
 
 /// One in this many seeds has the scenario `Transactions`.
@@ -46,9 +48,11 @@ const SHARES_EVERY: u64 = 6;
 const BACKUPS_EVERY: u64 = 7;
 /// Of those that are left then, one in this many has the scenario `Balancer`.
 const BALANCER_EVERY: u64 = 11;
+/// Of the last ones, one in this many has the scenario `Network`.
+const NETWORK_EVERY: u64 = 3;
 
 impl Scenario {
-    const NAMES: [(&'static str, Scenario); 7] = [
+    const NAMES: [(&'static str, Scenario); 8] = [
         ("plain", Scenario::Plain),
         ("shares", Scenario::Shares),
         ("transactions", Scenario::Transactions),
@@ -56,6 +60,7 @@ impl Scenario {
         ("idle", Scenario::Idle),
         ("backups", Scenario::Backups),
         ("balancer", Scenario::Balancer),
+        ("network", Scenario::Network),
     ];
 
     pub fn named(name: &str) -> Option<Scenario> {
@@ -77,6 +82,7 @@ impl Scenario {
             Scenario::Mixed if seed.is_multiple_of(SHARES_EVERY) => Scenario::Shares,
             Scenario::Mixed if seed.is_multiple_of(BACKUPS_EVERY) => Scenario::Backups,
             Scenario::Mixed if seed.is_multiple_of(BALANCER_EVERY) => Scenario::Balancer,
+            Scenario::Mixed if seed.is_multiple_of(NETWORK_EVERY) => Scenario::Network,
             Scenario::Mixed => Scenario::Plain,
             scenario => scenario,
         }
@@ -105,7 +111,7 @@ impl Scenario {
     pub(crate) fn has_transactions(self) -> bool {
         matches!(
             self,
-            Scenario::Transactions | Scenario::LateEndTxn | Scenario::Idle
+            Scenario::Transactions | Scenario::LateEndTxn | Scenario::Idle | Scenario::Network
         )
     }
 

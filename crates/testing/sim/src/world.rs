@@ -1,9 +1,13 @@
 //! All nodes of a run, and the event loop.
 
+mod handovers;
 mod injection;
 mod lost_broker;
 mod members;
+mod network_faults;
+mod progress;
 mod recovery;
+mod upgrade;
 
 use std::collections::BTreeMap;
 
@@ -31,6 +35,8 @@ pub(crate) struct World {
     pub bucket: Bucket,
     faults: Faults,
     faulty: bool,
+    /// The feature level that the operator has asked for.
+    pub wanted_level: i32,
     /// When processes that are down start again.
     restarts: BTreeMap<Addr, u64>,
     replica_checker: ReplicaChecker,
@@ -60,6 +66,7 @@ impl World {
             bucket: Bucket::default(),
             faults: Faults::new(c, b, g),
             faulty: false,
+            wanted_level: ctx.level.first(),
             restarts: BTreeMap::new(),
             replica_checker: ReplicaChecker::new(plan.keys()),
             recovered: false,
@@ -211,7 +218,11 @@ impl World {
             process.held.push_back(SimEvent::Packet(Box::new(packet)));
             return;
         }
-        if !alive || !self.ctx.net.arrives(&packet) {
+        let has_lost_relay = packet
+            .way
+            .relay()
+            .is_some_and(|relay| !self.ctx.is_running(relay));
+        if !alive || !self.ctx.net.arrives(&packet, has_lost_relay) {
             return;
         }
         let ctx = &mut self.ctx;

@@ -23,6 +23,7 @@ fn no_seed_violates_an_invariant() {
     assert!(total.restore_points > SEEDS / 2);
     assert!(total.expired_points > SEEDS / 20 && total.log_copies > SEEDS / 10);
     assert!(total.balancer_moves > SEEDS / 5);
+    assert!(total.tunnels > SEEDS && total.demotions > SEEDS / 20);
 }
 
 #[test]

@@ -19,7 +19,6 @@ use strom_proto::v1::restore_point_report::Report;
 use strom_types::{BrokerId, LeaderEpoch, Mono, Offset, TopicIdPartition, WallMs};
 
 use super::BrokerNode;
-use crate::controller_client::controller;
 use crate::disk::ModelLog;
 use crate::message::{Addr, Body, BucketAnswer, ControllerRequest};
 use crate::mutants::Mutant;
@@ -192,7 +191,7 @@ impl<'a> BackupParticipant<'a> {
             return;
         };
         let Some(epoch) = process.epoch else { return };
-        let to = controller(process.controller_session.search.target());
+        let to = Addr::at(process.controller_session.search.target());
         let is_open = |link: Link| link.to == to && !self.ctx.is_broken(link);
         if process.backup.stream.is_some_and(is_open) {
             return;
@@ -252,7 +251,7 @@ impl<'a> BackupParticipant<'a> {
         let backup = &mut process.backup;
         backup.upload = None;
         backup.participant.begin_hold(begin.stored.map(Into::into));
-        process.lease.pause_high_watermarks(now + HOLD_MAX);
+        process.exchange.grants.pause_high_watermarks(now + HOLD_MAX);
         let (logs, facts) = (&self.node.disk.logs, &self.ctx.invariants.facts);
         let partitions = process.partitions.iter().filter_map(|(key, partition)| {
             let (leader_epoch, end) = partition.replica.restore_point_end()?;
@@ -290,7 +289,7 @@ impl<'a> BackupParticipant<'a> {
         };
         process.backup.begun.take_if(|(begun, _)| *begun == hold);
         let held = process.backup.held.take_if(|held| held.hold == hold);
-        let held = held.filter(|_| process.lease.resume_high_watermarks(now));
+        let held = held.filter(|_| process.exchange.grants.resume_high_watermarks(now));
         process.backup.upload = None;
         let due = process.backup.participant.due_copies();
         process.backup.copies.extend(due.into_iter().map(LogCopy::new));

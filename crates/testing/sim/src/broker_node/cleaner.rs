@@ -59,7 +59,7 @@ impl BrokerNode {
             now: ctx.now,
             end,
             // The copy in another directory may still have records that the tombstones delete.
-            may_drop_tombstones: replica.may_drop_tombstones(at)
+            may_drop_tombstones: replica.may_drop_tombstones(&at)
                 && !self.disk.future_logs.contains_key(&key)
                 && hold.is_none(),
             tombstones_kept,

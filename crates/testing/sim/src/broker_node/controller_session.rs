@@ -26,8 +26,6 @@ use crate::node_context::NodeContext;
 
 const REGISTER_TIMEOUT: Duration = Duration::from_millis(700);
 const PRODUCER_IDS_TIMEOUT: Duration = Duration::from_millis(700);
-/// An AlterPartition request without an answer times out after this.
-pub(super) const ALTER_TIMEOUT: Duration = Duration::from_millis(400);
 
 pub(super) struct ControllerSession {
     /// Finds the active controller.
@@ -75,7 +73,7 @@ impl ControllerSession {
         let changes = self.watcher.handle_updates(ctx, own, call, updates);
         if let Some(known) = self.watcher.controllers() {
             self.search.follow(known.members);
-            self.heartbeats.follow(&known.voters);
+            self.heartbeats.voters = known.voters;
         }
         changes
     }
@@ -83,13 +81,14 @@ impl ControllerSession {
 
 impl BrokerProcess {
     fn register(&mut self, ctx: &mut NodeContext, now: Mono, disk: Uuid) {
-        let (index, id, own) = (self.index, self.id().get(), self.addr());
+        let (id, own) = (self.id().get(), self.addr());
+        let zone = ctx.layout.zone(own);
         let request = || v1::RegisterBrokerRequest {
             cluster_id: CLUSTER_ID.into(),
             broker_id: id,
             incarnation: Bytes::copy_from_slice(self.incarnation.as_bytes()),
-            rack: String::new(),
-            endpoint: format!("b{index}:1"),
+            rack: zone.map(|zone| format!("z{zone}")).unwrap_or_default(),
+            endpoint: own.endpoint(),
             directories: vec![v1::LogDirectory {
                 directory_id: Bytes::copy_from_slice(disk.as_bytes()),
                 online: true,
@@ -130,7 +129,7 @@ impl BrokerProcess {
             } else {
                 ALTER_PARTITION
             };
-            session.alter = Some((Call::new(now, ALTER_TIMEOUT, safety, request), changes));
+            session.alter = Some((Call::new(now, ctx.times.alter_max, safety, request), changes));
         }
         let (call, _) = session.alter.as_mut()?;
         call.advance(ctx, own, &mut session.search)

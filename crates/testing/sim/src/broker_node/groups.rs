@@ -20,6 +20,7 @@ use crate::message::{Answer, GroupRequest, TransactionalId};
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
 use crate::scenario::{OFFSETS_RETENTION_MS, Scenario};
+use crate::times::millis;
 
 fn config(ctx: &NodeContext) -> Config {
     let defaults = Config::default();
@@ -40,7 +41,7 @@ fn config(ctx: &NodeContext) -> Config {
     Config {
         group_min_session_timeout_ms: 100,
         group_initial_rebalance_delay_ms: 100,
-        offsets_commit_timeout_ms: 700,
+        offsets_commit_timeout_ms: millis(ctx.times.coordinator_append_max),
         offsets_retention_ms: retention_ms,
         offsets_retention_check_interval_ms: check_ms,
         consumer: ConsumerConfig {
@@ -192,7 +193,7 @@ impl RequestHandler<'_> {
                 fetched.iter().map(offset).collect::<Result<Vec<_>, _>>()
             });
         let fetched = fetched.unwrap_or(Err(ErrorCode::NotCoordinator))?;
-        self.node.check_lease(self.ctx);
+        self.node.check_answer(self.ctx, key);
         self.answer(Answer::Offsets(fetched));
         Ok(())
     }

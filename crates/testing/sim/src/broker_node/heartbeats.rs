@@ -2,24 +2,28 @@
 
 use std::time::Duration;
 
-use strom_grpc_client::{BrokerSession, HeartbeatAnswer, NoLeaderProof};
+use strom_grpc_client::{BrokerSession, HeartbeatAnswer, LongLeases};
 use strom_proto::v1;
 use strom_types::Mono;
 
 use super::BrokerProcess;
-use crate::controller_client::{controller, endpoints};
-use crate::message::{Addr, Body, ControllerRequest};
+use crate::controller_client::endpoints;
+use crate::message::{Addr, Body, ControllerRequest, Route};
+use crate::mutants::Mutant;
+use crate::network::Link;
 use crate::node_context::NodeContext;
 
 const WAITING_INTERVAL: Duration = Duration::from_millis(40);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(20);
-const ANSWER_MAX: Duration = Duration::from_millis(300);
 
 pub(super) struct Heartbeats {
     next: Mono,
     every: Duration,
     last_answer: Mono,
-    no_leader: NoLeaderProof,
+    stream: Option<Link>,
+    long_leases: LongLeases,
+    /// The endpoints of the controllers that may lead.
+    pub(super) voters: Vec<String>,
 }
 
 impl Heartbeats {
@@ -28,12 +32,10 @@ impl Heartbeats {
             next: now,
             every: WAITING_INTERVAL,
             last_answer: now,
-            no_leader: NoLeaderProof::new(&endpoints(controllers)),
+            stream: None,
+            long_leases: LongLeases::default(),
+            voters: endpoints(controllers),
         }
-    }
-
-    pub(super) fn follow(&mut self, voters: &[String]) {
-        self.no_leader.follow(voters);
     }
 
     pub(super) fn answered(&mut self, now: Mono) {
@@ -50,12 +52,19 @@ impl BrokerProcess {
             return;
         }
         session.heartbeats.next = now + session.heartbeats.every;
-        if now.since(session.heartbeats.last_answer) > ANSWER_MAX {
+        let is_broken = session.heartbeats.stream.is_some_and(|link| ctx.is_broken(link));
+        if is_broken || now.since(session.heartbeats.last_answer) > ctx.times.heartbeat_answer_max {
             return self.heartbeat_failed(now, None);
         }
-        let to = controller(session.search.target());
-        if ctx.connect(own, to).is_none() {
-            return self.heartbeat_failed(now, Some(now));
+        let to = Addr::at(session.search.target());
+        session.heartbeats.stream = session
+            .heartbeats
+            .stream
+            .filter(|link| link.to == to)
+            .or_else(|| ctx.connect(own, to));
+        if session.heartbeats.stream.is_none() {
+            let is_direct = ctx.net.routes.way(own, to, false).route == Route::Direct;
+            return self.heartbeat_failed(now, is_direct.then_some(now));
         }
         let request = v1::BrokerHeartbeatRequest {
             broker_id: self.id().get(),
@@ -70,10 +79,27 @@ impl BrokerProcess {
             disk_full: false,
             features: Some(strom_metadata::SUPPORTED_FEATURES.to_proto()),
             cluster_id: self.image.cluster_id().to_owned(),
+            bad_links: self.bad_links(ctx),
+            is_controller_slow: self.links.report.slow_controllers.contains(&to.endpoint()),
         };
         let call = ctx.number();
         let request = ControllerRequest::Heartbeat(request);
         ctx.send(own, to, Body::ControllerRequest { call, request });
+    }
+
+    fn bad_links(&self, ctx: &NodeContext) -> Vec<v1::BadLink> {
+        if ctx.is_without(Mutant::Demotion) {
+            return Vec::new();
+        }
+        if ctx.net.false_reporter != Some(self.addr()) {
+            return self.links.report.bad_brokers.clone();
+        }
+        let all = self.image.brokers().map(|broker| v1::BadLink {
+            broker_id: broker.id.get(),
+            broker_epoch: broker.epoch.get(),
+            is_silent: true,
+        });
+        all.collect()
     }
 
     /// The assumed leader does not lead or does not answer. The next heartbeat goes to another controller, after a
@@ -81,13 +107,15 @@ impl BrokerProcess {
     fn heartbeat_failed(&mut self, now: Mono, leaderless_at: Option<Mono>) {
         let session = &mut self.controller_session;
         let target = session.search.target().to_owned();
-        session.heartbeats.no_leader.record(&target, leaderless_at);
-        if let Some(since) = session.heartbeats.no_leader.since()
-            && session.watcher.knows_controllers()
-        {
-            self.lease.extended(now, since);
+        let Heartbeats {
+            long_leases, voters, ..
+        } = &mut session.heartbeats;
+        long_leases.heartbeat_failed(voters, &target, leaderless_at);
+        if session.watcher.knows_controllers() {
+            long_leases.extend(&mut self.exchange.grants, now);
         }
         session.search.switch(&target, "");
+        session.heartbeats.stream = None;
         session.heartbeats.last_answer = now;
         session.heartbeats.next = now + RECONNECT_PAUSE;
     }
@@ -102,11 +130,11 @@ impl BrokerProcess {
         match HeartbeatAnswer::new(reply, None) {
             HeartbeatAnswer::Counted(session) => self.handle_session(ctx, now, &session),
             HeartbeatAnswer::Ended(_) => {
-                self.lease.revoked();
+                self.exchange.grants.revoke();
                 self.ended = true;
             }
             HeartbeatAnswer::NotLeader { leaderless_at, .. } => {
-                if from == controller(self.controller_session.search.target()) {
+                if from == Addr::at(self.controller_session.search.target()) {
                     self.heartbeat_failed(now, leaderless_at);
                 }
             }
@@ -117,13 +145,10 @@ impl BrokerProcess {
         let own = self.addr();
         let controllers = &mut self.controller_session;
         controllers.heartbeats.last_answer = now;
-        controllers.heartbeats.every = session.interval(self.stopping, WAITING_INTERVAL);
         controllers.watcher.committed(ctx, own, session.committed);
-        if session.fenced {
-            self.lease.revoked();
-        } else {
-            self.lease.renewed(session.sent_at, session.timeout);
-        }
+        let (heartbeats, grants) = (&mut controllers.heartbeats, &mut self.exchange.grants);
+        session.renew(grants, &mut heartbeats.long_leases, now);
+        heartbeats.every = session.interval(grants.lease(), self.stopping, WAITING_INTERVAL);
         self.ended |= self.stopping && session.may_shut_down;
     }
 }

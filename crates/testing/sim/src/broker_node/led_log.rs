@@ -42,7 +42,7 @@ impl LedLog<'_> {
 
     /// The high watermark, if reads may be answered.
     pub(super) fn committed(&self) -> Result<Offset, ErrorCode> {
-        let bounds = self.partition.replica.admit_fetch(self.at, Some(self.epoch));
+        let bounds = self.partition.replica.admit_fetch(&self.at, Some(self.epoch));
         bounds.map(|bounds| bounds.high_watermark)
     }
 
@@ -92,7 +92,7 @@ impl<C: CoordinatorKind> CoordinatorHost<C> for LedLog<'_> {
         let epoch = self
             .partition
             .replica
-            .admit_produce(self.at, Acks::All, Some(self.epoch))?;
+            .admit_produce(&self.at, Acks::All, Some(self.epoch))?;
         let (id, offset) = match kind {
             BatchKind::Plain => self.append_records(epoch, None, records)?,
             BatchKind::Transactional(id, producer_epoch) => {
@@ -133,7 +133,7 @@ impl<C: CoordinatorKind> CoordinatorHost<C> for LedLog<'_> {
     fn append_state(&self, last_offset: Offset) -> AcksState {
         self.partition
             .replica
-            .acks_state(self.at, &self.wait_for(last_offset))
+            .acks_state(&self.at, &self.wait_for(last_offset))
     }
 }
 

@@ -5,7 +5,6 @@ use strom_proto::v1;
 
 use super::BrokerNode;
 use crate::clock::SECOND;
-use crate::controller_client::controller;
 use crate::message::{Addr, Body, ControllerRequest};
 use crate::node_context::NodeContext;
 use crate::scenario::Scenario;
@@ -50,10 +49,7 @@ impl BrokerNode {
             }],
             ..Default::default()
         });
-        let (to, call) = (
-            controller(process.controller_session.search.target()),
-            ctx.number(),
-        );
+        let (to, call) = (Addr::at(process.controller_session.search.target()), ctx.number());
         if ctx.connect(self.addr(), to).is_some() {
             ctx.send(self.addr(), to, Body::ControllerRequest { call, request });
         }

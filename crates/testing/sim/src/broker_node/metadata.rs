@@ -10,7 +10,6 @@ use strom_replication::{Event, Removal, Replica, ReplicaConfig};
 use strom_types::{BrokerEpoch, TopicIdPartition};
 
 use super::BrokerNode;
-use super::controller_session::ALTER_TIMEOUT;
 use super::damage::add_overrated;
 use super::partition::Partition;
 use crate::message::Updates;
@@ -25,15 +24,17 @@ impl BrokerNode {
         let own = self.addr();
         let Some(process) = &mut self.process else { return };
         for change in process.controller_session.handle_updates(ctx, own, call, updates) {
-            self.apply(ctx, &change);
+            process.links.follow(ctx, &change.image);
+            process.handovers.received.push_back(change);
         }
     }
 
-    fn apply(&mut self, ctx: &mut NodeContext, change: &MetadataChange) {
-        let MetadataChange { image, delta } = change;
+    pub(super) fn apply(&mut self, ctx: &mut NodeContext, change: &MetadataChange) {
+        let MetadataChange { image, delta, .. } = change;
         let id = self.id();
         let Some(process) = &mut self.process else { return };
         process.image = Image::clone(image);
+        process.is_from_snapshot = change.is_snapshot;
         process.backup.applied(image);
         let overrated = add_overrated(&process.damaged, ctx, change, id);
         self.notify_groups(ctx, change);
@@ -114,10 +115,10 @@ impl BrokerNode {
         let id = self.id();
         let Some(process) = &mut self.process else { return };
         let config = ReplicaConfig {
-            lag_time_max: Duration::from_millis(700),
+            lag_time_max: ctx.times.replica_lag_max,
             alter_retry_backoff: Duration::from_millis(20),
             // Longer than the timeout of the request, which reports first.
-            alter_timeout: ALTER_TIMEOUT + Duration::from_millis(60),
+            alter_timeout: ctx.times.alter_max + Duration::from_millis(60),
             alter_expiry: ALTER_EXPIRY,
             ..ReplicaConfig::new(key, id, process.epoch.unwrap_or(BrokerEpoch::NONE))
         };

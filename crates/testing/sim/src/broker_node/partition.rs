@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use strom_replication::{
-    AckWait, Acks, AcksState, Effect, Event, FetchAnswer, MovingLog, Replica, SendProgress,
+    AckWait, AcksState, Effect, Event, FetchAnswer, Lease, MovingLog, Replica, SendProgress,
     step_and_carry_out,
 };
-use strom_types::{
-    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset, TopicIdPartition,
-};
+use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset, TopicIdPartition};
 
 use super::BrokerNode;
 use super::dir_moves::{CopiedView, RunningMove};
@@ -17,8 +15,6 @@ use crate::message::{Addr, Answer};
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
 
-/// Appends that are not acknowledged in time fail with REQUEST_TIMED_OUT.
-const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(3000);
 /// After this time a follower sends its position again, as production does on a new stream.
 const RESEND_POSITION_AFTER: std::time::Duration = std::time::Duration::from_millis(120);
 
@@ -90,7 +86,16 @@ impl BrokerNode {
     }
 
     fn step_once(&mut self, ctx: &mut NodeContext, key: TopicIdPartition, event: Event) -> Vec<Effect> {
-        let at = self.now_with_lease(ctx);
+        let mut at = self.now_with_lease(ctx);
+        if ctx.is_without(Mutant::SnapshotWaits)
+            && matches!(event, Event::MetadataApplied { .. })
+            && self
+                .process
+                .as_ref()
+                .is_some_and(|process| process.is_from_snapshot)
+        {
+            at.lease = Lease::default();
+        }
         let index = self.index;
         let mut effects = Vec::new();
         let partition = self
@@ -104,7 +109,7 @@ impl BrokerNode {
             log,
             promised: partition.moving_log.durable_limit(),
         };
-        partition.replica.step(at, &view, event, &mut effects);
+        partition.replica.step(&at, &view, event, &mut effects);
         let (from, to) = (partition.checked, partition.replica.high_watermark());
         partition.checked = to;
         if to > from {
@@ -166,8 +171,8 @@ impl BrokerNode {
         let mut decided = Vec::new();
         for waiter in std::mem::take(&mut partition.acks) {
             let is_client = matches!(waiter.caller, Caller::Client(_));
-            match partition.replica.acks_state(at, &waiter.wait) {
-                AcksState::Pending if is_client && at.now.since(waiter.since) > REQUEST_TIMEOUT => {
+            match partition.replica.acks_state(&at, &waiter.wait) {
+                AcksState::Pending if is_client && at.now.since(waiter.since) > ctx.times.append_max => {
                     decided.push((waiter, Err(ErrorCode::RequestTimedOut)));
                 }
                 AcksState::Pending => partition.acks.push(waiter),
@@ -187,18 +192,9 @@ impl BrokerNode {
         waiter: &Waiter,
         outcome: Result<(), ErrorCode>,
     ) {
-        let (id, addr, offset) = (self.id(), self.addr(), waiter.wait.last_offset);
+        let (addr, offset) = (self.addr(), waiter.wait.last_offset);
         if outcome.is_ok() {
-            self.check_assignment(ctx, key);
-            let epoch = self.registered().unwrap_or(BrokerEpoch::NONE);
-            if ctx.invariants.is_out(id, epoch) {
-                let what = format!("ZombieAck: {id} acknowledges {} after its session", waiter.id);
-                ctx.invariants.fail(what);
-            }
-            if waiter.wait.acks == Acks::All {
-                let result = ctx.invariants.facts(key).acknowledge(offset, waiter.id);
-                ctx.invariants.check(format_args!("broker {id}, {key}"), result);
-            }
+            self.check_acknowledgement(ctx, key, waiter);
         }
         match (waiter.caller, outcome) {
             (Caller::Client(to), Err(code)) => refuse(ctx, addr, to, code),

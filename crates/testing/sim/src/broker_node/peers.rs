@@ -1,7 +1,6 @@
 //! Calls to other brokers: they verify transactions with the coordinator, and write transaction markers at leaders.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use strom_broker_core::transactions::TransactionCore;
 use strom_groups::TxnOffsetCommit;
@@ -12,12 +11,13 @@ use super::request_handler::{Batch, RequestHandler};
 use super::shares::{ShareLeader, ShareStateCall};
 use super::{BrokerNode, BrokerProcess, broker_index};
 use crate::message::{Addr, Answer, Body, Request};
+use crate::network::Link;
 use crate::node_context::NodeContext;
-
-const ANSWER_MAX: Duration = Duration::from_millis(400);
 
 pub(super) struct PeerCall {
     deadline: Mono,
+    /// `None` if the call was not sent.
+    link: Option<Link>,
     purpose: PeerCallPurpose,
 }
 
@@ -68,15 +68,20 @@ impl BrokerProcess {
         purpose: PeerCallPurpose,
     ) {
         let (now, own, call) = (ctx.mono(self.addr()), self.addr(), ctx.number());
-        let deadline = match request {
-            Some(_) => now + ANSWER_MAX,
-            None => now,
-        };
-        self.calls.insert(call, PeerCall { deadline, purpose });
-        if let Some((broker, request)) = request {
-            let to = Addr::Broker(broker_index(broker));
-            ctx.send(own, to, Body::Request { call, request });
-        }
+        let deadline = now + ctx.times.peer_call_max;
+        let link = request.and_then(|(broker, request)| {
+            let link = ctx.connect(own, Addr::Broker(broker_index(broker)))?;
+            ctx.send(own, link.to, Body::Request { call, request });
+            Some(link)
+        });
+        self.calls.insert(
+            call,
+            PeerCall {
+                deadline,
+                link,
+                purpose,
+            },
+        );
     }
 }
 
@@ -97,11 +102,13 @@ impl BrokerNode {
         }
     }
 
-    /// Fails the calls that got no answer in time.
+    /// Fails the calls that got no answer in time, or whose connection has broken.
     pub(super) fn expire_calls(&mut self, ctx: &mut NodeContext) {
         let now = ctx.mono(self.addr());
         let Some(process) = &mut self.process else { return };
-        let late = process.calls.extract_if(.., |_, call| call.deadline <= now);
+        let late = process.calls.extract_if(.., |_, call| {
+            call.deadline <= now || call.link.is_none_or(|link| ctx.is_broken(link))
+        });
         for (_, call) in late.collect::<Vec<_>>() {
             self.conclude_call(ctx, call.purpose, Err(ErrorCode::NetworkException));
         }

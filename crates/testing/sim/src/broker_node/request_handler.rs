@@ -97,11 +97,9 @@ impl<'a> RequestHandler<'a> {
             Request::DeleteRecords { key } => self.delete_records(key),
             Request::Metadata { .. } => Err(ErrorCode::InvalidRequest),
         };
-        if answer.is_ok() {
-            self.node.check_lease(self.ctx);
-            if let Some(key) = key {
-                self.node.check_assignment(self.ctx, key);
-            }
+        if let Some(key) = key.filter(|_| answer.is_ok()) {
+            self.node.check_answer(self.ctx, key);
+            self.node.check_assignment(self.ctx, key);
         }
         self.answer(answer.unwrap_or_else(Answer::error));
     }
@@ -144,7 +142,7 @@ impl<'a> RequestHandler<'a> {
         let (Some(partition), Some(log)) = (partition, self.node.disk.logs.get_mut(&key)) else {
             return Err(ErrorCode::UnknownTopicOrPartition.into());
         };
-        let epoch = partition.replica.admit_produce(at, batch.acks, None)?;
+        let epoch = partition.replica.admit_produce(&at, batch.acks, None)?;
         let sequence = batch
             .producer
             .map_or(Sequence::Next, |batch| log.check_sequence(batch));
@@ -203,7 +201,7 @@ impl<'a> RequestHandler<'a> {
         let partition = self.node.partition(key)?;
         let log = self.node.disk.logs.get(&key);
         let log = log.ok_or(ErrorCode::KafkaStorageError)?;
-        let bounds = partition.replica.admit_fetch(at, epoch)?;
+        let bounds = partition.replica.admit_fetch(&at, epoch)?;
         if last_epoch != LeaderEpoch::NONE {
             let checked = partition.replica.check_consumer_position(log, last_epoch, offset);
             match checked.map_err(|LogUnreadable| ErrorCode::KafkaStorageError)? {
@@ -234,7 +232,7 @@ impl<'a> RequestHandler<'a> {
     fn earliest(&mut self, key: TopicIdPartition, epoch: Option<LeaderEpoch>) -> Result<Answer, ErrorCode> {
         let at = self.node.now_with_lease(self.ctx);
         let partition = self.node.partition(key)?;
-        let bounds = partition.replica.admit_fetch(at, epoch)?;
+        let bounds = partition.replica.admit_fetch(&at, epoch)?;
         Ok(Answer::Offset {
             offset: bounds.log_start,
             epoch: partition.replica.leader().1,
@@ -244,7 +242,7 @@ impl<'a> RequestHandler<'a> {
     fn latest(&mut self, key: TopicIdPartition, epoch: Option<LeaderEpoch>) -> Result<Answer, ErrorCode> {
         let (at, id) = (self.node.now_with_lease(self.ctx), self.node.id());
         let partition = self.node.partition(key)?;
-        let offset = partition.replica.latest_offset(at, epoch)?;
+        let offset = partition.replica.latest_offset(&at, epoch)?;
         let epoch = partition.replica.leader().1;
         let result = self.ctx.invariants.facts(key).answer_latest(epoch, offset);
         self.ctx
@@ -256,7 +254,7 @@ impl<'a> RequestHandler<'a> {
     fn delete_records(&mut self, key: TopicIdPartition) -> Result<Answer, ErrorCode> {
         let at = self.node.now_with_lease(self.ctx);
         let partition = self.node.partition(key)?;
-        partition.replica.admit_fetch(at, None)?;
+        partition.replica.admit_fetch(&at, None)?;
         let end = partition.replica.deletable_end();
         let log = self.node.disk.logs.get(&key);
         if log.is_some_and(|log| end > log.start()) {

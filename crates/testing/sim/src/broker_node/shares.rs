@@ -385,7 +385,7 @@ impl RequestHandler<'_> {
     ) -> Result<(), ErrorCode> {
         let at = self.node.now_with_lease(self.ctx);
         let partition = self.node.partition(key)?;
-        let bounds = partition.replica.admit_fetch(at, None)?;
+        let bounds = partition.replica.admit_fetch(&at, None)?;
         let epoch = partition.replica.leader().1;
         let share = ShareLeader::new(self.node, self.ctx, key);
         let mut share = share.ok_or(ErrorCode::NotLeaderOrFollower)?;
@@ -396,7 +396,7 @@ impl RequestHandler<'_> {
         match request {
             ShareRequest::Fetch => {
                 let offsets = share.fetch(session, (bounds.log_start, bounds.high_watermark));
-                self.node.check_lease(self.ctx);
+                self.node.check_answer(self.ctx, key);
                 self.answer(Answer::Shared(offsets));
             }
             ShareRequest::Acknowledge(records) => share.acknowledge(self.caller, session, &records),

@@ -25,11 +25,12 @@ use crate::message::{Answer, Request, TransactionRequest, TransactionalId};
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
 use crate::scenario::{Scenario, TRANSACTIONAL_IDS_MAX};
+use crate::times::millis;
 
 fn config(ctx: &NodeContext) -> Config {
     let mut config = Config {
         abort_timed_out_interval_ms: 100,
-        append_timeout_ms: 700,
+        append_timeout_ms: millis(ctx.times.coordinator_append_max),
         ..Config::default()
     };
     if ctx.scenario == Scenario::Idle {
@@ -138,7 +139,7 @@ impl RequestHandler<'_> {
         };
         let at = self.node.now_with_lease(self.ctx);
         let leads = self.node.partition(batch.key).is_ok_and(|partition| {
-            let admitted = partition.replica.admit_produce(at, batch.acks, None);
+            let admitted = partition.replica.admit_produce(&at, batch.acks, None);
             admitted.is_ok()
         });
         let log = self.node.disk.logs.get(&batch.key).filter(|_| leads);
@@ -206,7 +207,7 @@ impl RequestHandler<'_> {
         let (Some(partition), Some(log)) = (partition, self.node.disk.logs.get_mut(&key)) else {
             return Err(ErrorCode::UnknownTopicOrPartition);
         };
-        let leader_epoch = partition.replica.admit_produce(at, Acks::All, None)?;
+        let leader_epoch = partition.replica.admit_produce(&at, Acks::All, None)?;
         let (id, last_offset) = append_marker(self.ctx, log, leader_epoch, end)?;
         partition.acks.push(Waiter {
             wait: AckWait {

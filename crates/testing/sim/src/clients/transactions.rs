@@ -7,13 +7,12 @@ use strom_replication::Acks;
 use strom_transactions::{EndTxn, InitProducerId, Producer, TransactionVersion};
 use strom_types::{Mono, Offset, ProducerBatch, TopicIdPartition};
 
-use super::{Caller, TIMEOUT};
+use super::Caller;
 use crate::history::Operation;
 use crate::message::{GroupRequest, Request, TransactionRequest, TransactionalId};
 use crate::node_context::NodeContext;
 use crate::scenario::Scenario;
-
-const TRANSACTION_TIMEOUT_MS: i32 = 900;
+use crate::times::millis;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Phase {
@@ -192,7 +191,7 @@ impl Transactions {
         let request = match (self.phase, self.producer) {
             (Phase::Initializing, producer) => TransactionRequest::Init(InitProducerId {
                 transactional_id: self.id.to_owned(),
-                timeout_ms: TRANSACTION_TIMEOUT_MS,
+                timeout_ms: millis(ctx.times.transaction_max),
                 producer,
                 ..InitProducerId::default()
             }),
@@ -218,7 +217,7 @@ impl Transactions {
     fn resend_lost_requests(&mut self, ctx: &mut NodeContext, caller: &mut Caller, now: Mono) {
         let sent = self.batches.iter().filter(|batch| !batch.is_acked);
         let mut sent = sent.filter_map(|batch| batch.sent).chain(self.asked);
-        if sent.any(|(_, at)| now.since(at) > TIMEOUT) {
+        if sent.any(|(_, at)| now.since(at) > ctx.times.client_request_max) || caller.is_refused(ctx) {
             caller.reconnect(ctx);
         }
         let connection = caller.connection(ctx);

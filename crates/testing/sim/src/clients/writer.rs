@@ -21,6 +21,8 @@ pub(crate) struct Writer {
     /// When it takes its transactional id back. `None` while it has the id.
     back_at: Option<Mono>,
     pub load: bool,
+    /// The simulated time of its last commit.
+    pub(super) committed_at: u64,
 }
 
 impl Writer {
@@ -39,6 +41,7 @@ impl Writer {
             keys: keys.clone(),
             back_at: None,
             load: true,
+            committed_at: 0,
         }
     }
 
@@ -86,10 +89,14 @@ impl Writer {
     }
 
     pub(super) fn handle_answer(&mut self, ctx: &mut NodeContext, call: u64, answer: &Answer) {
+        let before = self.committed();
         let is_over = self
             .transactions
             .handle_answer(ctx, &self.caller, call, answer)
             .is_some();
+        if self.committed() > before {
+            self.committed_at = ctx.now;
+        }
         if is_over && self.ids.len() > 1 {
             self.turn += 1;
             if let Some(next) = self.ids.get(self.turn % self.ids.len()) {

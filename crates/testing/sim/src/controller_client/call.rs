@@ -6,7 +6,6 @@ use strom_grpc_client::{Attempts, CallError, LeaderSearch, RetrySafety};
 use strom_metadata::Reply;
 use strom_types::Mono;
 
-use super::controller;
 use crate::message::{Addr, Body, ControllerReply, ControllerRequest};
 use crate::mutants::Mutant;
 use crate::network::Link;
@@ -53,7 +52,7 @@ impl Call {
             State::Pause(until) if now < *until => None,
             State::Pause(_) => {
                 let target = search.target().to_owned();
-                let to = controller(&target);
+                let to = Addr::at(&target);
                 let Some(link) = ctx.connect(own, to) else {
                     let reason = "connection refused".to_owned();
                     return self.failed(ctx, now, search, CallError::Unreachable { target, reason });

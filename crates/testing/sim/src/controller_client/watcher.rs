@@ -1,24 +1,14 @@
 //! The metadata watch of a broker or a gateway: `MetadataWatcher` as a state machine.
 
-use std::time::Duration;
-
-use strom_grpc_client::{KnownControllers, MetadataChange, WatchError, WatchState, WatchTimes};
+use strom_grpc_client::{KnownControllers, MetadataChange, WatchError, WatchState};
 use strom_metadata::Image;
 use strom_types::{BrokerEpoch, MetadataOffset, Mono};
 
-use super::{controller, endpoints};
+use super::endpoints;
 use crate::message::{Addr, Body, ControllerRequest, Updates};
 use crate::mutants::Mutant;
 use crate::network::Link;
 use crate::node_context::NodeContext;
-
-/// Production's times, shortened like the session timeout.
-const TIMES: WatchTimes = WatchTimes {
-    silence_max: Duration::from_millis(800),
-    lag_max: Duration::from_millis(300),
-    pause_min: Duration::from_millis(15),
-    pause_max: Duration::from_millis(60),
-};
 
 pub(crate) struct Watcher {
     state: WatchState,
@@ -30,13 +20,17 @@ impl Watcher {
     pub(crate) fn new(ctx: &mut NodeContext, now: Mono, controllers: usize) -> Self {
         let first = super::endpoint(ctx.rng.index(controllers));
         Watcher {
-            state: WatchState::new(TIMES, endpoints(controllers), first),
+            state: WatchState::new(ctx.times.watch, endpoints(controllers), first),
             stream: Err(now),
         }
     }
 
     pub(crate) fn image(&self) -> &Image {
         self.state.image()
+    }
+
+    pub(crate) fn applied(&self) -> MetadataOffset {
+        self.state.applied()
     }
 
     /// The controllers in the metadata, if there are any. The watch uses their addresses from then on.
@@ -69,7 +63,7 @@ impl Watcher {
             Ok((_, link)) if ctx.is_broken(link) || self.state.overdue(now).is_some() => self.ended(now),
             Err(due) if now >= due => {
                 let request = self.state.begin(now, "");
-                let to = controller(self.state.endpoint());
+                let to = Addr::at(self.state.endpoint());
                 let Some(link) = ctx.connect(own, to) else {
                     return self.ended(now);
                 };

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use prost::Message;
 use strom_controller::{Leadership, report_no_leader, unconfirmed};
-use strom_metadata::{
-    Answer, Command, ControllerSettings, CoreConfig, Image, RequestId, unconfirmed_heartbeat,
-};
+use strom_metadata::{Answer, Command, ControllerSettings, CoreConfig, CoreEvent, Image, RequestId};
 use strom_proto::convert::{error_code, topic_id_partition};
 use strom_proto::v1;
 use strom_proto::v1::restore_point_report::Report;
@@ -17,14 +15,15 @@ use uuid::Uuid;
 
 use super::balancing::Balancing;
 use super::broker_streams::BrokerStreams;
-use super::{HANDOVER_GRACE, Raft};
+use super::demotion_check::check_demotion;
+use super::heartbeat_replies::HeartbeatReplies;
+use super::{Raft, TICK};
 use crate::broker_node::broker_id;
 use crate::controller_client::{CLUSTER_ID, endpoint};
 use crate::message::{Addr, Body, ControllerReply, ControllerRequest, Death};
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
 
-pub(crate) const SESSION: Duration = Duration::from_millis(900);
 /// The process was paused if a turn is later than this.
 const PAUSE_MIN: Duration = Duration::from_millis(300);
 
@@ -39,8 +38,7 @@ pub(super) struct Active {
     writing: Option<RequestId>,
     /// Answers to requests that wrote no entry. They wait until this node has confirmed that it still leads.
     confirmations: BTreeMap<ReadId, Vec<Answer>>,
-    /// Answers to heartbeats, which wait for the same confirmation.
-    heartbeats: BTreeMap<ReadId, ((Addr, u64), v1::BrokerHeartbeatReply)>,
+    heartbeats: HeartbeatReplies,
     broker_streams: BrokerStreams,
     balancing: Option<Balancing>,
 }
@@ -53,9 +51,10 @@ impl Active {
                 ..ControllerSettings::default()
             },
             restore_point_rules: ctx.mutant.map(Mutant::restore_point_rules).unwrap_or_default(),
-            session_timeout: SESSION,
-            handover_grace: HANDOVER_GRACE,
-            gateway_grace: Duration::from_secs(2),
+            session_timeout: ctx.times.session,
+            demotion: ctx.times.demotion,
+            handover_grace: TICK * ctx.times.election_ticks,
+            gateway_grace: ctx.times.gateway_grace,
             rebalance_interval: Some(Duration::from_secs(4)),
             ..CoreConfig::default()
         };
@@ -67,7 +66,7 @@ impl Active {
             proposal: None,
             writing: None,
             confirmations: BTreeMap::new(),
-            heartbeats: BTreeMap::new(),
+            heartbeats: HeartbeatReplies::new(Addr::Controller(index)),
             broker_streams: BrokerStreams::default(),
             balancing: None,
         }
@@ -114,7 +113,11 @@ impl Active {
                 let now = ctx.mono(self.addr());
                 self.leadership.begin_turn(now);
                 let reply = self.leadership.core().heartbeat(&heartbeat, now);
-                return self.confirm_heartbeat(ctx, raft, (from, call), reply);
+                if reply.error == 0 {
+                    return self.heartbeats.add(ctx, (from, call), reply);
+                }
+                let reply = report_no_leader(&raft.status(), reply);
+                return self.reply(ctx, (from, call), ControllerReply::Heartbeat(reply));
             }
             // The watchers handle this request.
             ControllerRequest::Watch(_) => return,
@@ -145,6 +148,10 @@ impl Active {
             ControllerRequest::CreateTopics(request) => Command::CreateTopics(request),
             ControllerRequest::DeleteTopics(request) => Command::DeleteTopics(request),
             ControllerRequest::ElectLeaders(request) => Command::ElectLeaders(request),
+            ControllerRequest::UpdateFeatures(request) => Command::UpdateFeatures {
+                request,
+                controllers: Vec::new(),
+            },
             ControllerRequest::Reassign(request) => Command::AlterPartitionReassignments(request),
         };
         self.last_request += 1;
@@ -164,24 +171,6 @@ impl Active {
             return self.leadership.core().broker_connected(broker, epoch, now);
         }
         self.leadership.core().restore_point_report(broker, report, now);
-    }
-
-    /// Answers a heartbeat once this node has confirmed that it still leads.
-    fn confirm_heartbeat(
-        &mut self,
-        ctx: &mut NodeContext,
-        raft: &mut Raft,
-        to: (Addr, u64),
-        reply: v1::BrokerHeartbeatReply,
-    ) {
-        if reply.error != 0 {
-            let reply = report_no_leader(&raft.status(), reply);
-            return self.reply(ctx, to, ControllerReply::Heartbeat(reply));
-        }
-        match raft.read_index() {
-            Ok(id) => drop(self.heartbeats.insert(id, (to, reply))),
-            Err(_) => self.reply(ctx, to, ControllerReply::Heartbeat(unconfirmed_heartbeat(&reply))),
-        }
     }
 
     /// Adds the leader's endpoint to an error if another node leads.
@@ -223,15 +212,8 @@ impl Active {
             if let Some(answers) = self.confirmations.remove(id) {
                 self.answer(ctx, if *confirmed { answers } else { unconfirmed(answers) });
             }
-            if let Some((to, reply)) = self.heartbeats.remove(id) {
-                let reply = if *confirmed {
-                    reply
-                } else {
-                    unconfirmed_heartbeat(&reply)
-                };
-                self.reply(ctx, to, ControllerReply::Heartbeat(reply));
-            }
         }
+        self.heartbeats.advance(ctx, raft, read);
         self.balance(ctx, raft, now);
         if self.proposal.is_none() {
             self.propose(ctx, raft);
@@ -260,6 +242,7 @@ impl Active {
             self.drop_unconfirmed(ctx);
         }
         if change.gained {
+            self.heartbeats.leads_from = raft.machine().image().index;
             self.balancing = Balancing::new(ctx.scenario, now);
             let term = self.leadership.term();
             ctx.trace.line(
@@ -274,9 +257,7 @@ impl Active {
         for (_, answers) in std::mem::take(&mut self.confirmations) {
             self.answer(ctx, unconfirmed(answers));
         }
-        for (_, (to, reply)) in std::mem::take(&mut self.heartbeats) {
-            self.reply(ctx, to, ControllerReply::Heartbeat(unconfirmed_heartbeat(&reply)));
-        }
+        self.heartbeats.fail_all(ctx);
         self.proposal = None;
     }
 
@@ -286,6 +267,7 @@ impl Active {
         for event in &next.events {
             ctx.trace
                 .line(ctx.now, format_args!("controller {}: {event:?}", self.index));
+            self.handle_event(ctx, raft, event);
         }
         for command in next.commands {
             self.broker_streams.send(ctx, command);
@@ -301,6 +283,24 @@ impl Active {
         match raft.propose(term, batch.encode_to_vec().into()) {
             Ok(id) => self.proposal = Some((id, term)),
             Err(refused) => self.conclude(ctx, raft, term, &Err(refused)),
+        }
+    }
+
+    fn handle_event(&mut self, ctx: &mut NodeContext, raft: &mut Raft, event: &CoreEvent) {
+        match event {
+            CoreEvent::Demotion(demotion) => {
+                ctx.demotions += u64::from(demotion.cause.is_some());
+                let result = check_demotion(ctx, self.leadership.core().image(), *demotion);
+                ctx.invariants
+                    .check(format_args!("broker {}", demotion.broker), result);
+            }
+            CoreEvent::SlowController => {
+                if let Some(next) = raft.describe().successor {
+                    // If this fails, the event is repeated later.
+                    let _ = raft.transfer_leadership(next);
+                }
+            }
+            _ => {}
         }
     }
 

@@ -15,21 +15,18 @@ use crate::mutants::Mutant;
 use crate::network::Link;
 use crate::node_context::NodeContext;
 
-/// Production's times, shortened like the election timeout.
-const TIMES: QuorumCheckTimes = QuorumCheckTimes {
-    check_interval: Duration::from_millis(150),
-    silence_max: Duration::from_millis(900),
-};
 /// Interval of messages on an idle stream.
 const KEEP_ALIVE: Duration = Duration::from_millis(250);
 
 const ENTRIES_AT_ONCE: usize = 16;
+const SNAPSHOT_EVERY: u64 = 12;
 
 pub(super) struct Watchers {
     open: BTreeMap<Addr, Watch>,
     contact: QuorumLiveness,
     asked: Option<(ReadId, Mono)>,
     next_check: Mono,
+    check_interval: Duration,
 }
 
 struct Watch {
@@ -40,10 +37,11 @@ struct Watch {
 }
 
 impl Watchers {
-    pub(super) fn new(now: Mono) -> Self {
+    pub(super) fn new(now: Mono, times: QuorumCheckTimes) -> Self {
         Watchers {
             open: BTreeMap::new(),
-            contact: QuorumLiveness::new(TIMES),
+            contact: QuorumLiveness::new(times),
+            check_interval: times.check_interval,
             asked: None,
             next_check: now,
         }
@@ -73,7 +71,7 @@ impl Watchers {
     pub(super) fn request_read_index(&mut self, now: Mono, raft: &mut Raft) {
         if self.asked.is_none() && now >= self.next_check {
             self.asked = raft.read_index().ok().map(|id| (id, now));
-            self.next_check = now + TIMES.check_interval;
+            self.next_check = now + self.check_interval;
         }
     }
 
@@ -87,16 +85,24 @@ impl Watchers {
         }
     }
 
+    pub(super) fn has_quorum(&self, now: Mono) -> bool {
+        self.contact.holds(now)
+    }
+
     /// Sends new entries to all watchers. Watchers without new entries learn regularly that they have caught up, if a
     /// quorum confirms it.
     pub(super) fn feed(&mut self, ctx: &mut NodeContext, own: Addr, log: &MetadataLog) {
         let now = ctx.mono(own);
-        let has_quorum = self.contact.holds(now) || ctx.is_without(Mutant::WatchQuorum);
+        let has_quorum = self.has_quorum(now) || ctx.is_without(Mutant::WatchQuorum);
         self.open.retain(|to, watch| {
             if ctx.is_broken(watch.link) {
                 return false;
             }
-            let since = log.updates_since(watch.position, ENTRIES_AT_ONCE);
+            let mut since = log.updates_since(watch.position, ENTRIES_AT_ONCE);
+            // In a large cluster, one burst of entries can make a watcher need a snapshot.
+            if !ctx.healed && log.messages(&since).next().is_some() && ctx.rng.one_in(SNAPSHOT_EVERY) {
+                since = log.updates_since(MetadataOffset(0), ENTRIES_AT_ONCE);
+            }
             let (indexes, mut updates): (Vec<_>, Vec<_>) = log.messages(&since).unzip();
             if updates.is_empty() && now.since(watch.last_sent) >= KEEP_ALIVE {
                 updates.push(Update::CaughtUp(watch.position.get()));

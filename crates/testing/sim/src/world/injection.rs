@@ -3,13 +3,12 @@
 use strom_proto::v1;
 
 use super::World;
-use crate::broker_node::broker_index;
+use crate::broker_node::{BrokerNode, broker_id, broker_index};
 use crate::clients::ClientNode;
 use crate::clock::MS;
-use crate::controller_node::ControllerNode;
 use crate::faults::{Fault, TURN};
-use crate::message::{Addr, Body, ControllerRequest, Death, Request};
-use crate::network::SimEvent;
+use crate::message::{Addr, Body, ControllerRequest, Death, Request, Route};
+use crate::network::{Reach, SimEvent, Way};
 
 impl World {
     /// Permanently isolates one of three controllers from the other two, or lets its disk hang. The majority must
@@ -41,6 +40,7 @@ impl World {
         self.ctx.net.schedule(self.ctx.now + TURN, SimEvent::Faults);
         self.restart_processes();
         self.administer_quorum();
+        self.raise_level();
         if !self.faulty {
             return;
         }
@@ -51,7 +51,7 @@ impl World {
             self.ctx.trace.line(now, format_args!("period {kinds:?}"));
         }
         if self.faults.heals(&mut self.ctx.rng) {
-            self.ctx.net.cuts.clear();
+            self.ctx.net.repair_links();
         }
         for (from, to) in self.faults.cuts(&mut self.ctx.rng) {
             self.ctx.net.cuts.insert((from, to));
@@ -79,8 +79,7 @@ impl World {
                 }
             }
             Fault::CrashActive => {
-                let active = self.controllers.iter().find(|node| node.leads().is_some());
-                if let Some(addr) = active.map(ControllerNode::addr) {
+                if let Some(addr) = self.active_controller() {
                     self.crash(addr, true);
                 }
             }
@@ -94,6 +93,12 @@ impl World {
                     node.hang(until);
                 }
             }
+            Fault::Network => {
+                if let Some(fault) = self.draw_network_fault() {
+                    self.break_network(&fault);
+                }
+            }
+            Fault::RejectBroker(broker) => self.reject_broker(broker),
             Fault::Wipe(Addr::Broker(at)) => self.wipe(at),
             Fault::Rot(Addr::Broker(at)) => self.rot(at),
             Fault::Wipe(_) | Fault::Rot(_) => {}
@@ -174,42 +179,43 @@ impl World {
         if page_cache && !self.is_everything_in_sync() {
             return;
         }
-        let Some(node) = self.brokers.get_mut(at) else {
-            return;
-        };
-        let (id, epoch) = (node.id(), node.registered());
-        node.crash(&mut self.ctx, power || page_cache);
-        let active = self.controllers.iter().find(|node| node.leads().is_some());
-        if let (Some(controller), Some(epoch)) = (active, epoch)
-            && self.ctx.rng.one_in(2)
-        {
-            let Addr::Controller(controller) = controller.addr() else {
-                return;
-            };
-            let death = Death { broker: id, epoch };
-            let due = self.ctx.now + self.ctx.rng.range(5, 300) * MS;
-            let event = SimEvent::Death {
-                controller,
-                broker: at,
-                death,
-            };
-            self.ctx.net.schedule(due, event);
+        if self.ctx.rng.one_in(2) {
+            self.suspect_death(at);
+        }
+        if let Some(node) = self.brokers.get_mut(at) {
+            node.crash(&mut self.ctx, power || page_cache);
         }
     }
 
-    /// A controller notices that a broker's address refuses connections, unless the link between both is cut.
-    pub(super) fn notice_death(&mut self, controller: usize, broker: usize, death: Death) {
-        let (own, dead) = (Addr::Controller(controller), Addr::Broker(broker));
-        let cut = self.ctx.net.is_cut(own, dead) || self.ctx.net.is_cut(dead, own);
-        if cut || self.ctx.is_up(dead) || !self.ctx.is_up(own) {
-            return;
+    /// The broker's stream of heartbeats has broken, so the active controller tries its address.
+    pub(super) fn suspect_death(&mut self, broker: usize) {
+        let epoch = self.brokers.get(broker).and_then(BrokerNode::registered);
+        if let (Some(Addr::Controller(controller)), Some(epoch)) = (self.active_controller(), epoch) {
+            let death = Death {
+                broker: broker_id(broker),
+                epoch,
+            };
+            let due = self.ctx.now + self.ctx.rng.range(5, 300) * MS;
+            self.ctx.net.schedule(
+                due,
+                SimEvent::Death {
+                    controller,
+                    broker,
+                    death,
+                },
+            );
         }
-        let paused = self
-            .ctx
-            .processes
-            .get(&own)
-            .is_some_and(|process| process.is_paused(self.ctx.now));
-        if let Some(node) = self.controllers.get_mut(controller).filter(|_| !paused) {
+    }
+
+    /// A controller takes a broker for dead if its address refuses connections.
+    pub(super) fn notice_death(&mut self, controller: usize, broker: usize, death: Death) {
+        let way = Way {
+            caller: Addr::Controller(controller),
+            callee: Addr::Broker(broker),
+            route: Route::Direct,
+        };
+        let notices = self.ctx.is_running(way.caller) && self.ctx.reach(way) == Reach::Refused;
+        if let Some(node) = self.controllers.get_mut(controller).filter(|_| notices) {
             node.on_death(&mut self.ctx, death);
         }
     }
@@ -223,7 +229,7 @@ impl World {
         }
     }
 
-    fn elect(&mut self) {
+    pub(super) fn elect(&mut self) {
         for client in &self.clients {
             if let ClientNode::Admin(admin) = client {
                 admin.elect(&mut self.ctx);

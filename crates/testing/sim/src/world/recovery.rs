@@ -75,6 +75,7 @@ impl World {
         let all = (0..3).map(|at| (Addr::Controller(at), self.ctx.now));
         self.restarts.extend(all);
         self.recovered = true;
+        self.ctx.invariants.answers.is_recovering = true;
         self.ctx.invariants.overrated = moved;
         self.ctx.balancer_paused = false;
         self.until(RECOVERY_MAX, "the recovered metadata is in force", move |world| {
@@ -87,6 +88,7 @@ impl World {
             |world| world.ctx.invariants.overrated.is_none(),
         )?;
         self.await_newest_metadata()?;
+        self.ctx.invariants.answers.is_recovering = false;
         self.until(RECOVERY_MAX, "the other controllers vote again", |world| {
             let mut all = world.controllers.iter().filter_map(|node| node.quorum());
             all.any(|quorum| quorum.status.ready_to_lead && quorum.voters.len() == 3)
