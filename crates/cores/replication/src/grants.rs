@@ -19,6 +19,7 @@ use crate::lease::{Lease, LeaseTimes, TimeWithLease};
 pub struct Grant {
     /// When the request was sent.
     pub sent_at: Mono,
+    pub round_trip: Duration,
     /// The last metadata entry that took a leadership from the receiver, as far as the sender knows.
     pub deposed_at: MetadataOffset,
 }
@@ -31,20 +32,39 @@ pub struct Grantor {
     pub fenced: bool,
 }
 
+/// The newest grants of one node, by the times of their requests.
+#[derive(Clone, Copy, Debug, Default)]
+struct Granted {
+    any: Option<Mono>,
+    /// A grant that has ended before its arrival shows contact, but is no reason to let requests wait for the next one.
+    in_time: Option<Mono>,
+}
+
+impl Granted {
+    fn add(&mut self, grant: Grant, times: Option<LeaseTimes>) {
+        self.any = self.any.max(Some(grant.sent_at));
+        if times.is_none_or(|times| grant.round_trip < times.grant) {
+            self.in_time = self.in_time.max(Some(grant.sent_at));
+        }
+    }
+}
+
+/// This broker is in contact with itself at all times.
+const ALWAYS: Option<Mono> = Some(Mono(u64::MAX));
+
 /// Each broker process has one. Replies may arrive out of order. The request that was sent last counts.
 #[derive(Debug, Default)]
 pub struct Grants {
     lease: Lease,
     /// The newest grants. They enter the lease once `closed` has reached `deposed_at`.
-    controller: Option<Mono>,
-    brokers: BTreeMap<BrokerId, Mono>,
+    controller: Granted,
+    brokers: BTreeMap<BrokerId, Granted>,
     session_timeout: Duration,
     deposed_at: MetadataOffset,
     /// The broker has closed all partitions that it lost up to this entry.
     closed: MetadataOffset,
     is_short: bool,
     own_rack: Option<String>,
-    /// The other unfenced brokers.
     others: Vec<Grantor>,
 }
 
@@ -66,9 +86,8 @@ impl Grants {
     }
 
     /// Sets the other brokers. With `times`, leases are short.
-    pub fn follow(&mut self, own_rack: Option<String>, mut others: Vec<Grantor>, times: Option<LeaseTimes>) {
+    pub fn follow(&mut self, own_rack: Option<String>, others: Vec<Grantor>, times: Option<LeaseTimes>) {
         self.lease.times = times.filter(|_| !others.is_empty());
-        others.retain(|other| !other.fenced);
         (self.own_rack, self.others, self.is_short) = (own_rack, others, times.is_some());
         // The older grants were given for other brokers.
         self.lease.all_brokers = None;
@@ -78,16 +97,19 @@ impl Grants {
     /// The active controller has accepted a heartbeat, and the broker is not fenced.
     pub fn add_of_controller(&mut self, grant: Grant, session_timeout: Duration) {
         self.deposed_at = self.deposed_at.max(grant.deposed_at);
-        if Some(grant.sent_at) >= self.controller {
-            (self.controller, self.session_timeout) = (Some(grant.sent_at), session_timeout);
+        if Some(grant.sent_at) >= self.controller.any {
+            self.session_timeout = session_timeout;
         }
+        self.controller.add(grant, self.lease.times);
         self.count();
     }
 
     pub fn add_of_broker(&mut self, broker: BrokerId, grant: Grant) {
         self.deposed_at = self.deposed_at.max(grant.deposed_at);
-        let sent_at = self.brokers.entry(broker).or_default();
-        *sent_at = grant.sent_at.max(*sent_at);
+        self.brokers
+            .entry(broker)
+            .or_default()
+            .add(grant, self.lease.times);
         self.count();
     }
 
@@ -102,7 +124,7 @@ impl Grants {
 
     /// The controller has fenced this broker or knows another broker epoch. Only the controller can renew the lease.
     pub fn revoke(&mut self) {
-        self.controller = None;
+        self.controller = Granted::default();
         self.brokers.clear();
         self.lease = Lease {
             times: self.lease.times,
@@ -123,27 +145,34 @@ impl Grants {
 
     /// Until the lost partitions are closed, the older grants stay in force. They end before another broker answers.
     fn count(&mut self) {
-        if self.controller.is_none() || self.closed < self.deposed_at {
+        if self.controller.any.is_none() || self.closed < self.deposed_at {
             return;
         }
-        let granted = |other: &Grantor| self.brokers.get(&other.id).copied();
-        let majority = self.majority().filter(|_| self.is_short);
-        self.lease.all_brokers = self.others.iter().map(granted).min().unwrap_or(majority);
-        self.lease.contact = self.controller.max(majority);
-        self.lease.controller = self.controller;
+        let in_time = |other: &Grantor| self.brokers.get(&other.id)?.in_time;
+        let unfenced = self.others.iter().filter(|other| !other.fenced);
+        let brokers = self
+            .others
+            .iter()
+            .filter_map(|other| Some((other.id, in_time(other)?)));
+        self.lease.all_brokers = unfenced.map(in_time).min().unwrap_or(ALWAYS);
+        self.lease.brokers = (!self.brokers.is_empty()).then(|| Arc::new(brokers.collect()));
+        self.lease.contact = self.controller.any.max(self.majority().filter(|_| self.is_short));
+        self.lease.controller = self.controller.in_time;
         self.lease.session_timeout = self.session_timeout;
-        self.lease.brokers = (!self.brokers.is_empty()).then(|| Arc::new(self.brokers.clone()));
     }
 
-    /// The last time at which a majority of the unfenced brokers, in a majority of their racks, has given a grant. This
-    /// broker counts at all times.
+    /// The last time at which a majority of the brokers, in a majority of their racks, has given a grant. Fenced brokers
+    /// count, because they may have returned without this broker's knowledge.
     fn majority(&self) -> Option<Mono> {
         if self.brokers.is_empty() && !self.others.is_empty() {
             return None;
         }
-        let own = (Some(Mono(u64::MAX)), self.own_rack.as_deref());
-        let others = self.others.iter();
-        let others = others.map(|other| (self.brokers.get(&other.id).copied(), other.rack.as_deref()));
+        let own = (ALWAYS, self.own_rack.as_deref());
+        let granted = |other: &Grantor| self.brokers.get(&other.id)?.any;
+        let others = self
+            .others
+            .iter()
+            .map(|other| (granted(other), other.rack.as_deref()));
         let mut all: Vec<_> = others.chain([own]).collect();
         all.sort_by_key(|(granted, _)| Reverse(*granted));
         let racks: BTreeSet<_> = all.iter().map(|(_, rack)| rack).collect();

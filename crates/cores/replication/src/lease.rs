@@ -41,9 +41,9 @@ pub enum LeaseState {
 /// promise of the node that has answered. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Lease {
-    /// The last grant of the active controller. `None` while the broker is fenced.
+    /// The last grant of the active controller that has arrived in time.
     pub(crate) controller: Option<Mono>,
-    /// The last grant of each other broker, and the oldest of these among the unfenced brokers.
+    /// The same for each other broker, and the oldest of these among the unfenced brokers.
     pub(crate) brokers: Option<Arc<BTreeMap<BrokerId, Mono>>>,
     pub(crate) all_brokers: Option<Mono>,
     /// The last time at which the controller or a majority of the brokers was in contact with this one.
@@ -79,8 +79,8 @@ impl Lease {
 
     /// Whether to ask the other brokers for grants, because that of the controller is about to end.
     pub fn needs_brokers(&self, now: Mono) -> bool {
-        let both = self.times.zip(self.controller);
-        both.is_some_and(|(times, granted)| now.since(granted) >= times.grant / 2)
+        let times = self.times.filter(|_| self.contact.is_some());
+        times.is_some_and(|times| self.controller.is_none_or(|at| now.since(at) >= times.grant / 2))
     }
 
     /// How often to ask for a grant. `None` if contact is enough.

@@ -260,10 +260,10 @@ impl Replica {
         matches!(&self.role, Role::Leader(leader) if leader.waits_for_lease())
     }
 
-    /// After [`crate::Event::Deposed`]: whether nothing is left to send to these replicas.
-    pub fn has_sent_all(&self, to: &[BrokerId]) -> bool {
+    /// After [`crate::Event::Deposed`] in `epoch`: whether nothing is left to send to these replicas.
+    pub fn has_sent_all(&self, epoch: LeaderEpoch, to: &[BrokerId]) -> bool {
         match &self.role {
-            Role::Leader(leader) => leader.has_sent_all(&self.core, to),
+            Role::Leader(leader) => leader.has_sent_all(&self.core, epoch, to),
             _ => true,
         }
     }

@@ -53,14 +53,18 @@ impl BrokerSession {
     }
 
     /// Renews or revokes the broker's lease.
-    pub fn renew(&self, grants: &mut Grants, long_leases: &mut LongLeases) {
+    pub fn renew(&self, grants: &mut Grants, long_leases: &mut LongLeases, now: Mono) {
         let unfenced = (!self.fenced).then_some((self.sent_at, self.timeout));
         let substitute = long_leases.deposed_at(unfenced, self.committed);
         match self.deposed_at.or((!grants.is_short()).then_some(substitute)) {
             _ if self.fenced => grants.revoke(),
             Some(deposed_at) => {
-                let sent_at = self.sent_at;
-                grants.add_of_controller(Grant { sent_at, deposed_at }, self.timeout);
+                let grant = Grant {
+                    sent_at: self.sent_at,
+                    round_trip: now.since(self.sent_at),
+                    deposed_at,
+                };
+                grants.add_of_controller(grant, self.timeout);
             }
             None => {}
         }

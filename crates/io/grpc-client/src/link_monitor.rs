@@ -76,6 +76,7 @@ impl LinkMonitor {
                 () = stop.cancelled() => return,
                 Ok(()) = topology.changed() => {
                     let topology = topology.borrow_and_update().clone();
+                    self.peers.links().identified.write().retain(|at| topology.peers.contains_key(at));
                     let effects = self.links.follow(topology, self.peers.local_endpoints());
                     self.carry_out_all(effects);
                 }
@@ -123,6 +124,10 @@ impl LinkMonitor {
                 return self.links.failed(&endpoint, path, failure);
             }
         };
+        let identified = &self.peers.links().identified;
+        if (reply.broker.is_some() || reply.controller.is_some()) && !identified.read().contains(&endpoint) {
+            identified.write().insert(endpoint.clone());
+        }
         if let Some((own, other)) = self
             .peers
             .links()
@@ -163,7 +168,7 @@ impl LinkMonitor {
                 match &route {
                     Some(PathRoute::Direct) => info!(endpoint, "new connections to a node are direct"),
                     Some(PathRoute::Tunnel(relay)) => {
-                        warn!(endpoint, relay, "bypassing the link to a node with a tunnel")
+                        warn!(endpoint, relay, "bypassing the link to a node with a tunnel");
                     }
                     None => warn!(endpoint, "a node answers no pings; calls to it fail"),
                 }

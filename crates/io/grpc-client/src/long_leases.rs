@@ -52,8 +52,11 @@ impl LongLeases {
             && !grants.is_short()
             && grants.lease().has_contact(now)
         {
-            let deposed_at = MetadataOffset(0);
-            grants.add_of_controller(Grant { sent_at, deposed_at }, timeout);
+            let grant = Grant {
+                sent_at,
+                ..Grant::default()
+            };
+            grants.add_of_controller(grant, timeout);
         }
     }
 }
@@ -84,14 +87,14 @@ mod tests {
     #[test]
     fn a_lapsed_lease_returns_only_with_the_committed_metadata() {
         let (mut grants, mut long) = (Grants::default(), LongLeases::default());
-        session(0, 0).renew(&mut grants, &mut long);
-        session(4, 7).renew(&mut grants, &mut long);
+        session(0, 0).renew(&mut grants, &mut long, at(0));
+        session(4, 7).renew(&mut grants, &mut long, at(4));
         assert!(
             grants.lease().has_contact(at(9)),
             "lagging metadata alone does not matter"
         );
-        session(20, 8).renew(&mut grants, &mut long);
-        session(21, 9).renew(&mut grants, &mut long);
+        session(20, 8).renew(&mut grants, &mut long, at(20));
+        session(21, 9).renew(&mut grants, &mut long, at(21));
         assert!(!grants.lease().has_contact(at(21)));
         grants.closed(MetadataOffset(8));
         assert!(grants.lease().has_contact(at(26)));
@@ -101,7 +104,7 @@ mod tests {
     fn only_a_valid_long_lease_is_extended() {
         let lasts_until_8 = |now, times| {
             let (mut grants, mut long) = (Grants::default(), LongLeases::default());
-            session(0, 0).renew(&mut grants, &mut long);
+            session(0, 0).renew(&mut grants, &mut long, at(0));
             let other = strom_replication::Grantor {
                 id: strom_types::BrokerId(1),
                 rack: None,

@@ -73,5 +73,7 @@ pub async fn carry_tunnel(
     tokio::select! {
         () = receive => {}
         () = send => {}
+        // Otherwise, a socket that hangs would keep the tunnel open.
+        () = outgoing.closed() => {}
     }
 }

@@ -63,12 +63,20 @@ impl SharedLease {
         self.update(|exchange| update(&mut exchange.grants))
     }
 
+    pub fn is_in_gap(&self) -> bool {
+        self.read(|it| it.grants.lease().state(self.clock.mono())) == LeaseState::Pending
+    }
+
     /// Waits during a gap between grants, so that a read does not fail because of it.
     pub async fn await_grant(&self) {
-        let is_pending = || self.read(|it| it.grants.lease().state(self.clock.mono())) == LeaseState::Pending;
-        while is_pending() {
+        let mut began = None;
+        while self.is_in_gap() {
+            let now = self.clock.mono();
+            if now.since(*began.get_or_insert(now)) > LeaseTimes::DEFAULT.gap_max {
+                return;
+            }
             let gap_ended = pin!(self.gap_ended.notified());
-            if is_pending() {
+            if self.is_in_gap() {
                 let _ = timeout(EXPIRY_CHECK, gap_ended).await;
             }
         }

@@ -265,8 +265,8 @@ impl Partition {
     }
 
     /// See [`Replica::has_sent_all`].
-    pub fn has_sent_all(&self, to: &[BrokerId]) -> bool {
-        self.inner.lock().replica.has_sent_all(to)
+    pub fn has_sent_all(&self, epoch: LeaderEpoch, to: &[BrokerId]) -> bool {
+        self.inner.lock().replica.has_sent_all(epoch, to)
     }
 
     /// The follower that acknowledgements wait for.

@@ -10,6 +10,7 @@ mod pending_deletions;
 mod reassignments;
 mod recovery;
 mod replica_events;
+mod resignations;
 mod restoring_logs;
 mod strays;
 #[cfg(test)]
@@ -25,7 +26,7 @@ use strom_locks::{Mutex, RwLock};
 use strom_log::{Log, LogDirs};
 use strom_metadata::{Image, Mirrors, PartitionState};
 use strom_replication::{BrokerState, Event, Removal, ReplicaConfig};
-use strom_types::{BrokerEpoch, BrokerId, TopicId, TopicIdPartition};
+use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicIdPartition};
 use tracing::{debug, error, warn};
 
 use crate::broker_context::{BrokerContext, PartitionEvent};
@@ -44,6 +45,8 @@ pub struct Partitions {
     hosted: RwLock<HashMap<TopicIdPartition, Arc<Partition>>>,
     /// Assigned partitions whose logs could not be opened yet because no file handle was left.
     unopened: Mutex<BTreeSet<TopicIdPartition>>,
+    /// The leaderships that have ended in metadata that the replicas have not applied yet.
+    resigned: Mutex<HashMap<TopicIdPartition, LeaderEpoch>>,
     /// The logs have been recovered after a crash.
     recovered: AtomicBool,
     strays_swept: AtomicBool,
@@ -70,6 +73,7 @@ impl Partitions {
             context,
             hosted: RwLock::default(),
             unopened: Mutex::default(),
+            resigned: Mutex::default(),
             recovered: AtomicBool::new(false),
             strays_swept: AtomicBool::new(false),
             dir_moves: DirMoves::default(),
@@ -140,6 +144,7 @@ impl Partitions {
         self.replace_damaged(image);
         self.retry_unopened(image);
         self.sweep_strays(image);
+        self.forget_resignations(&delta.leader_changes);
     }
 
     /// Stops the replicas that a change takes from this broker, and deletes their logs. Deletion is synchronous,
@@ -239,6 +244,7 @@ impl Partitions {
         partition.set_deletion_pending(image.is_deletion_pending(key.topic_id));
         partition.set_moving(self.has_future_log(key));
         self.hosted.write().insert(key, partition.clone());
+        self.repeat_resignation(&partition);
         if let Some(error) = partition.log().quarantined() {
             partition.step(log_failed(&partition, &error));
         } else if self.context.damaged_logs().contains(key) {

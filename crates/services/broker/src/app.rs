@@ -251,11 +251,10 @@ fn spawn_metadata(
     let handovers = Handovers {
         broker: broker.clone(),
         peers,
-        received,
         to_apply,
     };
     tasks.spawn("metadata watch", OnFailure::Shutdown, |stop| watcher.run(stop));
-    spawn(tasks, "leader changes", |stop| handovers.run(stop));
+    spawn(tasks, "leader changes", |stop| handovers.run(received, stop));
     spawn(tasks, "metadata changes", |stop| {
         apply_metadata(broker.clone(), changes, stop)
     });

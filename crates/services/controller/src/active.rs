@@ -299,7 +299,7 @@ impl ActiveController {
                 );
             }
             CoreEvent::Demotion(Demotion { broker, .. }) => {
-                info!(broker = broker.get(), "ending the demotion of a broker")
+                info!(broker = broker.get(), "ending the demotion of a broker");
             }
             CoreEvent::SlowController => {
                 warn!("most brokers reach another controller faster; transferring the leadership");

@@ -7,7 +7,7 @@ use strom_controller::ControllerPings;
 use strom_grpc_client::{ControllerLinks, Peers, TUNNEL_MESSAGE_BYTES_MAX, TUNNEL_QUEUE, carry_tunnel};
 use strom_proto::v1;
 use strom_proto::v1::links_server::{Links, LinksServer};
-use strom_transport::{ConnectionTimeouts, Connector, Endpoint};
+use strom_transport::{ConnectionTimeouts, Connector};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -61,10 +61,7 @@ impl Links for LinkService {
         let first = timeout(timeouts.connect, incoming.message()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("the tunnel names no endpoint"))??;
         let endpoint = first.map(|first| first.endpoint).unwrap_or_default();
-        let address = endpoint
-            .parse::<Endpoint>()
-            .ok()
-            .filter(|_| self.peers.links().may_relay_to(&endpoint));
+        let address = self.peers.links().relay_target(&endpoint);
         let connector = address.and_then(|address| Connector::new(address, None, timeouts).ok());
         let connector =
             connector.ok_or_else(|| Status::not_found("the relay knows no node at this address"))?;

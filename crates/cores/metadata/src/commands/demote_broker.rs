@@ -24,19 +24,24 @@ pub(super) fn demote_broker(
 ) -> Result<Reply, CommandError> {
     let id = check_broker_epoch(&builder.image, demotion.broker.get(), demotion.epoch.get())?;
     let demoted = demotion.cause.is_some() && builder.image.feature_level() >= LINKS_LEVEL;
-    if let Some(before) = builder
+    let changed = builder
         .image
         .broker(id)
-        .filter(|broker| broker.demoted != demoted)
-    {
+        .filter(|broker| broker.demoted != demoted);
+    if let Some(before) = changed {
         let record = v1::BrokerStateRecord {
             demoted,
             ..before.to_state_record()
         };
-        let event = demotion.cause.map(|cause| Event::BrokerDemoted(id, cause));
         builder
             .push(Record::BrokerState(record))
-            .and_then(|()| event.map_or(Ok(()), |event| context.bulk_change(builder, event, None)))
+            .map_err(|error| broken(&error))?;
+    }
+    // A demoted broker is demoted again if it becomes unreachable.
+    if let Some(cause) = demotion.cause.filter(|_| demoted) {
+        let event = Event::BrokerDemoted(id, cause);
+        context
+            .bulk_change(builder, event, None)
             .map_err(|error| broken(&error))?;
     }
     Ok(Reply::Change(v1::ChangeReply::default()))

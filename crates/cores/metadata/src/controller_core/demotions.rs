@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::cell::LazyCell;
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -48,6 +48,7 @@ struct BrokerLinks {
     bad_links: Vec<v1::BadLink>,
     is_controller_slow: bool,
     blamed_since: Option<Mono>,
+    is_unreachable: bool,
     /// The last time at which it was blamed or fenced.
     troubled_at: Mono,
     /// When its last demotion ended, and the number of durations that the current or last one lasts.
@@ -63,6 +64,7 @@ impl BrokerLinks {
             bad_links: Vec::new(),
             is_controller_slow: false,
             blamed_since: None,
+            is_unreachable: false,
             troubled_at: counts_from,
             restored_at: None,
             durations: 1,
@@ -82,6 +84,8 @@ struct Complaint {
 pub(super) struct Demotions {
     times: DemotionTimes,
     brokers: BTreeMap<BrokerId, BrokerLinks>,
+    /// Counting them takes long, so it is done at most once in each fault.
+    leaderships: OnceCell<BTreeMap<BrokerId, usize>>,
     next_check: Mono,
     next_handover: Mono,
 }
@@ -92,6 +96,7 @@ impl Demotions {
         Demotions {
             times,
             brokers: image.live_brokers().map(|broker| links(broker)).collect(),
+            leaderships: OnceCell::new(),
             next_check: now,
             next_handover: now + times.duration,
         }
@@ -130,11 +135,14 @@ impl Demotions {
         self.next_check = now + self.times.confirm / 10;
         self.follow(image, now);
         let complaints = self.complaints(now);
-        let blamed = blame(image, complaints.clone());
+        if complaints.is_empty() {
+            self.leaderships.take();
+        }
+        let blamed = blame(image, &complaints, &self.leaderships);
         let live = image.live_brokers().count();
-        let limit = live.div_ceil(3).min(live.saturating_sub(1));
         // If more are blamed, the fault is in the network, and other leaders would not help.
-        let helps = blamed.len() <= limit;
+        let helps = blamed.len() <= limit(image, |broker| blamed.contains(&broker.id));
+        let limit = limit(image, |broker| broker.demoted).max(if helps { blamed.len() } else { 0 });
         let (mut begun, mut kept, mut over) = (Vec::new(), Vec::new(), Vec::new());
         for broker in image.live_brokers() {
             let Some(links) = self.brokers.get_mut(&broker.id) else {
@@ -148,10 +156,15 @@ impl Demotions {
             let is_confirmed = links
                 .blamed_since
                 .is_some_and(|since| now.since(since) >= self.times.confirm);
+            let is_unreachable =
+                is_confirmed && cause(broker.id, &complaints, live) == DemotionCause::Unreachable;
+            let has_worsened =
+                !std::mem::replace(&mut links.is_unreachable, is_unreachable) && is_unreachable;
             match broker.demoted {
                 false if is_confirmed => begun.push(broker),
+                true if has_worsened => begun.push(broker),
                 true if now.since(links.troubled_at) >= self.times.duration * links.durations => {
-                    over.push(broker)
+                    over.push(broker);
                 }
                 true => kept.push(broker),
                 false => {}
@@ -206,7 +219,8 @@ impl Demotions {
     }
 
     fn decided(&mut self, broker: &BrokerImage, cause: Option<DemotionCause>, now: Mono) -> Demotion {
-        if let Some(links) = self.brokers.get_mut(&broker.id) {
+        let is_repeated = broker.demoted && cause.is_some();
+        if let Some(links) = self.brokers.get_mut(&broker.id).filter(|_| !is_repeated) {
             let relapse_max = self.times.duration * RELAPSE_DURATIONS;
             match (cause, links.restored_at.take()) {
                 (None, _) => links.restored_at = Some(now),
@@ -224,6 +238,19 @@ impl Demotions {
     }
 }
 
+/// How many brokers may be demoted: a third, or all `affected` ones if they are in one of three or more racks.
+fn limit(image: &Image, affected: impl Fn(&BrokerImage) -> bool) -> usize {
+    let live = image.live_brokers().count();
+    let third = live.div_ceil(3).min(live.saturating_sub(1));
+    let racks: BTreeSet<_> = image.live_brokers().map(|broker| &broker.rack).collect();
+    let affected = image.live_brokers().filter(|broker| affected(broker));
+    let affected: Vec<_> = affected.map(|broker| &broker.rack).collect();
+    match racks.len() >= 3 && affected.iter().all(|rack| Some(rack) == affected.first()) {
+        true => third.max(affected.len()),
+        false => third,
+    }
+}
+
 fn cause(id: BrokerId, complaints: &[Complaint], live: usize) -> DemotionCause {
     let silent = complaints.iter().filter(|one| one.about == id && one.is_silent);
     let reporters: BTreeSet<BrokerId> = silent.map(|one| one.by).collect();
@@ -235,17 +262,25 @@ fn cause(id: BrokerId, complaints: &[Complaint], live: usize) -> DemotionCause {
 
 /// Chooses brokers until each bad link has one at its end, those with the most bad links first. So a broker that
 /// wrongly complains about all others is blamed itself.
-fn blame(image: &Image, complaints: Vec<Complaint>) -> BTreeSet<BrokerId> {
-    let leaderships = LazyCell::new(|| {
+fn blame(
+    image: &Image,
+    complaints: &[Complaint],
+    leaderships: &OnceCell<BTreeMap<BrokerId, usize>>,
+) -> BTreeSet<BrokerId> {
+    let count_leaderships = || {
         let mut counts = BTreeMap::<BrokerId, usize>::new();
         for leader in image.partitions().filter_map(|(_, state)| state.leader) {
             *counts.entry(leader).or_default() += 1;
         }
         counts
-    });
+    };
+    let mut rack_sizes = BTreeMap::<&Option<String>, usize>::new();
+    for broker in image.live_brokers() {
+        *rack_sizes.entry(&broker.rack).or_default() += 1;
+    }
     let mut bad_links = BTreeMap::<BrokerId, BTreeSet<BrokerId>>::new();
     let mut accusations = BTreeMap::<BrokerId, usize>::new();
-    for Complaint { by, about, .. } in complaints {
+    for &Complaint { by, about, .. } in complaints {
         bad_links.entry(by).or_default().insert(about);
         bad_links.entry(about).or_default().insert(by);
         *accusations.entry(about).or_default() += 1;
@@ -253,16 +288,22 @@ fn blame(image: &Image, complaints: Vec<Complaint>) -> BTreeSet<BrokerId> {
     let mut blamed = BTreeSet::new();
     loop {
         let rank = |(id, peers): (&BrokerId, &BTreeSet<BrokerId>)| {
-            let is_demoted = image.broker(*id).is_some_and(|broker| broker.demoted);
-            (peers.len(), is_demoted, accusations.get(id))
+            let broker = image.broker(*id);
+            // If one rack is half of the cluster, it is more likely the cause than all other racks together.
+            let rack_size = broker.and_then(|broker| rack_sizes.get(&broker.rack));
+            (
+                peers.len(),
+                broker.is_some_and(|broker| broker.demoted),
+                accusations.get(id),
+                rack_size,
+            )
         };
         let Some(highest) = bad_links.iter().map(rank).max().filter(|rank| rank.0 > 0) else {
             return blamed;
         };
         let equals = bad_links.iter().filter(|one| rank(*one) == highest);
-        // Counting leaderships takes long, so it is done only in a tie.
         let worst = equals.map(|(id, _)| *id).max_by(|a, b| {
-            let rank = |id: &BrokerId| (Reverse(leaderships.get(id)), *id);
+            let rank = |id: &BrokerId| (Reverse(leaderships.get_or_init(count_leaderships).get(id)), *id);
             rank(a).cmp(&rank(b))
         });
         let Some(worst) = worst else { return blamed };

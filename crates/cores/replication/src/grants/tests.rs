@@ -12,6 +12,7 @@ fn ms(millis: u64) -> Mono {
 fn grant(sent_ms: u64, deposed_at: u64) -> Grant {
     Grant {
         sent_at: ms(sent_ms),
+        round_trip: Duration::ZERO,
         deposed_at: MetadataOffset(deposed_at),
     }
 }
@@ -85,6 +86,41 @@ fn contact_needs_a_majority_of_the_brokers_and_of_the_racks() {
     grants.add_of_broker(BrokerId(1), grant(9_000, 0));
     assert!(!grants.lease().has_contact(ms(9_000)), "two of five");
     assert_eq!(among(&[]).lease().state(ms(99_000)), Valid, "one of one");
+}
+
+#[test]
+fn a_broker_loses_contact_although_all_others_were_fenced() {
+    let mut grants = among(&["b", "c"]);
+    let fenced = |other: &Grantor| Grantor {
+        fenced: true,
+        ..other.clone()
+    };
+    grants.follow(
+        Some("a".into()),
+        grants.others.iter().map(fenced).collect(),
+        Some(LeaseTimes::DEFAULT),
+    );
+    assert_eq!(
+        [5_000, 5_001].map(|now| grants.lease().state(ms(now))),
+        [Valid, Expired]
+    );
+}
+
+#[test]
+fn grants_that_arrive_too_late_only_show_contact() {
+    let mut grants = among(&["b", "c"]);
+    let late = Grant {
+        round_trip: Duration::from_millis(600),
+        ..grant(9_000, 0)
+    };
+    grants.add_of_controller(late, SESSION);
+    grants.add_of_broker(BrokerId(1), late);
+    grants.add_of_broker(BrokerId(2), late);
+    assert_eq!(grants.lease().state(ms(9_600)), Expired);
+    assert_eq!(
+        [state(&grants, 9_600, &[1]), state(&grants, 9_600, &[])],
+        [Expired, Valid]
+    );
 }
 
 #[test]

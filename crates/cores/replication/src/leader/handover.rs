@@ -1,6 +1,6 @@
 //! Keeps two leaders of a partition from answering at the same time (rules L1-L3 in `OVERVIEW.md`).
 
-use strom_types::BrokerId;
+use strom_types::{BrokerId, LeaderEpoch};
 
 use super::Leader;
 use crate::lease::{LeaseState, TimeWithLease};
@@ -34,9 +34,9 @@ impl Leader {
         self.epoch <= core.resigned_epoch
     }
 
-    /// Whether these replicas have all records, or cannot get them in this leadership.
-    pub(crate) fn has_sent_all(&self, core: &ReplicaCore, to: &[BrokerId]) -> bool {
-        if !self.is_serving() || self.epoch != core.resigned_epoch {
+    /// Whether these replicas have all records, or cannot get them in `epoch`.
+    pub(crate) fn has_sent_all(&self, core: &ReplicaCore, epoch: LeaderEpoch, to: &[BrokerId]) -> bool {
+        if !self.is_serving() || self.epoch != epoch {
             return true;
         }
         let mut followers = to.iter().filter_map(|id| self.follower(*id));

@@ -174,10 +174,13 @@ fn a_deposed_leader_acknowledges_only_what_its_followers_have() {
     );
     assert!(!bench.may_read());
     bench.fetch(B2, 1, 1, 1, 1);
-    assert!(bench.replica.has_sent_all(&[B2]) && !bench.replica.has_sent_all(&[B2, B3]));
+    assert!(
+        bench.replica.has_sent_all(LeaderEpoch(1), &[B2])
+            && !bench.replica.has_sent_all(LeaderEpoch(1), &[B2, B3])
+    );
     assert_eq!(bench.ack_of_first_record(Acks::Leader), AcksState::Pending);
     bench.fetch(B3, 1, 1, 1, 1);
-    assert!(bench.replica.has_sent_all(&[B2, B3]));
+    assert!(bench.replica.has_sent_all(LeaderEpoch(1), &[B2, B3]));
     assert_eq!(bench.ack_of_first_record(Acks::Leader), AcksState::Done);
 }
 

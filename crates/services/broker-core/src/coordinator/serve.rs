@@ -103,7 +103,7 @@ impl<C: Core> CoordinatorTask<C> {
                 Some(event) = self.events.recv() => self.coordinator.event(self.host.now(), event),
                 command = commands.recv() => match command {
                     Some(command) => {
-                        self.host.partition.lease().await_grant().await;
+                        stop.run_until_cancelled(self.host.partition.lease().await_grant()).await;
                         self.take_command(command);
                     }
                     None => break,
@@ -115,6 +115,9 @@ impl<C: Core> CoordinatorTask<C> {
             }
             self.take_events();
             for _ in 1..COMMANDS_TOGETHER {
+                if commands.is_empty() || self.host.partition.lease().is_in_gap() {
+                    break;
+                }
                 match commands.try_recv() {
                     Ok(command) => self.take_command(command),
                     Err(_) => break,

@@ -71,9 +71,13 @@ impl GrantExchange {
     }
 
     /// Receives the verified reply of another broker.
-    pub fn answered(&mut self, sent_at: Mono, reply: &v1::BrokerPingReply) {
+    pub fn answered(&mut self, sent_at: Mono, reply: &v1::BrokerPingReply, now: Mono) {
         if let Some(deposed_at) = reply.deposed_at.map(MetadataOffset) {
-            let grant = Grant { sent_at, deposed_at };
+            let grant = Grant {
+                sent_at,
+                round_trip: now.since(sent_at),
+                deposed_at,
+            };
             self.grants.add_of_broker(BrokerId(reply.broker_id), grant);
         }
     }

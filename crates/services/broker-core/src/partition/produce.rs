@@ -152,9 +152,14 @@ impl Partition {
         batch: ValidatedBatch,
         ack: Ack,
     ) -> Result<AppendInfo, ErrorCode> {
-        let appended = self.append_admitted(&mut inner, leader_epoch, batch, ack)?;
+        let appended = self.append_admitted(&mut inner, leader_epoch, batch, ack);
         drop(inner);
-        appended.map_err(|error| self.refused(&error))
+        let appended = appended.and_then(|appended| appended.map_err(|error| self.refused(&error)));
+        // A refusal depends on the log. Without a lease, a successor may know more of the producer's records.
+        appended.map_err(|code| match self.admit_read(Some(leader_epoch), None) {
+            Err(ErrorCode::NotLeaderOrFollower) if !code.is_retriable() => ErrorCode::NotLeaderOrFollower,
+            _ => code,
+        })
     }
 
     /// Returns the leader epoch if this replica may append the batch.

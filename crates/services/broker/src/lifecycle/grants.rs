@@ -36,7 +36,7 @@ impl BrokerLinks for BrokerPings {
             self.0
                 .context()
                 .lease()
-                .update(|exchange| exchange.answered(sent_at, reply));
+                .update(|exchange| exchange.answered(sent_at, reply, self.0.clock().mono()));
         }
     }
 }
@@ -73,7 +73,7 @@ pub(crate) async fn check_leases(broker: Broker, stop: Shutdown) {
         if std::mem::replace(&mut was_at_risk, is_at_risk) || is_at_risk {
             let partitions = broker.partitions().clone();
             join(spawn_blocking(move || {
-                partitions.for_each(|partition| partition.check_lease())
+                partitions.for_each(|partition| partition.check_lease());
             }))
             .await;
         }

@@ -1,5 +1,5 @@
-//! The first stage of a metadata change: the broker closes the partitions that it has lost, and lets planned leader
-//! changes wait for the last records. It is ahead of the replicas, so that opening logs does not delay the lease.
+//! The first two stages of a metadata change: the broker closes the partitions that it has lost, and lets planned leader
+//! changes wait for the last records. They are ahead of the replicas, so that opening logs does not delay the lease.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use strom_tasks::Shutdown;
 use strom_types::{BrokerId, MetadataOffset};
 use tokio::sync::mpsc;
 use tokio::task::coop::consume_budget;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, warn};
 
 /// How long a former leader sends its last records, and how long the other replicas wait for that.
@@ -24,32 +24,42 @@ const SEND_MAX: Duration = Duration::from_secs(2);
 const RELEASE_MAX: Duration = Duration::from_millis(2200);
 const SEND_CHECK: Duration = Duration::from_millis(1);
 
+/// A change, and the time at which this broker closed the partitions that it lost in it.
+type Closed = (MetadataChange, Instant);
+
 pub(crate) struct Handovers {
     pub broker: Broker,
     pub peers: Peers,
-    pub received: mpsc::UnboundedReceiver<MetadataChange>,
     pub to_apply: mpsc::UnboundedSender<MetadataChange>,
 }
 
 impl Handovers {
-    pub(crate) async fn run(mut self, stop: Shutdown) {
+    pub(crate) async fn run(self, received: mpsc::UnboundedReceiver<MetadataChange>, stop: Shutdown) {
+        let (to_hand_over, closed) = mpsc::unbounded_channel();
         tokio::select! {
             () = stop.cancelled() => {}
-            () = self.pass_on_changes() => {}
+            () = self.close_partitions(received, to_hand_over) => {}
+            () = self.pass_on_changes(closed) => {}
         }
     }
 
-    async fn pass_on_changes(&mut self) {
+    /// Waits for no other node and no disk, because the lease of all partitions depends on it.
+    async fn close_partitions(
+        &self,
+        mut received: mpsc::UnboundedReceiver<MetadataChange>,
+        to_hand_over: mpsc::UnboundedSender<Closed>,
+    ) {
         let mut progress = self.broker.metadata().changes();
         let mut last = MetadataOffset(0);
         loop {
             tokio::select! {
                 biased;
-                change = self.received.recv() => {
+                change = received.recv() => {
                     let Some(change) = change else { return };
-                    self.hand_over(&change, last).await;
+                    self.resign(&change).await;
                     last = change.image.index;
-                    if self.to_apply.send(change).is_err() {
+                    self.close_up_to(last);
+                    if to_hand_over.send((change, Instant::now())).is_err() {
                         return;
                     }
                 }
@@ -64,25 +74,18 @@ impl Handovers {
         }
     }
 
-    async fn hand_over(&self, change: &MetadataChange, previous: MetadataOffset) {
-        let (own, lease, image) = (self.broker.id(), self.broker.context().lease(), &change.image);
+    async fn resign(&self, change: &MetadataChange) {
+        let (own, lease) = (self.broker.id(), self.broker.context().lease());
         lease.update(|exchange| exchange.follow(own, change));
-        let mut by_leader = BTreeMap::<BrokerId, Vec<LeaderChange>>::new();
-        for ended in &change.delta.leader_changes {
-            by_leader.entry(ended.from).or_default().push(*ended);
-        }
-        let lost = by_leader.remove(&own).unwrap_or_default();
-        self.resign(&lost, previous).await;
-        self.close_up_to(image.index);
-        if timeout(SEND_MAX, self.send_last_records(image, &lost))
-            .await
-            .is_err()
+        for ended in change
+            .delta
+            .leader_changes
+            .iter()
+            .filter(|ended| ended.from == own)
         {
-            warn!("the next leaders lack records of this broker; records with acks=1 may be lost");
+            self.broker.partitions().resign(ended);
+            consume_budget().await;
         }
-        lease.released().send_replace(image.index);
-        let others = by_leader.into_iter();
-        join_all(others.map(|(leader, ended)| self.await_release(image, leader, ended))).await;
     }
 
     fn close_up_to(&self, index: MetadataOffset) {
@@ -92,22 +95,32 @@ impl Handovers {
             .update_grants(|grants| grants.closed(index));
     }
 
-    async fn resign(&self, lost: &[LeaderChange], previous: MetadataOffset) {
-        for LeaderChange { key, epoch, .. } in lost {
-            if self.broker.partitions().get(*key).is_none() {
-                // An earlier change may still create the replica, and make it the leader.
-                let _ = self
-                    .broker
-                    .applied()
-                    .subscribe()
-                    .wait_for(|at| *at >= previous)
-                    .await;
+    async fn pass_on_changes(&self, mut closed: mpsc::UnboundedReceiver<Closed>) {
+        while let Some((change, closed_at)) = closed.recv().await {
+            self.hand_over(&change, closed_at).await;
+            if self.to_apply.send(change).is_err() {
+                return;
             }
-            if let Some(partition) = self.broker.partitions().get(*key) {
-                partition.step(Event::Deposed { epoch: *epoch });
-            }
-            consume_budget().await;
         }
+    }
+
+    /// The deadlines count from `closed_at`, so the waits of several changes do not add up.
+    async fn hand_over(&self, change: &MetadataChange, closed_at: Instant) {
+        let image = &change.image;
+        let mut by_leader = BTreeMap::<BrokerId, Vec<LeaderChange>>::new();
+        for ended in &change.delta.leader_changes {
+            by_leader.entry(ended.from).or_default().push(*ended);
+        }
+        let lost = by_leader.remove(&self.broker.id()).unwrap_or_default();
+        if timeout_at(closed_at + SEND_MAX, self.send_last_records(image, &lost))
+            .await
+            .is_err()
+        {
+            warn!("the next leaders lack records of this broker; records with acks=1 may be lost");
+        }
+        self.broker.context().lease().released().send_replace(image.index);
+        let (others, deadline) = (by_leader.into_iter(), closed_at + RELEASE_MAX);
+        join_all(others.map(|(leader, ended)| self.await_release(image, leader, ended, deadline))).await;
     }
 
     async fn send_last_records(&self, image: &Image, lost: &[LeaderChange]) {
@@ -119,7 +132,7 @@ impl Handovers {
                 .zip(image.partition(ended.key));
             while both
                 .as_ref()
-                .is_some_and(|(partition, state)| !partition.has_sent_all(&state.isr))
+                .is_some_and(|(partition, state)| !partition.has_sent_all(ended.epoch, &state.isr))
             {
                 sleep(SEND_CHECK).await;
             }
@@ -128,7 +141,13 @@ impl Handovers {
     }
 
     /// Until then, the replicas on this broker follow the former leader.
-    async fn await_release(&self, image: &Image, leader: BrokerId, mut ended: Vec<LeaderChange>) {
+    async fn await_release(
+        &self,
+        image: &Image,
+        leader: BrokerId,
+        mut ended: Vec<LeaderChange>,
+        deadline: Instant,
+    ) {
         ended.retain(|ended| is_planned(image, ended) && self.broker.partitions().get(ended.key).is_some());
         let Some(leader) = image.broker(leader).filter(|_| !ended.is_empty()) else {
             return;
@@ -147,7 +166,7 @@ impl Handovers {
             let reply = BrokerControlClient::new(transport).await_release(request).await;
             reply.map_err(|status| status.message().to_owned())
         };
-        let outcome = timeout(RELEASE_MAX, call).await;
+        let outcome = timeout_at(deadline, call).await;
         if let Err(reason) = outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
             return debug!(broker = %leader.id, reason, "a former leader has not released its partitions");
         }

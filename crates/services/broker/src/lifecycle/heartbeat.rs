@@ -281,7 +281,7 @@ impl Heartbeat {
             index: session.committed,
         });
         let lease = self.broker.context().lease();
-        lease.update_grants(|grants| session.renew(grants, long_leases));
+        lease.update_grants(|grants| session.renew(grants, long_leases, self.broker.clock().mono()));
         let status = BrokerStatus {
             unfenced: !session.fenced,
             may_shut_down: session.may_shut_down,

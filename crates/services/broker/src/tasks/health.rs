@@ -116,7 +116,7 @@ pub(crate) async fn report_health(
             has_caught_up = true;
             match broker.metadata().peek().broker(broker.id()) {
                 Some(own) if own.demoted => {
-                    probes.set_degraded(component, "demoted because of slow or broken links")
+                    probes.set_degraded(component, "demoted because of slow or broken links");
                 }
                 _ => probes.set_ready(component),
             }

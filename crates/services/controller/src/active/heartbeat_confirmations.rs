@@ -7,6 +7,7 @@ use strom_metadata::unconfirmed_heartbeat;
 use strom_proto::v1;
 use strom_raft_node::{RaftHandle, RaftRole, RaftStatus};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// Heartbeats that arrive within this time share a confirmation. So its cost does not grow with the cluster.
@@ -24,19 +25,25 @@ pub(super) async fn confirm_heartbeats(
     raft: RaftHandle,
     mut queue: mpsc::UnboundedReceiver<UnconfirmedReply>,
 ) {
-    let mut replies = Vec::new();
+    let (mut replies, mut confirmations) = (Vec::new(), JoinSet::new());
     while queue.recv_many(&mut replies, usize::MAX).await > 0 {
-        let term = replies.last().map_or(0, |last| last.term);
-        let leads = still_leads(raft.clone(), term).await;
-        for one in replies.drain(..) {
-            let reply = match leads && one.term == term {
-                true => one.reply,
-                false => unconfirmed_heartbeat(&one.reply),
-            };
-            // Sending fails only if the caller has gone.
-            let _ = one.to.send(reply);
-        }
+        while confirmations.try_join_next().is_some() {}
+        // They overlap, because a grant that waits for two round trips of the quorum may end before it arrives.
+        confirmations.spawn(confirm(raft.clone(), std::mem::take(&mut replies)));
         sleep(PAUSE).await;
+    }
+}
+
+async fn confirm(raft: RaftHandle, replies: Vec<UnconfirmedReply>) {
+    let term = replies.last().map_or(0, |last| last.term);
+    let leads = still_leads(raft, term).await;
+    for one in replies {
+        let reply = match leads && one.term == term {
+            true => one.reply,
+            false => unconfirmed_heartbeat(&one.reply),
+        };
+        // Sending fails only if the caller has gone.
+        let _ = one.to.send(reply);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use strom_metadata::Command;
-use strom_raft_node::{ScriptedProposal, ScriptedRaft, StateMachine};
+use strom_raft_node::{RaftRole, ScriptedProposal, ScriptedRaft, StateMachine};
 use strom_telemetry::BuildInfo;
 use strom_types::{MetadataOffset, NodeId};
 use tokio::time::timeout;

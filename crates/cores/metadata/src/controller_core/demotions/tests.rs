@@ -5,7 +5,7 @@ use strom_types::TopicId;
 use super::*;
 use crate::commands::{BrokerChange, Command, Reply};
 use crate::features::LINKS_LEVEL;
-use crate::testing::World;
+use crate::testing::{TestBroker, World};
 
 const MIN_ISR: &[(&str, &str)] = &[("min.insync.replicas", "2")];
 
@@ -19,7 +19,11 @@ struct Cluster {
 impl Cluster {
     /// Brokers 1 to 3 each lead a partition of `orders`.
     fn new(brokers: &[i32]) -> Self {
-        let mut world = World::with_active(brokers).at_level(LINKS_LEVEL);
+        Cluster::from_world(World::with_active(brokers))
+    }
+
+    fn from_world(world: World) -> Self {
+        let mut world = world.at_level(LINKS_LEVEL);
         let orders = world.create("orders", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], MIN_ISR);
         Cluster {
             demotions: Demotions::new(DemotionTimes::default(), &world.image, world.now),
@@ -154,6 +158,28 @@ fn the_elr_takes_over_only_from_a_leader_that_nobody_reaches() {
         assert_eq!(cluster.run(2, silent), [1]);
         assert_eq!(cluster.state(0).0, leader);
     }
+}
+
+#[test]
+fn the_elr_takes_over_when_a_demoted_leader_becomes_unreachable() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    assert!(cluster.alter(0, &[1]));
+    cluster.run(2, &[(2, 1)]);
+    assert_eq!(cluster.run(1, CLOSED_PORT_OF_1), [1]);
+    assert_eq!(cluster.state(0).0, 2);
+}
+
+#[test]
+fn a_whole_rack_is_demoted_even_if_it_has_half_of_the_brokers() {
+    let brokers = ["a", "a", "a", "b", "b", "c"].into_iter().zip(1..);
+    let brokers: Vec<_> = brokers
+        .map(|(rack, id)| TestBroker::active(id).rack(rack))
+        .collect();
+    let mut cluster = Cluster::from_world(World::new(&brokers));
+    let links = (1..=3).flat_map(|a| (4..=6).flat_map(move |b| [(a, b), (b, a)]));
+    assert_eq!(cluster.run(2, &links.collect::<Vec<_>>()), [1, 2, 3]);
+    assert_eq!(cluster.run(9, &[]), [1, 2, 3]);
+    assert!(cluster.run(2, &[]).is_empty());
 }
 
 #[test]
