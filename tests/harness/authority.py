@@ -32,11 +32,11 @@ class Authority:
     def _new_key(path: pathlib.Path) -> list[object]:
         return ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", path]
 
-    def issue(self, name: str, subject: str | None = None, days: int = 30) -> pathlib.Path:
-        """Creates NAME.pem with a key and a certificate for clients and for servers on this machine. Replaces an
-        existing file."""
+    def issue(self, name: str, subject: str | None = None, days: int = 30, names: str = HOSTS) -> pathlib.Path:
+        """Creates NAME.pem with a key and a certificate for clients and for servers on this machine, or with these
+        subject alternative names. Replaces an existing file."""
         key, extensions, new = (self.folder / f"{name}.{part}" for part in ("key", "extensions", "new"))
-        extensions.write_text(f"basicConstraints=critical,CA:FALSE\nsubjectAltName={HOSTS}\nextendedKeyUsage=serverAuth,clientAuth\n")
+        extensions.write_text(f"basicConstraints=critical,CA:FALSE\nsubjectAltName={names}\nextendedKeyUsage=serverAuth,clientAuth\n")
         request = openssl("req", "-new", *self._new_key(key), "-subj", subject or f"/CN={name}")
         signed = ["-CA", self.certificate, "-CAkey", self._key, "-set_serial", uuid.uuid4().int >> 1, "-days", days]
         certificate = openssl("x509", "-req", *signed, "-extfile", extensions, data=request)

@@ -47,6 +47,8 @@ class NodeProcesses:
         self.access_key = "strom"
         self.clock_offsets: dict[Node, int] = {}
         self.records_syncs = False
+        # Connections come from the address of the process, instead of 127.0.0.1.
+        self.binds_source_address = False
         self.sync_delays_us: dict[Node, int] = {}
         self.processes: dict[Node, subprocess.Popen[bytes]] = {}
         self.is_destroyed = False
@@ -61,20 +63,29 @@ class NodeProcesses:
     def broker_address(self, broker: int) -> str:
         return f"127.0.0.1:{self.base_port + 1 + broker}"
 
+    def host(self, node: Node) -> str:
+        return "127.0.0.1"
+
+    def node_id(self, node: Node) -> int:
+        return node[1] + (9000 if node[0] == "controller" else 0)
+
+    def grpc_port(self, node: Node) -> int:
+        return self.base_port + (95 if node[0] == "broker" else 90) + node[1]
+
     def _admin(self, node: Node) -> str:
-        return f"127.0.0.1:{self.base_port + ADMIN_OFFSET[node[0]] + node[1]}"
+        return f"{self.host(node)}:{self.base_port + ADMIN_OFFSET[node[0]] + node[1]}"
 
     def _grpc(self, node: Node) -> str:
-        return f"127.0.0.1:{self.base_port + (95 if node[0] == 'broker' else 90) + node[1]}"
+        return f"{self.host(node)}:{self.grpc_port(node)}"
 
     def _command(self, node: Node) -> list[str]:
         role, n = node
         port = self.base_port + 100 * n
-        voters = ",".join(f"{9000 + voter[1]}@{self._grpc(voter)}" for voter in self.controllers)
+        voters = ",".join(f"{self.node_id(voter)}@{self._grpc(voter)}" for voter in self.controllers)
         storage = ["--data-dir", self.data_dir(node), "--grpc", self._grpc(node)]
         own = {
-            "controller": ["--node-id", 9000 + n, *storage, "--voters", voters],
-            "broker": ["--node-id", n, *storage, "--controllers", voters],
+            "controller": ["--node-id", self.node_id(node), *storage, "--voters", voters],
+            "broker": ["--node-id", self.node_id(node), *storage, "--controllers", voters],
             "gateway": ["--kafka", f"127.0.0.1:{port}", "--broker-ports", port + 1, "--controllers", voters],
         }[role]
         values = self.settings | {key: value for source in self.own_settings for key, value in source(node).items()}
@@ -98,6 +109,9 @@ class NodeProcesses:
             shims.append(self._shim("synced"))
             root = self.data_dir(node)
             variables |= {"CHAOS_SYNC_ROOT": str(root), "CHAOS_SYNC_LOG": f"{root}.synced", "CHAOS_SYNC_DELAY_US": str(delay)}
+        if self.binds_source_address:
+            shims.append(self._shim("source"))
+            variables["CHAOS_SOURCE_ADDRESS"] = self.host(node)
         if self.is_destroyed:
             raise self.failure("the run has ended")
         self.processes[node] = spawn(self._command(node), self.log_file(node), env=variables | {"LD_PRELOAD": " ".join(shims)})

@@ -61,12 +61,27 @@ class Log:
 
 
 class Client:
-    def __init__(self, address: str) -> None:
-        self.address = address
+    """Stays with one gateway until that refuses a connection."""
+
+    def __init__(self, *addresses: str) -> None:
+        self.address, self.addresses = addresses[0], addresses
+
+    def _open(self) -> wire.Connection:
+        for other in [address for address in self.addresses if address != self.address]:
+            try:
+                return wire.Connection(self.address, TIMEOUT_MS / 1000 + 5)
+            except ConnectionRefusedError:
+                self.address = other
+        return wire.Connection(self.address, TIMEOUT_MS / 1000 + 5)
 
     def request(self, key: int, version: int, body: bytes, flexible: bool = False) -> wire.Reader:
-        with wire.Connection(self.address, TIMEOUT_MS / 1000 + 5) as connection:
+        with self._open() as connection:
             return connection.request(key, version, body, flexible)
+
+    def broker_ids(self) -> set[int]:
+        """The brokers that are not fenced."""
+        reply = self.request(wire.METADATA, 1, array([]))
+        return {broker[0] for broker in reply.array(lambda: (reply.i32(), reply.string(), reply.i32(), reply.string()))}
 
     def placements(self) -> dict[tuple[str, int], Placement]:
         """All partitions of the cluster."""
@@ -121,6 +136,13 @@ class Client:
         expect_success(code)
         return offset
 
+    def commit(self, group: str, topic: str, partition: int, offset: int) -> None:
+        """Commits an offset for a group without members."""
+        topics = array([string(topic) + array([i32(partition) + i64(offset) + string("")])])
+        reply = self.request(wire.OFFSET_COMMIT, 2, string(group) + i32(-1) + string("") + i64(-1) + topics)
+        reply.take(4 + len(string(topic)) + 8)
+        expect_success(reply.i16())
+
     def committed(self, group: str, topic: str, partition: int) -> int:
         """The committed offset, or -1."""
         reply = self.request(wire.OFFSET_FETCH, 1, string(group) + array([string(topic) + array([i32(partition)])]))
@@ -137,6 +159,12 @@ class Client:
         expect_success(reply.i16())
         reply.i64()
         return reply.i64()
+
+    def try_fetch(self, topic: str, partition: int, offset: int) -> None:
+        """Fetches without waiting for records, and without a leader epoch."""
+        body = wire.fetch_body(topic, [(partition, offset)], max_wait_ms=0, partition_max_bytes=1)
+        code, _, partitions = wire.decode_fetch(self.request(wire.FETCH, 7, body))
+        expect_success(code or partitions[0][2])
 
     def read(self, topic: str, partition: int) -> Log:
         """Reads a log up to its last stable offset, and applies the rules of a read_committed consumer. The
@@ -157,7 +185,7 @@ class Client:
 
     def connect(self) -> wire.Connection:
         """The connection for the fetches of one read."""
-        return wire.Connection(self.address)
+        return self._open()
 
     def fetch(self, connection: wire.Connection, topic: str, partition: int, offset: int) -> tuple[list[tuple[int, int]], bytes]:
         """Returns the aborted transactions as (producer id, first offset), and the batches."""

@@ -5,6 +5,7 @@ import mmap
 import pathlib
 import pkgutil
 import random
+from collections.abc import Iterable
 from typing import TypeVar
 
 from chaos.everything import checks, faults, workloads
@@ -35,9 +36,9 @@ def usable(features: set[str]) -> set[str]:
     return features if kept == features else usable(kept)
 
 
-def unsupported(features: set[str], binary: pathlib.Path) -> set[str]:
+def unsupported(wanted: Iterable[type[Plugin]], binary: pathlib.Path) -> set[str]:
     """A binary contains the names of all configuration keys that it knows."""
-    keys = {name: plugin.server_key for name, plugin in known().items() if name in features and plugin.server_key}
+    keys = {plugin.name: plugin.server_key for plugin in wanted if plugin.server_key}
     with open(binary, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as contents:
         return {name for name, key in keys.items() if contents.find(key.encode()) < 0}
 

@@ -105,6 +105,10 @@ class Ledger:
         self.delivered_bytes = 0
         # All offsets in seconds that the clocks of nodes have had. They are hours apart.
         self.clock_offsets = {0}
+        # When the clients that never rest have succeeded, by their kind and name.
+        self.successes: dict[tuple[str, str], list[float]] = {}
+        # When each gateway has last answered a request for records or offsets without an error.
+        self.served_at: dict[tuple[str, int], float] = {}
         self._ids = itertools.count()
 
     def add(
@@ -118,6 +122,9 @@ class Ledger:
         if transaction:
             transaction.records.append(record)
         return record
+
+    def succeed(self, kind: str, client: str) -> None:
+        self.successes.setdefault((kind, client), [time.time()]).append(time.time())
 
     def shared_topics(self) -> list[Topic]:
         return [topic for topic in self.topics if topic.is_shared]

@@ -148,6 +148,14 @@ def _transactional_records(each: PartitionLog) -> Iterator[tuple[Record, bool]]:
                 yield record, False
 
 
+def check_handovers(acknowledged: dict[int, int], log: Log) -> Iterator[Anomaly]:
+    """Planned leader changes keep the records with acks=1, whose offsets are given by their ids."""
+    found = {entry.offset: entry.id for entry in log.entries}
+    for record_id, offset in acknowledged.items():
+        if offset >= log.start and found.get(offset) != record_id:
+            yield "lost-in-handover", f"record {record_id} was acknowledged with acks=1 at offset {offset}, and is missing"
+
+
 def _crc32c(data: bytes) -> int:
     digest = hashlib.sha256(data).digest()
     if digest not in _CRCS:

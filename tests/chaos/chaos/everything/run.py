@@ -12,10 +12,13 @@ from typing import Any, TypeVar
 
 from chaos.cluster import ScenarioFailed, client_logger, wait_for
 from chaos.everything.client import FAILURES, TOPIC_ALREADY_EXISTS, Client, Log, Refused
+from chaos.everything.layout import LiveNodes
 from chaos.everything.ledger import Ledger, Period, Topic
 from chaos.everything.log_checker import Anomaly
 from chaos.everything.nodes import DEADLINE_S, Nodes
+from chaos.everything.outage import Outage
 from chaos.s3_server import S3Server
+from harness.network import Network
 
 T = TypeVar("T")
 W = TypeVar("W", bound="Workload")
@@ -27,15 +30,25 @@ class Options:
     seconds: float
     # The number of whole clusters that are restored.
     moments: int
+    # The faults continue until there were this many network faults.
+    network_faults: int
+    # The longest pause that a client may have during a network fault.
+    pause_limit_s: float
+    # Only runs with network faults have one.
+    network: Network | None
 
 
 class Run:
-    def __init__(self, context: Any, options: Options, features: set[str], nodes: Nodes, store: S3Server) -> None:
+    def __init__(self, context: Any, options: Options, features: set[str], nodes: LiveNodes, store: S3Server) -> None:
         self.context, self.options, self.features = context, options, features
         self.nodes, self.client, self.store = nodes, nodes.client, store
         # All clusters that end with the run.
-        self.clusters = [nodes]
+        self.clusters: list[Nodes] = [nodes]
         self.workloads: list[Workload] = []
+        self.checks: list[Check] = []
+        # The addresses and credentials with which client libraries reach the live cluster.
+        self.librdkafka_access: dict[str, object] = {"bootstrap.servers": nodes.bootstrap}
+        self.java_access = dict(self.librdkafka_access)
         self.ledger = Ledger()
         self.violations: defaultdict[str, list[str]] = defaultdict(list)
         self.figures: Counter[str] = Counter()
@@ -44,6 +57,10 @@ class Run:
         # The last one is the prefix of strom.object.store.url.
         self.prefixes = ["first"]
         self.fault_periods: list[Period] = []
+        # A lane holds its lock during each of its faults.
+        self.lanes: dict[str, threading.Lock] = {}
+        # The network fault that lasts, or has just been repaired.
+        self.outage: Outage | None = None
         # When disks were lost or the prefix changed. Restores that run meanwhile may never end.
         self.upheavals: list[Period] = []
         # Set when faults and administrative changes end, and when the clients stop.
@@ -62,7 +79,8 @@ class Run:
         self.context.log(text)
 
     def violation(self, kind: str, text: str) -> None:
-        if not self.violations[kind]:
+        # Each network fault has its own violations.
+        if not self.violations[kind] or kind.startswith("outage."):
             self.log(f"VIOLATION {kind}: {text}")
         self.violations[kind].append(text)
 
@@ -70,9 +88,10 @@ class Run:
         """The value of a setting in milliseconds, as seconds."""
         return int(str(self.nodes.settings[setting])) / 1000
 
-    def client_config(self) -> dict[str, Any]:
-        return {
-            "bootstrap.servers": self.nodes.bootstrap, "logger": client_logger(), "socket.timeout.ms": 15_000,
+    def client_config(self, other: Nodes | None = None) -> dict[str, Any]:
+        """For the live cluster, or for another one."""
+        return ({"bootstrap.servers": other.bootstrap} if other else self.librdkafka_access) | {
+            "logger": client_logger(), "socket.timeout.ms": 15_000,
             "reconnect.backoff.max.ms": 500, "retry.backoff.max.ms": 500, "topic.metadata.refresh.interval.ms": 5000,
         }
 
@@ -159,7 +178,8 @@ class Run:
                 raise RuntimeError(behind)
             return True
 
-        wait_for("all replicas are in sync", is_in_sync, DEADLINE_S, every=0.25)
+        # A demoted broker returns up to a minute after the end of a network fault.
+        wait_for("all replicas are in sync", is_in_sync, DEADLINE_S * (2 if "network" in self.features else 1), every=0.25)
 
 
 class Plugin:
@@ -173,7 +193,7 @@ class Plugin:
     gives_way_to: tuple[str, ...] = ()
     # The share of the seeds that choose the feature.
     probability = 0.6
-    # A configuration key that older releases lack. The feature is off for their binaries.
+    # A configuration key that older releases lack. The feature or check is off for their binaries.
     server_key = ""
 
     def __init__(self, run: Run) -> None:
@@ -216,12 +236,22 @@ class Fault(Plugin):
         """Causes the fault, and repairs it after a while."""
         raise NotImplementedError
 
+    def is_due(self) -> bool:
+        """Whether the faults must continue for this one, although their time is over."""
+        return False
+
 
 class Check(Plugin):
     """Its methods are called in this order."""
 
     def start(self) -> None:
         """The workloads have started, and the faults follow."""
+
+    def outage_lasts(self, outage: Outage) -> None:
+        """A network fault is the only fault, and has lasted for longer than clients may pause. Called every second."""
+
+    def outage_ends(self, outage: Outage, period: Period) -> None:
+        """Its repair is about to begin."""
 
     def recovered(self) -> None:
         """The last fault is repaired."""

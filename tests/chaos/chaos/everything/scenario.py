@@ -4,14 +4,15 @@ import pathlib
 import resource
 import shutil
 import tempfile
+import threading
 import time
 from collections.abc import Sequence
 from typing import Any
 
 from chaos.cluster import CLIENT_LOG, ScenarioFailed
 from chaos.everything import features as feature_sets
+from chaos.everything.layout import LiveNodes
 from chaos.everything.ledger import Period
-from chaos.everything.nodes import Nodes
 from chaos.everything.run import BUCKET, Check, Fault, Options, Run, Workload
 from chaos.s3_server import S3Server
 
@@ -55,12 +56,12 @@ def settings(run: Run) -> dict[str, object]:
 
 
 def everything(context: Any, options: Options, features: set[str]) -> dict[str, Any]:
-    if unsupported := feature_sets.unsupported(features, context.binary):
+    if unsupported := feature_sets.unsupported((feature_sets.known()[name] for name in features), context.binary):
         context.log(f"features that {context.binary} does not support: {','.join(sorted(unsupported))}")
         features = feature_sets.usable(features - unsupported)
     context.log(f"seed {context.seed}, features: {','.join(sorted(features))}")
     directory = pathlib.Path(tempfile.mkdtemp(prefix="strom-chaos-"))
-    nodes = Nodes(directory / "live", context.binary, context.base_port, 3 if "quorum" in features else 1)
+    nodes = LiveNodes(directory / "live", context.binary, context.base_port, features)
     run = Run(context, options, features, nodes, S3Server().start())
     run.store.latency_s = run.random("latency").choice([0, 0.005, 0.02])
     nodes.settings = settings(run)
@@ -92,10 +93,17 @@ def cpu_seconds() -> float:
     return sum(usage.ru_utime + usage.ru_stime for usage in usages)
 
 
+def usable_checks(run: Run) -> list[type[Check]]:
+    wanted = [plugin for plugin in feature_sets.plugins(Check) if set(plugin.needs) <= run.features]
+    if unsupported := feature_sets.unsupported(wanted, run.nodes.binary):
+        run.log(f"checks that {run.nodes.binary} does not support: {','.join(sorted(unsupported))}")
+    return [plugin for plugin in wanted if plugin.name not in unsupported]
+
+
 def run_phases(run: Run) -> None:
     workloads = run.workloads = [plugin(run) for plugin in feature_sets.plugins(Workload) if plugin.name in run.features]
     faults = [plugin(run) for plugin in feature_sets.plugins(Fault) if plugin.name in run.features]
-    checks = [plugin(run) for plugin in feature_sets.plugins(Check) if set(plugin.needs) <= run.features]
+    checks = run.checks = [plugin(run) for plugin in usable_checks(run)]
 
     def call(plugins: Sequence[Workload | Check], method: str) -> None:
         for plugin in plugins:
@@ -109,10 +117,13 @@ def run_phases(run: Run) -> None:
         workload.prepare()
     call([*workloads, *checks], "start")
     run.log("faults begin")
-    for lane in sorted({fault.lane for fault in faults}):
+    run.lanes = {lane: threading.Lock() for lane in sorted({fault.lane for fault in faults})}
+    for lane in run.lanes:
         chosen = [fault for fault in faults if fault.lane == lane]
         run.spawn(f"faults-of-{lane}", lambda chosen=chosen: inject(run, chosen), run.calm)
     time.sleep(run.options.seconds)
+    while any(fault.is_due() for fault in faults) and not run.violations.keys() & {"test.error", "progress.faults-of-network"}:
+        time.sleep(0.2)
     run.end(run.calm)
     run.log("faults have ended")
     run.wait_in_sync()
@@ -139,9 +150,11 @@ def inject(run: Run, faults: list[Fault]) -> None:
     rng = run.random(faults[0].lane)
     while True:
         for fault in rng.sample(faults, len(faults)):
-            if run.calm.wait(rng.uniform(1.0, 3.0)):
-                return
-            run.fault_periods.append(period := Period())
-            fault.inject()
-            period.end = time.time()
+            run.calm.wait(rng.uniform(1.0, 3.0))
+            with run.lanes[fault.lane]:
+                if run.calm.is_set():
+                    return
+                run.fault_periods.append(period := Period())
+                fault.inject()
+                period.end = time.time()
             run.figures["faults"] += 1

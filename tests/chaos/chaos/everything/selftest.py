@@ -5,11 +5,11 @@ import dataclasses
 from collections.abc import Iterable
 from typing import Any
 
-from chaos.everything import campaign, schema_checker
+from chaos.everything import campaign, outage_checker, schema_checker
 from chaos.everything.checks.cost import Usage, Work, check_usage
 from chaos.everything.client import Entry, Log
 from chaos.everything.ledger import NEVER, Change, Ledger, Period, Record, Topic, Transaction
-from chaos.everything.log_checker import Anomaly, PartitionLog, check_crcs, check_logs, check_offset
+from chaos.everything.log_checker import Anomaly, PartitionLog, check_crcs, check_handovers, check_logs, check_offset
 from chaos.everything.mirror_checker import SOURCE, TARGET, Relation, Stay, Write, check_copy, check_stays
 from chaos.everything.schema_checker import Deletion, Read, Registration, SchemaHistory, Version
 from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
@@ -108,6 +108,23 @@ def growth(log: Log, *later: Registration) -> Iterable[Anomaly]:
     return schema_checker.check_growth(registry(*later), log)
 
 
+def paused(*successes: float) -> Iterable[Anomaly]:
+    return outage_checker.check_pauses({"client": outage_checker.longest_pause(list(successes), Period(BEFORE, AFTER))}, 10)
+
+
+def committed(answer: int, *later: Change) -> Iterable[Anomaly]:
+    return outage_checker.check_committed_offset(answer, [Change(5, 1, 2), *later], MOMENT)
+
+
+def ready(*wrong: int) -> Iterable[Anomaly]:
+    return outage_checker.check_readiness([(second, second in wrong) for second in range(10)])
+
+
+def diagnosed(cause: str | None, **subject: object) -> Iterable[Anomaly]:
+    finding = {"cause": cause, "subject": {"type": "cluster", **subject}} if cause else None
+    return outage_checker.check_diagnosis([None, finding], {"broker 1", "127.0.0.11"})
+
+
 FIRST, SECOND, SOFT_DELETED = Version("s", 0, 1), Version("t", 1, 2), Version("s", 0, 1, True)
 NOT_FOUND = Read(FIRST, None, "a read", MOMENT)
 ACKED = {"sent_at": BEFORE, "acked_at": BEFORE}
@@ -142,6 +159,19 @@ CASES = [
     ("committed-offset", offset(-1), check_offset([Change(5, BEFORE)], -1, MOMENT)),
     ("committed-offset", offset(5, Change(6, 3, 4)), offset(5, Change(6, 3))),
     ("committed-offset", offset(6, Change(6, AFTER, AFTER)), offset(6, Change(6, BEFORE, AFTER))),
+    ("lost-in-handover", check_handovers({7: 1}, log_of([6, 8])), check_handovers({7: 1}, log_of([6, 7]))),
+    ("lost-in-handover", check_handovers({7: 1}, log_of([6])), check_handovers({7: 1}, Log(2, 2, []))),
+    ("pause", paused(9, 21, 29), paused(1, 19, 28)),
+    ("pause", paused(11, 19, 31), paused(11, 19, 21, 50)),
+    ("pause", paused(11, 22), paused(12, 22)),
+    ("end-offset", outage_checker.check_end_offset(5, 5), outage_checker.check_end_offset(6, 5)),
+    ("committed-offset", committed(-1), outage_checker.check_committed_offset(-1, [Change(5, 1, AFTER)], MOMENT)),
+    ("committed-offset", committed(5, Change(6, 3, 4)), committed(5, Change(6, 3, AFTER))),
+    ("committed-offset", committed(6, Change(6, 3, 4), Change(7, 5, 6)), committed(6, Change(6, 3), Change(7, 5, 6))),
+    ("ready", ready(*range(2, 8)), ready(0, 1, 2, 3, 5, 6, 7, 8)),
+    ("cause", diagnosed(None), diagnosed("It is slow", type="broker", id=1)),
+    ("cause", diagnosed("Brokers 0 and 12 have no link"), diagnosed("Brokers 0 and 1 have no link")),
+    ("cause", diagnosed("Controller 1 cannot reach 127.0.0.110:9"), diagnosed("Controller 1 cannot reach 127.0.0.11:9")),
     ("uploaded", usage(uploaded_bytes=2_000_000), usage()),
     ("downloaded", usage(downloaded_bytes=20_000_000), usage(downloaded_bytes=500_000)),
     ("requests", usage(requests=5000), usage()),

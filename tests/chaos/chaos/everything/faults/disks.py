@@ -36,9 +36,14 @@ class LostDisks(Fault):
     """A broker returns with an empty disk. All of its partitions have another replica in sync."""
 
     name, probability = "lost-disks", 0.35
+    # There, a controller would lose its disk too, and an operator would have to replace it.
+    gives_way_to = ("three-machines",)
 
     def inject(self) -> None:
         run, node = self.run, self.rng.choice(BROKERS)
+        # A gateway that is cut off does not know which replicas are in sync.
+        if run.outage:
+            return
         names = {topic.name for topic in run.ledger.shared_topics()}
         for key, placement in run.retry("metadata", run.client.placements).items():
             if key[0] in names and placement.replicas == [node[1]]:

@@ -6,7 +6,7 @@ import time
 from chaos import power_cut
 from chaos.cluster import wait_for
 from chaos.everything.ledger import Period
-from chaos.everything.nodes import BROKERS, DEADLINE_S, GATEWAY
+from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import BUCKET, Fault
 
 HOUR_S = 3600
@@ -17,7 +17,7 @@ class Kills(Fault):
 
     def inject(self) -> None:
         nodes = self.run.nodes
-        node = self.rng.choice([*BROKERS, *BROKERS, self.rng.choice(nodes.controllers), GATEWAY])
+        node = self.rng.choice([*BROKERS, *BROKERS, self.rng.choice(nodes.controllers), self.rng.choice(nodes.gateways or BROKERS)])
         self.run.log(f"kill -9 {node[0]}-{node[1]}")
         nodes.stop(node)
         time.sleep(self.rng.choice([0.2, 2.0, 3.0, 3.0]))

@@ -108,7 +108,7 @@ class Mirror(Workload):
         return {len(placement.in_sync) for placement in self.source.client.placements().values()}
 
     def client_config(self, side: str) -> dict[str, object]:
-        return self.run.client_config() | {"bootstrap.servers": self.cluster(side).bootstrap}
+        return self.run.client_config(self.source if side == SOURCE else None)
 
     def command(self, verb: str, *arguments: str) -> str:
         nodes = self.run.nodes

@@ -2,6 +2,7 @@
 
 import random
 import time
+from collections.abc import Callable
 from typing import Any
 
 from confluent_kafka import Producer
@@ -14,10 +15,11 @@ from chaos.everything.run import Run, Workload
 BATCHES_PER_SECOND = 6
 
 
-def send(producer: Producer, record: Record) -> None:
+def send(producer: Producer, record: Record, on_success: Callable[[], None] = lambda: None) -> None:
     def delivered(error: Any, message: Any) -> None:
         if error is None:
             record.acknowledge(message.offset())
+            on_success()
 
     producer.produce(
         record.topic.name, record.value, record.key, record.partition, on_delivery=delivered,

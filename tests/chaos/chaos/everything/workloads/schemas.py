@@ -11,7 +11,7 @@ from chaos.everything import schema_checker as checker
 from chaos.everything.client import FAILURES, INVALID_RECORD, TOPIC, Client, Log, Refused
 from chaos.everything.ledger import Period, Topic
 from chaos.everything.log_checker import Anomaly
-from chaos.everything.nodes import BROKERS, DEADLINE_S, GATEWAY, Nodes
+from chaos.everything.nodes import DEADLINE_S, GATEWAY, Nodes
 from chaos.everything.registry_client import (
     INVALID_SCHEMA,
     NOT_FOUND,
@@ -25,7 +25,6 @@ from chaos.everything.registry_client import (
 from chaos.everything.run import Run, Workload
 from chaos.everything.schema_checker import Deletion, Read, Registration, Request, SchemaHistory, Version, context_of
 from chaos.everything.workloads.backups import DAY_MS
-from chaos.everything.workloads.zero_copy import gateway_in
 from harness import wire
 from harness.nodes import Node
 
@@ -41,8 +40,7 @@ STALE_S = 15
 
 
 def registry_address(nodes: Nodes, node: Node) -> str:
-    host = "127.0.0.1" if node == GATEWAY else gateway_in(node, nodes.base_port).partition(":")[0]
-    return f"{host}:{nodes.base_port + PORT_OFFSET}"
+    return f"{nodes.host(node)}:{nodes.base_port + PORT_OFFSET}"
 
 
 def value_prefix(schema_id: int, text_bytes: int = TEXT_BYTES) -> bytes:
@@ -164,7 +162,7 @@ class Schemas(Workload):
     name, probability, server_key = "schemas", 0.4, "strom.schema.registry.listener"
 
     def configure(self) -> None:
-        self.gateways = [GATEWAY, *(BROKERS if "zero-copy" in self.run.features else [])]
+        self.gateways = self.run.nodes.all_gateways
         self.clients = RegistryClients(self.run, self.gateways)
         self.history = self.clients.history
         # The version of each valid record, by the record's id.
@@ -180,8 +178,8 @@ class Schemas(Workload):
     def prepare(self) -> None:
         run, schemas = self.run, [self.clients.new_schema(), self.clients.new_schema()]
         # The first write creates the registry's topic.
-        self.first = run.retry("register a schema", lambda: self.clients.register(GATEWAY, VALUE_SUBJECT, schemas[0]))
-        self.foreign = run.retry("register a schema", lambda: self.clients.register(GATEWAY, "foreign", schemas[1]))
+        self.first = run.retry("register a schema", lambda: self.clients.register(self.gateways[0], VALUE_SUBJECT, schemas[0]))
+        self.foreign = run.retry("register a schema", lambda: self.clients.register(self.gateways[0], "foreign", schemas[1]))
         config = {"segment.ms": str(self.rng.choice([400, 800]))}
         # A gateway must reload the topic if it may have missed a tombstone. It cannot know that a broker's clock is wrong.
         if "clocks" in run.features:
@@ -216,7 +214,7 @@ class Schemas(Workload):
         record.prefix = value_prefix(version.id) if invalid_prefix is None else invalid_prefix
         if invalid_prefix is None:
             self.valid[record.id] = version
-        client = run.client if node == GATEWAY else Client(gateway_in(node, run.nodes.base_port))
+        client = Client(run.nodes.gateway_address(node))
         try:
             record.acknowledge(client.produce(VALIDATED, 0, record.id, record.key, record.value))
         except Refused as refusal:

@@ -18,11 +18,6 @@ from harness.nodes import Node
 RECORD_BYTES = 70_000
 
 
-def gateway_in(broker: Node, base_port: int) -> str:
-    """Each has its own loopback address, so that all gateways can open the same ports for broker ids."""
-    return f"127.0.0.{10 + broker[1]}:{base_port + 40}"
-
-
 class CorruptReply(Exception):
     """Its arguments are anomalies."""
 
@@ -67,7 +62,7 @@ class ZeroCopy(Workload):
         self.run.nodes.own_settings.append(self.settings)
 
     def address(self, node: Node) -> str:
-        return gateway_in(node, self.run.nodes.base_port)
+        return self.run.nodes.gateway_address(node)
 
     def settings(self, node: Node) -> dict[str, object]:
         if node not in BROKERS:
@@ -78,10 +73,7 @@ class ZeroCopy(Workload):
         key = "strom.internal.backup.increments.max.bytes"
         settings = self.run.nodes.settings
         limit = {key: max(int(str(settings[key])), 64 * RECORD_BYTES)} if key in settings else {}
-        return limit | {
-            "process.roles": "broker,gateway", "listeners": f"PLAINTEXT://{self.address(node)}",
-            self.server_key: str(is_on).lower(), "replica.high.watermark.checkpoint.interval.ms": 500,
-        }
+        return limit | {self.server_key: str(is_on).lower(), "replica.high.watermark.checkpoint.interval.ms": 500}
 
     def prepare(self) -> None:
         self.topic = self.run.create(Topic("large", 1, {"retention.bytes": str(20 * RECORD_BYTES)}, is_shared=False))
