@@ -47,8 +47,8 @@ class NodeProcesses:
         self.access_key = "strom"
         self.clock_offsets: dict[Node, int] = {}
         self.records_syncs = False
-        # Connections come from the address of the process, instead of 127.0.0.1.
-        self.binds_source_address = False
+        # Each process gets its address as its host name and as the source of its connections. That needs harness.network.
+        self.has_separate_hosts = False
         self.sync_delays_us: dict[Node, int] = {}
         self.processes: dict[Node, subprocess.Popen[bytes]] = {}
         self.is_destroyed = False
@@ -109,9 +109,9 @@ class NodeProcesses:
             shims.append(self._shim("synced"))
             root = self.data_dir(node)
             variables |= {"CHAOS_SYNC_ROOT": str(root), "CHAOS_SYNC_LOG": f"{root}.synced", "CHAOS_SYNC_DELAY_US": str(delay)}
-        if self.binds_source_address:
-            shims.append(self._shim("source"))
-            variables["CHAOS_SOURCE_ADDRESS"] = self.host(node)
+        if self.has_separate_hosts:
+            shims.append(self._shim("host"))
+            variables["CHAOS_HOST"] = self.host(node)
         if self.is_destroyed:
             raise self.failure("the run has ended")
         self.processes[node] = spawn(self._command(node), self.log_file(node), env=variables | {"LD_PRELOAD": " ".join(shims)})

@@ -27,7 +27,7 @@ class LiveNodes(Nodes):
         # The port of each listener. Client libraries use the last one.
         self.listeners = {PLAINTEXT: base_port}
         self.bootstrap = self.bootstrap_of(PLAINTEXT)
-        self.binds_source_address = "network" in features
+        self.has_separate_hosts = "network" in features
         self.own_settings.append(self._gateway_settings)
 
     def host(self, node: Node) -> str:

@@ -12,7 +12,7 @@ from chaos.everything.run import Run
 from chaos.everything.workloads.producers import flush, send
 from chaos.everything.workloads.transactions import TransactionalClient
 
-INTERVAL_S = 0.3
+INTERVAL_S = 0.5
 CALL_SECONDS = 40
 
 

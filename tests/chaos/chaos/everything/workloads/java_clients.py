@@ -12,7 +12,7 @@ from chaos.everything.ledger import NEVER, Change, Record, Topic, Transaction
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Workload
 
-NAME, PARTITIONS, INTERVAL_S = "java", 3, 0.3
+NAME, PARTITIONS, INTERVAL_S = "java", 3, 0.5
 
 
 class JavaClients(Workload):
