@@ -16,7 +16,7 @@ from harness import wire
 from harness.nodes import Node
 
 NAME, PARTITIONS = "probed", 3
-TIMEOUT_S, READ_INTERVAL_S, WRITE_INTERVAL_S = 5, 0.5, 2.0
+TIMEOUT_S, READ_INTERVAL_S, WRITE_INTERVAL_S = 5, 0.25, 2.0
 
 
 class KeptConnection(Client):
