@@ -1,0 +1,1 @@
+../../harness/shim/clock.c
