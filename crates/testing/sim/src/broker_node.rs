@@ -40,12 +40,14 @@ use crate::link_monitor::LinkMonitor;
 use crate::message::{Addr, Body};
 use crate::node_context::NodeContext;
 
+use answer_checks::AnswerChecker;
 use backup::{Backup, BackupParticipant};
+use cleaner::LogCleaner;
 use controller_session::ControllerSession;
 use coordinator::Coordinators;
 pub(crate) use coordinator::coordinator_of;
-use handover::Handovers;
-use lease::LeaseUpkeep;
+use handover::{HandoverStage, Handovers};
+use lease::{LeaseGate, LeaseUpkeep};
 use partition::Partition;
 use peers::PeerCall;
 use shares::LedSharePartition;
@@ -233,16 +235,16 @@ impl BrokerNode {
             process.links.advance(ctx);
             process.ask_for_grants(ctx);
         }
-        self.advance_handovers(ctx);
-        self.check_leases(ctx);
-        self.serve_waiting(ctx);
+        HandoverStage { node: self }.advance_handovers(ctx);
+        LeaseGate { node: self }.check_leases(ctx);
+        LeaseGate { node: self }.serve_waiting(ctx);
         self.report_load(ctx);
         self.check_damage(ctx);
         for key in self.partitions() {
             self.tick(ctx, key);
-            self.check_possible_answers(ctx, key);
+            AnswerChecker { node: self }.check_possible_answers(ctx, key);
         }
-        self.clean_logs(ctx);
+        LogCleaner { node: self }.clean_logs(ctx);
         self.advance_dir_moves(ctx);
         if ctx.rng.one_in(40) {
             self.checkpoint();
@@ -268,20 +270,24 @@ impl BrokerNode {
                     self.handle_leader_reply(ctx, broker_id(leader), key, reply, entries);
                 }
             }
-            Body::Request { call, request } => self.handle_request(ctx, (from, call), request),
+            Body::Request { call, request } => {
+                LeaseGate { node: self }.handle_request(ctx, (from, call), request);
+            }
             Body::Answer { call, answer } => self.handle_answer(ctx, call, &answer),
             Body::BucketAnswer { call, answer } => {
                 BackupParticipant::new(self, ctx).handle_bucket_answer(call, &answer);
             }
-            Body::ReleaseReply { call, is_released } => self.handle_release(ctx, call, is_released),
+            Body::ReleaseReply { call, is_released } => {
+                HandoverStage { node: self }.handle_release(ctx, call, is_released);
+            }
             body => {
                 if let Some(process) = &mut self.process {
                     process.receive(ctx, from, body);
                 }
             }
         }
-        self.advance_handovers(ctx);
-        self.serve_waiting(ctx);
+        HandoverStage { node: self }.advance_handovers(ctx);
+        LeaseGate { node: self }.serve_waiting(ctx);
         self.run_coordinators(ctx);
         self.close_if_ended(ctx);
     }
@@ -331,6 +337,11 @@ impl BrokerNode {
         let partition = process.partitions.get(&key)?;
         let leads = partition.replica.role() == RoleKind::Leader && partition.replica.leader().1 == epoch;
         leads.then(|| partition.replica.maximal_isr())
+    }
+
+    pub(crate) fn has_short_lease(&self) -> bool {
+        let process = self.process.as_ref();
+        process.is_some_and(|process| process.exchange.grants.is_short())
     }
 
     pub(crate) fn image(&self) -> Option<&Image> {

@@ -118,6 +118,9 @@ impl ClientNode {
     }
 }
 
+/// A gateway, its incarnation, and the number of the connection to it.
+type Connection = (usize, u64, u64);
+
 /// A client's connection to the cluster. It uses one gateway at a time.
 #[derive(Clone, Debug)]
 struct Caller {
@@ -147,9 +150,13 @@ impl Caller {
     }
 
     /// Identifies the current connection to the gateway.
-    fn connection(&self, ctx: &NodeContext) -> (u64, u64) {
+    fn connection(&self, ctx: &NodeContext) -> Connection {
         let gateway = Addr::Gateway(self.gateway);
-        (ctx.incarnation(gateway), ctx.net.connection(self.addr(), gateway))
+        (
+            self.gateway,
+            ctx.incarnation(gateway),
+            ctx.net.connection(self.addr(), gateway),
+        )
     }
 
     /// Whether the gateway has closed its ports.

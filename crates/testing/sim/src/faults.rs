@@ -15,6 +15,7 @@ pub(crate) enum FaultKind {
     Cut,
     Isolate,
     Network,
+    StallWatch,
     RejectBroker,
     CrashBroker,
     CrashLeader,
@@ -35,7 +36,7 @@ pub(crate) enum FaultKind {
     AlterLogDir,
 }
 
-const KINDS: [FaultKind; 25] = [
+const KINDS: [FaultKind; 26] = [
     FaultKind::Loss,
     FaultKind::Slow,
     FaultKind::Mute,
@@ -43,6 +44,7 @@ const KINDS: [FaultKind; 25] = [
     FaultKind::Cut,
     FaultKind::Isolate,
     FaultKind::Network,
+    FaultKind::StallWatch,
     FaultKind::RejectBroker,
     FaultKind::CrashBroker,
     FaultKind::CrashLeader,
@@ -84,6 +86,8 @@ pub(crate) enum Fault {
     },
     /// One of the faults in `world/network_faults.rs`.
     Network,
+    /// A broker gets no metadata, while its heartbeats and pings work.
+    StallWatch(Addr),
     RejectBroker(Addr),
     Wipe(Addr),
     Rot(Addr),
@@ -247,6 +251,7 @@ impl Faults {
             },
             FaultKind::PauseLeader if fires(25, rng) => Fault::PauseLeader { until },
             FaultKind::Network if fires(15, rng) => Fault::Network,
+            FaultKind::StallWatch if fires(10, rng) => Fault::StallWatch(broker),
             FaultKind::RejectBroker if fires(25, rng) => Fault::RejectBroker(broker),
             FaultKind::Wipe if fires(40, rng) => Fault::Wipe(broker),
             FaultKind::Rot if fires(25, rng) => Fault::Rot(broker),

@@ -12,7 +12,7 @@ use strom_types::Mono;
 use crate::controller_client::endpoints;
 use crate::message::{Addr, Body, PingPath, Route};
 use crate::mutants::Mutant;
-use crate::network::{Obstacle, Reach, Way};
+use crate::network::{Obstacle, Reachability, Way};
 use crate::node_context::NodeContext;
 
 pub(crate) struct LinkMonitor {
@@ -133,7 +133,7 @@ impl LinkMonitor {
             caller,
             callee,
             route,
-        }) == Reach::Refused
+        }) == Reachability::Refused
         {
             let failure = PathFailure {
                 reason: "connection refused".to_owned(),

@@ -153,7 +153,7 @@ pub const CLAIMS: &[Claim] = &[
     claim("propose_only_eligible", 4000),
     claim("fail_waiters_of_old_epochs", 1000),
     claim("raft_sync", 50),
-    claim("lost_answer_stays_unknown", 200),
+    claim("lost_answer_stays_unknown", 1000),
     claim("watch_needs_quorum", 50),
     claim("overrated_replicas_stop", 200),
     claim("cleaning_stays_below_high_watermark", 50),
@@ -179,6 +179,14 @@ pub const CLAIMS: &[Claim] = &[
     claim("release_after_record", 50),
     claim("restore_points_have_epoch_start", 1000),
     claim("backups_keep_tombstones", 200),
+    claim("wait_for_predecessors", 200),
+    claim("lease_needs_elr", 1000),
+    claim("grants_name_lost_leaderships", 200),
+    claim("handovers_wait_for_last_records", 1000),
+    claim("leases_are_short", 50),
+    claim("tunnels_bypass_links", 50),
+    claim("brokers_are_demoted", 50),
+    claim("gateways_step_aside", 50),
 ];
 
 impl Mutant {

@@ -11,7 +11,7 @@ use crate::message::{Addr, Body, ControllerReply, Death, Route};
 use crate::rng::Rng;
 
 use routes::Routes;
-pub(crate) use routes::{Obstacle, Reach, Way};
+pub(crate) use routes::{Obstacle, Reachability, Way};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Packet {
@@ -116,6 +116,8 @@ pub(crate) struct Network {
     pub routes: Routes,
     /// A broker that reports all its links as broken.
     pub false_reporter: Option<Addr>,
+    /// A broker whose metadata watches deliver nothing.
+    pub stalled_watch: Option<Addr>,
     /// Number of the current connection between two processes.
     connections: BTreeMap<(Addr, Addr), u64>,
     /// Arrival time of the last ordered packet from one process to another.
@@ -271,7 +273,7 @@ impl Network {
     pub(crate) fn repair_links(&mut self) {
         self.cuts.clear();
         self.routes.obstacles.clear();
-        self.false_reporter = None;
+        (self.false_reporter, self.stalled_watch) = (None, None);
     }
 
     pub(crate) fn calm(&mut self) {

@@ -12,7 +12,7 @@ use crate::invariants::InvariantChecker;
 use crate::layout::Layout;
 use crate::message::{Addr, Answer, Body, Route};
 use crate::mutants::Mutant;
-use crate::network::{Link, Network, Reach, SimEvent, Way};
+use crate::network::{Link, Network, Reachability, SimEvent, Way};
 use crate::restore_points::RestorePointFacts;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
@@ -195,25 +195,25 @@ impl NodeContext {
         self.mutant == Some(mutant)
     }
 
-    pub(crate) fn reach(&self, way: Way) -> Reach {
+    pub(crate) fn reach(&self, way: Way) -> Reachability {
         if way.route == Route::Closed {
-            return Reach::Refused;
+            return Reachability::Refused;
         }
         let failure = way.hops().find_map(|(caller, callee)| {
             let is_cut = self.net.is_cut(caller, callee) || self.net.is_cut(callee, caller);
             let refuses = self.net.routes.refuses((caller, callee)) || !self.is_up(callee);
             is_cut
-                .then_some(Reach::Silent)
-                .or(refuses.then_some(Reach::Refused))
+                .then_some(Reachability::Silent)
+                .or(refuses.then_some(Reachability::Refused))
         });
-        failure.unwrap_or(Reach::Open)
+        failure.unwrap_or(Reachability::Open)
     }
 
     /// Opens a connection, or accepts one. `None` = refused. Over a cut link the sender does not notice that the other
     /// process is down.
     pub(crate) fn connect(&self, from: Addr, to: Addr) -> Option<Link> {
         let reach = self.reach(self.net.routes.way(from, to, false));
-        (reach == Reach::Silent || (reach == Reach::Open && self.is_up(to))).then(|| Link {
+        (reach == Reachability::Silent || (reach == Reachability::Open && self.is_up(to))).then(|| Link {
             from,
             to,
             to_incarnation: self.incarnation(to),
@@ -231,7 +231,7 @@ impl NodeContext {
     /// Whether the sender can notice that the connection is gone.
     pub(crate) fn is_broken(&self, link: Link) -> bool {
         let Link { from, to, .. } = link;
-        let is_silent = || self.reach(self.net.routes.way(from, to, false)) == Reach::Silent;
+        let is_silent = || self.reach(self.net.routes.way(from, to, false)) == Reachability::Silent;
         self.connect(from, to) != Some(link)
             && (self.net.routes.resets(from, to) != link.resets || !is_silent())
     }

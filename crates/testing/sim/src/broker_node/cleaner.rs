@@ -18,9 +18,14 @@ fn is_compacted(topic: &str) -> bool {
     topic == COMPACTED_TOPIC || is_internal_topic(topic)
 }
 
-impl BrokerNode {
+/// Cleans the logs of one broker.
+pub(super) struct LogCleaner<'a> {
+    pub(super) node: &'a mut BrokerNode,
+}
+
+impl LogCleaner<'_> {
     pub(super) fn clean_logs(&mut self, ctx: &mut NodeContext) {
-        for key in self.partitions() {
+        for key in self.node.partitions() {
             if ctx.rng.one_in(CLEAN_EVERY) {
                 self.compact(ctx, key);
             }
@@ -31,11 +36,11 @@ impl BrokerNode {
     }
 
     fn compact(&mut self, ctx: &mut NodeContext, key: TopicIdPartition) {
-        let at = self.now_with_lease(ctx);
-        let tombstones_kept = tombstone_retention(self, ctx);
-        let Some(process) = &self.process else { return };
+        let at = self.node.now_with_lease(ctx);
+        let tombstones_kept = tombstone_retention(self.node, ctx);
+        let Some(process) = &self.node.process else { return };
         let partition = process.partitions.get(&key);
-        let (Some(partition), Some(log)) = (partition, self.disk.logs.get_mut(&key)) else {
+        let (Some(partition), Some(log)) = (partition, self.node.disk.logs.get_mut(&key)) else {
             return;
         };
         let replica = &partition.replica;
@@ -60,7 +65,7 @@ impl BrokerNode {
             end,
             // The copy in another directory may still have records that the tombstones delete.
             may_drop_tombstones: replica.may_drop_tombstones(&at)
-                && !self.disk.future_logs.contains_key(&key)
+                && !self.node.disk.future_logs.contains_key(&key)
                 && hold.is_none(),
             tombstones_kept,
             keep_epoch_starts: !ctx.is_without(Mutant::EpochStarts),
@@ -68,22 +73,23 @@ impl BrokerNode {
         });
         ctx.trace.line(
             ctx.now,
-            format_args!("broker {} compacts {key} up to {end}", self.index),
+            format_args!("broker {} compacts {key} up to {end}", self.node.index),
         );
     }
 
     /// Advances the log start on the leader. Followers adopt the new log start.
     fn retain(&mut self, ctx: &mut NodeContext, key: TopicIdPartition) {
         let partition = self
+            .node
             .process
             .as_ref()
             .and_then(|process| process.partitions.get(&key));
-        let (Some(partition), Some(log)) = (partition, self.disk.logs.get(&key)) else {
+        let (Some(partition), Some(log)) = (partition, self.node.disk.logs.get(&key)) else {
             return;
         };
         if *partition.topic == *COMPACTED_TOPIC && partition.replica.role() == RoleKind::Leader {
             let start = ctx.rng.offset(log.start(), partition.replica.deletable_end());
-            self.mutate_log(ctx, key, Mutation::AdvanceStart(start));
+            self.node.mutate_log(ctx, key, Mutation::AdvanceStart(start));
         }
     }
 }

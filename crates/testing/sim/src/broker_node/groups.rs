@@ -13,6 +13,7 @@ use strom_grpc_client::MetadataChange;
 use strom_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 
 use super::BrokerNode;
+use super::answer_checks::AnswerChecker;
 use super::coordinator::{Active, Coordinator, CoordinatorKind, CoordinatorMap, Coordinators};
 use super::peers::PeerCallPurpose;
 use super::request_handler::RequestHandler;
@@ -193,7 +194,7 @@ impl RequestHandler<'_> {
                 fetched.iter().map(offset).collect::<Result<Vec<_>, _>>()
             });
         let fetched = fetched.unwrap_or(Err(ErrorCode::NotCoordinator))?;
-        self.node.check_answer(self.ctx, key);
+        AnswerChecker { node: self.node }.check_answer(self.ctx, key);
         self.answer(Answer::Offsets(fetched));
         Ok(())
     }

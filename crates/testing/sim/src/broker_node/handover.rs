@@ -129,11 +129,18 @@ impl BrokerProcess {
     }
 }
 
-impl BrokerNode {
+/// The steps that need the replicas.
+pub(super) struct HandoverStage<'a> {
+    pub(super) node: &'a mut BrokerNode,
+}
+
+impl HandoverStage<'_> {
     pub(super) fn advance_handovers(&mut self, ctx: &mut NodeContext) {
         loop {
             self.begin_handover(ctx);
-            let Some(process) = &mut self.process else { return };
+            let Some(process) = &mut self.node.process else {
+                return;
+            };
             let Some(change) = process.continue_handover(ctx) else {
                 break;
             };
@@ -146,7 +153,9 @@ impl BrokerNode {
             self.apply_if_due(ctx);
         }
         self.apply_if_due(ctx);
-        let Some(process) = &mut self.process else { return };
+        let Some(process) = &mut self.node.process else {
+            return;
+        };
         process.answer_callers(ctx);
         if process.handovers.current.is_none() {
             let index = process.controller_session.watcher.applied();
@@ -155,17 +164,17 @@ impl BrokerNode {
     }
 
     fn apply_if_due(&mut self, ctx: &mut NodeContext) {
-        let process = self.process.as_mut();
+        let process = self.node.process.as_mut();
         let due = process.filter(|process| ctx.now >= process.handovers.applies_at);
         let changes = due.map(|process| std::mem::take(&mut process.handovers.to_apply));
         for change in changes.into_iter().flatten() {
-            self.apply(ctx, &change);
+            self.node.apply(ctx, &change);
         }
     }
 
     fn begin_handover(&mut self, ctx: &mut NodeContext) {
-        let (own, now) = (self.id(), ctx.mono(self.addr()));
-        let process = self.process.as_mut();
+        let (own, now) = (self.node.id(), ctx.mono(self.node.addr()));
+        let process = self.node.process.as_mut();
         let Some(process) = process.filter(|process| process.handovers.current.is_none()) else {
             return;
         };
@@ -182,16 +191,24 @@ impl BrokerNode {
             .iter()
             .filter(|ended| ended.from == own)
         {
-            if let Some(process) = &mut self.process
+            if let Some(process) = &mut self.node.process
                 && !process.partitions.contains_key(&ended.key)
             {
                 // An earlier change may still create the replica, and make it the leader.
                 process.handovers.applies_at = 0;
                 self.apply_if_due(ctx);
             }
-            self.step(ctx, ended.key, Event::Deposed { epoch: ended.epoch });
+            let state = change.image.partition(ended.key);
+            let is_removed = state.is_none_or(|state| !state.replicas.contains(&own));
+            // Otherwise, the event would hide the mutant.
+            if !(is_removed && ctx.is_without(Mutant::RemovedStop)) {
+                self.node
+                    .step(ctx, ended.key, Event::Deposed { epoch: ended.epoch });
+            }
         }
-        let Some(process) = &mut self.process else { return };
+        let Some(process) = &mut self.node.process else {
+            return;
+        };
         process.exchange.grants.closed(change.image.index);
         process.handovers.current = Some(Handover {
             change,
@@ -201,14 +218,14 @@ impl BrokerNode {
     }
 
     pub(super) fn handle_release(&mut self, ctx: &mut NodeContext, call: u64, is_released: bool) {
-        let process = self.process.as_mut();
+        let process = self.node.process.as_mut();
         let Some(handover) = process.and_then(|process| process.handovers.current.as_mut()) else {
             return;
         };
         let leader = handover.calls.as_mut().and_then(|calls| calls.remove(&call));
         let released = planned(&handover.change).filter(|ended| is_released && Some(ended.from) == leader);
         for LeaderChange { key, epoch, .. } in released.copied().collect::<Vec<_>>() {
-            self.step(ctx, key, Event::Released { epoch });
+            self.node.step(ctx, key, Event::Released { epoch });
         }
     }
 }

@@ -68,11 +68,16 @@ impl BrokerProcess {
     }
 }
 
-impl BrokerNode {
+/// Holds requests back in a gap between grants, and lets them continue.
+pub(super) struct LeaseGate<'a> {
+    pub(super) node: &'a mut BrokerNode,
+}
+
+impl LeaseGate<'_> {
     /// Lets leaders advance their high watermarks while the lease depends on the partition, and once afterwards.
     pub(super) fn check_leases(&mut self, ctx: &mut NodeContext) {
-        let TimeWithLease { now, lease } = self.now_with_lease(ctx);
-        let process = self.process.as_mut();
+        let TimeWithLease { now, lease } = self.node.now_with_lease(ctx);
+        let process = self.node.process.as_mut();
         let Some(process) = process.filter(|process| now >= process.upkeep.next_check) else {
             return;
         };
@@ -81,13 +86,13 @@ impl BrokerNode {
         if !std::mem::replace(&mut process.upkeep.was_at_risk, is_at_risk) && !is_at_risk {
             return;
         }
-        for key in self.partitions() {
-            let waits = self.partition(key).is_ok_and(|partition| {
+        for key in self.node.partitions() {
+            let waits = self.node.partition(key).is_ok_and(|partition| {
                 let replica = &partition.replica;
                 replica.role() == RoleKind::Leader && replica.high_watermark() < replica.log_position().end
             });
             if waits {
-                self.step(ctx, key, Event::Tick);
+                self.node.step(ctx, key, Event::Tick);
             }
         }
     }
@@ -95,20 +100,22 @@ impl BrokerNode {
     /// Records are appended at once, because only their acknowledgements need a grant.
     pub(super) fn handle_request(&mut self, ctx: &mut NodeContext, caller: (Addr, u64), request: Request) {
         if matches!(request, Request::Produce { .. } | Request::ProducerId) {
-            return RequestHandler::new(self, ctx, caller).serve(request);
+            return RequestHandler::new(self.node, ctx, caller).serve(request);
         }
-        if let Some(process) = &mut self.process {
+        if let Some(process) = &mut self.node.process {
             process.upkeep.waiting.push((caller, request));
         }
     }
 
     /// Serves the requests that wait, unless the broker is in a gap between grants.
     pub(super) fn serve_waiting(&mut self, ctx: &mut NodeContext) {
-        let now = ctx.mono(self.addr());
-        let Some(process) = &mut self.process else { return };
+        let now = ctx.mono(self.node.addr());
+        let Some(process) = &mut self.node.process else {
+            return;
+        };
         if process.exchange.grants.lease().state(now) != LeaseState::Pending {
             for (caller, request) in std::mem::take(&mut process.upkeep.waiting) {
-                RequestHandler::new(self, ctx, caller).serve(request);
+                RequestHandler::new(self.node, ctx, caller).serve(request);
             }
         }
     }

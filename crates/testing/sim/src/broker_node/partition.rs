@@ -9,6 +9,7 @@ use strom_replication::{
 use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Mono, OUTCOME_UNKNOWN, Offset, TopicIdPartition};
 
 use super::BrokerNode;
+use super::answer_checks::AnswerChecker;
 use super::dir_moves::{CopiedView, RunningMove};
 use crate::disk::{Entries, Mutation};
 use crate::message::{Addr, Answer};
@@ -194,7 +195,7 @@ impl BrokerNode {
     ) {
         let (addr, offset) = (self.addr(), waiter.wait.last_offset);
         if outcome.is_ok() {
-            self.check_acknowledgement(ctx, key, waiter);
+            AnswerChecker { node: self }.check_acknowledgement(ctx, key, waiter);
         }
         match (waiter.caller, outcome) {
             (Caller::Client(to), Err(code)) => refuse(ctx, addr, to, code),

@@ -4,6 +4,7 @@ use strom_replication::{AckWait, Acks, Event, LogUnreadable, PrefixCheck};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, ProducerBatch, TopicIdPartition, leaves_gap};
 
 use super::BrokerNode;
+use super::answer_checks::AnswerChecker;
 use super::partition::{Caller, Waiter, refuse};
 use crate::disk::{Content, Entry, Mutation, Sequence};
 use crate::message::{Addr, Answer, Request, TransactionalId};
@@ -98,8 +99,8 @@ impl<'a> RequestHandler<'a> {
             Request::Metadata { .. } => Err(ErrorCode::InvalidRequest),
         };
         if let Some(key) = key.filter(|_| answer.is_ok()) {
-            self.node.check_answer(self.ctx, key);
-            self.node.check_assignment(self.ctx, key);
+            AnswerChecker { node: self.node }.check_answer(self.ctx, key);
+            AnswerChecker { node: self.node }.check_assignment(self.ctx, key);
         }
         self.answer(answer.unwrap_or_else(Answer::error));
     }

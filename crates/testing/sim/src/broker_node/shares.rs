@@ -11,6 +11,7 @@ use strom_share_partitions::{
 };
 use strom_types::{ErrorCode, GROUP_METADATA_TOPIC, LeaderEpoch, Mono, Offset, TopicIdPartition};
 
+use super::answer_checks::AnswerChecker;
 use super::peers::PeerCallPurpose;
 use super::request_handler::RequestHandler;
 use super::{BrokerNode, BrokerProcess, coordinator_of};
@@ -396,7 +397,7 @@ impl RequestHandler<'_> {
         match request {
             ShareRequest::Fetch => {
                 let offsets = share.fetch(session, (bounds.log_start, bounds.high_watermark));
-                self.node.check_answer(self.ctx, key);
+                AnswerChecker { node: self.node }.check_answer(self.ctx, key);
                 self.answer(Answer::Shared(offsets));
             }
             ShareRequest::Acknowledge(records) => share.acknowledge(self.caller, session, &records),

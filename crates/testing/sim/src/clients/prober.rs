@@ -7,7 +7,7 @@ use strom_groups::{OffsetCommit, OffsetCommitPartition, Reply, RequestedOffset};
 use strom_replication::Acks;
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, TopicId, TopicIdPartition};
 
-use super::{Caller, Keys, TOPIC};
+use super::{Caller, Connection, Keys, TOPIC};
 use crate::message::{Answer, GroupRequest, Request};
 use crate::node_context::NodeContext;
 
@@ -32,7 +32,7 @@ struct Probe {
 
 pub(crate) struct Prober {
     caller: Caller,
-    connection: (u64, u64),
+    connection: Connection,
     probes: Vec<Probe>,
     /// The last offset whose commit was acknowledged.
     committed: Offset,
@@ -58,7 +58,7 @@ impl Prober {
                 gateway: index % gateways,
                 gateways,
             },
-            connection: (0, 0),
+            connection: Connection::default(),
             probes: kinds.map(probe).collect(),
             committed: -1,
             errors: 0,

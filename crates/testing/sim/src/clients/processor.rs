@@ -9,7 +9,7 @@ use strom_types::{LeaderEpoch, Mono, Offset, TopicId, TopicIdPartition};
 
 use super::membership::Membership;
 use super::transactions::{Record, Transactions};
-use super::{Caller, Keys, TIMEOUT, TOPIC};
+use super::{Caller, Connection, Keys, TIMEOUT, TOPIC};
 use crate::disk::Entries;
 use crate::history::Operation;
 use crate::message::{Answer, GroupRequest, Request, TransactionalId};
@@ -28,7 +28,7 @@ pub(crate) struct Processor {
     processing: Option<(TopicIdPartition, Offset)>,
     finding: Option<(u64, Mono)>,
     fetching: Option<(u64, TopicIdPartition, Mono)>,
-    connection: (u64, u64),
+    connection: Connection,
     pause_until: Mono,
     turn: usize,
 }
@@ -50,7 +50,7 @@ impl Processor {
             processing: None,
             finding: None,
             fetching: None,
-            connection: (0, 0),
+            connection: Connection::default(),
             pause_until: Mono(0),
             turn: 0,
         }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use strom_replication::Acks;
 use strom_types::{ErrorCode, LeaderEpoch, Mono, ProducerBatch, ProducerEpoch, ProducerId, TopicIdPartition};
 
-use super::{Caller, Keys, TIMEOUT};
+use super::{Caller, Connection, Keys, TIMEOUT};
 use crate::history::Operation;
 use crate::message::{Answer, Request};
 use crate::node_context::NodeContext;
@@ -46,7 +46,7 @@ pub(crate) struct Producer {
     /// All attempts without an answer. A late acknowledgement counts too.
     attempts: BTreeMap<u64, (usize, u64)>,
     /// The connection that all requests in flight use.
-    connection: (u64, u64),
+    connection: Connection,
     pub load: bool,
 }
 
@@ -67,7 +67,7 @@ impl Producer {
             producer_id: None,
             id_asked: None,
             attempts: BTreeMap::new(),
-            connection: (0, 0),
+            connection: Connection::default(),
             load: true,
         }
     }

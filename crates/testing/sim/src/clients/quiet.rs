@@ -9,7 +9,7 @@ use strom_types::{LeaderEpoch, Mono, Offset, TopicIdPartition};
 
 use super::membership::Membership;
 use super::renewer::TOPIC;
-use super::{Caller, TIMEOUT};
+use super::{Caller, Connection, TIMEOUT};
 use crate::history::Operation;
 use crate::message::{Answer, GroupRequest, Request};
 use crate::node_context::NodeContext;
@@ -36,7 +36,7 @@ pub(crate) struct QuietReader {
     /// The offset that it commits for each partition. It is always the same one.
     offsets: BTreeMap<TopicIdPartition, Offset>,
     asked: Option<(u64, TopicIdPartition, Mono)>,
-    connection: (u64, u64),
+    connection: Connection,
     /// The last time at which it was certainly a member.
     last_beat: Option<Mono>,
     /// Commits that may have expired, because the group may have been empty for too long.
@@ -55,7 +55,7 @@ impl QuietReader {
             known: BTreeMap::new(),
             offsets: BTreeMap::new(),
             asked: None,
-            connection: (0, 0),
+            connection: Connection::default(),
             last_beat: None,
             expired: BTreeSet::new(),
             turns_at: Mono(0),

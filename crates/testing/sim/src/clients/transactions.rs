@@ -7,7 +7,7 @@ use strom_replication::Acks;
 use strom_transactions::{EndTxn, InitProducerId, Producer, TransactionVersion};
 use strom_types::{Mono, Offset, ProducerBatch, TopicIdPartition};
 
-use super::Caller;
+use super::{Caller, Connection};
 use crate::history::Operation;
 use crate::message::{GroupRequest, Request, TransactionRequest, TransactionalId};
 use crate::node_context::NodeContext;
@@ -53,7 +53,7 @@ pub(super) struct Transactions {
     asked: Option<(u64, Mono)>,
     /// The EndTxn request of an earlier transaction, which is sent again during this one.
     late: Option<EndTxn>,
-    connection: (u64, u64),
+    connection: Connection,
     pause_until: Mono,
     /// Number of transactions that were certainly committed.
     pub(super) committed: u64,
@@ -72,7 +72,7 @@ impl Transactions {
             ends_sent: 0,
             asked: None,
             late: None,
-            connection: (0, 0),
+            connection: Connection::default(),
             pause_until: Mono(0),
             committed: 0,
         }

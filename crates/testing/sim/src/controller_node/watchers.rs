@@ -98,6 +98,9 @@ impl Watchers {
             if ctx.is_broken(watch.link) {
                 return false;
             }
+            if ctx.net.stalled_watch == Some(*to) {
+                return true;
+            }
             let mut since = log.updates_since(watch.position, ENTRIES_AT_ONCE);
             // In a large cluster, one burst of entries can make a watcher need a snapshot.
             if !ctx.healed && log.messages(&since).next().is_some() && ctx.rng.one_in(SNAPSHOT_EVERY) {

@@ -7,7 +7,7 @@ use crate::message::{Addr, Route};
 
 /// What a caller notices when it opens a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Reach {
+pub(crate) enum Reachability {
     Open,
     Refused,
     /// Nothing, because a link is cut.
@@ -61,7 +61,7 @@ pub(crate) struct Routes {
 
 impl Routes {
     /// Clients call gateways, gateways call brokers, and all call controllers. Between processes of one kind,
-    /// `is_reply` tells which one has called.
+    /// `is_reply` shows which one has called.
     pub(crate) fn way(&self, from: Addr, to: Addr, is_reply: bool) -> Way {
         let is_back = match discriminant(&from) == discriminant(&to) {
             true => is_reply,

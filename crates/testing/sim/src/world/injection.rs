@@ -3,12 +3,14 @@
 use strom_proto::v1;
 
 use super::World;
+use super::network_faults::NetworkBreaker;
 use crate::broker_node::{BrokerNode, broker_id, broker_index};
 use crate::clients::ClientNode;
 use crate::clock::MS;
+use crate::controller_node::ControllerNode;
 use crate::faults::{Fault, TURN};
 use crate::message::{Addr, Body, ControllerRequest, Death, Request, Route};
-use crate::network::{Reach, SimEvent, Way};
+use crate::network::{Reachability, SimEvent, Way};
 
 impl World {
     /// Permanently isolates one of three controllers from the other two, or lets its disk hang. The majority must
@@ -94,11 +96,16 @@ impl World {
                 }
             }
             Fault::Network => {
-                if let Some(fault) = self.draw_network_fault() {
-                    self.break_network(&fault);
+                let mut breaker = NetworkBreaker { world: self };
+                if let Some(fault) = breaker.draw_network_fault() {
+                    breaker.break_network(&fault);
                 }
             }
-            Fault::RejectBroker(broker) => self.reject_broker(broker),
+            Fault::StallWatch(broker) => {
+                self.ctx.net.stalled_watch = Some(broker);
+                self.reassign();
+            }
+            Fault::RejectBroker(broker) => NetworkBreaker { world: self }.reject_broker(broker),
             Fault::Wipe(Addr::Broker(at)) => self.wipe(at),
             Fault::Rot(Addr::Broker(at)) => self.rot(at),
             Fault::Wipe(_) | Fault::Rot(_) => {}
@@ -125,6 +132,11 @@ impl World {
             }
             Fault::AlterLogDir(_) => {}
         }
+    }
+
+    pub(super) fn active_controller(&self) -> Option<Addr> {
+        let active = self.controllers.iter().find(|node| node.leads().is_some());
+        active.map(ControllerNode::addr)
     }
 
     fn some_leader(&mut self) -> Option<Addr> {
@@ -214,7 +226,7 @@ impl World {
             callee: Addr::Broker(broker),
             route: Route::Direct,
         };
-        let notices = self.ctx.is_running(way.caller) && self.ctx.reach(way) == Reach::Refused;
+        let notices = self.ctx.is_running(way.caller) && self.ctx.reach(way) == Reachability::Refused;
         if let Some(node) = self.controllers.get_mut(controller).filter(|_| notices) {
             node.on_death(&mut self.ctx, death);
         }

@@ -4,7 +4,6 @@ use std::mem::discriminant;
 
 use super::World;
 use crate::clock::MS;
-use crate::controller_node::ControllerNode;
 use crate::feature_level::FeatureLevel;
 use crate::message::Addr;
 use crate::network::Obstacle;
@@ -29,45 +28,48 @@ pub(super) enum NetworkFault {
     FalseReports(Addr),
 }
 
-impl World {
+/// Draws and injects these faults.
+pub(super) struct NetworkBreaker<'a> {
+    pub(super) world: &'a mut World,
+}
+
+impl NetworkBreaker<'_> {
     fn nodes(&self, is_wanted: impl Fn(Addr) -> bool) -> Vec<Addr> {
-        let all = self.ctx.processes.keys().copied();
+        let all = self.world.ctx.processes.keys().copied();
         let nodes = all.filter(|addr| !matches!(addr, Addr::Client(_) | Addr::Bucket));
         nodes.filter(|addr| is_wanted(*addr)).collect()
     }
 
     /// The processes on the machine of `addr`, and all others.
     fn split_machine(&self, addr: Addr) -> (Vec<Addr>, Vec<Addr>) {
-        let layout = self.ctx.layout;
+        let layout = self.world.ctx.layout;
         let all = self.nodes(|_| true).into_iter();
         all.partition(|other| layout.machine(*other) == layout.machine(addr))
     }
 
-    pub(super) fn active_controller(&self) -> Option<Addr> {
-        let active = self.controllers.iter().find(|node| node.leads().is_some());
-        active.map(ControllerNode::addr)
-    }
-
     /// Long leases take a refused connection as proof that a process has ended.
     fn may_refuse(&self) -> bool {
-        self.ctx.level == FeatureLevel::Current || self.ctx.scenario == Scenario::Network
+        self.world.ctx.level == FeatureLevel::Current || self.world.ctx.scenario == Scenario::Network
     }
 
     pub(super) fn draw_network_fault(&mut self) -> Option<NetworkFault> {
-        let (all, layout) = (self.nodes(|_| true), self.ctx.layout);
-        let active = self.active_controller().filter(|_| self.ctx.rng.one_in(4));
-        let node = active.or(self.ctx.rng.pick(&all))?;
+        let (all, layout) = (self.nodes(|_| true), self.world.ctx.layout);
+        let active = self
+            .world
+            .active_controller()
+            .filter(|_| self.world.ctx.rng.one_in(4));
+        let node = active.or(self.world.ctx.rng.pick(&all))?;
         let (machine, mut others) = self.split_machine(node);
-        let other = self.ctx.rng.pick(&others)?;
-        let round = u64::try_from(self.ctx.times.links.round.as_millis()).ok()? * MS;
-        let damage = match self.ctx.rng.below(3) {
+        let other = self.world.ctx.rng.pick(&others)?;
+        let round = u64::try_from(self.world.ctx.times.links.round.as_millis()).ok()? * MS;
+        let damage = match self.world.ctx.rng.below(3) {
             0 if self.may_refuse() => Damage::Reject,
-            1 => Damage::Delay(self.ctx.rng.range(round / 10, 2 * round)),
+            1 => Damage::Delay(self.world.ctx.rng.range(round / 10, 2 * round)),
             _ => Damage::Drop,
         };
         let is_called = |addr: Addr| matches!(addr, Addr::Controller(_) | Addr::Broker(_));
         let may_refuse = self.may_refuse() && is_called(node);
-        Some(match self.ctx.rng.below(12) {
+        Some(match self.world.ctx.rng.below(12) {
             0 if may_refuse => NetworkFault::ClosedPort(node),
             1 if may_refuse && is_called(other) => NetworkFault::WrongNode(node, other),
             2 if matches!(node, Addr::Broker(_)) => NetworkFault::FalseReports(node),
@@ -87,15 +89,16 @@ impl World {
 
     /// A firewall makes the active controller take a live broker for dead.
     pub(super) fn reject_broker(&mut self, broker: Addr) {
-        if let Some(active) = self.active_controller().filter(|_| self.may_refuse()) {
+        if let Some(active) = self.world.active_controller().filter(|_| self.may_refuse()) {
             self.break_network(&NetworkFault::Between(vec![broker], vec![active], Damage::Reject));
         }
     }
 
     pub(super) fn break_network(&mut self, fault: &NetworkFault) {
-        self.ctx
+        self.world
+            .ctx
             .trace
-            .line(self.ctx.now, format_args!("network {fault:?}"));
+            .line(self.world.ctx.now, format_args!("network {fault:?}"));
         match fault {
             NetworkFault::Between(near, far, damage) => {
                 for (a, b) in near.iter().flat_map(|a| far.iter().map(move |b| (*a, *b))) {
@@ -105,18 +108,23 @@ impl World {
             }
             NetworkFault::ClosedPort(node) => self.obstruct_calls(*node, Obstacle::Refusal),
             NetworkFault::WrongNode(node, other) => self.obstruct_calls(*node, Obstacle::WrongNode(*other)),
-            NetworkFault::FalseReports(broker) => self.ctx.net.false_reporter = Some(*broker),
+            NetworkFault::FalseReports(broker) => self.world.ctx.net.false_reporter = Some(*broker),
         }
     }
 
     fn obstruct_calls(&mut self, node: Addr, obstacle: Obstacle) {
         for caller in self.split_machine(node).1 {
-            self.ctx.net.routes.obstacles.insert((caller, node), obstacle);
+            self.world
+                .ctx
+                .net
+                .routes
+                .obstacles
+                .insert((caller, node), obstacle);
         }
     }
 
     fn damage_link(&mut self, from: Addr, to: Addr, damage: Damage) {
-        let net = &mut self.ctx.net;
+        let net = &mut self.world.ctx.net;
         match damage {
             Damage::Drop => drop(net.cuts.insert((from, to))),
             Damage::Delay(time) => drop(net.routes.obstacles.insert((from, to), Obstacle::Delay(time))),
@@ -124,9 +132,9 @@ impl World {
                 net.routes.obstacles.insert((from, to), Obstacle::Refusal);
                 net.break_connection(from, to);
                 if let Addr::Broker(broker) = to
-                    && self.active_controller() == Some(from)
+                    && self.world.active_controller() == Some(from)
                 {
-                    self.suspect_death(broker);
+                    self.world.suspect_death(broker);
                 }
             }
         }

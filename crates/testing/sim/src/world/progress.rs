@@ -1,6 +1,7 @@
 //! The run of `Scenario::Network`: clients must continue during one fault that is never repaired.
 
 use super::World;
+use super::network_faults::NetworkBreaker;
 use crate::clients::{ClientNode, Prober};
 use crate::clock::{MS, SECOND};
 use crate::invariants::PartitionFacts;
@@ -49,8 +50,9 @@ impl World {
             }
             return "the loss of the quorum".to_owned();
         }
-        let fault = self.draw_network_fault();
-        fault.iter().for_each(|fault| self.break_network(fault));
+        let mut breaker = NetworkBreaker { world: self };
+        let fault = breaker.draw_network_fault();
+        fault.iter().for_each(|fault| breaker.break_network(fault));
         fault.map(|fault| format!("{fault:?}")).unwrap_or_default()
     }
 
