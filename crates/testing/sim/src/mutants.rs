@@ -131,7 +131,7 @@ const fn claim(name: &'static str, seeds: u64) -> Claim {
 }
 
 /// Every `cargo test` checks the claims with at most this many seeds.
-pub const QUICK_SEEDS_MAX: u64 = 200;
+pub const QUICK_SEEDS_MAX: u64 = 300;
 
 pub const CLAIMS: &[Claim] = &[
     claim("truncate_by_epoch", 50),
@@ -153,7 +153,7 @@ pub const CLAIMS: &[Claim] = &[
     claim("propose_only_eligible", 4000),
     claim("fail_waiters_of_old_epochs", 1000),
     claim("raft_sync", 50),
-    claim("lost_answer_stays_unknown", 1000),
+    claim("lost_answer_stays_unknown", 300),
     claim("watch_needs_quorum", 50),
     claim("overrated_replicas_stop", 200),
     claim("cleaning_stays_below_high_watermark", 50),

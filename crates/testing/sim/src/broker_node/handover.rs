@@ -1,4 +1,4 @@
-//! The first stage of a metadata change, as in `crates/services/broker/src/lifecycle/handover.rs`: the broker closes the
+//! The first stages of a metadata change, as in `crates/services/broker/src/lifecycle/handover.rs`: the broker closes the
 //! partitions that it has lost, and lets planned leader changes wait for the last records.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -8,7 +8,7 @@ use strom_broker_core::lease::is_planned;
 use strom_grpc_client::MetadataChange;
 use strom_metadata::{Image, LeaderChange};
 use strom_replication::Event;
-use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono};
+use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, Mono, TopicIdPartition};
 
 use super::{BrokerNode, BrokerProcess, broker_index};
 use crate::clock::MS;
@@ -19,7 +19,10 @@ use crate::node_context::NodeContext;
 #[derive(Default)]
 pub(super) struct Handovers {
     pub(super) received: VecDeque<MetadataChange>,
-    current: Option<Handover>,
+    /// Changes whose partitions are closed. Only the first one waits for anything.
+    closed: VecDeque<Handover>,
+    /// The leaderships that have ended in changes that the replicas have not applied yet.
+    pub(super) resigned: BTreeMap<TopicIdPartition, LeaderEpoch>,
     /// Changes that have passed this stage. The replicas get them from the simulated time `applies_at` on.
     to_apply: Vec<MetadataChange>,
     applies_at: u64,
@@ -111,20 +114,20 @@ impl BrokerProcess {
 
     /// Returns the change once it has passed this stage.
     fn continue_handover(&mut self, ctx: &mut NodeContext) -> Option<MetadataChange> {
-        let (mut handover, now) = (self.handovers.current.take()?, ctx.mono(self.addr()));
+        let (mut handover, now) = (self.handovers.closed.pop_front()?, ctx.mono(self.addr()));
         let is_hasty = ctx.is_without(Mutant::LastRecords);
         if handover.calls.is_none()
             && (is_hasty || now >= handover.deadline || self.has_sent_last_records(&handover.change))
         {
             self.handovers.released = handover.change.image.index;
             handover.calls = Some(self.call_former_leaders(ctx, &handover.change));
-            handover.deadline = now + ctx.times.last_records_max * 11 / 10;
+            handover.deadline = handover.deadline + ctx.times.last_records_max / 10;
         }
         let is_over = |calls: &BTreeMap<_, _>| is_hasty || calls.is_empty() || now >= handover.deadline;
         if handover.calls.as_ref().is_some_and(is_over) {
             return Some(handover.change);
         }
-        self.handovers.current = Some(handover);
+        self.handovers.closed.push_front(handover);
         None
     }
 }
@@ -136,8 +139,15 @@ pub(super) struct HandoverStage<'a> {
 
 impl HandoverStage<'_> {
     pub(super) fn advance_handovers(&mut self, ctx: &mut NodeContext) {
+        let received = self
+            .node
+            .process
+            .as_mut()
+            .map(|process| std::mem::take(&mut process.handovers.received));
+        for change in received.into_iter().flatten() {
+            self.close_partitions(ctx, change);
+        }
         loop {
-            self.begin_handover(ctx);
             let Some(process) = &mut self.node.process else {
                 return;
             };
@@ -157,7 +167,7 @@ impl HandoverStage<'_> {
             return;
         };
         process.answer_callers(ctx);
-        if process.handovers.current.is_none() {
+        if process.handovers.received.is_empty() {
             let index = process.controller_session.watcher.applied();
             process.exchange.grants.closed(index);
         }
@@ -169,16 +179,20 @@ impl HandoverStage<'_> {
         let changes = due.map(|process| std::mem::take(&mut process.handovers.to_apply));
         for change in changes.into_iter().flatten() {
             self.node.apply(ctx, &change);
+            let Some(process) = &mut self.node.process else {
+                return;
+            };
+            for LeaderChange { key, epoch, .. } in &change.delta.leader_changes {
+                if process.handovers.resigned.get(key) == Some(epoch) {
+                    process.handovers.resigned.remove(key);
+                }
+            }
         }
     }
 
-    fn begin_handover(&mut self, ctx: &mut NodeContext) {
+    fn close_partitions(&mut self, ctx: &mut NodeContext, change: MetadataChange) {
         let (own, now) = (self.node.id(), ctx.mono(self.node.addr()));
-        let process = self.node.process.as_mut();
-        let Some(process) = process.filter(|process| process.handovers.current.is_none()) else {
-            return;
-        };
-        let Some(change) = process.handovers.received.pop_front() else {
+        let Some(process) = &mut self.node.process else {
             return;
         };
         match change.is_snapshot && ctx.is_without(Mutant::SnapshotDeposes) {
@@ -191,12 +205,8 @@ impl HandoverStage<'_> {
             .iter()
             .filter(|ended| ended.from == own)
         {
-            if let Some(process) = &mut self.node.process
-                && !process.partitions.contains_key(&ended.key)
-            {
-                // An earlier change may still create the replica, and make it the leader.
-                process.handovers.applies_at = 0;
-                self.apply_if_due(ctx);
+            if let Some(process) = &mut self.node.process {
+                process.handovers.resigned.insert(ended.key, ended.epoch);
             }
             let state = change.image.partition(ended.key);
             let is_removed = state.is_none_or(|state| !state.replicas.contains(&own));
@@ -210,7 +220,7 @@ impl HandoverStage<'_> {
             return;
         };
         process.exchange.grants.closed(change.image.index);
-        process.handovers.current = Some(Handover {
+        process.handovers.closed.push_back(Handover {
             change,
             deadline: now + ctx.times.last_records_max,
             calls: None,
@@ -219,7 +229,7 @@ impl HandoverStage<'_> {
 
     pub(super) fn handle_release(&mut self, ctx: &mut NodeContext, call: u64, is_released: bool) {
         let process = self.node.process.as_mut();
-        let Some(handover) = process.and_then(|process| process.handovers.current.as_mut()) else {
+        let Some(handover) = process.and_then(|process| process.handovers.closed.front_mut()) else {
             return;
         };
         let leader = handover.calls.as_mut().and_then(|calls| calls.remove(&call));

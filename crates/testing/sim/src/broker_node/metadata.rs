@@ -104,6 +104,10 @@ impl BrokerNode {
                 .topic(key.topic_id)
                 .map_or_else(|| Arc::from(""), |topic| topic.name.clone());
             self.host(ctx, key, name);
+            let resigned = self.process.as_ref().map(|process| &process.handovers.resigned);
+            if let Some(&epoch) = resigned.and_then(|resigned| resigned.get(&key)) {
+                self.step(ctx, key, Event::Deposed { epoch });
+            }
             if self.is_damaged(key) {
                 self.step(ctx, key, Event::LogFailed);
             }
