@@ -34,13 +34,13 @@ pub struct Grantor {
 
 /// The newest grants of one node, by the times of their requests.
 #[derive(Clone, Copy, Debug, Default)]
-struct Granted {
+struct NodeGrants {
     any: Option<Mono>,
     /// A grant that has ended before its arrival shows contact, but is no reason to let requests wait for the next one.
     in_time: Option<Mono>,
 }
 
-impl Granted {
+impl NodeGrants {
     fn add(&mut self, grant: Grant, times: Option<LeaseTimes>) {
         self.any = self.any.max(Some(grant.sent_at));
         if times.is_none_or(|times| grant.round_trip < times.grant) {
@@ -57,8 +57,8 @@ const ALWAYS: Option<Mono> = Some(Mono(u64::MAX));
 pub struct Grants {
     lease: Lease,
     /// The newest grants. They enter the lease once `closed` has reached `deposed_at`.
-    controller: Granted,
-    brokers: BTreeMap<BrokerId, Granted>,
+    controller: NodeGrants,
+    brokers: BTreeMap<BrokerId, NodeGrants>,
     session_timeout: Duration,
     deposed_at: MetadataOffset,
     /// The broker has closed all partitions that it lost up to this entry.
@@ -124,7 +124,7 @@ impl Grants {
 
     /// The controller has fenced this broker or knows another broker epoch. Only the controller can renew the lease.
     pub fn revoke(&mut self) {
-        self.controller = Granted::default();
+        self.controller = NodeGrants::default();
         self.brokers.clear();
         self.lease = Lease {
             times: self.lease.times,

@@ -27,6 +27,10 @@ const WARNINGS_ABOUT_STOPPED_PROCESSES: &[&str] = &[
     "cannot follow a leader",
     "the controlled shutdown has timed out",
     "fencing a silent broker",
+    "demoting a broker because of slow or broken links",
+    "a node answers no pings",
+    "the next leaders lack records of this broker",
+    "the gateway has no contact with a broker that has a lease",
 ];
 
 /// Identifies a role: the n-th controller, the broker with id n, or the n-th gateway.

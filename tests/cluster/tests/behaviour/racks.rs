@@ -179,10 +179,10 @@ async fn the_close_after_an_outage_waits_for_a_slow_reply() {
         .setting("strom.shutdown.timeout.ms", "1000");
     let mut cluster = during_an_outage(builder).await;
     let mut raw = RawClient::connect(&cluster.gateway(0)).await;
-    create_topic(&mut raw, TOPIC, 1, &[]).await;
+    create_topic(&mut raw, TOPIC, 1, &[("min.insync.replicas", "2")]).await;
     let follower = 1 - wait_in_sync(&cluster, TOPIC, 2).await;
     produce_values(&mut raw, TOPIC, 0, &["first"]).await;
-    // The controller misses the end of the follower, which therefore stays in the ISR.
+    // The controller misses the end of the follower, and a demotion takes no ISR below its minimum.
     cluster.kill(Member::Controller(0)).await;
     cluster.kill(broker(follower)).await;
     cluster.restart(Member::Controller(0)).await;

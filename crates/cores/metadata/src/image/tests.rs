@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
-use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicId, TopicIdPartition};
+use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition};
 use uuid::Uuid;
 
-use super::{ConfigResource, Delta, Image, ImageError};
+use super::{ConfigResource, Delta, Image, ImageError, LeaderChange};
 
 fn id(n: u128) -> TopicId {
     TopicId(Uuid::from_u128(n))
@@ -235,6 +235,11 @@ fn a_delta_contains_exactly_the_changes() {
         .expect("applies");
     let want = Delta {
         partitions: vec![TopicIdPartition::new(id(1), 7), TopicIdPartition::new(id(2), 1)],
+        leader_changes: vec![LeaderChange {
+            key: TopicIdPartition::new(id(1), 7),
+            from: BrokerId(1),
+            epoch: LeaderEpoch(3),
+        }],
         topics: vec![id(2)],
         configs: vec![ConfigResource::BrokerDefault],
         brokers: vec![BrokerId(2)],

@@ -17,39 +17,52 @@ impl Partition {
             return Err(ErrorCode::PolicyViolation);
         }
         self.inner.lock().mirror.role().check_own()?;
-        self.delete_before(offset)
+        LogStartMover { partition: self }.delete_before(offset)
     }
 
     /// The same for a copy whose source has deleted the records before `offset`.
     pub fn delete_copied_records(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
         let end = self.inner.lock().replica.deletable_end();
-        self.delete_before(offset.clamp(0, end.max(0)))
+        LogStartMover { partition: self }.delete_before(offset.clamp(0, end.max(0)))
     }
+}
 
+/// Moves the log start of a leader.
+struct LogStartMover<'a> {
+    partition: &'a Partition,
+}
+
+impl LogStartMover<'_> {
     fn delete_before(&self, offset: Offset) -> Result<Deletion, ErrorCode> {
-        let offset = self.begin_deletion(offset)?;
-        let start = match self.log.local().log_start_offset() {
-            start if start < offset => self.log.local().wait_for_log_start(),
+        let partition = self.partition;
+        let offset = self.begin(offset)?;
+        let start = match partition.log.local().log_start_offset() {
+            start if start < offset => partition.log.local().wait_for_log_start(),
             start => Ok(start),
         };
-        let mut inner = self.inner.lock();
-        self.step_locked(&mut inner, Event::LogAdvanced);
-        inner.replica.admit_fetch(&self.context.now_with_lease(), None)?;
+        let mut inner = partition.inner.lock();
+        partition.step_locked(&mut inner, Event::LogAdvanced);
+        inner
+            .replica
+            .admit_fetch(&partition.context.now_with_lease(), None)?;
         if start.map_err(|error| error.code())? < offset {
             // Another leader's records have replaced the end of this log, so nothing was deleted.
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let (_, epoch) = inner.replica.leader();
         let deletion = inner.deletions.push(offset, epoch);
-        inner.complete_deletions(self.log.remote());
+        inner.complete_deletions(partition.log.remote());
         Ok(deletion)
     }
 
     /// Begins to move the log start offset under the partition's lock, so that a later truncation takes it into
     /// account.
-    fn begin_deletion(&self, offset: Offset) -> Result<Offset, ErrorCode> {
-        let inner = self.inner.lock();
-        inner.replica.admit_fetch(&self.context.now_with_lease(), None)?;
+    fn begin(&self, offset: Offset) -> Result<Offset, ErrorCode> {
+        let partition = self.partition;
+        let inner = partition.inner.lock();
+        inner
+            .replica
+            .admit_fetch(&partition.context.now_with_lease(), None)?;
         // As in Kafka (`deleteRecordsOnLeader`), records of a log that is only compacted cannot be deleted by offset.
         let policy = inner.config.cleanup_policy;
         if policy.compact && !policy.delete {
@@ -60,17 +73,17 @@ impl Partition {
         if !(0..=high_watermark).contains(&offset) {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        if self.log.remote().deleted_end() < offset {
+        if partition.log.remote().deleted_end() < offset {
             if !inner.config.remote_log.is_readable() {
                 return Err(ErrorCode::KafkaStorageError);
             }
-            self.context.emit(PartitionEvent::RecordsDeleted {
-                key: self.key,
+            partition.context.emit(PartitionEvent::RecordsDeleted {
+                key: partition.key,
                 before: offset,
             });
         }
-        if offset > self.log.local().log_start_offset() {
-            self.log.local().begin(Mutation::AdvanceStart(offset));
+        if offset > partition.log.local().log_start_offset() {
+            partition.log.local().begin(Mutation::AdvanceStart(offset));
         }
         Ok(offset)
     }

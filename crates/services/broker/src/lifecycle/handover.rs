@@ -25,7 +25,7 @@ const RELEASE_MAX: Duration = Duration::from_millis(2200);
 const SEND_CHECK: Duration = Duration::from_millis(1);
 
 /// A change, and the time at which this broker closed the partitions that it lost in it.
-type Closed = (MetadataChange, Instant);
+type Handover = (MetadataChange, Instant);
 
 pub(crate) struct Handovers {
     pub broker: Broker,
@@ -47,7 +47,7 @@ impl Handovers {
     async fn close_partitions(
         &self,
         mut received: mpsc::UnboundedReceiver<MetadataChange>,
-        to_hand_over: mpsc::UnboundedSender<Closed>,
+        to_hand_over: mpsc::UnboundedSender<Handover>,
     ) {
         let mut progress = self.broker.metadata().changes();
         let mut last = MetadataOffset(0);
@@ -95,7 +95,7 @@ impl Handovers {
             .update_grants(|grants| grants.closed(index));
     }
 
-    async fn pass_on_changes(&self, mut closed: mpsc::UnboundedReceiver<Closed>) {
+    async fn pass_on_changes(&self, mut closed: mpsc::UnboundedReceiver<Handover>) {
         while let Some((change, closed_at)) = closed.recv().await {
             self.hand_over(&change, closed_at).await;
             if self.to_apply.send(change).is_err() {
