@@ -53,10 +53,10 @@ pub struct ConnectionTimeouts {
 }
 
 impl ConnectionTimeouts {
-    /// For connections between services.
+    /// For connections between services. One that hangs ends early enough for clients to continue within 10 s.
     pub const SERVICES: ConnectionTimeouts = ConnectionTimeouts {
         connect: Duration::from_secs(3),
-        keep_alive_interval: Duration::from_secs(5),
+        keep_alive_interval: Duration::from_secs(2),
         keep_alive_timeout: Duration::from_secs(5),
     };
     /// For connections between quorum members. They are short, so that an election does not wait for a dead host.

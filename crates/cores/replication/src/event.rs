@@ -122,9 +122,8 @@ pub enum Event {
     /// [`crate::Effect::FindRemoteEnd`] or [`crate::Effect::FindProducers`] is done. `None` = nothing was found.
     RemoteEndFound { epoch: LeaderEpoch, end: Option<Offset> },
 
-    /// Time has passed. Due at [`crate::Replica::next_tick`]. Also due when the lease becomes valid again and high
-    /// watermarks move, if [`crate::Replica::waits_for_lease`] returns true, and periodically while
-    /// [`crate::Lease::is_partial`].
+    /// Time has passed. Due at [`crate::Replica::next_tick`]. Also due when high watermarks move again, if
+    /// [`crate::Replica::is_paused`].
     Tick,
     /// The broker closes its logs, in the last step of a controlled shutdown.
     Shutdown,

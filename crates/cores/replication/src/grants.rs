@@ -156,15 +156,16 @@ impl Grants {
             .filter_map(|other| Some((other.id, in_time(other)?)));
         self.lease.all_brokers = unfenced.map(in_time).min().unwrap_or(ALWAYS);
         self.lease.brokers = (!self.brokers.is_empty()).then(|| Arc::new(brokers.collect()));
-        self.lease.contact = self.controller.any.max(self.majority().filter(|_| self.is_short));
+        self.lease.contact = self.controller.any.max(self.majority());
         self.lease.controller = self.controller.in_time;
         self.lease.session_timeout = self.session_timeout;
     }
 
     /// The last time at which a majority of the brokers, in a majority of their racks, has given a grant. Fenced brokers
-    /// count, because they may have returned without this broker's knowledge.
+    /// count, because they may have returned without this broker's knowledge. The only broker is no majority, because
+    /// another process may have replaced it.
     fn majority(&self) -> Option<Mono> {
-        if self.brokers.is_empty() && !self.others.is_empty() {
+        if self.brokers.is_empty() || self.lease.times.is_none() {
             return None;
         }
         let own = (ALWAYS, self.own_rack.as_deref());

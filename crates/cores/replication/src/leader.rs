@@ -40,8 +40,10 @@ pub(crate) struct Leader {
     attempts: u32,
     /// The controller refused the last ISR change. No other one is proposed before this time.
     refused_until: Option<Mono>,
-    /// Whether the high watermark could not advance because there was no valid lease, or because of a restore point.
-    waits_for_lease: bool,
+    /// Whether the high watermark could not advance because of a restore point.
+    is_paused: bool,
+    /// When to try again, if it could not advance because the lease was not valid.
+    lease_check: Option<Mono>,
     /// Whether a tick is due when the leases of former leaders have ended.
     waits_for_predecessors: bool,
 }
@@ -63,7 +65,8 @@ impl Leader {
             pending: None,
             attempts: 0,
             refused_until: None,
-            waits_for_lease: false,
+            is_paused: false,
+            lease_check: None,
             waits_for_predecessors: cx.at.now < core.predecessors_end,
         };
         leader.adopt_replicas(core, cx.at.now);
@@ -219,12 +222,16 @@ impl Leader {
     pub(crate) fn next_tick(&self, core: &ReplicaCore) -> Option<Mono> {
         match self.waits_for_predecessors {
             true => Some(core.predecessors_end),
-            false => self.next_proposal_tick(core),
+            false => self
+                .next_proposal_tick(core)
+                .into_iter()
+                .chain(self.lease_check)
+                .min(),
         }
     }
 
-    pub(crate) fn waits_for_lease(&self) -> bool {
-        self.waits_for_lease
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused
     }
 
     pub(crate) fn into_progress(self) -> Vec<FollowerProgress> {

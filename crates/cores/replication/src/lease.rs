@@ -72,11 +72,6 @@ impl Lease {
         self.state_with(now, || self.all_brokers)
     }
 
-    /// Whether the state depends on the partition, because the controller's grant has ended.
-    pub fn is_partial(&self, now: Mono) -> bool {
-        self.state_with(now, || None) != LeaseState::Valid
-    }
-
     /// Whether to ask the other brokers for grants, because that of the controller is about to end.
     pub fn needs_brokers(&self, now: Mono) -> bool {
         let times = self.times.filter(|_| self.contact.is_some());
@@ -129,11 +124,6 @@ pub struct TimeWithLease {
 }
 
 impl TimeWithLease {
-    /// See [`Lease::state`].
-    pub fn lease_valid(&self) -> bool {
-        self.lease.state(self.now) == LeaseState::Valid
-    }
-
     pub fn has_contact(&self) -> bool {
         self.lease.has_contact(self.now)
     }

@@ -82,6 +82,15 @@ impl Replica {
         Ok(leader.epoch())
     }
 
+    /// The error for an admitted append that the log has refused. Without a valid lease, it must not be definite, because a
+    /// successor may know more of the producer's records.
+    pub fn refusal(&self, at: &TimeWithLease, code: ErrorCode) -> ErrorCode {
+        match code.is_retriable() || self.admit_fetch(at, None).is_ok() {
+            true => code,
+            false => ErrorCode::NotLeaderOrFollower,
+        }
+    }
+
     /// Whether an append is acknowledged. Call this immediately before sending the response, with a new `at`.
     pub fn acks_state(&self, at: &TimeWithLease, wait: &AckWait) -> AcksState {
         if wait.acks == Acks::None {
@@ -255,9 +264,9 @@ impl Replica {
         }
     }
 
-    /// Whether an [`crate::Event::Tick`] is due as soon as the lease is valid again and high watermarks move.
-    pub fn waits_for_lease(&self) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.waits_for_lease())
+    /// Whether an [`crate::Event::Tick`] is due as soon as high watermarks move again.
+    pub fn is_paused(&self) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.is_paused())
     }
 
     /// After [`crate::Event::Deposed`] in `epoch`: whether nothing is left to send to these replicas.

@@ -1,6 +1,7 @@
-//! Leases below feature level 10, where brokers give no grants. A lease lasts for a session timeout, and a broker extends
-//! it while no controller can have elected other leaders. That takes a refused connection as proof that a process has
-//! ended, which a firewall can imitate. This module is no longer needed when level 9 is no longer supported.
+//! Leases without grants of other brokers: below feature level 10, and for the only broker of a cluster. A lease lasts for
+//! a session timeout, and a broker extends it while no controller can have elected other leaders. That takes a refused
+//! connection as proof that a process has ended, which a firewall can imitate. This module goes when level 9 does. The
+//! only broker then stops without a quorum.
 
 mod no_leader_proof;
 mod refused_connections;
@@ -49,7 +50,7 @@ impl LongLeases {
     /// broker knows all controllers.
     pub fn extend(&self, grants: &mut Grants, now: Mono) {
         if let Some((sent_at, (_, timeout))) = self.no_leader.since().zip(self.last)
-            && !grants.is_short()
+            && grants.lease().interval().is_none()
             && grants.lease().has_contact(now)
         {
             let grant = Grant {
@@ -102,7 +103,7 @@ mod tests {
 
     #[test]
     fn only_a_valid_long_lease_is_extended() {
-        let lasts_until_8 = |now, times| {
+        let lasts_until_8 = |now, others, times| {
             let (mut grants, mut long) = (Grants::default(), LongLeases::default());
             session(0, 0).renew(&mut grants, &mut long, at(0));
             let other = strom_replication::Grantor {
@@ -110,13 +111,14 @@ mod tests {
                 rack: None,
                 fenced: false,
             };
-            grants.follow(None, vec![other], times);
+            grants.follow(None, vec![other; others], times);
             long.heartbeat_failed(&["a:1".to_owned()], "a:1", Some(at(3)));
             long.extend(&mut grants, at(now));
             grants.lease().has_contact(at(8))
         };
-        assert!(lasts_until_8(5, None));
-        assert!(!lasts_until_8(6, None));
-        assert!(!lasts_until_8(5, Some(LeaseTimes::DEFAULT)));
+        assert!(lasts_until_8(5, 1, None));
+        assert!(!lasts_until_8(6, 1, None));
+        assert!(!lasts_until_8(5, 1, Some(LeaseTimes::DEFAULT)));
+        assert!(lasts_until_8(5, 0, Some(LeaseTimes::DEFAULT)), "the only broker");
     }
 }

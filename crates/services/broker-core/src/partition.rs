@@ -329,9 +329,7 @@ impl Partition {
                 });
             let safe = inner.replica.log_position().durable;
             inner.acks.mark_synced(safe, at.now);
-            if !inner.acks.is_empty() && !at.lease_valid() {
-                inner.ticks.await_lease(self.key, self.context.tick_queue());
-            }
+            self.schedule_tick(inner, at.now);
         }
     }
 }

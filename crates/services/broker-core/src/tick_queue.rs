@@ -16,8 +16,8 @@ pub struct TickQueue {
 #[derive(Default)]
 struct State {
     due: BTreeSet<(Mono, TopicIdPartition)>,
-    /// Leaders that could not advance their high watermark, without a valid lease or because of a restore point.
-    for_lease: BTreeSet<TopicIdPartition>,
+    /// Leaders that could not advance their high watermark because of a restore point.
+    paused: BTreeSet<TopicIdPartition>,
 }
 
 impl TickQueue {
@@ -30,9 +30,9 @@ impl TickQueue {
         state.due.insert((at, key));
     }
 
-    /// Schedules a partition for the time when the broker has a lease and high watermarks move.
-    pub(crate) fn await_lease(&self, key: TopicIdPartition) {
-        self.state.lock().for_lease.insert(key);
+    /// Schedules a partition for the time when high watermarks move again.
+    pub(crate) fn await_resumption(&self, key: TopicIdPartition) {
+        self.state.lock().paused.insert(key);
     }
 
     /// Removes and returns at most `max` partitions that are due.
@@ -47,8 +47,8 @@ impl TickQueue {
             state.due.pop_first();
             taken.push(next);
         }
-        while taken.len() < max && at.lease_valid() && at.high_watermarks_move() {
-            let Some(key) = state.for_lease.pop_first() else {
+        while taken.len() < max && at.high_watermarks_move() {
+            let Some(key) = state.paused.pop_first() else {
                 break;
             };
             taken.push(key);
@@ -60,15 +60,13 @@ impl TickQueue {
     #[cfg(any(test, feature = "test-hooks"))]
     pub fn scheduled(&self) -> usize {
         let state = self.state.lock();
-        state.due.len() + state.for_lease.len()
+        state.due.len() + state.paused.len()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use strom_replication::{Grant, Grants};
+    use strom_replication::Grants;
     use strom_types::TopicId;
 
     use super::*;
@@ -93,13 +91,13 @@ mod tests {
     }
 
     #[test]
-    fn partitions_that_wait_for_a_lease_are_due_with_it() {
+    fn paused_partitions_are_due_when_high_watermarks_move() {
         let queue = TickQueue::default();
-        queue.await_lease(key(1));
-        queue.await_lease(key(1));
+        queue.await_resumption(key(1));
+        queue.await_resumption(key(1));
         let mut grants = Grants::default();
+        grants.pause_high_watermarks(Mono(6));
         assert!(queue.take_due(&grants.at(Mono(5)), 9).is_empty());
-        grants.add_of_controller(Grant::default(), Duration::from_secs(1));
         assert_eq!(queue.take_due(&grants.at(Mono(6)), 9), [key(1)]);
         assert!(queue.take_due(&grants.at(Mono(6)), 9).is_empty());
     }

@@ -43,9 +43,7 @@ use tracing::{error, info, warn};
 
 use crate::error::BrokerError;
 use crate::grpc::{Control, Groups, Mirrors, Transactions};
-use crate::lifecycle::{
-    AlterPartitions, BrokerPings, BrokerStatus, Handovers, Heartbeat, ask_for_grants, check_leases,
-};
+use crate::lifecycle::{AlterPartitions, BrokerPings, BrokerStatus, Handovers, Heartbeat, ask_for_grants};
 use crate::tasks::{
     Cleaner, GroupSampler, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records,
     report_health, report_load, report_status, run_coordinators, scrub, sort_partition_events, tick,
@@ -264,7 +262,6 @@ fn spawn_timers(control: &Handle, tasks: &TaskGroup, broker: &Broker) {
     let _entered = control.enter();
     spawn(tasks, "ticks", |stop| tick(broker.clone(), stop));
     spawn(tasks, "grants", |stop| ask_for_grants(broker.clone(), stop));
-    spawn(tasks, "lease checks", |stop| check_leases(broker.clone(), stop));
 }
 
 /// Spawns a loop that ends only with the broker.

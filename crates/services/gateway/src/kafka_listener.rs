@@ -1,5 +1,6 @@
 //! The listeners for Kafka clients and their serializers, as the process passes them to the gateway.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use strom_metadata::DirectAddress;
@@ -45,10 +46,7 @@ impl KafkaListener {
             let hosts = BrokerHosts::parse(&pattern).filter(|_| protocol.has_tls());
             hosts.ok_or(BuildError::BrokerHosts(pattern))
         });
-        let bound = socket.local_addr().map_err(|source| BuildError::Listener {
-            name: name.clone(),
-            source,
-        })?;
+        let bound = bound_address(&socket, &name)?;
         let or_bound = |port| if port == 0 { bound.port() } else { port };
         let (host, port) = advertised.unwrap_or_default();
         let direct = direct.map(|(broker, HostPort { host, port })| DirectAddress {
@@ -59,6 +57,7 @@ impl KafkaListener {
         });
         Ok(BoundListener {
             socket,
+            bound,
             serves_schemas: false,
             security: Arc::new(security),
             address: Arc::new(Address {
@@ -99,6 +98,7 @@ impl SchemaRegistryListener {
             )?),
         };
         Ok(BoundListener {
+            bound: bound_address(&self.socket, &self.name)?,
             socket: self.socket,
             serves_schemas: true,
             security,
@@ -108,4 +108,11 @@ impl SchemaRegistryListener {
             }),
         })
     }
+}
+
+fn bound_address(socket: &TcpListener, name: &str) -> Result<SocketAddr, BuildError> {
+    let name = name.to_owned();
+    socket
+        .local_addr()
+        .map_err(|source| BuildError::Listener { name, source })
 }

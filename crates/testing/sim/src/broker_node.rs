@@ -236,7 +236,6 @@ impl BrokerNode {
             process.ask_for_grants(ctx);
         }
         HandoverStage { node: self }.advance_handovers(ctx);
-        LeaseGate { node: self }.check_leases(ctx);
         LeaseGate { node: self }.serve_waiting(ctx);
         self.report_load(ctx);
         self.check_damage(ctx);

@@ -1,4 +1,4 @@
-//! Below feature level 10, a broker extends its lease without heartbeats only if no controller can lead.
+//! The only broker of a cluster extends its lease without heartbeats only if no controller can lead.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -8,31 +8,11 @@ use strom_cluster::codes::*;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::*;
 use strom_cluster::until;
-use strom_kafka_codec::messages::UpdateFeaturesRequest;
-use strom_kafka_codec::messages::update_features_request::FeatureUpdateKey;
 use strom_testkit::{Cluster, Member, Wiring};
 use tokio::time::sleep;
 
 const SESSION: Duration = Duration::from_secs(5);
 const MISDIRECTED: &str = "the controller's address leads to another controller";
-
-async fn lower_feature_level(raw: &mut RawClient) {
-    let request = UpdateFeaturesRequest {
-        timeout_ms: 30_000,
-        feature_updates: vec![FeatureUpdateKey {
-            feature: "strom.version".into(),
-            max_version_level: 9,
-            allow_downgrade: true,
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
-    let reply = raw.call(0, &request).await;
-    assert!(
-        reply.error_code == NONE && reply.results[0].error_code == NONE,
-        "{reply:?}"
-    );
-}
 
 #[tokio::test]
 async fn a_controller_cannot_extend_a_lease_in_the_name_of_others() {
@@ -49,7 +29,6 @@ async fn a_controller_cannot_extend_a_lease_in_the_name_of_others() {
         .start()
         .await;
     let bootstrap = cluster.bootstrap();
-    lower_feature_level(&mut RawClient::connect(&bootstrap).await).await;
     create_topic(&mut RawClient::connect(&bootstrap).await, "leased", 1, &[]).await;
     let write = || async {
         let mut raw = RawClient::connect(&bootstrap).await;

@@ -10,10 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strom_proto::v1;
-use strom_types::{BrokerEpoch, BrokerId, Mono};
+use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono};
 
 use crate::bulk_change::DemotionCause;
 use crate::commands::Demotion;
+use crate::features::LINKS_LEVEL;
 use crate::image::{BrokerImage, Image};
 
 /// A demotion that follows another one within this many [`DemotionTimes::duration`]s lasts twice as long.
@@ -47,6 +48,7 @@ struct BrokerLinks {
     counts_from: Mono,
     bad_links: Vec<v1::BadLink>,
     is_controller_slow: bool,
+    applied: MetadataOffset,
     blamed_since: Option<Mono>,
     is_unreachable: bool,
     /// The last time at which it was blamed or fenced.
@@ -63,6 +65,7 @@ impl BrokerLinks {
             counts_from,
             bad_links: Vec::new(),
             is_controller_slow: false,
+            applied: MetadataOffset(0),
             blamed_since: None,
             is_unreachable: false,
             troubled_at: counts_from,
@@ -86,6 +89,9 @@ pub(super) struct Demotions {
     brokers: BTreeMap<BrokerId, BrokerLinks>,
     /// Counting them takes long, so it is done at most once in each fault.
     leaderships: OnceCell<BTreeMap<BrokerId, usize>>,
+    /// A broker that has not applied this entry may still have the long lease of feature level 9, which its successor would
+    /// not wait for. Only fencing replaces it.
+    short_leases_from: Option<MetadataOffset>,
     next_check: Mono,
     next_handover: Mono,
 }
@@ -97,6 +103,7 @@ impl Demotions {
             times,
             brokers: image.live_brokers().map(|broker| links(broker)).collect(),
             leaderships: OnceCell::new(),
+            short_leases_from: (image.feature_level() >= LINKS_LEVEL).then_some(MetadataOffset(0)),
             next_check: now,
             next_handover: now + times.duration,
         }
@@ -107,6 +114,7 @@ impl Demotions {
         if let Some(links) = self.brokers.get_mut(&BrokerId(heartbeat.broker_id)) {
             links.bad_links = heartbeat.bad_links.iter().take(brokers_max).copied().collect();
             links.is_controller_slow = heartbeat.is_controller_slow;
+            links.applied = MetadataOffset(heartbeat.metadata_offset);
         }
     }
 
@@ -155,14 +163,15 @@ impl Demotions {
             }
             let is_confirmed = links
                 .blamed_since
-                .is_some_and(|since| now.since(since) >= self.times.confirm);
-            let is_unreachable =
-                is_confirmed && cause(broker.id, &complaints, live) == DemotionCause::Unreachable;
+                .is_some_and(|since| now.since(since) >= self.times.confirm)
+                && self.short_leases_from.is_some_and(|from| links.applied >= from);
+            let cause = is_confirmed.then(|| cause(broker.id, &complaints, live));
+            let is_unreachable = cause == Some(DemotionCause::Unreachable);
             let has_worsened =
                 !std::mem::replace(&mut links.is_unreachable, is_unreachable) && is_unreachable;
             match broker.demoted {
-                false if is_confirmed => begun.push(broker),
-                true if has_worsened => begun.push(broker),
+                false if is_confirmed => begun.push((broker, cause)),
+                true if has_worsened => begun.push((broker, cause)),
                 true if now.since(links.troubled_at) >= self.times.duration * links.durations => {
                     over.push(broker);
                 }
@@ -174,15 +183,14 @@ impl Demotions {
         kept.sort_by_key(|broker| !blamed.contains(&broker.id));
         over.extend(kept.into_iter().skip(limit.saturating_sub(begun.len())));
         let over = over.into_iter().map(|broker| (broker, None));
-        let begun = begun
-            .into_iter()
-            .map(|broker| (broker, Some(cause(broker.id, &complaints, live))));
         over.chain(begun)
             .map(|(broker, cause)| self.decided(broker, cause, now))
             .collect()
     }
 
     fn follow(&mut self, image: &Image, now: Mono) {
+        let has_short_leases = image.feature_level() >= LINKS_LEVEL;
+        self.short_leases_from = has_short_leases.then(|| self.short_leases_from.unwrap_or(image.index));
         let counts_from = now + self.times.settle;
         self.brokers.retain(|id, links| {
             image

@@ -72,7 +72,6 @@ fn every_successor_must_give_a_grant_in_place_of_the_controller() {
         [Valid, Pending]
     );
     assert_eq!(grants.lease().state(ms(9_200)), Valid);
-    assert!(grants.lease().is_partial(ms(9_200)));
 }
 
 #[test]
@@ -85,7 +84,12 @@ fn contact_needs_a_majority_of_the_brokers_and_of_the_racks() {
     let mut grants = among(&["b", "b", "c", "c"]);
     grants.add_of_broker(BrokerId(1), grant(9_000, 0));
     assert!(!grants.lease().has_contact(ms(9_000)), "two of five");
-    assert_eq!(among(&[]).lease().state(ms(99_000)), Valid, "one of one");
+}
+
+#[test]
+fn the_only_broker_needs_the_controller() {
+    let states = [5_000, 5_001].map(|now| among(&[]).lease().state(ms(now)));
+    assert_eq!(states, [Valid, Expired]);
 }
 
 #[test]

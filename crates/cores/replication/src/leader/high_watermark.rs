@@ -1,11 +1,16 @@
 //! Advances the high watermark, below which every replica that may become leader has all records.
 
+use std::time::Duration;
+
 use strom_types::{BrokerId, Offset};
 
 use super::Leader;
 use crate::effect::Effect;
 use crate::lease::LeaseState;
 use crate::replica_core::{ReplicaCore, StepContext};
+
+/// No event announces that a lease is valid again, so a leader whose records wait for it looks after this time.
+const LEASE_CHECK: Duration = Duration::from_millis(20);
 
 impl Leader {
     /// Advances the high watermark, if the leader serves, has a valid lease and the committed ISR is large enough, and
@@ -20,9 +25,10 @@ impl Leader {
             return;
         }
         let has_lease = self.lease_state(core, cx.at) == LeaseState::Valid || !core.rules.lease_fences_acks;
-        let moves = cx.at.high_watermarks_move();
-        self.waits_for_lease = !moves || (!has_lease && !cx.at.lease_valid());
-        if !has_lease || !moves {
+        self.is_paused = !cx.at.high_watermarks_move();
+        self.lease_check =
+            (!has_lease && core.high_watermark < core.log.end).then(|| cx.at.now + LEASE_CHECK);
+        if !has_lease || self.is_paused {
             return;
         }
         if core.rules.hw_needs_min_isr && core.partition.isr.len() < core.partition.min_isr {

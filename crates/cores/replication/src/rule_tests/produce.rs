@@ -118,8 +118,17 @@ fn the_lease_fences_acks_reads_and_the_high_watermark() {
     bench.at.now = bench.at.now + SESSION + Duration::from_nanos(1);
     bench.fetch(B2, 1, 1, 1, 1);
     assert_eq!(bench.hw(), 0);
-    assert!(bench.replica.waits_for_lease());
     let at = &bench.at.clone();
+    assert!(
+        bench
+            .replica
+            .next_tick()
+            .is_some_and(|due| due <= at.now + Duration::from_millis(100))
+    );
+    let refused = |replica: &crate::Replica, at: &crate::TimeWithLease| {
+        replica.refusal(at, ErrorCode::OutOfOrderSequenceNumber)
+    };
+    assert_eq!(refused(&bench.replica, at), ErrorCode::NotLeaderOrFollower);
     for acks in [Acks::Leader, Acks::All] {
         assert_eq!(
             bench.replica.acks_state(at, &wait(acks, 0)),
@@ -135,7 +144,10 @@ fn the_lease_fences_acks_reads_and_the_high_watermark() {
         bench.step(Event::Tick),
         [Effect::HighWatermarkAdvanced { high_watermark: 1 }]
     );
-    assert!(!bench.replica.waits_for_lease());
+    assert_eq!(
+        refused(&bench.replica, &bench.at),
+        ErrorCode::OutOfOrderSequenceNumber
+    );
 }
 
 #[test]
@@ -155,7 +167,7 @@ fn a_restore_point_stops_the_high_watermark_but_nothing_else() {
         bench.replica.acks_state(at, &wait(Acks::All, 0)),
         AcksState::Pending
     );
-    assert!(bench.replica.waits_for_lease());
+    assert!(bench.replica.is_paused());
     bench.at.lease.pause_end = Mono(0);
     assert_eq!(
         bench.step(Event::Tick),

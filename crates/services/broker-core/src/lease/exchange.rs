@@ -1,5 +1,7 @@
 //! The grants that a broker gives and receives. The simulator uses the same code.
 
+use std::time::Duration;
+
 use strom_grpc_client::MetadataChange;
 use strom_metadata::{BrokerImage, Depositions, Image, LINKS_LEVEL, LeaderChange};
 use strom_proto::v1;
@@ -58,7 +60,12 @@ impl GrantExchange {
             (!broker.fenced && broker.epoch.get() == asked.broker_epoch).then_some(broker.id)
         });
         let depositions = self.depositions.as_ref().filter(|_| self.grants.is_short());
-        let contact_age = self.grants.lease().contact_age(now);
+        let lease = self.grants.lease();
+        let contact_age = match lease.interval() {
+            // A long lease is renewed so rarely that gateways would step aside between two heartbeats.
+            None if lease.has_contact(now) => Some(Duration::ZERO),
+            _ => lease.contact_age(now),
+        };
         v1::BrokerPingReply {
             cluster_id: image.cluster_id().to_owned(),
             broker_id: own.0.get(),

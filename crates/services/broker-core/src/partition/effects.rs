@@ -32,17 +32,13 @@ impl Partition {
         let mut effects = Vec::new();
         let log = self.log.local();
         let view = inner.view(&log).with_remote(self.log.remote());
-        inner
-            .replica
-            .step(&self.now_with_lease(), &view, event, &mut effects);
+        let at = self.now_with_lease();
+        inner.replica.step(&at, &view, event, &mut effects);
         let Inner {
-            replica,
-            followers,
-            ticks,
-            ..
+            replica, followers, ..
         } = &mut **inner;
         followers.wake(replica);
-        ticks.schedule(replica, self.key, self.context.tick_queue());
+        self.schedule_tick(inner, at.now);
         inner.complete_deletions(self.log.remote());
         effects
     }

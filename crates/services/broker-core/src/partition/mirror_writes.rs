@@ -166,8 +166,7 @@ impl Partition {
             let appended = self
                 .admit_write(&mut inner, &batch)
                 .and_then(|(leader_epoch, _)| {
-                    let appended = self.append_admitted(&mut inner, leader_epoch, batch, ack.clone())?;
-                    appended.map_err(|error| error.code())
+                    self.append_admitted(&mut inner, leader_epoch, batch, ack.clone())
                 });
             if let Err(code) = appended {
                 inner.mirror.gate.record_failure(&header, code);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use strom_config::{TimestampType, TopicConfig};
 use strom_locks::MutexGuard;
-use strom_log::{AppendError, AppendInfo, LeaderAppend};
+use strom_log::{AppendInfo, LeaderAppend};
 use strom_mirror::WriteAdmission;
 use strom_records::{Batch, BatchHeader, InvalidBatch, ReceivedBatch};
 use strom_replication::{AckWait, Acks, AcksState, Event};
@@ -154,12 +154,7 @@ impl Partition {
     ) -> Result<AppendInfo, ErrorCode> {
         let appended = self.append_admitted(&mut inner, leader_epoch, batch, ack);
         drop(inner);
-        let appended = appended.and_then(|appended| appended.map_err(|error| self.refused(&error)));
-        // A refusal depends on the log. Without a lease, a successor may know more of the producer's records.
-        appended.map_err(|code| match self.admit_read(Some(leader_epoch), None) {
-            Err(ErrorCode::NotLeaderOrFollower) if !code.is_retriable() => ErrorCode::NotLeaderOrFollower,
-            _ => code,
-        })
+        appended.inspect_err(|_| self.stop_if_damaged())
     }
 
     /// Returns the leader epoch if this replica may append the batch.
@@ -177,31 +172,29 @@ impl Partition {
         inner.check_not_deleted().map(|()| leader_epoch)
     }
 
-    /// The inner result is that of [`append_locked`](Self::append_locked).
+    /// After an error, call [`stop_if_damaged`](Self::stop_if_damaged) without the lock.
     pub(super) fn append_admitted(
         &self,
         inner: &mut MutexGuard<'_, Inner>,
         leader_epoch: LeaderEpoch,
         ValidatedBatch { batch, options }: ValidatedBatch,
         ack: Ack,
-    ) -> Result<Result<AppendInfo, AppendError>, ErrorCode> {
-        let joining = match options.transaction {
-            None => None,
-            Some(transaction) => {
-                Some(transaction.check(&batch.header, &self.log.local(), &inner.verifications)?)
+    ) -> Result<AppendInfo, ErrorCode> {
+        let joining = options
+            .transaction
+            .map(|transaction| transaction.check(&batch.header, &self.log.local(), &inner.verifications));
+        let appended = joining.transpose().and_then(|joining| {
+            let info = self.append_locked(inner, leader_epoch, batch, options, ack)?;
+            if let Some(batch) = joining.filter(|_| !info.duplicate) {
+                inner.verifications.begun(batch);
             }
-        };
-        let appended = self.append_locked(inner, leader_epoch, batch, options, ack);
-        if let (Some(batch), Ok(info)) = (joining, &appended)
-            && !info.duplicate
-        {
-            inner.verifications.begun(batch);
-        }
-        Ok(appended)
+            Ok(info)
+        });
+        appended.map_err(|code| inner.replica.refusal(&self.now_with_lease(), code))
     }
 
-    /// Appends records that were admitted under the lock. An error means that they are not in the log. Pass it to
-    /// [`refused`](Self::refused) after releasing the lock.
+    /// Appends records that were admitted under the lock. An error means that they are not in the log, which may be
+    /// damaged.
     pub(super) fn append_locked(
         &self,
         inner: &mut MutexGuard<'_, Inner>,
@@ -209,14 +202,17 @@ impl Partition {
         batch: Batch,
         options: AppendOptions,
         ack: Ack,
-    ) -> Result<AppendInfo, AppendError> {
+    ) -> Result<AppendInfo, ErrorCode> {
         let by = LeaderAppend {
             leader_epoch,
             now: options.now,
             log_append_time: options.log_append_time,
         };
         let bytes = batch.bytes.len();
-        let mut info = self.log.local().append_batch_as_leader(batch, by)?;
+        let mut info = self.log.local().append_batch_as_leader(batch, by).map_err(|error| {
+            tracing::debug!(topic = %self.topic, partition = self.key.partition, %error, "an append was rejected");
+            error.code()
+        })?;
         info.log_start = self.remote().log_start(info.log_start).unwrap_or(-1);
         let wait = AckWait {
             acks: options.acks,
@@ -242,12 +238,6 @@ impl Partition {
                 .add(records_len(info.base_offset, info.last_offset));
             traffic.bytes_in.add(u64::try_from(bytes).unwrap_or(u64::MAX));
         });
-    }
-
-    pub(super) fn refused(&self, error: &AppendError) -> ErrorCode {
-        tracing::debug!(topic = %self.topic, partition = self.key.partition, %error, "an append was rejected");
-        self.stop_if_damaged();
-        error.code()
     }
 }
 

@@ -160,9 +160,10 @@ impl Partition {
         }
         let appended = match self.append_locked(&mut inner, leader_epoch, batch, options, ack) {
             Ok(appended) => appended,
-            Err(error) => {
+            Err(code) => {
                 drop(inner);
-                return Err(self.refused(&error));
+                self.stop_if_damaged();
+                return Err(code);
             }
         };
         inner.verifications.ended(

@@ -5,14 +5,10 @@ use std::time::Duration;
 use strom_broker_core::broker::Broker;
 use strom_grpc_client::BrokerLinks;
 use strom_proto::v1;
-use strom_replication::TimeWithLease;
-use strom_tasks::{Shutdown, join};
+use strom_tasks::Shutdown;
 use strom_types::Mono;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// How often the waiting requests of all partitions are checked while the controller gives no grants.
-const PARTITIONS_EVERY: Duration = Duration::from_millis(240);
 /// How often to look whether leases have become short.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 /// A disk operation that takes this long makes a ping count as late.
@@ -55,27 +51,6 @@ pub(crate) async fn ask_for_grants(broker: Broker, stop: Shutdown) {
         tokio::select! {
             () = stop.cancelled() => {}
             () = sleep(at.lease.interval().unwrap_or(IDLE_PAUSE)) => {}
-        }
-    }
-}
-
-/// Fails the requests that wait at leaders whose lease has expired. No other event would.
-pub(crate) async fn check_leases(broker: Broker, stop: Shutdown) {
-    let mut was_at_risk = false;
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = sleep(PARTITIONS_EVERY) => {}
-        }
-        let TimeWithLease { now, lease } = broker.context().now_with_lease();
-        // The first condition precedes the second for longer than the pause, so no short gap is missed.
-        let is_at_risk = lease.needs_brokers(now) || lease.is_partial(now);
-        if std::mem::replace(&mut was_at_risk, is_at_risk) || is_at_risk {
-            let partitions = broker.partitions().clone();
-            join(spawn_blocking(move || {
-                partitions.for_each(|partition| partition.check_lease());
-            }))
-            .await;
         }
     }
 }

@@ -24,6 +24,7 @@ mod idle;
 mod produced;
 mod random_faults;
 mod remote_ends;
+mod resigned;
 mod retention;
 mod rot;
 mod schema_registry;

@@ -1,6 +1,6 @@
 //! A listener with its bootstrap socket, which is closed while the gateway has stepped aside.
 
-use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ const REOPEN_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) struct BoundListener {
     pub socket: TcpListener,
+    pub bound: SocketAddr,
     /// Clients speak HTTP to the schema registry, instead of Kafka's protocol.
     pub serves_schemas: bool,
     pub address: Arc<Address>,
@@ -26,8 +27,8 @@ pub(crate) struct BoundListener {
 impl BoundListener {
     /// The port and the protocol, if this is the listener of the schema registry.
     pub(crate) fn schema_registry(&self) -> Option<(u16, SecurityProtocol)> {
-        let port = self.socket.local_addr().ok()?.port();
-        self.serves_schemas.then(|| (port, self.security.protocol()))
+        self.serves_schemas
+            .then(|| (self.bound.port(), self.security.protocol()))
     }
 
     /// Each one once, although listeners can share it.
@@ -37,18 +38,18 @@ impl BoundListener {
     }
 
     /// The future opens the same port again. Run it after this listener has been dropped.
-    pub(super) fn reopened(&self) -> io::Result<impl Future<Output = BoundListener> + use<>> {
-        let bound = self.socket.local_addr()?;
-        let (host, port) = (bound.ip().to_string(), bound.port());
-        let (serves_schemas, address, security) =
-            (self.serves_schemas, self.address.clone(), self.security.clone());
-        Ok(async move {
-            let bound = HostPort { host, port };
+    pub(super) fn reopened(&self) -> impl Future<Output = BoundListener> + use<> {
+        let (bound, serves_schemas) = (self.bound, self.serves_schemas);
+        let (address, security) = (self.address.clone(), self.security.clone());
+        async move {
+            let (host, port) = (bound.ip().to_string(), bound.port());
+            let same = HostPort { host, port };
             loop {
-                match strom_transport::bind(&bound).await {
+                match strom_transport::bind(&same).await {
                     Ok(socket) => {
                         return BoundListener {
                             socket,
+                            bound,
                             serves_schemas,
                             address,
                             security,
@@ -58,6 +59,6 @@ impl BoundListener {
                 }
                 sleep(REOPEN_PAUSE).await;
             }
-        })
+        }
     }
 }

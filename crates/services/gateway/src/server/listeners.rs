@@ -2,8 +2,7 @@
 //! join.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::panic::resume_unwind;
 use std::pin::pin;
 use std::sync::Arc;
@@ -91,7 +90,7 @@ impl Listeners {
         let this = Arc::new(self);
         let is_aside = |stance: &GatewayStance| *stance == GatewayStance::SteppedAside;
         loop {
-            let reopened: Vec<_> = listeners.iter().flat_map(BoundListener::reopened).collect();
+            let reopened: Vec<_> = listeners.iter().map(BoundListener::reopened).collect();
             let stop = shutdown.child();
             let mut served = pin!(this.clone().listen(listeners, stop.clone()));
             tokio::select! {
@@ -122,6 +121,7 @@ impl Listeners {
         for listener in listeners {
             let BoundListener {
                 socket,
+                bound,
                 serves_schemas,
                 address,
                 security,
@@ -136,8 +136,7 @@ impl Listeners {
                 stop: stop.clone(),
             };
             if port.address.broker_ports.is_some() {
-                let bind = socket.local_addr().map(|address| address.ip());
-                tasks.spawn(self.clone().open_broker_ports(bind, port.clone()));
+                tasks.spawn(self.clone().open_broker_ports(bound.ip(), port.clone()));
             }
             tasks.spawn(self.clone().accept(socket, port));
         }
@@ -152,8 +151,7 @@ impl Listeners {
     }
 
     /// Opens and closes broker ports as brokers join and leave. A port that another process uses is tried again.
-    async fn open_broker_ports(self: Arc<Self>, bind: io::Result<std::net::IpAddr>, bootstrap: Port) {
-        let Ok(bind) = bind else { return };
+    async fn open_broker_ports(self: Arc<Self>, bind: IpAddr, bootstrap: Port) {
         let mut open: BTreeMap<BrokerId, Shutdown> = BTreeMap::new();
         let mut tasks = JoinSet::new();
         let mut taken = BTreeSet::new();

@@ -2,7 +2,7 @@
 //! requests that wait for a grant.
 
 use strom_proto::v1;
-use strom_replication::{Event, LeaseState, RoleKind, TimeWithLease};
+use strom_replication::LeaseState;
 use strom_types::Mono;
 
 use super::request_handler::RequestHandler;
@@ -14,8 +14,6 @@ use crate::node_context::NodeContext;
 #[derive(Default)]
 pub(super) struct LeaseUpkeep {
     next_ask: Mono,
-    next_check: Mono,
-    was_at_risk: bool,
     /// Requests that have arrived in a gap between grants, with their callers.
     waiting: Vec<((Addr, u64), Request)>,
 }
@@ -74,29 +72,6 @@ pub(super) struct LeaseGate<'a> {
 }
 
 impl LeaseGate<'_> {
-    /// Lets leaders advance their high watermarks while the lease depends on the partition, and once afterwards.
-    pub(super) fn check_leases(&mut self, ctx: &mut NodeContext) {
-        let TimeWithLease { now, lease } = self.node.now_with_lease(ctx);
-        let process = self.node.process.as_mut();
-        let Some(process) = process.filter(|process| now >= process.upkeep.next_check) else {
-            return;
-        };
-        process.upkeep.next_check = now + ctx.times.lease.grant * 2 / 5;
-        let is_at_risk = lease.needs_brokers(now) || lease.is_partial(now);
-        if !std::mem::replace(&mut process.upkeep.was_at_risk, is_at_risk) && !is_at_risk {
-            return;
-        }
-        for key in self.node.partitions() {
-            let waits = self.node.partition(key).is_ok_and(|partition| {
-                let replica = &partition.replica;
-                replica.role() == RoleKind::Leader && replica.high_watermark() < replica.log_position().end
-            });
-            if waits {
-                self.node.step(ctx, key, Event::Tick);
-            }
-        }
-    }
-
     /// Records are appended at once, because only their acknowledgements need a grant.
     pub(super) fn handle_request(&mut self, ctx: &mut NodeContext, caller: (Addr, u64), request: Request) {
         if matches!(request, Request::Produce { .. } | Request::ProducerId) {

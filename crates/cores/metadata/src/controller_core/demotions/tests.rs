@@ -4,7 +4,6 @@ use strom_types::TopicId;
 
 use super::*;
 use crate::commands::{BrokerChange, Command, Reply};
-use crate::features::LINKS_LEVEL;
 use crate::testing::{TestBroker, World};
 
 const MIN_ISR: &[(&str, &str)] = &[("min.insync.replicas", "2")];
@@ -14,6 +13,8 @@ struct Cluster {
     world: World,
     demotions: Demotions,
     orders: TopicId,
+    /// What the brokers report as applied.
+    applied: MetadataOffset,
 }
 
 impl Cluster {
@@ -29,6 +30,7 @@ impl Cluster {
             demotions: Demotions::new(DemotionTimes::default(), &world.image, world.now),
             world,
             orders,
+            applied: MetadataOffset(0),
         }
     }
 
@@ -44,6 +46,7 @@ impl Cluster {
             let heartbeat = v1::BrokerHeartbeatRequest {
                 broker_id: broker.id.get(),
                 bad_links: own.map(bad_link).collect(),
+                metadata_offset: self.applied.get(),
                 ..Default::default()
             };
             self.demotions.report(&heartbeat, usize::MAX);
@@ -233,4 +236,14 @@ fn a_controller_that_is_slow_for_most_brokers_hands_over_once_a_minute() {
     };
     assert!(handovers(1, 0..100).is_empty());
     assert_eq!(handovers(2, 100..200), [100, 161]);
+}
+
+#[test]
+fn a_broker_is_demoted_only_once_it_knows_that_leases_are_short() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    let before = World::with_active(&[1, 2, 3]).at_level(LINKS_LEVEL - 1);
+    cluster.demotions = Demotions::new(DemotionTimes::default(), &before.image, cluster.world.now);
+    assert!(cluster.run(9, CLOSED_PORT_OF_1).is_empty());
+    cluster.applied = cluster.world.image.index;
+    assert_eq!(cluster.run(1, CLOSED_PORT_OF_1), [1]);
 }

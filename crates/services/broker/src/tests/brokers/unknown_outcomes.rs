@@ -24,10 +24,7 @@ async fn a_definite_error_never_follows_an_append() {
         let record = Record::RemoveTopic(RemoveTopicRecord { topic_id });
         cluster.commit(|_| (vec![record], ()));
     };
-    let end_lease = |cluster: &Cluster| {
-        cluster.node(1).context.revoke_lease();
-        cluster.partition(1, 0).log_advanced();
-    };
+    let end_lease = |cluster: &Cluster| cluster.node(1).context.revoke_lease();
     let shut_down = |cluster: &Cluster| cluster.partition(1, 0).step(Event::Shutdown);
     let fail_directory = |cluster: &Cluster| cluster.partition(1, 0).step(Event::LogFailed);
     let causes: [(&str, Cause<'_>); 6] = [

@@ -82,6 +82,7 @@ fn serve(cluster: &Cluster, listeners: Vec<(TcpListener, ListenerSecurity)>) -> 
         };
         ports.push(port);
         served.push(BoundListener {
+            bound: socket.local_addr().unwrap(),
             socket,
             serves_schemas: false,
             address: Arc::new(address),
