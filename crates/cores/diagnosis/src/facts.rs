@@ -12,14 +12,20 @@ pub struct Facts {
     /// Why the cluster could not be described at all.
     pub unreachable: Option<String>,
     pub address_faults: Vec<AddressFault>,
+    /// The bootstrap servers that have answered the tool.
+    pub answering_addresses: Vec<String>,
     pub quorum: QuorumFacts,
     /// Including those that only replicas name.
     pub brokers: BTreeMap<i32, BrokerFacts>,
+    /// By broker, from the metadata. So they are also known for brokers that have not reported.
+    pub racks: BTreeMap<i32, String>,
     /// Only those without a leader, or with a replica that is not in sync.
     pub partitions: BTreeMap<TopicPartition, PartitionFacts>,
     /// The cluster was started from a backup, and has not got its topics yet.
     pub waits_for_backup: bool,
     pub nodes: DescribeNodesReply,
+    /// The nodes ping each other, so a link that they do not report works. Only needed if a broker seems to have crashed.
+    pub has_pings: bool,
     pub groups: Vec<GroupFacts>,
     /// Of the partitions in which a group has lag.
     pub start_offsets: BTreeMap<TopicPartition, Offset>,

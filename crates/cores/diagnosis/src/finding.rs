@@ -15,7 +15,7 @@ pub enum Severity {
     Notice,
 }
 
-/// Each kind has a section in the manual. Among findings of the same severity, earlier kinds come first.
+/// Each kind has a section in the manual. Among equally urgent findings, earlier kinds come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingKind {
@@ -190,6 +190,30 @@ impl Finding {
 
     pub(crate) fn is_about_brokers(&self) -> bool {
         matches!(self.subject, Subject::Broker { .. }) || !self.brokers.is_empty()
+    }
+
+    /// Whether it reports that a single node is missing.
+    pub(crate) fn is_absence(&self) -> bool {
+        use FindingKind::{
+            BrokerDown, ControllerDown, CutOffNode, GatewayDown, HangingBroker, HangingGateway, Restarting,
+        };
+        matches!(
+            self.kind,
+            HangingBroker
+                | BrokerDown
+                | HangingGateway
+                | GatewayDown
+                | CutOffNode
+                | ControllerDown
+                | Restarting
+        )
+    }
+
+    /// Makes the finding of a node a symptom of this one, which becomes at least as severe.
+    pub(crate) fn absorb(&mut self, symptom: Finding) {
+        self.severity = self.severity.min(symptom.severity);
+        self.addresses.extend(symptom.addresses.iter().cloned());
+        self.explain(symptom);
     }
 
     /// Makes another finding a symptom of this one.

@@ -8,10 +8,12 @@ pub(crate) mod gateways;
 mod groups;
 mod mirrors;
 mod network;
+mod outages;
 mod partitions;
 mod restarts;
 mod services;
 mod transactions;
+mod witnesses;
 
 use std::collections::BTreeSet;
 
@@ -19,13 +21,14 @@ use crate::facts::Facts;
 use crate::finding::{Finding, FindingKind, Severity, Subject};
 use crate::text::sentence;
 
-/// The worst finding is first.
+/// The most urgent finding is first.
 pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     controllers::add(facts, &mut findings);
     brokers::add(facts, &mut findings);
     gateways::add(facts, &mut findings);
     network::add(facts, &mut findings);
+    outages::add(facts, &mut findings);
     partitions::add(facts, &mut findings);
     services::add(facts, &mut findings);
     clients::add(facts, &mut findings);
@@ -39,8 +42,46 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
         findings.extend(gaps(facts));
     }
     findings.iter_mut().for_each(limit_symptoms);
-    findings.sort_by_key(|finding| (finding.severity, finding.kind, finding.age_ms.unwrap_or(u64::MAX)));
+    findings.sort_by_key(|finding| {
+        (
+            Urgency::of(finding),
+            finding.kind,
+            finding.age_ms.unwrap_or(u64::MAX),
+        )
+    });
     findings
+}
+
+/// The order of findings. What happens now comes before a risk that may have existed for days.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    Failure,
+    Warning,
+    /// Only a notice, because an outage can look like a restart at first.
+    MissingNode,
+    /// A warning that hurts no client yet.
+    StandingRisk,
+    Notice,
+}
+
+impl Urgency {
+    fn of(finding: &Finding) -> Self {
+        use FindingKind::{
+            BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, ExpiringCertificate, NearlyFullDisk,
+            NoRestorePoints, Restarting,
+        };
+        match (finding.severity, finding.kind) {
+            (Severity::Failure, _) => Urgency::Failure,
+            (Severity::Warning, NoRestorePoints | ExpiringCertificate | Balancer | NearlyFullDisk) => {
+                Urgency::StandingRisk
+            }
+            (Severity::Warning, _) => Urgency::Warning,
+            (Severity::Notice, BadZone | BadMachine | CutOffNode | BrokenLink | Restarting) => {
+                Urgency::MissingNode
+            }
+            (Severity::Notice, _) => Urgency::Notice,
+        }
+    }
 }
 
 /// A failure explains why facts are missing. Otherwise, the lack of findings must not look like health.

@@ -1,5 +1,6 @@
 //! Adds the facts of an incident to those of a healthy cluster, and checks all findings.
 
+mod absences;
 mod clients;
 mod groups;
 mod network;

@@ -8,6 +8,7 @@ mod addresses;
 mod connections;
 mod groups;
 mod mirrors;
+mod pings;
 mod replicas;
 mod restore;
 mod transactions;
@@ -38,7 +39,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 pub struct Examination {
     /// When it began, in milliseconds since the Unix epoch.
     pub as_of: i64,
-    /// The worst is first.
+    /// The most urgent is first.
     pub findings: Vec<Finding>,
     /// Not healthy if a finding is a failure, and also while a node restarts.
     pub health: ClusterHealth,
@@ -110,6 +111,7 @@ impl Examiner {
                 .map(|address| (address.clone(), None));
             facts.address_faults =
                 addresses::faults(&self.options, bootstrap.collect(), self.answer_max).await;
+            facts.answering_addresses = addresses::answering(&self.options, &facts.address_faults);
             let connections =
                 Connections::without(&facts.address_faults, &self.options, state.connections.take());
             state.connections = Some(connections.clone());
@@ -201,6 +203,8 @@ impl Examiner {
             .gaps
             .extend(silent.map(|id| format!("broker {id} did not report the progress of its groups")));
         facts.nodes = report.nodes.unwrap_or_default();
+        facts.has_pings = pings::are_sent(reports, &facts.nodes).await;
+        facts.racks = replicas::racks(&cluster);
         facts.address_faults.extend(faults);
         facts.brokers = replicas::brokers(&health.brokers_down, directories, &mut facts.gaps);
         let moves = health.controller.map(|_| controllers);

@@ -5,14 +5,12 @@ use strom_proto::v1::{NodeDescription, NodeStatus};
 
 use super::disks;
 use super::restarts::{RESTART_MS_MAX, restart_loop};
+use super::witnesses::{LostNode, MISSED_REPORT_MS};
 use crate::facts::Facts;
 use crate::finding::FindingKind::{BrokerDown, HangingBroker, Restarting};
 use crate::finding::Severity::{Failure, Notice};
 use crate::finding::{Finding, Subject};
 use crate::text::duration;
-
-/// A fenced broker that has missed a report hangs.
-pub(super) const MISSED_REPORT_MS: u64 = 4_000;
 
 /// The first finding of a broker is the one that explains its missing replicas.
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
@@ -57,10 +55,10 @@ fn down(facts: &Facts, id: i32, report: Option<(&NodeDescription, &NodeStatus)>)
     );
     let Some((node, status)) = report else {
         // A new active controller does not know how the broker has ended.
-        let is_recent = !facts.nodes.nodes.is_empty() && facts.nodes.observed_ms < RESTART_MS_MAX;
-        let down = match is_recent {
-            true => finding(Notice, Restarting, "is down, and may be restarting"),
-            false => finding(Failure, BrokerDown, "is down"),
+        let down = match facts.nodes.observed_ms {
+            _ if facts.nodes.nodes.is_empty() => finding(Failure, BrokerDown, "is down"),
+            ..RESTART_MS_MAX => finding(Notice, Restarting, "is down or cut off, and may be restarting"),
+            _ => finding(Failure, BrokerDown, "is down, or is cut off from the network"),
         };
         return down
             .evidence("The controllers get no heartbeats from it. The reason is unknown.")
@@ -68,13 +66,15 @@ fn down(facts: &Facts, id: i32, report: Option<(&NodeDescription, &NodeStatus)>)
     };
     let (age_ms, ago) = (node.reported_ms_ago, duration(node.reported_ms_ago));
     let down = match node.state() {
-        State::Crashed => finding(
-            Failure,
-            BrokerDown,
-            "is down, because its process has crashed or was killed",
-        )
-        .evidence(format!("Its connection ended {ago} ago, without a shutdown."))
-        .advice(format!("Read the end of its log. {start}")),
+        State::Crashed => {
+            let lost = LostNode {
+                name: &format!("Broker {id}"),
+                subject: Subject::Broker { id },
+                node,
+                status,
+            };
+            lost.finding(facts, Failure, BrokerDown, &start)
+        }
         State::Stopped if age_ms < RESTART_MS_MAX => {
             finding(Notice, Restarting, "was stopped, and may be restarting")
                 .evidence(format!("It began to shut down {ago} ago."))

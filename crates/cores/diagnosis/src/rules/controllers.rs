@@ -41,13 +41,13 @@ fn silent_voter(id: i32, silent_ms: Option<u64>) -> Finding {
             Notice,
             Restarting,
             Subject::Controllers,
-            format!("Controller {id} is down, and may be restarting"),
+            format!("Controller {id} is down or cut off, and may be restarting"),
         ),
         _ => Finding::new(
             Failure,
             ControllerDown,
             Subject::Controllers,
-            format!("Controller {id} is down"),
+            format!("Controller {id} is down, or is cut off from the network"),
         ),
     };
     finding.controller = Some(id);
@@ -58,7 +58,7 @@ fn silent_voter(id: i32, silent_ms: Option<u64>) -> Finding {
     finding
         .evidence(format!("The active controller has not heard from it {since}."))
         .advice(format!(
-            "Start it, or restart it if it hangs. If its disk was lost, start it with an empty one, and run `strom quorum replace {id}`."
+            "Start it, or restart it if it hangs. If it runs, check its network. If its disk was lost, start it with an empty one, and run `strom quorum replace {id}`."
         ))
         .command("strom quorum status")
 }

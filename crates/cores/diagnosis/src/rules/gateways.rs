@@ -5,6 +5,7 @@ use strom_proto::v1::node_description::State;
 use strom_proto::v1::{NodeDescription, NodeStatus};
 
 use super::restarts::{RESTART_MS_MAX, restart_loop};
+use super::witnesses::LostNode;
 use crate::facts::{AddressFault, Facts};
 use crate::finding::FindingKind::{
     CutOffNode, GatewayDown, HangingGateway, Restarting, Unreachable, UnreachableAddress,
@@ -79,7 +80,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
             .iter()
             .position(|fault| fault.broker.is_none() && fault.address == name);
         let fault = own.and_then(|index| faults.get(index).copied());
-        if let Some(mut finding) = of_gateway(&name, node, status, fault) {
+        if let Some(mut finding) = of_gateway(facts, &name, node, status, fault) {
             finding
                 .addresses
                 .extend(own.map(|index| faults.remove(index).address.clone()));
@@ -155,6 +156,7 @@ fn closed_gateway(name: &str) -> Finding {
 }
 
 fn of_gateway(
+    facts: &Facts,
     name: &str,
     node: &NodeDescription,
     status: &NodeStatus,
@@ -184,14 +186,19 @@ fn of_gateway(
             hanging_gateway(Failure, name).evidence(no_answer(fault))
         }
         (State::Silent, _) => hanging_gateway(Warning, name).evidence(silence),
-        (State::Crashed, _) => finding(
-            Warning,
-            GatewayDown,
-            "is down, because its process has crashed or was killed",
-        )
-        .evidence(format!("Its connection ended {ago} ago, without a shutdown."))
-        .symptom("Its clients move to the other gateways.")
-        .advice("Read the end of its log, and start it again."),
+        (State::Crashed, _) => {
+            let lost = LostNode {
+                name: &title,
+                subject: subject.clone(),
+                node,
+                status,
+            };
+            let mut finding = lost.finding(facts, Warning, GatewayDown, "Start it again.");
+            if finding.kind == GatewayDown {
+                finding = finding.symptom("Its clients move to the other gateways.");
+            }
+            finding
+        }
         (State::Stopped, _) if age_ms < RESTART_MS_MAX => {
             finding(Notice, Restarting, "was stopped, and may be restarting")
                 .evidence(silence)

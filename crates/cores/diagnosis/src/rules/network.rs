@@ -9,13 +9,14 @@ mod links;
 use std::collections::BTreeSet;
 
 use self::causes::{Cause, causes};
+pub(super) use self::description::{CHECK_MACHINE, CHECK_ZONE};
 use self::description::{demotion, describe};
 use self::links::Topology;
+pub(super) use self::links::host;
 use super::partitions::explains_replicas;
 use crate::facts::Facts;
 use crate::finding::FindingKind::{
-    BrokerDown, ControllerDown, CutOffNode, DemotedBroker, FailedDirectory, HangingBroker, HangingGateway,
-    Restarting, SlowDisk, SlowNode,
+    CutOffNode, DemotedBroker, FailedDirectory, HangingBroker, HangingGateway, SlowDisk, SlowNode,
 };
 use crate::finding::Severity::Notice;
 use crate::finding::{Finding, Subject};
@@ -40,9 +41,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
             continue;
         }
         for symptom in findings.extract_if(.., |other| is_symptom(cause, other)) {
-            finding.severity = finding.severity.min(symptom.severity);
-            finding.addresses.extend(symptom.addresses.iter().cloned());
-            finding.explain(symptom);
+            finding.absorb(symptom);
         }
         added.push(finding);
     }
@@ -66,11 +65,7 @@ fn has_same_cause(finding: &Finding, other: &Finding) -> bool {
 }
 
 fn is_symptom(cause: &Cause<'_>, other: &Finding) -> bool {
-    let is_absence = matches!(
-        other.kind,
-        HangingBroker | BrokerDown | HangingGateway | CutOffNode | ControllerDown | Restarting
-    );
-    is_absence
+    other.is_absence()
         && cause.members.iter().any(|node| match other.controller {
             Some(id) => node.controller == Some(id),
             None => node.subject() == other.subject,

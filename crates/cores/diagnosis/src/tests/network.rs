@@ -8,17 +8,18 @@ use strom_types::TopicPartition;
 use super::{causes, healthy, status};
 use crate::{AddressFault, Facts, PartitionFacts, QuorumFacts, diagnose, gateways};
 
-const CONTROLLER: usize = 9000;
-const REFUSED: &str = "Connection refused (os error 111)";
+pub(super) const CONTROLLER: usize = 9000;
+pub(super) const REFUSED: &str = "Connection refused (os error 111)";
 
 /// Brokers on the machines m0, m1, … in the zones z0 to z2, then a gateway on a machine of its own.
-fn cluster(brokers: usize) -> Facts {
+pub(super) fn cluster(brokers: usize) -> Facts {
     let mut facts = healthy();
     let (broker, up) = (facts.nodes.nodes[0].clone(), facts.brokers[&0].clone());
     facts.nodes.nodes.splice(..3, vec![broker; brokers]);
     for id in 0..brokers {
         let own = status(&mut facts, id);
         (own.broker_id, own.machine, own.rack) = (Some(id as i32), format!("m{id}"), format!("z{}", id % 3));
+        facts.racks.insert(id as i32, format!("z{}", id % 3));
         facts.brokers.insert(id as i32, up.clone());
     }
     status(&mut facts, brokers).machine = "edge".to_owned();
@@ -34,7 +35,7 @@ fn peer(id: usize) -> LinkPeer {
 }
 
 /// Each node of `from` reports each other node of `to`. Tunnels lead through broker 2.
-fn report(facts: &mut Facts, from: &[usize], to: &[usize], state: State, error: &str) {
+pub(super) fn report(facts: &mut Facts, from: &[usize], to: &[usize], state: State, error: &str) {
     for &node in from {
         let problems = to.iter().filter(|id| **id != node).map(|&id| LinkProblem {
             state: state.into(),
@@ -65,7 +66,7 @@ fn lose_replica(facts: &mut Facts, broker: usize) {
 }
 
 /// The reports of these nodes have ended, and the brokers among them are fenced.
-fn end_reports(facts: &mut Facts, nodes: &[usize], state: NodeState) {
+pub(super) fn end_reports(facts: &mut Facts, nodes: &[usize], state: NodeState) {
     for &index in nodes {
         let node = &mut facts.nodes.nodes[index];
         (node.state, node.reported_ms_ago) = (state.into(), 12_000);
@@ -78,7 +79,7 @@ fn end_reports(facts: &mut Facts, nodes: &[usize], state: NodeState) {
 
 /// Checks that there is one finding, and that its other sentences contain `details`.
 #[track_caller]
-fn assert_finding(facts: &Facts, cause: &str, details: &[&str]) {
+pub(super) fn assert_finding(facts: &Facts, cause: &str, details: &[&str]) {
     assert_eq!(causes(facts), [cause]);
     let finding = diagnose(facts).remove(0);
     let text = [finding.evidence, finding.symptoms, vec![finding.advice]]
@@ -270,7 +271,11 @@ fn a_controller_that_is_cut_off_from_the_brokers_is_named() {
         assert_finding(&facts, "Warning: The links to controller 9000 are broken", &[]);
         let silent = [(9000, Some(120_000))].into();
         facts.quorum = QuorumFacts::Active { voters: 3, silent };
-        assert_finding(&facts, "Failure: Controller 9000 is down", &[]);
+        assert_finding(
+            &facts,
+            "Failure: Controller 9000 is down, or is cut off from the network",
+            &[],
+        );
     }
 }
 

@@ -43,7 +43,7 @@ fn the_way_a_broker_ended_is_the_cause_of_its_missing_replicas() {
             State::Crashed,
             1,
             true,
-            "Failure: Broker 1 is down, because its process has crashed or was killed",
+            "Failure: Broker 1 has crashed or was killed, or is cut off from the network",
         ),
         (
             State::Running,
@@ -149,7 +149,7 @@ fn a_gateway_has_one_finding_with_its_addresses() {
         (
             State::Crashed,
             false,
-            "Warning: Gateway 10.0.0.1:9092 is down, because its process has crashed or was killed",
+            "Warning: Gateway 10.0.0.1:9092 has crashed or was killed, or is cut off from the network",
         ),
         (
             State::Stopped,
@@ -187,8 +187,8 @@ fn a_lost_quorum_explains_missing_replicas_and_one_controller_may_restart() {
     assert_eq!(
         causes(&facts),
         [
-            "Failure: Controller 2 is down",
-            "Notice: Controller 1 is down, and may be restarting"
+            "Failure: Controller 2 is down, or is cut off from the network",
+            "Notice: Controller 1 is down or cut off, and may be restarting"
         ]
     );
 }

@@ -25,6 +25,13 @@ pub(super) fn of_brokers(cluster: &DescribeClusterResponse, options: &Options) -
         .collect()
 }
 
+/// The bootstrap servers that have none of these faults.
+pub(super) fn answering(options: &Options, faults: &[AddressFault]) -> Vec<String> {
+    let all = options.bootstrap.0.iter().map(ToString::to_string);
+    all.filter(|address| faults.iter().all(|fault| fault.address != *address))
+        .collect()
+}
+
 /// Asks each server for its API versions, which needs no login.
 pub(super) async fn faults(options: &Options, addresses: Addresses, limit: Duration) -> Vec<AddressFault> {
     let security = &options.security.without_login();

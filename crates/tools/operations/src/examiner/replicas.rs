@@ -6,6 +6,7 @@ use futures::future::join_all;
 use strom_diagnosis::{BrokerFacts, DirectoryFacts, PartitionFacts, QuorumFacts};
 use strom_kafka_client::admin::configs::Resource;
 use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
+use strom_kafka_codec::messages::DescribeClusterResponse;
 use strom_kafka_codec::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use strom_kafka_codec::messages::describe_quorum_response::PartitionData as QuorumState;
 use strom_proto::v1::HealthReport;
@@ -122,6 +123,13 @@ pub(super) fn brokers(
         )
     });
     up.chain(down.iter().map(|id| (*id, BrokerFacts::default())))
+        .collect()
+}
+
+pub(super) fn racks(cluster: &DescribeClusterResponse) -> BTreeMap<i32, String> {
+    let brokers = cluster.brokers.iter();
+    brokers
+        .filter_map(|broker| Some((broker.broker_id, broker.rack.as_ref()?.to_string())))
         .collect()
 }
 

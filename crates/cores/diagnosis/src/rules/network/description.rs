@@ -11,10 +11,15 @@ use crate::facts::Facts;
 use crate::finding::FindingKind::{
     BadMachine, BadNetwork, BadZone, BrokenLink, CutOffNode, SlowDisk, SlowLink, SlowNode,
 };
-use crate::finding::Severity::{Failure, Warning};
+use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, FindingKind, Subject};
 use crate::rules::disks::CHECK_DISK;
 use crate::text::{capitalized, duration, listed, sentence, verb};
+
+pub(in crate::rules) const CHECK_MACHINE: &str =
+    "Check that the machine runs, and check its network interface, routes and firewall rules.";
+pub(in crate::rules) const CHECK_ZONE: &str =
+    "Check the network between the zones, and the status page of your provider.";
 
 /// `brokers` are those whose missing replicas the cause explains.
 pub(super) fn describe(facts: &Facts, cause: &Cause<'_>, brokers: BTreeSet<i32>) -> Finding {
@@ -27,10 +32,12 @@ pub(super) fn describe(facts: &Facts, cause: &Cause<'_>, brokers: BTreeSet<i32>)
     let loses_requests = |link: &BadLink<'_>| {
         link.problem.state() == State::Silent && is_serving(link.from) && is_serving(link.to)
     };
-    let severity = if cause.links.iter().any(loses_requests) {
-        Failure
+    let (severity, caveat) = if cause.links.iter().all(BadLink::may_be_outdated) {
+        (Notice, ", unless it has just restarted")
+    } else if cause.links.iter().any(loses_requests) {
+        (Failure, "")
     } else {
-        Warning
+        (Warning, "")
     };
     let subject = match (cause.scope, cause.members.first()) {
         (Scope::Disk(_) | Scope::Link(_) | Scope::Node(_), Some(node)) => node.subject(),
@@ -47,7 +54,7 @@ pub(super) fn describe(facts: &Facts, cause: &Cause<'_>, brokers: BTreeSet<i32>)
         .map(|link| link.lasted_ms)
         .max()
         .unwrap_or_default();
-    let mut finding = Finding::new(severity, kind, subject, title);
+    let mut finding = Finding::new(severity, kind, subject, title + caveat);
     match cause.scope {
         Scope::Disk(_) => finding.evidence.push(format!(
             "Its replies to pings have reported a hanging disk for {}.",
@@ -205,13 +212,11 @@ fn advice(cause: &Cause<'_>) -> &'static str {
         }
         (Scope::Link(_), false) => "Check the firewall rules, routes and MTU between the two nodes.",
         (Scope::Link(_), true) => "Check the network between the two nodes for congestion and packet loss.",
-        (Scope::Node(_) | Scope::Machine(_), false) => {
-            "Check that the machine runs, and check its network interface, routes and firewall rules."
-        }
+        (Scope::Node(_) | Scope::Machine(_), false) => CHECK_MACHINE,
         (Scope::Node(_) | Scope::Machine(_), true) => {
             "Check the machine for CPU throttling, swapping, a saturated network interface and packet loss."
         }
-        (Scope::Zone(_), _) => "Check the network between the zones, and the status page of your provider.",
+        (Scope::Zone(_), _) => CHECK_ZONE,
         (Scope::Network, false) => {
             "Check the switches, and recent changes of firewall rules and network policies."
         }

@@ -5,13 +5,13 @@ use std::fmt;
 
 use strom_proto::v1::link_problem::State as LinkState;
 use strom_proto::v1::node_description::State;
-use strom_proto::v1::{LinkPeer, LinkProblem, NodeDescription, NodeStatus};
+use strom_proto::v1::{LinkPeer, LinkProblem, NodeStatus};
 
 use crate::facts::{Facts, QuorumFacts};
 use crate::finding::Subject;
-use crate::rules::brokers::MISSED_REPORT_MS;
 use crate::rules::gateways::gateway_name;
 use crate::rules::restarts::RESTART_MS_MAX;
+use crate::rules::witnesses::{is_reporting, is_silent, links_to, reports};
 
 /// A problem that begins this soon after the start of a node may be caused by the start.
 const STARTING_MS: u64 = 5_000;
@@ -20,6 +20,10 @@ const STARTED_MS: u64 = 10_000;
 const SETTLED_MS: u64 = 45_000;
 /// A ping is late after this time.
 const LATE_MS: u64 = 400;
+/// The quorum has missed a controller that has stopped by the time that its links have been silent for this long.
+const MISSED_VOTER_MS: u64 = 5_000;
+/// A link to a controller that has returned is flawless after three seconds. A report of this age is from that time.
+const RECENT_REPORT_MS: u64 = 2_500;
 
 /// A process with a broker and a controller counts as a broker.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +46,35 @@ impl fmt::Display for NodeLabel {
     }
 }
 
+/// What shows that a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Presence {
+    /// A broker or a gateway, which reports its uptime. Controllers do not.
+    Started {
+        ms_ago: u64,
+    },
+    /// A controller that is in the quorum, and has answered a node's pings for some seconds.
+    Answering,
+    /// A controller that is in the quorum, but answers no node's pings.
+    OnlyInQuorum,
+    Unknown,
+}
+
+impl Presence {
+    fn of_voter(facts: &Facts, endpoint: &str, id: Option<i32>) -> Self {
+        let links = links_to(facts, |peer| {
+            peer.endpoint == endpoint || id.is_some() && peer.controller_id == id
+        });
+        if links.iter().any(Option::is_none) {
+            Presence::Answering
+        } else if links.into_iter().all(is_silent) {
+            Presence::OnlyInQuorum
+        } else {
+            Presence::Unknown
+        }
+    }
+}
+
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Node<'a> {
     pub(super) label: NodeLabel,
@@ -53,8 +86,7 @@ pub(super) struct Node<'a> {
     /// The active controller does not hear from it.
     pub(super) is_silent: bool,
     pub(super) has_stepped_aside: bool,
-    /// `None` for controllers, which do not report.
-    started_ms_ago: Option<u64>,
+    presence: Presence,
 }
 
 impl Node<'_> {
@@ -103,12 +135,19 @@ impl<'a> BadLink<'a> {
         let has_recovered = self.problem.round_trip_ms.is_some_and(|ms| ms < LATE_MS);
         let end_ms = if has_recovered { SETTLED_MS } else { STARTED_MS };
         let is_of_start = |ms: u64| ms < end_ms && self.lasted_ms.saturating_add(STARTING_MS) > ms;
-        let is_of_controller = || {
-            let is_down_or_back = self.problem.state() == LinkState::Silent || has_recovered;
-            self.to.is_silent || is_down_or_back && self.lasted_ms < RESTART_MS_MAX
-        };
-        self.from.started_ms_ago.is_some_and(is_of_start)
-            || self.to.started_ms_ago.map_or_else(is_of_controller, is_of_start)
+        let is_broken = self.problem.state() == LinkState::Silent;
+        let is_recent = self.lasted_ms.saturating_sub(self.problem.lasted_ms) < RECENT_REPORT_MS;
+        let is_confirmed = is_broken && is_recent && self.lasted_ms >= MISSED_VOTER_MS;
+        [self.from, self.to].into_iter().any(|node| match node.presence {
+            Presence::Started { ms_ago } => is_of_start(ms_ago),
+            Presence::Answering | Presence::OnlyInQuorum if is_confirmed => false,
+            _ => node.is_silent || (is_broken || has_recovered) && self.lasted_ms < RESTART_MS_MAX,
+        })
+    }
+
+    /// A controller that has returned is in the quorum a moment before the first node reports that it answers.
+    pub(super) fn may_be_outdated(&self) -> bool {
+        self.to.presence == Presence::OnlyInQuorum && self.lasted_ms < RESTART_MS_MAX
     }
 }
 
@@ -133,7 +172,9 @@ impl<'a> Topology<'a> {
                     controller: None,
                     is_silent: !is_reporting(node),
                     has_stepped_aside: status.has_stepped_aside,
-                    started_ms_ago: Some(status.uptime_ms.saturating_add(node.reported_ms_ago)),
+                    presence: Presence::Started {
+                        ms_ago: status.uptime_ms.saturating_add(node.reported_ms_ago),
+                    },
                 };
                 topology.nodes.insert(label, own);
             }
@@ -171,16 +212,23 @@ impl<'a> Topology<'a> {
                 machines.get(host(peer)).copied().unwrap_or(host(peer)),
             );
             let controller = self.controller_ids.get(peer.endpoint.as_str()).copied();
-            let is_silent = matches!(&facts.quorum, QuorumFacts::Active { silent, .. }
-                if controller.map_or(!silent.is_empty(), |id| silent.contains_key(&id)));
-            self.nodes.entry(label.clone()).or_insert(Node {
+            let is_in_quorum = match &facts.quorum {
+                QuorumFacts::Active { silent, .. } => {
+                    Some(controller.map_or(silent.is_empty(), |id| !silent.contains_key(&id)))
+                }
+                QuorumFacts::Unknown | QuorumFacts::NoLeader(_) => None,
+            };
+            self.nodes.entry(label.clone()).or_insert_with(|| Node {
                 label,
                 machine,
                 zone: zones.get(machine).copied().unwrap_or_default(),
                 controller,
-                is_silent,
+                is_silent: is_in_quorum == Some(false),
                 has_stepped_aside: false,
-                started_ms_ago: None,
+                presence: match is_in_quorum {
+                    Some(true) => Presence::of_voter(facts, &peer.endpoint, controller),
+                    _ => Presence::Unknown,
+                },
             });
         }
     }
@@ -227,15 +275,6 @@ impl<'a> Topology<'a> {
     }
 }
 
-fn is_reporting(node: &NodeDescription) -> bool {
-    node.state() == State::Running && node.reported_ms_ago < MISSED_REPORT_MS
-}
-
-/// An old report accuses no node.
-fn reports(facts: &Facts) -> impl Iterator<Item = (&NodeDescription, &NodeStatus)> {
-    facts.statuses().filter(|(node, _)| is_reporting(node))
-}
-
 fn label_of(facts: &Facts, status: &NodeStatus) -> NodeLabel {
     let gateway = || NodeLabel::Gateway(gateway_name(facts, status));
     status.broker_id.map_or_else(gateway, NodeLabel::Broker)
@@ -249,6 +288,6 @@ pub(super) fn label_of_peer(peer: &LinkPeer) -> NodeLabel {
     }
 }
 
-fn host(peer: &LinkPeer) -> &str {
+pub(in crate::rules) fn host(peer: &LinkPeer) -> &str {
     peer.endpoint.rsplit_once(':').map_or("", |(host, _)| host)
 }
