@@ -10,6 +10,7 @@ mod in_flight;
 mod model;
 mod quota_shares;
 mod restore_points;
+mod slow_controller;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +31,7 @@ use gateway_leases::GatewayLeases;
 use in_flight::{Entries, InFlight, Waiting, leaving};
 use quota_shares::QuotaShares;
 use restore_points::{MetadataWork, RestorePointContext, RestorePoints};
+use slow_controller::SlowController;
 
 pub use demotions::DemotionTimes;
 pub use heartbeat::unconfirmed_heartbeat;
@@ -57,6 +59,7 @@ pub struct ControllerCore {
     restore_points: RestorePoints,
     deletions: PendingDeletions,
     demotions: Demotions,
+    slow_controller: SlowController,
     depositions: Depositions,
     /// Brokers whose change is queued or in flight.
     changing: BTreeSet<BrokerId>,
@@ -82,6 +85,7 @@ impl ControllerCore {
             restore_points: RestorePoints::new(config.restore_point_rules),
             deletions: PendingDeletions::new(&Image::empty(), Mono(0)),
             demotions: Demotions::new(config.demotion, &Image::empty(), Mono(0)),
+            slow_controller: SlowController::new(config.demotion, Mono(0)),
             depositions: Depositions::default(),
             deposed: BTreeSet::new(),
             changing: BTreeSet::new(),
@@ -111,6 +115,7 @@ impl ControllerCore {
         self.restore_points.restart(&image, &self.config.settings, now);
         self.deletions = PendingDeletions::new(&image, now);
         self.demotions = Demotions::new(self.config.demotion, &image, now);
+        self.slow_controller = SlowController::new(self.config.demotion, now);
         self.depositions = Depositions::from_snapshot(image.index);
         self.image = image;
         self.update_shutdowns();
@@ -366,7 +371,7 @@ impl ControllerCore {
             next.events.push(CoreEvent::Demotion(demotion));
             self.push(Command::DemoteBroker(demotion), None);
         }
-        if self.demotions.take_handover(&self.image, now) {
+        if self.slow_controller.take_due(&self.image, now) {
             next.events.push(CoreEvent::SlowController);
         }
         if self.next_rebalance.is_some_and(|due| due <= now) {

@@ -1,5 +1,8 @@
 //! Whether replicas may lead, by the state of their brokers and log directories.
 
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+
 use strom_types::{BrokerId, DirectoryIndex};
 
 use crate::image::{BrokerImage, Image, PartitionState};
@@ -96,4 +99,17 @@ pub(crate) fn change_among_brokers(
             may_lead,
         ),
     }
+}
+
+/// The brokers whose high watermarks stand still for a restore point.
+///
+/// A former leader can commit only records that its successor had when it began to lead. So fenced brokers are left out, and
+/// demoted ones that lead nothing, which may not answer in time.
+pub(crate) fn brokers_to_hold(image: &Image) -> Vec<BrokerId> {
+    let leaders =
+        LazyCell::new(|| BTreeSet::from_iter(image.partitions().filter_map(|(_, state)| state.leader)));
+    let held = image
+        .live_brokers()
+        .filter(|broker| !broker.demoted || leaders.contains(&broker.id));
+    held.map(|broker| broker.id).collect()
 }

@@ -85,6 +85,16 @@ impl Grants {
         self.is_short
     }
 
+    /// Whether the controller's grant may end before the next one arrives.
+    pub fn are_late(&self, now: Mono) -> bool {
+        let is_late = |times: LeaseTimes| {
+            self.controller
+                .in_time
+                .is_none_or(|at| now.since(at) > times.grant - times.interval())
+        };
+        self.lease.times.is_some_and(is_late)
+    }
+
     /// Sets the other brokers. With `times`, leases are short.
     pub fn follow(&mut self, own_rack: Option<String>, others: Vec<Grantor>, times: Option<LeaseTimes>) {
         self.lease.times = times.filter(|_| !others.is_empty());

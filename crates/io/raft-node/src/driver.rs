@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Message, MessageType};
-use raft::{RawNode, SnapshotStatus, StateRole};
+use raft::{Progress, RawNode, SnapshotStatus, StateRole};
 use strom_proto::v1::{FeatureRange, RaftEnvelope};
 use strom_types::NodeId;
 
@@ -109,7 +109,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
             id,
             admission,
             proposals: PendingProposals::default(),
-            reads: PendingReads::new(id, &config),
+            reads: PendingReads::new(id, config.incarnation, &config.tuning),
             timeouts: ElectionTimeouts::new(&config),
             config,
             outgoing: Vec::new(),
@@ -289,8 +289,17 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
             .filter(|id| RaftId::from_raft(*id).and_then(RaftId::node) == Some(node))
             .max();
         let target = target.ok_or(TransferError::NotAVoter(node))?;
-        if target != self.id.get() {
-            self.raw.transfer_leader(target);
+        if target == self.id.get() {
+            return Ok(());
+        }
+        self.raw.transfer_leader(target);
+        // Raft would wait until the target has confirmed the entries in flight, and a slow link takes too long for that. The
+        // call for an election arrives after them.
+        let raft = &mut self.raw.raft;
+        let last = raft.raft_log.last_index();
+        let in_flight = |progress: &Progress| progress.matched < last && last < progress.next_idx;
+        if raft.prs().get(target).is_some_and(in_flight) {
+            raft.send_timeout_now(target);
         }
         Ok(())
     }

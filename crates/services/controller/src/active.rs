@@ -21,6 +21,7 @@ use strom_raft_node::{ProposeError, RaftHandle, RaftStatus};
 use strom_tasks::{Clock, Shutdown};
 use strom_types::Mono;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
@@ -71,6 +72,8 @@ pub(crate) struct ActiveController {
     last_request: u64,
     proposed_at: Mono,
     confirmations: FuturesUnordered<Confirmation>,
+    /// They end with this controller.
+    tasks: JoinSet<()>,
     heartbeats: mpsc::UnboundedSender<UnconfirmedReply>,
     broker_streams: BrokerStreams,
     /// When the status of restore points was published last.
@@ -82,10 +85,12 @@ impl ActiveController {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
         let now = parts.clock.mono();
         let (heartbeats, to_confirm) = mpsc::unbounded_channel();
-        let confirmer = confirm_heartbeats(parts.raft.clone(), to_confirm);
+        let mut tasks = JoinSet::new();
+        tasks.spawn(confirm_heartbeats(parts.raft.clone(), to_confirm));
         let active = ActiveController {
             heartbeats,
-            confirmations: FuturesUnordered::from_iter([without_answers(confirmer)]),
+            confirmations: FuturesUnordered::new(),
+            tasks,
             leadership: Leadership::new(parts.core, parts.cluster_id, TURN_MAX + PAUSE_MIN, now),
             raft: parts.raft,
             log: parts.log,
@@ -302,10 +307,12 @@ impl ActiveController {
                 info!(broker = broker.get(), "ending the demotion of a broker");
             }
             CoreEvent::SlowController => {
-                warn!("most brokers reach another controller faster; transferring the leadership");
+                info!(
+                    "the leases of most brokers are renewed too late; another controller takes over, if there is one"
+                );
                 let raft = self.raft.clone();
-                self.confirmations
-                    .push(without_answers(async move { hand_over(&raft).await }));
+                while self.tasks.try_join_next().is_some() {}
+                self.tasks.spawn(async move { hand_over(&raft).await });
             }
             CoreEvent::UncleanElection(partitions) => {
                 let count = u64::try_from(partitions.len()).unwrap_or(u64::MAX);
@@ -320,14 +327,6 @@ impl ActiveController {
             CoreEvent::GatewayGone(id) => info!(gateway = %id, "the gateway is gone"),
         }
     }
-}
-
-/// Lets work run beside the confirmations.
-fn without_answers(work: impl Future<Output = ()> + Send + 'static) -> Confirmation {
-    Box::pin(async move {
-        work.await;
-        (Vec::new(), true)
-    })
 }
 
 async fn concluded(proposal: &mut Option<Proposal>) -> (u64, Result<u64, ProposeError>) {

@@ -1,5 +1,4 @@
-//! Decides from the brokers' reports about their links which brokers are demoted, and when the active controller
-//! should hand over.
+//! Decides from the brokers' reports about their links which brokers are demoted.
 
 #[cfg(test)]
 mod tests;
@@ -47,7 +46,7 @@ struct BrokerLinks {
     epoch: BrokerEpoch,
     counts_from: Mono,
     bad_links: Vec<v1::BadLink>,
-    is_controller_slow: bool,
+    are_grants_late: bool,
     applied: MetadataOffset,
     blamed_since: Option<Mono>,
     is_unreachable: bool,
@@ -64,7 +63,7 @@ impl BrokerLinks {
             epoch,
             counts_from,
             bad_links: Vec::new(),
-            is_controller_slow: false,
+            are_grants_late: false,
             applied: MetadataOffset(0),
             blamed_since: None,
             is_unreachable: false,
@@ -93,7 +92,6 @@ pub(super) struct Demotions {
     /// not wait for. Only fencing replaces it.
     short_leases_from: Option<MetadataOffset>,
     next_check: Mono,
-    next_handover: Mono,
 }
 
 impl Demotions {
@@ -105,7 +103,6 @@ impl Demotions {
             leaderships: OnceCell::new(),
             short_leases_from: (image.feature_level() >= LINKS_LEVEL).then_some(MetadataOffset(0)),
             next_check: now,
-            next_handover: now + times.duration,
         }
     }
 
@@ -113,26 +110,9 @@ impl Demotions {
     pub(super) fn report(&mut self, heartbeat: &v1::BrokerHeartbeatRequest, brokers_max: usize) {
         if let Some(links) = self.brokers.get_mut(&BrokerId(heartbeat.broker_id)) {
             links.bad_links = heartbeat.bad_links.iter().take(brokers_max).copied().collect();
-            links.is_controller_slow = heartbeat.is_controller_slow;
+            links.are_grants_late = heartbeat.are_grants_late;
             links.applied = MetadataOffset(heartbeat.metadata_offset);
         }
-    }
-
-    /// Whether most brokers reach another controller faster than this one. True at most once in the longest duration.
-    pub(super) fn take_handover(&mut self, image: &Image, now: Mono) -> bool {
-        if now < self.next_handover {
-            return false;
-        }
-        let is_slow = |id| {
-            self.brokers
-                .get(&id)
-                .is_some_and(|links| links.is_controller_slow)
-        };
-        let slow = image.live_brokers().filter(|broker| is_slow(broker.id)).count();
-        let is_due = slow * 2 > image.live_brokers().count();
-        let durations = if is_due { DURATIONS_MAX } else { 0 };
-        self.next_handover = now + self.times.confirm + self.times.duration * durations;
-        is_due
     }
 
     /// Returns the demotions that end now, then those that begin.
@@ -146,7 +126,8 @@ impl Demotions {
         if complaints.is_empty() {
             self.leaderships.take();
         }
-        let blamed = blame(image, &complaints, &self.leaderships);
+        let is_far = |id| self.brokers.get(&id).is_some_and(|links| links.are_grants_late);
+        let blamed = blame(image, &complaints, is_far, &self.leaderships);
         let live = image.live_brokers().count();
         // If more are blamed, the fault is in the network, and other leaders would not help.
         let helps = blamed.len() <= limit(image, |broker| blamed.contains(&broker.id));
@@ -268,11 +249,13 @@ fn cause(id: BrokerId, complaints: &[Complaint], live: usize) -> DemotionCause {
     }
 }
 
-/// Chooses brokers until each bad link has one at its end, those with the most bad links first. So a broker that
-/// wrongly complains about all others is blamed itself.
+/// Chooses brokers until each bad link has one at its end. First come those that are far from the controller, because they
+/// could not serve other leaderships. Then come those with the most bad links, so a broker that wrongly complains about all
+/// others is blamed itself.
 fn blame(
     image: &Image,
     complaints: &[Complaint],
+    is_far: impl Fn(BrokerId) -> bool,
     leaderships: &OnceCell<BTreeMap<BrokerId, usize>>,
 ) -> BTreeSet<BrokerId> {
     let count_leaderships = || {
@@ -300,13 +283,14 @@ fn blame(
             // If one rack is half of the cluster, it is more likely the cause than all other racks together.
             let rack_size = broker.and_then(|broker| rack_sizes.get(&broker.rack));
             (
+                is_far(*id),
                 peers.len(),
                 broker.is_some_and(|broker| broker.demoted),
                 accusations.get(id),
                 rack_size,
             )
         };
-        let Some(highest) = bad_links.iter().map(rank).max().filter(|rank| rank.0 > 0) else {
+        let Some(highest) = bad_links.iter().map(rank).max() else {
             return blamed;
         };
         let equals = bad_links.iter().filter(|one| rank(*one) == highest);
@@ -316,9 +300,10 @@ fn blame(
         });
         let Some(worst) = worst else { return blamed };
         bad_links.remove(&worst);
-        for peers in bad_links.values_mut() {
+        bad_links.retain(|_, peers| {
             peers.remove(&worst);
-        }
+            !peers.is_empty()
+        });
         blamed.insert(worst);
     }
 }

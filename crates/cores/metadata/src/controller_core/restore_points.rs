@@ -17,6 +17,7 @@ use super::model::{BrokerCommand, RestorePointStatus};
 use crate::commands::ControllerSettings;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
 use crate::image::Image;
+use crate::liveness::brokers_to_hold;
 use crate::topic_settings::ClusterConfigs;
 
 /// Brokers have this time to connect to a new active controller.
@@ -253,7 +254,7 @@ impl RestorePoints {
             self.due = None;
             return;
         }
-        self.brokers = at.image.live_brokers().map(|broker| broker.id).collect();
+        self.brokers = brokers_to_hold(at.image);
         if let Some(obstacle) = self.obstacle_in(at.image) {
             return self.fail(at.now, obstacle);
         }
@@ -288,7 +289,6 @@ impl RestorePoints {
         if image.is_being_restored() {
             return Some("the cluster does not have all records of its own backup yet".to_owned());
         }
-        // A fenced broker can commit only records that its successor had when it began to lead.
         let is_away = |id: &&BrokerId| {
             let epoch = image.broker(**id).map(|broker| broker.epoch);
             self.connected.get(*id).copied() != epoch

@@ -42,6 +42,7 @@ fn requests_wait_for_a_while_after_the_last_grant() {
     let states = [500, 501, 2_500, 2_501].map(|now| state(&grants, now, &[1, 2]));
     assert_eq!(states, [Valid, Pending, Pending, Expired]);
     assert!(!grants.lease().needs_brokers(ms(249)) && grants.lease().needs_brokers(ms(250)));
+    assert!(!grants.are_late(ms(400)) && grants.are_late(ms(401)));
 }
 
 #[test]

@@ -163,6 +163,19 @@ fn a_fenced_replica_is_a_successor_only_while_it_is_eligible() {
 }
 
 #[test]
+fn a_demoted_leader_needs_no_grant_of_a_replica_that_is_catching_up() {
+    let mut bench = leader(Rules::default());
+    bench.apply(|state| state.isr = vec![ME]);
+    bench.pass_with_grants(Duration::ZERO, SESSION, &[]);
+    assert!(!bench.may_read());
+    bench.step(Event::BrokerChanged(BrokerState {
+        demoted: true,
+        ..registration(ME)
+    }));
+    assert!(bench.may_read());
+}
+
+#[test]
 fn a_deposed_leader_acknowledges_only_what_its_followers_have() {
     let mut bench = leader(Rules::default());
     bench.step(Event::Deposed {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use raft::{RawNode, ReadState, Storage};
 
-use crate::driver::DriverConfig;
+use crate::config::Tuning;
 use crate::driver::outbox::Outbox;
 use crate::error::ReadError;
 use crate::identity::RaftId;
@@ -18,12 +18,8 @@ pub struct ReadId(pub u64);
 struct PendingRead {
     id: ReadId,
     deadline: u64,
-}
-
-#[derive(Debug)]
-struct ReadRequest {
-    sent_at: u64,
-    reads: Vec<PendingRead>,
+    /// The answer to this request, or to any later one, confirms the read. So a slow quorum confirms it despite retries.
+    first_request: u64,
 }
 
 /// Reads that arrive together share one request. Its context is unique across members and restarts.
@@ -36,31 +32,32 @@ pub(super) struct PendingReads {
     pending_max: usize,
     next_id: u64,
     next_request: u64,
+    sent_at: u64,
     pending: usize,
-    queued: Vec<PendingRead>,
-    /// Whether reads were queued, or time has passed, since the last request to raft.
+    /// In the order of their arrival.
+    unconfirmed: VecDeque<PendingRead>,
+    /// Whether a request is due, and raft has not dropped one since the last read or tick.
     has_unsent: bool,
-    requests: BTreeMap<u64, ReadRequest>,
     /// Confirmed reads, which wait until their index is applied.
-    confirmed: BTreeMap<u64, Vec<PendingRead>>,
+    confirmed: BTreeMap<u64, Vec<ReadId>>,
     expired: VecDeque<ReadId>,
     now: u64,
 }
 
 impl PendingReads {
-    pub(super) fn new(member: RaftId, config: &DriverConfig) -> Self {
+    pub(super) fn new(member: RaftId, incarnation: u64, tuning: &Tuning) -> Self {
         PendingReads {
             member,
-            incarnation: config.incarnation,
-            retry_ticks: config.tuning.read_retry_ticks,
-            ticks_max: config.tuning.read_ticks_max,
-            pending_max: config.tuning.reads_pending_max,
+            incarnation,
+            retry_ticks: tuning.read_retry_ticks,
+            ticks_max: tuning.read_ticks_max,
+            pending_max: tuning.reads_pending_max,
             next_id: 0,
             next_request: 0,
+            sent_at: 0,
             pending: 0,
-            queued: Vec::new(),
+            unconfirmed: VecDeque::new(),
             has_unsent: false,
-            requests: BTreeMap::new(),
             confirmed: BTreeMap::new(),
             expired: VecDeque::new(),
             now: 0,
@@ -75,32 +72,26 @@ impl PendingReads {
         self.next_id += 1;
         self.pending += 1;
         self.has_unsent = true;
-        self.queued.push(PendingRead {
+        self.unconfirmed.push_back(PendingRead {
             id,
             deadline: now + self.ticks_max,
+            first_request: self.next_request,
         });
         Ok(id)
     }
 
     pub(super) fn tick(&mut self, now: u64) {
         self.now = now;
-        let late: Vec<u64> = self
-            .requests
-            .iter()
-            .filter(|(_, request)| request.sent_at + self.retry_ticks <= now)
-            .map(|(number, _)| *number)
-            .collect();
-        for number in late {
-            if let Some(request) = self.requests.remove(&number) {
-                self.queued.extend(request.reads);
-            }
-        }
-        let (alive, dead): (Vec<PendingRead>, Vec<PendingRead>) = std::mem::take(&mut self.queued)
-            .into_iter()
-            .partition(|read| read.deadline > now);
-        self.queued = alive;
-        self.has_unsent = !self.queued.is_empty();
-        self.expired.extend(dead.into_iter().map(|read| read.id));
+        let dead = self.unconfirmed.partition_point(|read| read.deadline <= now);
+        self.expired
+            .extend(self.unconfirmed.drain(..dead).map(|read| read.id));
+        self.has_unsent = self.is_request_due();
+    }
+
+    fn is_request_due(&self) -> bool {
+        let is_late = self.sent_at + self.retry_ticks <= self.now;
+        let last = self.unconfirmed.back();
+        last.is_some_and(|read| is_late || read.first_request == self.next_request)
     }
 
     /// Whether a turn is needed even if raft-rs has nothing to do.
@@ -113,36 +104,26 @@ impl PendingReads {
                 .is_some_and(|(index, _)| *index <= applied)
     }
 
-    /// Passes the queued reads to raft. They stay queued if raft drops the request, which happens on a leader that has
-    /// not committed in its term yet and on a follower without a leader.
+    /// Sends a request if one is due. It stays due if raft drops it, which happens on a leader that has not committed in
+    /// its term yet and on a follower without a leader.
     pub(super) fn issue<T: Storage>(&mut self, raw: &mut RawNode<T>) {
         self.has_unsent = false;
-        if self.queued.is_empty() || raw.raft.leader_id == raft::INVALID_ID {
+        if !self.is_request_due() || raw.raft.leader_id == raft::INVALID_ID {
             return;
         }
-        let number = self.next_request;
-        let before = (
-            raw.raft.pending_read_count(),
-            raw.raft.ready_read_count(),
-            raw.raft.msgs.len(),
-        );
-        raw.read_index(self.context(number));
-        let after = (
-            raw.raft.pending_read_count(),
-            raw.raft.ready_read_count(),
-            raw.raft.msgs.len(),
-        );
-        if before == after {
-            return;
+        let state = |raw: &RawNode<T>| {
+            let raft = &raw.raft;
+            (
+                raft.pending_read_count(),
+                raft.ready_read_count(),
+                raft.msgs.len(),
+            )
+        };
+        let before = state(raw);
+        raw.read_index(self.context(self.next_request));
+        if state(raw) != before {
+            (self.next_request, self.sent_at) = (self.next_request + 1, self.now);
         }
-        self.next_request += 1;
-        self.requests.insert(
-            number,
-            ReadRequest {
-                sent_at: self.now,
-                reads: std::mem::take(&mut self.queued),
-            },
-        );
     }
 
     fn context(&self, number: u64) -> Vec<u8> {
@@ -154,18 +135,16 @@ impl PendingReads {
 
     pub(super) fn confirm(&mut self, states: Vec<ReadState>) {
         for state in states {
-            let Some((prefix, number)) = state.request_ctx.split_last_chunk::<8>() else {
+            let Some((_, number)) = state.request_ctx.split_last_chunk::<8>() else {
                 continue;
             };
             let number = u64::from_be_bytes(*number);
-            if *prefix != *self.context(number).split_at(16).0 {
-                continue;
-            }
-            if let Some(request) = self.requests.remove(&number) {
-                self.confirmed
-                    .entry(state.index)
-                    .or_default()
-                    .extend(request.reads);
+            let count = self
+                .unconfirmed
+                .partition_point(|read| read.first_request <= number);
+            if count > 0 && number < self.next_request && state.request_ctx == self.context(number) {
+                let reads = self.unconfirmed.drain(..count).map(|read| read.id);
+                self.confirmed.entry(state.index).or_default().extend(reads);
             }
         }
     }
@@ -176,9 +155,9 @@ impl PendingReads {
             && *first.key() <= applied
         {
             let (index, reads) = first.remove_entry();
-            for read in reads {
+            for id in reads {
                 self.pending -= 1;
-                out.read_ready(read.id, Ok(index));
+                out.read_ready(id, Ok(index));
             }
         }
         for id in std::mem::take(&mut self.expired) {
@@ -188,15 +167,35 @@ impl PendingReads {
     }
 
     pub(super) fn abandon(&mut self, out: &mut impl Outbox) {
-        let in_flight = std::mem::take(&mut self.requests)
-            .into_values()
-            .flat_map(|request| request.reads);
+        let unconfirmed = self.unconfirmed.drain(..).map(|read| read.id);
         let confirmed = std::mem::take(&mut self.confirmed).into_values().flatten();
-        let queued = std::mem::take(&mut self.queued);
-        let waiting = in_flight.chain(confirmed).chain(queued).map(|read| read.id);
-        for id in waiting.chain(std::mem::take(&mut self.expired)) {
+        for id in confirmed.chain(unconfirmed).chain(self.expired.drain(..)) {
             out.read_ready(id, Err(ReadError::ShuttingDown));
         }
         self.pending = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_answer_confirms_the_reads_that_began_before_its_request() {
+        let tuning = Tuning::default();
+        let mut reads = PendingReads::new(RaftId::from_raft(1).unwrap(), 7, &tuning);
+        let early = reads.enqueue(0).unwrap();
+        reads.next_request += 1;
+        assert!(!reads.is_request_due());
+        reads.tick(tuning.read_retry_ticks);
+        assert!(reads.is_request_due());
+        reads.enqueue(tuning.read_retry_ticks).unwrap();
+        reads.next_request += 1;
+        let request_ctx = reads.context(0);
+        reads.confirm(vec![ReadState {
+            index: 5,
+            request_ctx,
+        }]);
+        assert_eq!(reads.confirmed, BTreeMap::from([(5, vec![early])]));
     }
 }

@@ -354,6 +354,25 @@ fn proposals_decided_in_an_earlier_term_are_refused() {
 }
 
 #[test]
+fn a_transfer_does_not_wait_for_the_confirmation_of_the_last_entry() {
+    let mut world = calm(3);
+    propose_many(&mut world, 5);
+    world.converge();
+    let old = world.leader().unwrap();
+    let next = (old + 1) % 3;
+    world.propose(old);
+    world.act(old, |node| {
+        node.transfer_leadership(NodeId(i32::try_from(next).unwrap()))
+            .unwrap();
+        Ok(())
+    });
+    world.isolate(Some(old));
+    world.until(8, "the transfer, before any election timeout", |world| {
+        world.leader() == Some(next)
+    });
+}
+
+#[test]
 fn the_proposed_successor_is_a_voter_that_responds() {
     for dead in [1, 2] {
         let mut world = calm(3);

@@ -227,10 +227,11 @@ impl Heartbeat {
 
     fn heartbeat(&self, controller: &str) -> v1::BrokerHeartbeatRequest {
         let links = self.controller.links().report().borrow().clone();
+        let now = self.broker.clock().mono();
         v1::BrokerHeartbeatRequest {
             broker_id: self.broker.id().get(),
             broker_epoch: self.broker.epoch().get(),
-            sent_at: self.broker.clock().mono().0,
+            sent_at: now.0,
             metadata_offset: self.applied.borrow().get(),
             want_fence: false,
             want_shutdown: *self.want_shutdown.borrow(),
@@ -241,6 +242,11 @@ impl Heartbeat {
             directories: self.directories(),
             cluster_id: self.cluster_id.clone(),
             is_controller_slow: links.slow_controllers.iter().any(|slow| slow == controller),
+            are_grants_late: self
+                .broker
+                .context()
+                .lease()
+                .read(|exchange| exchange.grants.are_late(now)),
             bad_links: links.bad_brokers,
         }
     }

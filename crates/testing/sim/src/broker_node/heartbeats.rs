@@ -80,6 +80,7 @@ impl BrokerProcess {
             features: Some(strom_metadata::SUPPORTED_FEATURES.to_proto()),
             cluster_id: self.image.cluster_id().to_owned(),
             bad_links: self.bad_links(ctx),
+            are_grants_late: self.exchange.grants.are_late(now),
             is_controller_slow: self.links.report.slow_controllers.contains(&to.endpoint()),
         };
         let call = ctx.number();

@@ -4,6 +4,7 @@ use strom_types::TopicId;
 
 use super::*;
 use crate::commands::{BrokerChange, Command, Reply};
+use crate::liveness::brokers_to_hold;
 use crate::testing::{TestBroker, World};
 
 const MIN_ISR: &[(&str, &str)] = &[("min.insync.replicas", "2")];
@@ -15,6 +16,8 @@ struct Cluster {
     orders: TopicId,
     /// What the brokers report as applied.
     applied: MetadataOffset,
+    /// The brokers whose grants are late.
+    far: Vec<i32>,
 }
 
 impl Cluster {
@@ -31,6 +34,7 @@ impl Cluster {
             world,
             orders,
             applied: MetadataOffset(0),
+            far: Vec::new(),
         }
     }
 
@@ -47,6 +51,7 @@ impl Cluster {
                 broker_id: broker.id.get(),
                 bad_links: own.map(bad_link).collect(),
                 metadata_offset: self.applied.get(),
+                are_grants_late: self.far.contains(&broker.id.get()),
                 ..Default::default()
             };
             self.demotions.report(&heartbeat, usize::MAX);
@@ -219,23 +224,20 @@ fn reports_about_an_outage_that_is_over_demote_nobody() {
 }
 
 #[test]
-fn a_controller_that_is_slow_for_most_brokers_hands_over_once_a_minute() {
+fn the_side_that_is_far_from_the_controller_is_demoted() {
+    for far in [1, 2] {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.set_fenced(3, true);
+        cluster.far = vec![far];
+        assert_eq!(cluster.run(2, &[(1, 2), (2, 1)]), [far]);
+    }
     let mut cluster = Cluster::new(&[1, 2, 3]);
-    let mut handovers = |broker_id, seconds: std::ops::Range<u64>| {
-        let heartbeat = v1::BrokerHeartbeatRequest {
-            broker_id,
-            is_controller_slow: true,
-            ..Default::default()
-        };
-        cluster.demotions.report(&heartbeat, usize::MAX);
-        let is_due = |second: &u64| {
-            let now = Mono(0) + Duration::from_secs(*second);
-            cluster.demotions.take_handover(&cluster.world.image, now)
-        };
-        seconds.filter(is_due).collect::<Vec<_>>()
-    };
-    assert!(handovers(1, 0..100).is_empty());
-    assert_eq!(handovers(2, 100..200), [100, 161]);
+    cluster.far = vec![1, 2];
+    assert!(
+        cluster.run(2, &[(1, 3), (3, 1), (2, 3), (3, 2)]).is_empty(),
+        "only 3 has a lease"
+    );
+    assert!(cluster.run(2, &[]).is_empty(), "their links work");
 }
 
 #[test]
@@ -246,4 +248,13 @@ fn a_broker_is_demoted_only_once_it_knows_that_leases_are_short() {
     assert!(cluster.run(9, CLOSED_PORT_OF_1).is_empty());
     cluster.applied = cluster.world.image.index;
     assert_eq!(cluster.run(1, CLOSED_PORT_OF_1), [1]);
+}
+
+#[test]
+fn a_restore_point_waits_for_a_demoted_broker_only_if_it_leads() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.run(2, CLOSED_PORT_OF_1);
+    assert_eq!(brokers_to_hold(&cluster.world.image), [2, 3].map(BrokerId));
+    cluster.world.create("alone", &[&[1]], &[]);
+    assert_eq!(brokers_to_hold(&cluster.world.image), [1, 2, 3].map(BrokerId));
 }

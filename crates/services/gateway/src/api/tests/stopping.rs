@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bytes::Buf;
+use strom_kafka_codec::messages::MetadataRequest;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::cluster::Cluster;
 use super::fetch::from;
@@ -49,4 +50,17 @@ async fn a_gateway_that_stops_does_not_wait_for_long_polls() {
     held_up.await.expect("the broker has the query");
     shutdown.trigger("the test stops it");
     assert_eq!(consumer.frame().await, None);
+}
+
+#[tokio::test]
+async fn a_connection_is_not_closed_right_after_a_metadata_reply() {
+    let cluster = cluster().await;
+    let (port, shutdown) = listen(&cluster).await;
+    let mut client = Client::at(port).await;
+    let began = Instant::now();
+    client.send(1, 12, &MetadataRequest::default()).await;
+    assert!(client.frame().await.is_some());
+    shutdown.trigger("the test stops it");
+    assert_eq!(client.frame().await, None);
+    assert!(began.elapsed() >= Duration::from_millis(300));
 }

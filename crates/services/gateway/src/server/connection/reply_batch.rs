@@ -1,5 +1,6 @@
 //! The requests whose replies are being written.
 
+use strom_kafka_codec::ApiKey;
 use strom_types::Mono;
 
 use super::in_flight::InFlightRequest;
@@ -16,6 +17,8 @@ pub(super) struct ReplyBatch {
     /// requests hold their memory permits.
     requests: Vec<(InFlightRequest, Mono, usize)>,
     timers: Vec<RequestTimer>,
+    /// When the last reply to a Metadata request was written.
+    pub(super) metadata_sent: Option<Mono>,
 }
 
 impl ReplyBatch {
@@ -35,6 +38,9 @@ impl ReplyBatch {
         }
         let sent = gateway.clock().mono();
         for (mut request, next, reply_bytes) in self.requests.drain(..) {
+            if request.key == ApiKey::Metadata {
+                self.metadata_sent = Some(sent);
+            }
             let completed = CompletedRequest {
                 api: request.key,
                 version: request.version,
