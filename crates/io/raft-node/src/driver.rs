@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Message, MessageType};
-use raft::{Progress, RawNode, SnapshotStatus, StateRole};
+use raft::{RawNode, SnapshotStatus, StateRole};
 use strom_proto::v1::{FeatureRange, RaftEnvelope};
 use strom_types::NodeId;
 
@@ -289,19 +289,21 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
             .filter(|id| RaftId::from_raft(*id).and_then(RaftId::node) == Some(node))
             .max();
         let target = target.ok_or(TransferError::NotAVoter(node))?;
-        if target == self.id.get() {
-            return Ok(());
-        }
-        self.raw.transfer_leader(target);
-        // Raft would wait until the target has confirmed the entries in flight, and a slow link takes too long for that. The
-        // call for an election arrives after them.
-        let raft = &mut self.raw.raft;
-        let last = raft.raft_log.last_index();
-        let in_flight = |progress: &Progress| progress.matched < last && last < progress.next_idx;
-        if raft.prs().get(target).is_some_and(in_flight) {
-            raft.send_timeout_now(target);
+        if target != self.id.get() {
+            self.raw.transfer_leader(target);
         }
         Ok(())
+    }
+
+    /// Ends the leadership, if another voter responds. This takes longer than a transfer, but needs no answer in time, and the
+    /// election goes to a voter with fast links to a majority.
+    pub fn step_down(&mut self) {
+        if self.successor().is_some() {
+            let term = self.raw.raft.term;
+            self.raw.raft.become_follower(term, raft::INVALID_ID);
+            self.timeouts.use_longest((term, StateRole::Follower));
+            self.set_election_timeout();
+        }
     }
 
     pub fn machine(&self) -> &S {

@@ -85,6 +85,11 @@ impl RaftHandle {
         outcome.await.unwrap_or(Err(TransferError::ShuttingDown))
     }
 
+    /// See [`crate::Driver::step_down`]. The status shows the result.
+    pub fn step_down(&self) {
+        let _ = self.inbox.push_request(Request::StepDown);
+    }
+
     /// Proposes a membership change. [`RaftHandle::describe`] shows when it is done.
     pub async fn change_members(&self, change: MemberChange) -> Result<(), MemberChangeError> {
         let (reply, outcome) = oneshot::channel();

@@ -34,6 +34,7 @@ pub(crate) enum Request {
     Describe(oneshot::Sender<QuorumDescription>),
     Transfer(NodeId, oneshot::Sender<Result<(), TransferError>>),
     ChangeMembers(MemberChange, oneshot::Sender<Result<(), MemberChangeError>>),
+    StepDown,
     Join(u32),
 }
 
@@ -47,7 +48,7 @@ impl Request {
             Request::Describe(reply) => drop(reply),
             Request::Transfer(_, reply) => drop(reply),
             Request::ChangeMembers(_, reply) => drop(reply),
-            Request::Join(_) => {}
+            Request::StepDown | Request::Join(_) => {}
         }
     }
 }

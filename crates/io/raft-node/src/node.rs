@@ -230,6 +230,7 @@ impl<S: StateMachine> RaftNode<S> {
             Request::Describe(reply) => drop(reply.send(self.driver.describe())),
             Request::Transfer(node, reply) => drop(reply.send(self.driver.transfer_leadership(node))),
             Request::ChangeMembers(change, reply) => drop(reply.send(self.driver.change_members(&change))),
+            Request::StepDown => self.driver.step_down(),
             // Handled in `run_turns`.
             Request::Join(_) => {}
         }

@@ -43,7 +43,10 @@ use tracing::{error, info, warn};
 
 use crate::error::BrokerError;
 use crate::grpc::{Control, Groups, Mirrors, Transactions};
-use crate::lifecycle::{AlterPartitions, BrokerPings, BrokerStatus, Handovers, Heartbeat, ask_for_grants};
+use crate::lifecycle::{
+    AlterPartitions, BrokerPings, BrokerStatus, Handovers, Heartbeat, ask_for_grants,
+    end_fetches_without_contact,
+};
 use crate::tasks::{
     Cleaner, GroupSampler, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records,
     report_health, report_load, report_status, run_coordinators, scrub, sort_partition_events, tick,
@@ -262,6 +265,9 @@ fn spawn_timers(control: &Handle, tasks: &TaskGroup, broker: &Broker) {
     let _entered = control.enter();
     spawn(tasks, "ticks", |stop| tick(broker.clone(), stop));
     spawn(tasks, "grants", |stop| ask_for_grants(broker.clone(), stop));
+    spawn(tasks, "loss of contact", |stop| {
+        end_fetches_without_contact(broker.clone(), stop)
+    });
 }
 
 /// Spawns a loop that ends only with the broker.

@@ -8,7 +8,7 @@ mod heartbeat;
 mod registration;
 
 pub(crate) use alter_partition::AlterPartitions;
-pub(crate) use grants::{BrokerPings, ask_for_grants};
+pub(crate) use grants::{BrokerPings, ask_for_grants, end_fetches_without_contact};
 pub(crate) use handover::Handovers;
 pub(crate) use heartbeat::{BrokerStatus, Heartbeat};
 pub(crate) use registration::register;

@@ -25,7 +25,6 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
-use crate::handover::hand_over;
 use crate::leadership::{Leadership, unconfirmed};
 use crate::metrics::Metrics;
 use crate::state_machine::MetadataLog;
@@ -72,8 +71,8 @@ pub(crate) struct ActiveController {
     last_request: u64,
     proposed_at: Mono,
     confirmations: FuturesUnordered<Confirmation>,
-    /// They end with this controller.
-    tasks: JoinSet<()>,
+    /// Confirms the replies to heartbeats, until it is dropped.
+    _confirmer: JoinSet<()>,
     heartbeats: mpsc::UnboundedSender<UnconfirmedReply>,
     broker_streams: BrokerStreams,
     /// When the status of restore points was published last.
@@ -85,12 +84,12 @@ impl ActiveController {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
         let now = parts.clock.mono();
         let (heartbeats, to_confirm) = mpsc::unbounded_channel();
-        let mut tasks = JoinSet::new();
-        tasks.spawn(confirm_heartbeats(parts.raft.clone(), to_confirm));
+        let mut confirmer = JoinSet::new();
+        confirmer.spawn(confirm_heartbeats(parts.raft.clone(), to_confirm));
         let active = ActiveController {
             heartbeats,
             confirmations: FuturesUnordered::new(),
-            tasks,
+            _confirmer: confirmer,
             leadership: Leadership::new(parts.core, parts.cluster_id, TURN_MAX + PAUSE_MIN, now),
             raft: parts.raft,
             log: parts.log,
@@ -308,11 +307,9 @@ impl ActiveController {
             }
             CoreEvent::SlowController => {
                 info!(
-                    "the leases of most brokers are renewed too late; another controller takes over, if there is one"
+                    "the leases of all brokers are renewed too late; another controller takes over, if there is one"
                 );
-                let raft = self.raft.clone();
-                while self.tasks.try_join_next().is_some() {}
-                self.tasks.spawn(async move { hand_over(&raft).await });
+                self.raft.step_down();
             }
             CoreEvent::UncleanElection(partitions) => {
                 let count = u64::try_from(partitions.len()).unwrap_or(u64::MAX);

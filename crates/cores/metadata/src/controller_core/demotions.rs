@@ -46,7 +46,8 @@ struct BrokerLinks {
     epoch: BrokerEpoch,
     counts_from: Mono,
     bad_links: Vec<v1::BadLink>,
-    are_grants_late: bool,
+    /// Since when the controller's grants reach it too late.
+    far_since: Option<Mono>,
     applied: MetadataOffset,
     blamed_since: Option<Mono>,
     is_unreachable: bool,
@@ -63,7 +64,7 @@ impl BrokerLinks {
             epoch,
             counts_from,
             bad_links: Vec::new(),
-            are_grants_late: false,
+            far_since: None,
             applied: MetadataOffset(0),
             blamed_since: None,
             is_unreachable: false,
@@ -89,7 +90,7 @@ pub(super) struct Demotions {
     /// Counting them takes long, so it is done at most once in each fault.
     leaderships: OnceCell<BTreeMap<BrokerId, usize>>,
     /// A broker that has not applied this entry may still have the long lease of feature level 9, which its successor would
-    /// not wait for. Only fencing replaces it.
+    /// not wait for. Only fencing replaces it. The entry is known if the level was raised in this term.
     short_leases_from: Option<MetadataOffset>,
     next_check: Mono,
 }
@@ -107,10 +108,10 @@ impl Demotions {
     }
 
     /// Records a heartbeat of a registered broker.
-    pub(super) fn report(&mut self, heartbeat: &v1::BrokerHeartbeatRequest, brokers_max: usize) {
+    pub(super) fn report(&mut self, heartbeat: &v1::BrokerHeartbeatRequest, brokers_max: usize, now: Mono) {
         if let Some(links) = self.brokers.get_mut(&BrokerId(heartbeat.broker_id)) {
             links.bad_links = heartbeat.bad_links.iter().take(brokers_max).copied().collect();
-            links.are_grants_late = heartbeat.are_grants_late;
+            links.far_since = heartbeat.are_grants_late.then(|| links.far_since.unwrap_or(now));
             links.applied = MetadataOffset(heartbeat.metadata_offset);
         }
     }
@@ -126,11 +127,8 @@ impl Demotions {
         if complaints.is_empty() {
             self.leaderships.take();
         }
-        let is_far = |id| self.brokers.get(&id).is_some_and(|links| links.are_grants_late);
-        let blamed = blame(image, &complaints, is_far, &self.leaderships);
+        let (blamed, helps) = self.blamed(image, &complaints, now);
         let live = image.live_brokers().count();
-        // If more are blamed, the fault is in the network, and other leaders would not help.
-        let helps = blamed.len() <= limit(image, |broker| blamed.contains(&broker.id));
         let limit = limit(image, |broker| broker.demoted).max(if helps { blamed.len() } else { 0 });
         let (mut begun, mut kept, mut over) = (Vec::new(), Vec::new(), Vec::new());
         for broker in image.live_brokers() {
@@ -167,6 +165,23 @@ impl Demotions {
         over.chain(begun)
             .map(|(broker, cause)| self.decided(broker, cause, now))
             .collect()
+    }
+
+    /// Also returns whether it helps to demote them. If too many are blamed, the fault is in the network.
+    fn blamed(&self, image: &Image, complaints: &[Complaint], now: Mono) -> (BTreeSet<BrokerId>, bool) {
+        // This is decided before a new leader has confirmed a demotion.
+        let is_far = |id| {
+            let since = self.brokers.get(&id).and_then(|links| links.far_since);
+            since.is_some_and(|since| now.since(since) >= self.times.confirm / 2)
+        };
+        let helps = |blamed: &BTreeSet<_>| blamed.len() <= limit(image, |broker| blamed.contains(&broker.id));
+        let mut blamed = blame(image, complaints, is_far, &self.leaderships);
+        if !helps(&blamed) {
+            // The brokers that remain can renew each other's leases.
+            blamed = blame(image, complaints, |_| false, &self.leaderships);
+        }
+        let helps = helps(&blamed);
+        (blamed, helps)
     }
 
     fn follow(&mut self, image: &Image, now: Mono) {

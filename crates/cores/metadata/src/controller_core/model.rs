@@ -30,7 +30,7 @@ pub enum CoreEvent {
     BrokerStopped(BrokerId),
     /// A broker's demotion begins or ends.
     Demotion(Demotion),
-    /// Most brokers reach another controller faster. This one should transfer the leadership of the quorum.
+    /// No broker gets its grants in time. This controller should step down.
     SlowController,
     /// The new leaders of these partitions may lack committed records.
     UncleanElection(Vec<TopicIdPartition>),

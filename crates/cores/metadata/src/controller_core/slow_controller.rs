@@ -1,4 +1,4 @@
-//! Decides from the brokers' heartbeats when the active controller is too slow to renew their leases, and hands over.
+//! Decides from the brokers' heartbeats when the active controller is too slow to renew their leases, and steps down.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use strom_types::{BrokerId, Mono};
 use super::demotions::DemotionTimes;
 use crate::image::Image;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Report {
     are_grants_late: bool,
     has_faster_controller: bool,
@@ -16,25 +16,24 @@ struct Report {
 
 pub(super) struct SlowController {
     times: DemotionTimes,
+    began: Mono,
     reports: BTreeMap<BrokerId, Report>,
-    /// Most brokers have got their grants in time in this term. Otherwise, the other controllers may be just as slow, and
-    /// only their pings are a reason to hand over.
+    /// This leader has been fast enough before. Otherwise, the other controllers may be just as slow, and only faster pings
+    /// to one of them are a reason to step down.
     was_fast: bool,
     slow_since: Option<Mono>,
     next_check: Mono,
-    earliest: Mono,
 }
 
 impl SlowController {
-    /// A new leader keeps its role for a while, so that it can fence and demote brokers.
     pub(super) fn new(times: DemotionTimes, now: Mono) -> Self {
         SlowController {
             times,
+            began: now,
             reports: BTreeMap::new(),
             was_fast: false,
             slow_since: None,
             next_check: now,
-            earliest: now + times.duration,
         }
     }
 
@@ -47,26 +46,29 @@ impl SlowController {
         self.reports.insert(BrokerId(heartbeat.broker_id), report);
     }
 
-    /// Whether to transfer the leadership now. If that fails, this is soon true again.
+    /// Whether to step down now. A single broker whose grants are in time shows that this controller and its quorum are fast.
     pub(super) fn take_due(&mut self, image: &Image, now: Mono) -> bool {
         if now < self.next_check {
             return false;
         }
         self.next_check = now + self.times.confirm / 10;
-        self.reports
-            .retain(|id, _| image.broker(*id).is_some_and(|broker| !broker.fenced));
-        let count = |is: fn(&Report) -> bool| self.reports.values().filter(|report| is(report)).count();
-        let is_most = |count: usize| count * 2 > image.live_brokers().count();
-        let is_slow = is_most(count(|report| report.are_grants_late));
-        let helps = self.was_fast || count(|report| report.has_faster_controller) > 0;
-        self.was_fast |= is_most(count(|report| !report.are_grants_late));
+        let brokers = image.live_brokers().filter(|broker| !broker.demoted);
+        let reports: Vec<_> = brokers
+            .map(|broker| self.reports.get(&broker.id).copied().unwrap_or_default())
+            .collect();
+        let is_slow = !reports.is_empty() && reports.iter().all(|report| report.are_grants_late);
+        let age = now.since(self.began);
+        self.was_fast |= !is_slow && age >= self.times.settle;
         self.slow_since = is_slow.then(|| self.slow_since.unwrap_or(now));
-        let is_confirmed = self
-            .slow_since
-            .is_some_and(|since| now.since(since) >= self.times.confirm);
-        let is_due = is_confirmed && helps && now >= self.earliest;
+        // A new leader keeps its role for a while, so that it can fence and demote brokers.
+        let helps = self.was_fast
+            || (age >= self.times.duration && reports.iter().any(|report| report.has_faster_controller));
+        let is_due = helps
+            && self
+                .slow_since
+                .is_some_and(|since| now.since(since) >= self.times.confirm);
         if is_due {
-            (self.was_fast, self.earliest) = (false, now + self.times.confirm * 2);
+            (self.began, self.was_fast) = (now, false);
         }
         is_due
     }
@@ -80,10 +82,12 @@ mod tests {
     use super::*;
     use crate::testing::World;
 
-    /// Returns the seconds in which the controller of brokers 1 to 4 hands over.
+    const ALL: &[i32] = &[1, 2, 3];
+
+    /// Returns the seconds in which the controller steps down.
     fn run(controller: &mut SlowController, seconds: Range<u64>, late: &[i32], faster: &[i32]) -> Vec<u64> {
-        let image = World::with_active(&[1, 2, 3, 4]).image;
-        for broker_id in 1..=4 {
+        let image = World::with_active(ALL).image;
+        for &broker_id in ALL {
             controller.report(&v1::BrokerHeartbeatRequest {
                 broker_id,
                 are_grants_late: late.contains(&broker_id),
@@ -96,26 +100,21 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_becomes_slow_hands_over_although_half_of_the_brokers_are_beside_it() {
+    fn a_controller_steps_down_when_it_has_become_slow_for_all_brokers() {
         let mut controller = SlowController::new(DemotionTimes::default(), Mono(0));
         assert!(run(&mut controller, 0..20, &[], &[]).is_empty());
         assert!(
             run(&mut controller, 20..40, &[1, 2], &[1, 2]).is_empty(),
             "they are far"
         );
-        assert_eq!(run(&mut controller, 40..60, &[1, 2, 3, 4], &[]), [41]);
-        assert_eq!(
-            run(&mut controller, 60..65, &[1, 2, 3, 4], &[3, 4]),
-            [60, 62, 64],
-            "it tries again"
-        );
+        assert_eq!(run(&mut controller, 40..60, ALL, &[]), [41]);
     }
 
     #[test]
     fn controllers_that_are_all_slow_do_not_take_turns() {
         let mut controller = SlowController::new(DemotionTimes::default(), Mono(0));
-        assert!(run(&mut controller, 0..100, &[1, 2, 3, 4], &[]).is_empty());
+        assert!(run(&mut controller, 0..100, ALL, &[]).is_empty());
         let mut controller = SlowController::new(DemotionTimes::default(), Mono(0));
-        assert_eq!(run(&mut controller, 0..11, &[1, 2, 3, 4], &[1]), [10]);
+        assert_eq!(run(&mut controller, 0..25, ALL, &[1]), [10, 20]);
     }
 }

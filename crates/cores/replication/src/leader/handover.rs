@@ -16,8 +16,8 @@ impl Leader {
     }
 
     /// Rule L1: the replicas that the controller could elect without this leader's knowledge. Those outside the ISR and
-    /// the ELR count if they are in service, because the topic may allow unclean elections. A demoted leader does
-    /// without them: it may get no grant in time, and would stop as soon as the partition is moved away from it.
+    /// the ELR count if they are in service, because the topic may allow unclean elections. That does not hold
+    /// if either broker is demoted: the grant may never come in time, and the partition would stop.
     fn successors<'a>(&'a self, core: &'a ReplicaCore) -> impl Iterator<Item = BrokerId> + 'a {
         let is_demoted = core.broker(core.config.broker).is_some_and(|own| own.demoted);
         let may_lead = move |id: &BrokerId| {
@@ -26,7 +26,10 @@ impl Leader {
             core.partition.isr.contains(id)
                 || is_eligible
                 || proposed.any(|member| member.broker == *id)
-                || (!is_demoted && core.broker(*id).is_some_and(|broker| !broker.fenced))
+                || (!is_demoted
+                    && core
+                        .broker(*id)
+                        .is_some_and(|broker| !broker.fenced && !broker.demoted))
         };
         self.followers.iter().map(|follower| follower.id).filter(may_lead)
     }

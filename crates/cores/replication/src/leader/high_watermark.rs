@@ -9,8 +9,9 @@ use crate::effect::Effect;
 use crate::lease::LeaseState;
 use crate::replica_core::{ReplicaCore, StepContext};
 
-/// No event announces that a lease is valid again, so a leader whose records wait for it looks after this time.
-const LEASE_CHECK: Duration = Duration::from_millis(20);
+/// No event announces that a lease is valid again, so a leader whose records wait for it looks after these times.
+const GAP_CHECK: Duration = Duration::from_millis(20);
+const EXPIRED_CHECK: Duration = Duration::from_millis(500);
 
 impl Leader {
     /// Advances the high watermark, if the leader serves, has a valid lease and the committed ISR is large enough, and
@@ -24,10 +25,15 @@ impl Leader {
         if !self.is_serving() {
             return;
         }
-        let has_lease = self.lease_state(core, cx.at) == LeaseState::Valid || !core.rules.lease_fences_acks;
+        let lease = self.lease_state(core, cx.at);
+        let has_lease = lease == LeaseState::Valid || !core.rules.lease_fences_acks;
+        let wait = if lease == LeaseState::Pending {
+            GAP_CHECK
+        } else {
+            EXPIRED_CHECK
+        };
         self.is_paused = !cx.at.high_watermarks_move();
-        self.lease_check =
-            (!has_lease && core.high_watermark < core.log.end).then(|| cx.at.now + LEASE_CHECK);
+        self.lease_check = (!has_lease && core.high_watermark < core.log.end).then(|| cx.at.now + wait);
         if !has_lease || self.is_paused {
             return;
         }

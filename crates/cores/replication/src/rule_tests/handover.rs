@@ -163,16 +163,18 @@ fn a_fenced_replica_is_a_successor_only_while_it_is_eligible() {
 }
 
 #[test]
-fn a_demoted_leader_needs_no_grant_of_a_replica_that_is_catching_up() {
-    let mut bench = leader(Rules::default());
-    bench.apply(|state| state.isr = vec![ME]);
-    bench.pass_with_grants(Duration::ZERO, SESSION, &[]);
-    assert!(!bench.may_read());
-    bench.step(Event::BrokerChanged(BrokerState {
-        demoted: true,
-        ..registration(ME)
-    }));
-    assert!(bench.may_read());
+fn a_replica_outside_the_isr_is_no_successor_if_either_broker_is_demoted() {
+    for demoted in [ME, B3] {
+        let mut bench = leader(Rules::default());
+        bench.apply(|state| state.isr = vec![ME, B2]);
+        bench.pass_with_grants(Duration::ZERO, SESSION, &[B2]);
+        assert!(!bench.may_read());
+        bench.step(Event::BrokerChanged(BrokerState {
+            demoted: true,
+            ..registration(demoted)
+        }));
+        assert!(bench.may_read(), "{demoted}");
+    }
 }
 
 #[test]

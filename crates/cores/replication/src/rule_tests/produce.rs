@@ -123,7 +123,7 @@ fn the_lease_fences_acks_reads_and_the_high_watermark() {
         bench
             .replica
             .next_tick()
-            .is_some_and(|due| due <= at.now + Duration::from_millis(100))
+            .is_some_and(|due| due <= at.now + Duration::from_millis(500))
     );
     let refused = |replica: &crate::Replica, at: &crate::TimeWithLease| {
         replica.refusal(at, ErrorCode::OutOfOrderSequenceNumber)

@@ -110,6 +110,10 @@ impl ElectionTimeouts {
         }
     }
 
+    pub(super) fn use_longest(&mut self, key: (u64, StateRole)) {
+        self.drawn = Some((key, 2 * self.base - 1));
+    }
+
     pub(super) fn current(&mut self, key: (u64, StateRole)) -> usize {
         if let Some((drawn_for, timeout)) = self.drawn
             && drawn_for == key

@@ -43,7 +43,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
         self.features.get(&RaftId::from_raft(id)?).copied()
     }
 
-    fn successor(&self) -> Option<RaftId> {
+    pub(super) fn successor(&self) -> Option<RaftId> {
         let raft = &self.raw.raft;
         if raft.state != StateRole::Leader {
             return None;

@@ -354,22 +354,20 @@ fn proposals_decided_in_an_earlier_term_are_refused() {
 }
 
 #[test]
-fn a_transfer_does_not_wait_for_the_confirmation_of_the_last_entry() {
-    let mut world = calm(3);
-    propose_many(&mut world, 5);
-    world.converge();
-    let old = world.leader().unwrap();
-    let next = (old + 1) % 3;
-    world.propose(old);
-    world.act(old, |node| {
-        node.transfer_leadership(NodeId(i32::try_from(next).unwrap()))
-            .unwrap();
-        Ok(())
-    });
-    world.isolate(Some(old));
-    world.until(8, "the transfer, before any election timeout", |world| {
-        world.leader() == Some(next)
-    });
+fn a_leader_steps_down_only_if_another_voter_can_take_over() {
+    for (size, stays) in [(1, true), (3, false)] {
+        let mut world = calm(size);
+        propose_many(&mut world, 5);
+        let old = world.leader().unwrap();
+        world.act(old, |node| {
+            node.step_down();
+            Ok(())
+        });
+        assert_eq!(world.leader().is_some(), stays);
+        world.until(500, "a leader", |world| world.leader().is_some());
+        assert_eq!(world.leader() == Some(old), stays);
+        world.converge();
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use strom_types::Mono;
 
 use super::{Inner, Partition};
 
-/// Minimum interval between two ticks of one partition.
+/// How often the broker takes the partitions that are due. Each is ticked at most once in that time.
 pub const TICK: Duration = Duration::from_millis(100);
 /// No event announces that a lease has expired, so acknowledgements that wait are checked this often.
 const ACKS_CHECK: Duration = Duration::from_millis(500);
@@ -43,6 +43,11 @@ impl Partition {
         self.schedule_tick(&mut inner, at.now);
     }
 
+    /// Lets the fetches that wait look at the partition again.
+    pub fn wake_fetches(&self) {
+        self.inner.lock().wake_fetches();
+    }
+
     /// Call this after each step. Usually it changes nothing: while followers keep up, the deadline only moves
     /// further away, and it is checked when the scheduled tick fires.
     pub(super) fn schedule_tick(&self, inner: &mut Inner, now: Mono) {
@@ -52,7 +57,7 @@ impl Partition {
         }
         let for_acks = (!inner.acks.is_empty()).then(|| now + ACKS_CHECK);
         let due = inner.replica.next_tick().into_iter().chain(for_acks).min();
-        let Some(due) = due.map(|due| due.max(ticks.last + TICK)) else {
+        let Some(due) = due.map(|due| due.max(ticks.last + TICK / 2)) else {
             return;
         };
         if ticks.next.is_none_or(|next| due < next) {

@@ -5,11 +5,12 @@ use std::time::Duration;
 use strom_broker_core::broker::Broker;
 use strom_grpc_client::BrokerLinks;
 use strom_proto::v1;
-use strom_tasks::Shutdown;
+use strom_tasks::{Shutdown, join};
 use strom_types::Mono;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// How often to look whether leases have become short.
+/// How often to look whether leases have become short, or contact is lost.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 /// A disk operation that takes this long makes a ping count as late.
 const STALL_MIN: Duration = Duration::from_secs(1);
@@ -51,6 +52,25 @@ pub(crate) async fn ask_for_grants(broker: Broker, stop: Shutdown) {
         tokio::select! {
             () = stop.cancelled() => {}
             () = sleep(at.lease.interval().unwrap_or(IDLE_PAUSE)) => {}
+        }
+    }
+}
+
+/// Ends the long polls when the broker loses contact. It may never get the metadata that would end them.
+pub(crate) async fn end_fetches_without_contact(broker: Broker, stop: Shutdown) {
+    let mut had_contact = false;
+    while !stop.is_triggered() {
+        let has_contact = broker.context().now_with_lease().has_contact();
+        if std::mem::replace(&mut had_contact, has_contact) && !has_contact {
+            let partitions = broker.partitions().clone();
+            join(spawn_blocking(move || {
+                partitions.for_each(|partition| partition.wake_fetches())
+            }))
+            .await;
+        }
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = sleep(IDLE_PAUSE) => {}
         }
     }
 }

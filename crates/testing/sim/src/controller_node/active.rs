@@ -294,12 +294,7 @@ impl Active {
                 ctx.invariants
                     .check(format_args!("broker {}", demotion.broker), result);
             }
-            CoreEvent::SlowController => {
-                if let Some(next) = raft.describe().successor {
-                    // If this fails, the event is repeated later.
-                    let _ = raft.transfer_leadership(next);
-                }
-            }
+            CoreEvent::SlowController => raft.step_down(),
             _ => {}
         }
     }

@@ -54,7 +54,7 @@ impl Cluster {
                 are_grants_late: self.far.contains(&broker.id.get()),
                 ..Default::default()
             };
-            self.demotions.report(&heartbeat, usize::MAX);
+            self.demotions.report(&heartbeat, usize::MAX, self.world.now);
         }
         for _ in 0..seconds * 10 {
             self.world.now = self.world.now + Duration::from_millis(100);
@@ -229,15 +229,16 @@ fn the_side_that_is_far_from_the_controller_is_demoted() {
         let mut cluster = Cluster::new(&[1, 2, 3]);
         cluster.set_fenced(3, true);
         cluster.far = vec![far];
-        assert_eq!(cluster.run(2, &[(1, 2), (2, 1)]), [far]);
+        assert_eq!(cluster.run(3, &[(1, 2), (2, 1)]), [far]);
     }
     let mut cluster = Cluster::new(&[1, 2, 3]);
     cluster.far = vec![1, 2];
-    assert!(
-        cluster.run(2, &[(1, 3), (3, 1), (2, 3), (3, 2)]).is_empty(),
-        "only 3 has a lease"
-    );
     assert!(cluster.run(2, &[]).is_empty(), "their links work");
+    assert_eq!(
+        cluster.run(2, &[(1, 3), (3, 1), (2, 3), (3, 2)]),
+        [3],
+        "they are too many"
+    );
 }
 
 #[test]
