@@ -16,8 +16,9 @@ use crate::path::{PathId, PathRoute};
 use crate::topology::{Peer, Topology};
 
 const RELAYS_TRIED: usize = 3;
-/// In larger clusters, flawless links are not pinged in every round.
-const PINGS_PER_ROUND: usize = 100;
+/// In larger clusters, flawless links are not pinged in every round, but often enough to keep the contact.
+const PINGS_PER_ROUND: usize = 25;
+const PERIOD_ROUNDS_MAX: usize = 5;
 const PROBLEMS_MAX: usize = 64;
 /// A process that has no metadata after this number of rounds looks for a tunnel to the controllers.
 const ROUNDS_WITHOUT_METADATA: usize = 4;
@@ -133,7 +134,11 @@ impl Links {
         let topology = self.topology.clone();
         let relays = self.relays(&topology);
         let (mut all, mut effects) = (Vec::new(), Vec::new());
-        let period = topology.peers.len().div_ceil(PINGS_PER_ROUND).max(1);
+        let period = topology
+            .peers
+            .len()
+            .div_ceil(PINGS_PER_ROUND)
+            .clamp(1, PERIOD_ROUNDS_MAX);
         let others = topology
             .peers
             .iter()

@@ -300,15 +300,19 @@ fn only_the_expected_node_counts() {
 }
 
 #[test]
-fn pings_need_their_feature_level_and_do_not_grow_with_the_cluster() {
+fn pings_need_their_feature_level_and_are_rarer_in_a_large_cluster() {
     let old = Gateway::new(Topology {
         has_pings: false,
         ..topology(3)
     });
     assert_eq!((old.pings, old.report()), (0, LinkReport::default()));
-    let mut large = Gateway::new(topology(397));
-    large.pings = 0;
-    large.run(20, |_, _| QUICK);
-    assert_eq!(large.pings, 20 * PINGS_PER_ROUND);
-    assert!(!large.report().has_lost_quorum);
+    for (brokers, per_round) in [(97, PINGS_PER_ROUND), (397, 400 / PERIOD_ROUNDS_MAX)] {
+        let mut large = Gateway::new(topology(brokers));
+        large.pings = 0;
+        for _ in 0..20 {
+            large.run(1, |_, _| QUICK);
+            assert!(!large.report().has_lost_quorum);
+        }
+        assert_eq!(large.pings, 20 * per_round);
+    }
 }

@@ -196,7 +196,8 @@ impl Demotions {
         for broker in image.brokers() {
             let links = self.brokers.entry(broker.id);
             let links = links.or_insert_with(|| BrokerLinks::new(broker.epoch, counts_from));
-            if broker.fenced {
+            // A broker that shuts down can end before it is fenced.
+            if !broker.is_active() {
                 (links.counts_from, links.troubled_at, links.blamed_since) = (counts_from, now, None);
             }
         }

@@ -52,8 +52,8 @@ impl SlowController {
             return false;
         }
         self.next_check = now + self.times.confirm / 10;
-        let brokers = image.live_brokers().filter(|broker| !broker.demoted);
-        let reports: Vec<_> = brokers
+        let reports: Vec<_> = image
+            .live_brokers()
             .map(|broker| self.reports.get(&broker.id).copied().unwrap_or_default())
             .collect();
         let is_slow = !reports.is_empty() && reports.iter().all(|report| report.are_grants_late);

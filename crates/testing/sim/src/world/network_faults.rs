@@ -73,7 +73,7 @@ impl NetworkBreaker<'_> {
             0 if may_refuse => NetworkFault::ClosedPort(node),
             1 if may_refuse && is_called(other) => NetworkFault::WrongNode(node, other),
             2 if matches!(node, Addr::Broker(_)) => NetworkFault::FalseReports(node),
-            3 | 4 if layout.has_racks && !matches!(damage, Damage::Delay(_)) => {
+            3 | 4 if layout.has_racks => {
                 let is_near = |addr: &Addr| layout.zone(*addr) == layout.zone(node);
                 let (zone, others) = all.into_iter().partition(is_near);
                 NetworkFault::Between(zone, others, damage)

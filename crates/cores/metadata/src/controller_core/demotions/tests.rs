@@ -259,3 +259,15 @@ fn a_restore_point_waits_for_a_demoted_broker_only_if_it_leads() {
     cluster.world.create("alone", &[&[1]], &[]);
     assert_eq!(brokers_to_hold(&cluster.world.image), [1, 2, 3].map(BrokerId));
 }
+
+#[test]
+fn a_broker_that_shuts_down_is_not_demoted() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    let change = BrokerChange {
+        fenced: false,
+        in_controlled_shutdown: true,
+        ..BrokerChange::fence(BrokerId(1), cluster.world.epoch(1))
+    };
+    cluster.world.run(Command::ChangeBroker(change)).unwrap();
+    assert!(cluster.run(9, CLOSED_PORT_OF_1).is_empty());
+}
