@@ -4,11 +4,30 @@ import base64
 import json
 import pathlib
 import subprocess
+import tempfile
 import time
-import uuid
 
 ISSUER, AUDIENCE = "https://issuer.example", "kafka"
 HOSTS = "DNS:localhost,IP:127.0.0.1"
+BACKDATED_S = 7 * 24 * 3600
+CONFIG = """[ca]
+default_ca = own
+[own]
+database = {work}/index
+new_certs_dir = {work}
+rand_serial = yes
+default_md = sha256
+preserve = yes
+policy = any
+x509_extensions = extensions
+[any]
+organizationName = optional
+commonName = supplied
+[extensions]
+basicConstraints = critical,CA:FALSE
+subjectAltName = {names}
+extendedKeyUsage = serverAuth,clientAuth
+"""
 
 
 def openssl(*arguments: object, data: bytes = b"") -> bytes:
@@ -35,11 +54,16 @@ class Authority:
     def issue(self, name: str, subject: str | None = None, days: int = 30, names: str = HOSTS) -> pathlib.Path:
         """Creates NAME.pem with a key and a certificate for clients and for servers on this machine, or with these
         subject alternative names. Replaces an existing file."""
-        key, extensions, new = (self.folder / f"{name}.{part}" for part in ("key", "extensions", "new"))
-        extensions.write_text(f"basicConstraints=critical,CA:FALSE\nsubjectAltName={names}\nextendedKeyUsage=serverAuth,clientAuth\n")
+        key, new = (self.folder / f"{name}.{part}" for part in ("key", "new"))
         request = openssl("req", "-new", *self._new_key(key), "-subj", subject or f"/CN={name}")
-        signed = ["-CA", self.certificate, "-CAkey", self._key, "-set_serial", uuid.uuid4().int >> 1, "-days", days]
-        certificate = openssl("x509", "-req", *signed, "-extfile", extensions, data=request)
+        # Only `openssl ca` can set the start, which must also be in the past for a node whose clock is behind.
+        start = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() - BACKDATED_S))
+        with tempfile.TemporaryDirectory() as work:
+            pathlib.Path(work, "index").touch()
+            pathlib.Path(work, "request").write_bytes(request)
+            pathlib.Path(work, "config").write_text(CONFIG.format(work=work, names=names))
+            signed = ["-cert", self.certificate, "-keyfile", self._key, "-startdate", start, "-days", days]
+            certificate = openssl("ca", "-batch", "-notext", "-config", f"{work}/config", "-in", f"{work}/request", *signed)
         new.write_bytes(key.read_bytes() + certificate)
         return new.replace(self.folder / f"{name}.pem")
 
