@@ -24,7 +24,7 @@ pub struct Facts {
     /// The cluster was started from a backup, and has not got its topics yet.
     pub waits_for_backup: bool,
     pub nodes: DescribeNodesReply,
-    /// The nodes ping each other, so a link that they do not report works. Only needed if a broker seems to have crashed.
+    /// The nodes ping each other, so a link that they do not report works. Only needed if a node is missing.
     pub has_pings: bool,
     pub groups: Vec<GroupFacts>,
     /// Of the partitions in which a group has lag.

@@ -56,9 +56,11 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Urgency {
     Failure,
-    Warning,
-    /// Only a notice, because an outage can look like a restart at first.
+    /// A warning about the network, a node or its storage.
+    Infrastructure,
+    /// Only a notice, because an outage can look like a restart at first. But it may be the cause of other warnings.
     MissingNode,
+    Warning,
     /// A warning that hurts no client yet.
     StandingRisk,
     Notice,
@@ -68,13 +70,14 @@ impl Urgency {
     fn of(finding: &Finding) -> Self {
         use FindingKind::{
             BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, ExpiringCertificate, NearlyFullDisk,
-            NoRestorePoints, Restarting,
+            NoRestorePoints, ObjectStore, Restarting,
         };
         match (finding.severity, finding.kind) {
             (Severity::Failure, _) => Urgency::Failure,
             (Severity::Warning, NoRestorePoints | ExpiringCertificate | Balancer | NearlyFullDisk) => {
                 Urgency::StandingRisk
             }
+            (Severity::Warning, kind) if kind <= ObjectStore => Urgency::Infrastructure,
             (Severity::Warning, _) => Urgency::Warning,
             (Severity::Notice, BadZone | BadMachine | CutOffNode | BrokenLink | Restarting) => {
                 Urgency::MissingNode

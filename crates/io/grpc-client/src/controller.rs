@@ -126,6 +126,11 @@ impl ControllerClient {
         self.quorum.lock().search.switch(failed, hint);
     }
 
+    /// See [`LeaderSearch::failed`].
+    pub(crate) fn failed(&self, called: &str, error: &CallError) {
+        self.quorum.lock().search.failed(called, error);
+    }
+
     /// Calls the leader within `limit`. `call` gets a stub and the request, and may be called again as `safety`
     /// allows.
     pub async fn call<Q, A, F, R>(
@@ -209,7 +214,7 @@ impl ControllerClient {
         target: &str,
         error: CallError,
     ) -> Result<(), CallError> {
-        self.quorum.lock().search.failed(target, &error);
+        self.failed(target, &error);
         sleep(attempts.failed(began.elapsed(), error)?).await;
         Ok(())
     }
@@ -227,7 +232,7 @@ fn deadline_exceeded(target: &str) -> CallError {
 }
 
 /// Distinguishes a refusal, a connection that was never made, and an unknown outcome.
-fn classify(target: &str, status: &Status) -> CallError {
+pub(crate) fn classify(target: &str, status: &Status) -> CallError {
     if !status.details().is_empty() {
         return CallError::of_service(target, from_status(status));
     }

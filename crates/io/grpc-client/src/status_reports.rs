@@ -1,6 +1,5 @@
 //! Reports the status of a broker or a gateway to the active controller.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::WatchStream;
 use tracing::debug;
 
+use crate::controller::classify;
 use crate::{ControllerClient, MetadataCache};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -78,36 +78,22 @@ impl StatusReporter {
         let _ = timeout(LAST_REPORT_MAX, sending).await;
     }
 
-    /// Sends reports until the stream ends. Other calls of the same client find the active controller.
+    /// Sends reports until the stream ends. It stays open when other calls fail, because its end would look like a crash.
     async fn send(&self, reports: watch::Receiver<v1::NodeStatus>) {
         if self.metadata.peek().feature_level() < HEALTH_LEVEL {
             return;
         }
         let target = self.controller.target();
-        let stream = async {
-            let mut stub = self
-                .controller
-                .stub_at(&target)
-                .map_err(|error| error.to_string())?;
-            let reply = stub.report_status(WatchStream::new(reports)).await;
-            reply.map(drop).map_err(|status| status.to_string())
-        };
-        // A controller that hangs does not end the stream.
-        let has_changed = async {
-            while self.controller.target() == target {
-                sleep(RETRY_PAUSE).await;
+        let outcome = match self.controller.stub_at(&target) {
+            Ok(mut stub) => {
+                let reply = stub.report_status(WatchStream::new(reports)).await;
+                reply.map_err(|status| classify(&target, &status))
             }
-            Err::<Infallible, _>("another controller is active".to_owned())
+            Err(error) => Err(error),
         };
-        let outcome = tokio::select! {
-            outcome = stream => outcome,
-            Err(reason) = has_changed => Err(reason),
-        };
-        if let Err(reason) = outcome {
-            debug!(
-                controller = target,
-                reason, "the reports of the status have ended"
-            );
+        if let Err(error) = outcome {
+            debug!(controller = target, %error, "the reports of the status have ended");
+            self.controller.failed(&target, &error);
         }
     }
 

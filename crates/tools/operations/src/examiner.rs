@@ -203,7 +203,7 @@ impl Examiner {
             .gaps
             .extend(silent.map(|id| format!("broker {id} did not report the progress of its groups")));
         facts.nodes = report.nodes.unwrap_or_default();
-        facts.has_pings = pings::are_sent(reports, &facts.nodes).await;
+        facts.has_pings = pings::are_sent(reports, facts).await;
         facts.racks = replicas::racks(&cluster);
         facts.address_faults.extend(faults);
         facts.brokers = replicas::brokers(&health.brokers_down, directories, &mut facts.gaps);

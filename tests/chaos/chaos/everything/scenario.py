@@ -155,6 +155,8 @@ def inject(run: Run, faults: list[Fault]) -> None:
                 if run.calm.is_set():
                     return
                 run.fault_periods.append(period := Period())
-                fault.inject()
-                period.end = time.time()
+                try:
+                    fault.inject()
+                finally:
+                    period.end = time.time()
             run.figures["faults"] += 1

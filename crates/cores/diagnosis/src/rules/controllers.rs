@@ -1,9 +1,10 @@
 //! A quorum without a leader, and controllers that are down.
 
 use super::restarts::RESTART_MS_MAX;
+use super::witnesses::controller_answers_pings;
 use crate::facts::{Facts, QuorumFacts};
-use crate::finding::FindingKind::{ControllerDown, NoQuorum, Restarting};
-use crate::finding::Severity::{Failure, Notice};
+use crate::finding::FindingKind::{ControllerDown, CutOffNode, NoQuorum, Restarting};
+use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::text::{duration, sentence};
 
@@ -27,11 +28,29 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
             let spare = (voters.saturating_sub(1) / 2).saturating_sub(silent.len());
             let since_election = Some(facts.nodes.observed_ms).filter(|_| !facts.nodes.nodes.is_empty());
             for (id, silent_ms) in silent {
-                let finding = silent_voter(*id, silent_ms.or(since_election));
+                let silent_ms = silent_ms.or(since_election);
+                let finding = match silent_ms.is_some_and(|ms| controller_answers_pings(facts, *id, ms)) {
+                    true => cut_off_voter(*id),
+                    false => silent_voter(*id, silent_ms),
+                };
                 findings.push(finding.symptom(format!("{spare} more of the {voters} controllers may fail.")));
             }
         }
     }
+}
+
+fn cut_off_voter(id: i32) -> Finding {
+    let cause = format!("Controller {id} runs, but is cut off from the active controller");
+    let mut finding = Finding::new(Warning, CutOffNode, Subject::Controllers, cause);
+    finding.controller = Some(id);
+    finding
+        .evidence(
+            "It answers the pings of most other nodes, but the active controller does not hear from it.",
+        )
+        .advice(
+            "Check the firewall rules and routes between the controllers. If they are right, read its log.",
+        )
+        .command("strom quorum status")
 }
 
 /// Controllers do not report why they stop.

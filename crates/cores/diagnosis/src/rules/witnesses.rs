@@ -40,6 +40,14 @@ pub(super) fn is_silent(link: Option<&LinkProblem>) -> bool {
     link.is_some_and(|problem| problem.state() == LinkState::Silent)
 }
 
+/// Whether a controller still runs, although the active one has not heard from it for `silent_ms`.
+pub(super) fn controller_answers_pings(facts: &Facts, id: i32, silent_ms: u64) -> bool {
+    // A peer that has never answered may be this controller.
+    let links = links_to(facts, |peer| peer.controller_id.is_none_or(|other| other == id));
+    let working = links.iter().filter(|link| link.is_none()).count();
+    facts.has_pings && silent_ms >= NOTICED_MS && 2 * working > links.len()
+}
+
 /// A node whose connection to the active controller has ended without a shutdown. A firewall that rejects packets ends
 /// it just as a crash does.
 pub(super) struct LostNode<'a> {

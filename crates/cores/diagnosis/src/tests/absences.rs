@@ -125,7 +125,7 @@ fn the_restart_of_the_machine_with_the_active_controller_is_a_notice() {
 }
 
 #[test]
-fn standing_risks_come_after_problems_of_clients_and_missing_nodes() {
+fn missing_nodes_come_before_problems_of_clients_and_standing_risks() {
     let mut facts = cluster(3);
     let directory = DirectoryFacts {
         space: Some((140, 1000)),
@@ -147,9 +147,9 @@ fn standing_risks_come_after_problems_of_clients_and_missing_nodes() {
     assert_eq!(
         causes(&facts),
         [
-            "Warning: Logins of the user alice fail",
             "Notice: Controller 9000 is down or cut off, and may be restarting",
             "Notice: Broker 1 is down or cut off, and may be restarting",
+            "Warning: Logins of the user alice fail",
             "Warning: The certificate of the listener TLS expires soon",
             "Warning: The disk of broker 0 is nearly full",
             "Notice: Logins of the user bob fail",
@@ -194,4 +194,26 @@ fn old_reports_about_a_controller_that_has_returned_do_not_count() {
         status(&mut facts, node).link_problems[0].round_trip_ms = Some(1);
     }
     assert_eq!(causes(&facts), [""; 0]);
+}
+
+#[test]
+fn a_controller_that_answers_pings_but_not_the_active_one_is_cut_off() {
+    let mut facts = cluster(3);
+    let silent_for = |ms| QuorumFacts::Active {
+        voters: 3,
+        silent: [(9000, Some(ms))].into(),
+    };
+    let missing = ["Notice: Controller 9000 is down or cut off, and may be restarting"];
+    facts.quorum = silent_for(12_000);
+    assert_eq!(causes(&facts), missing, "there are no pings");
+    facts.has_pings = true;
+    assert_eq!(
+        causes(&facts),
+        ["Warning: Controller 9000 runs, but is cut off from the active controller"]
+    );
+    facts.quorum = silent_for(5_000);
+    assert_eq!(causes(&facts), missing, "the pings have had no time to fail");
+    facts.quorum = silent_for(12_000);
+    report(&mut facts, &[0, 1, 2], &[CONTROLLER], Silent, REFUSED);
+    assert_eq!(causes(&facts), missing);
 }

@@ -1,15 +1,22 @@
 //! Whether the nodes ping each other.
 
+use strom_diagnosis::{Facts, QuorumFacts};
 use strom_kafka_client::{Client, Deadline, KafkaError, Target};
 use strom_kafka_codec::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use strom_proto::v1::DescribeNodesReply;
 use strom_proto::v1::node_description::State;
 
 const PINGS_LEVEL: i16 = 10;
 
-/// `false` if that is unknown, or if no node seems to have crashed, because it then does not matter.
-pub(super) async fn are_sent(client: &Client, nodes: &DescribeNodesReply) -> bool {
-    if nodes.nodes.iter().all(|node| node.state() != State::Crashed) {
+/// `false` if that is unknown, or if no node is missing, because it then does not matter.
+pub(super) async fn are_sent(client: &Client, facts: &Facts) -> bool {
+    let lacks_voter = matches!(&facts.quorum, QuorumFacts::Active { silent, .. } if !silent.is_empty());
+    if !lacks_voter
+        && facts
+            .nodes
+            .nodes
+            .iter()
+            .all(|node| node.state() != State::Crashed)
+    {
         return false;
     }
     let subject = "describing features";
