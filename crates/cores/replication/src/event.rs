@@ -122,7 +122,7 @@ pub enum Event {
     /// [`crate::Effect::FindRemoteEnd`] or [`crate::Effect::FindProducers`] is done. `None` = nothing was found.
     RemoteEndFound { epoch: LeaderEpoch, end: Option<Offset> },
 
-    /// Time has passed. Due at [`crate::Replica::next_tick`]. Also due when high watermarks move again, if
+    /// Time has passed. Due at [`crate::Replica::next_tick`]. Also due at the end of a pause, see
     /// [`crate::Replica::is_paused`].
     Tick,
     /// The broker closes its logs, in the last step of a controlled shutdown.

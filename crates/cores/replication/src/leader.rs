@@ -40,9 +40,9 @@ pub(crate) struct Leader {
     attempts: u32,
     /// The controller refused the last ISR change. No other one is proposed before this time.
     refused_until: Option<Mono>,
-    /// Whether the high watermark could not advance because of a restore point.
+    /// Whether the high watermark could not advance because all leaders of the broker were paused.
     is_paused: bool,
-    /// When to try again, if it could not advance because the lease was not valid.
+    /// When to try again, if it could not advance because a grant was missing.
     lease_check: Option<Mono>,
     /// Whether a tick is due when the leases of former leaders have ended.
     waits_for_predecessors: bool,

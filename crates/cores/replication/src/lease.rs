@@ -128,6 +128,11 @@ impl TimeWithLease {
         self.lease.has_contact(self.now)
     }
 
+    /// Whether no high watermark on this broker can advance, without contact or because of a restore point.
+    pub fn pauses_leaders(&self) -> bool {
+        !self.has_contact() || !self.high_watermarks_move()
+    }
+
     /// Whether no restore point is being taken at the moment.
     pub fn high_watermarks_move(&self) -> bool {
         self.now >= self.lease.pause_end

@@ -264,7 +264,7 @@ impl Replica {
         }
     }
 
-    /// Whether an [`crate::Event::Tick`] is due as soon as high watermarks move again.
+    /// Whether an [`crate::Event::Tick`] is due as soon as [`TimeWithLease::pauses_leaders`] is false.
     pub fn is_paused(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.is_paused())
     }

@@ -16,7 +16,7 @@ pub struct TickQueue {
 #[derive(Default)]
 struct State {
     due: BTreeSet<(Mono, TopicIdPartition)>,
-    /// Leaders that could not advance their high watermark because of a restore point.
+    /// Leaders that could not advance their high watermark, without contact or because of a restore point.
     paused: BTreeSet<TopicIdPartition>,
 }
 
@@ -30,7 +30,7 @@ impl TickQueue {
         state.due.insert((at, key));
     }
 
-    /// Schedules a partition for the time when high watermarks move again.
+    /// Schedules a partition for the time when leaders are no longer paused.
     pub(crate) fn await_resumption(&self, key: TopicIdPartition) {
         self.state.lock().paused.insert(key);
     }
@@ -47,7 +47,7 @@ impl TickQueue {
             state.due.pop_first();
             taken.push(next);
         }
-        while taken.len() < max && at.high_watermarks_move() {
+        while taken.len() < max && !at.pauses_leaders() {
             let Some(key) = state.paused.pop_first() else {
                 break;
             };
@@ -66,7 +66,9 @@ impl TickQueue {
 
 #[cfg(test)]
 mod tests {
-    use strom_replication::Grants;
+    use std::time::Duration;
+
+    use strom_replication::{Grant, Grants};
     use strom_types::TopicId;
 
     use super::*;
@@ -91,11 +93,13 @@ mod tests {
     }
 
     #[test]
-    fn paused_partitions_are_due_when_high_watermarks_move() {
+    fn paused_partitions_are_due_with_contact_and_after_a_restore_point() {
         let queue = TickQueue::default();
         queue.await_resumption(key(1));
         queue.await_resumption(key(1));
         let mut grants = Grants::default();
+        assert!(queue.take_due(&grants.at(Mono(4)), 9).is_empty());
+        grants.add_of_controller(Grant::default(), Duration::from_secs(1));
         grants.pause_high_watermarks(Mono(6));
         assert!(queue.take_due(&grants.at(Mono(5)), 9).is_empty());
         assert_eq!(queue.take_due(&grants.at(Mono(6)), 9), [key(1)]);

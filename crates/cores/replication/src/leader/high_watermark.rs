@@ -32,9 +32,10 @@ impl Leader {
         } else {
             EXPIRED_CHECK
         };
-        self.is_paused = !cx.at.high_watermarks_move();
-        self.lease_check = (!has_lease && core.high_watermark < core.log.end).then(|| cx.at.now + wait);
-        if !has_lease || self.is_paused {
+        self.is_paused = cx.at.pauses_leaders();
+        let waits = !has_lease && !self.is_paused && core.high_watermark < core.log.end;
+        self.lease_check = waits.then(|| cx.at.now + wait);
+        if !has_lease || !cx.at.high_watermarks_move() {
             return;
         }
         if core.rules.hw_needs_min_isr && core.partition.isr.len() < core.partition.min_isr {

@@ -146,6 +146,19 @@ fn a_gap_between_grants_delays_acknowledgements_before_it_fails_them() {
 }
 
 #[test]
+fn a_leader_whose_records_wait_for_a_grant_looks_again_by_itself() {
+    let mut bench = leader(Rules::default());
+    bench.pass_with_grants(Duration::ZERO, TIMES.grant * 2, &[]);
+    bench.fetch(B2, 1, 1, 1, 1);
+    bench.fetch(B3, 1, 1, 1, 1);
+    let soon = bench.at.now + TIMES.interval();
+    assert!(bench.hw() == 0 && bench.replica.next_tick().is_some_and(|due| due <= soon));
+    bench.pass_in_contact(TIMES.interval());
+    bench.step(Event::Tick);
+    assert_eq!(bench.hw(), 1);
+}
+
+#[test]
 fn a_fenced_replica_is_a_successor_only_while_it_is_eligible() {
     let needs_grant = |rules, elr: &[BrokerId]| {
         let mut bench = leader(rules);

@@ -119,12 +119,7 @@ fn the_lease_fences_acks_reads_and_the_high_watermark() {
     bench.fetch(B2, 1, 1, 1, 1);
     assert_eq!(bench.hw(), 0);
     let at = &bench.at.clone();
-    assert!(
-        bench
-            .replica
-            .next_tick()
-            .is_some_and(|due| due <= at.now + Duration::from_millis(500))
-    );
+    assert!(bench.replica.is_paused());
     let refused = |replica: &crate::Replica, at: &crate::TimeWithLease| {
         replica.refusal(at, ErrorCode::OutOfOrderSequenceNumber)
     };

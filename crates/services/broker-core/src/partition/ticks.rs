@@ -26,8 +26,7 @@ impl Ticks {
         self.next = self.next.filter(|next| *next > at.now);
         self.is_paused = false;
         self.last = at.now;
-        replica.next_tick().is_some_and(|due| due <= at.now)
-            || (replica.is_paused() && at.high_watermarks_move())
+        replica.next_tick().is_some_and(|due| due <= at.now) || (replica.is_paused() && !at.pauses_leaders())
     }
 }
 

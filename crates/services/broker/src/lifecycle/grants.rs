@@ -64,7 +64,7 @@ pub(crate) async fn end_fetches_without_contact(broker: Broker, stop: Shutdown) 
         if std::mem::replace(&mut had_contact, has_contact) && !has_contact {
             let partitions = broker.partitions().clone();
             join(spawn_blocking(move || {
-                partitions.for_each(|partition| partition.wake_fetches())
+                partitions.for_each(|partition| partition.wake_fetches());
             }))
             .await;
         }

@@ -62,7 +62,7 @@ pub(super) fn start_with(
                 stop_serving.cancelled().await;
             });
         let run = async {
-            app.run(stop).await.expect("ends in order");
+            Box::pin(app.run(stop)).await.expect("ends in order");
             serving.trigger("test");
         };
         tokio::select! {

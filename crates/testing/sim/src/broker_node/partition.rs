@@ -134,7 +134,7 @@ impl BrokerNode {
         };
         let replica = &partition.replica;
         let due = replica.next_tick().is_some_and(|due| due <= at.now)
-            || (replica.is_paused() && at.high_watermarks_move());
+            || (replica.is_paused() && !at.pauses_leaders());
         if due {
             self.step(ctx, key, Event::Tick);
         }
