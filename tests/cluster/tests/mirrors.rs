@@ -163,6 +163,13 @@ async fn a_cluster_takes_over_the_topics_and_groups_of_another_one() {
     target.kill(broker(leader)).await;
     produce_values(&mut old, TOPIC, 0, &["d", "e"]).await;
     wait_copied(&source, &target).await;
+    for (partition, end) in [(0, 5), (1, 1)] {
+        until("the lease of the killed leader has ended", || async {
+            let mut new = RawClient::connect(&target.bootstrap()).await;
+            (list_offset(&mut new, TOPIC, partition, -1).await.offset == end).then_some(())
+        })
+        .await;
+    }
     assert_eq!(read(&target).await, read(&source).await);
 
     // A member gets the offset that the group has committed there.
