@@ -15,6 +15,8 @@ pub enum ProducerError {
         expected: i32,
         found: i32,
     },
+    #[error("producer {id} has used sequence {found} in a transaction that has ended")]
+    ReusedSequence { id: ProducerId, found: i32 },
     #[error("epoch {found} of producer {id} is older than {current}")]
     InvalidEpoch {
         id: ProducerId,
@@ -35,6 +37,8 @@ impl ProducerError {
     pub fn code(&self) -> ErrorCode {
         match self {
             ProducerError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
+            // The producer aborts its transaction, and continues with a new epoch (KIP-360).
+            ProducerError::ReusedSequence { .. } => ErrorCode::UnknownProducerId,
             ProducerError::InvalidEpoch { .. } => ErrorCode::InvalidProducerEpoch,
             ProducerError::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
             ProducerError::OutsideTransaction(_) => ErrorCode::InvalidTxnState,
@@ -80,10 +84,13 @@ impl Producers {
             }
             return Ok(Verdict::Append);
         }
+        let found = header.base_sequence;
+        if producer.reuses_sequence(header) {
+            return Err(ProducerError::ReusedSequence { id, found });
+        }
         if let Some(meta) = producer.find_duplicate(header) {
             return Ok(Verdict::Duplicate(*meta));
         }
-        let found = header.base_sequence;
         let expected = match producer.batches.last() {
             _ if header.producer_epoch > producer.epoch => 0,
             Some(last) => following(last.last_sequence),
@@ -119,6 +126,19 @@ impl Producers {
 }
 
 impl Producer {
+    /// Whether a transactional batch has the sequence of a batch whose transaction has ended. An abort in librdkafka drops
+    /// the batches that wait for a retry, and the next records get their sequences, even if they were written. Kafka takes
+    /// such records for duplicates, so their transaction commits without them.
+    fn reuses_sequence(&self, header: &BatchHeader) -> bool {
+        let has_ended =
+            |meta: &&BatchMeta| self.txn_first_offset.is_none_or(|first| meta.last_offset < first);
+        let mut ended = self.batches.iter().filter(has_ended);
+        header.is_transactional()
+            && header.producer_epoch == self.epoch
+            && header.base_sequence != NO_SEQUENCE
+            && ended.any(|meta| meta.first_sequence == header.base_sequence)
+    }
+
     /// Kafka's `ProducerStateEntry.findDuplicateBatch`.
     fn find_duplicate(&self, header: &BatchHeader) -> Option<&BatchMeta> {
         let (first, last) = (header.base_sequence, header.last_sequence());

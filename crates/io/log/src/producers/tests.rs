@@ -184,6 +184,35 @@ fn transactions() {
 }
 
 #[test]
+fn a_batch_is_no_duplicate_of_one_in_an_earlier_transaction() {
+    let data = |sequence, count, at| {
+        let mut data = header(7, 0, sequence, count, at);
+        data.attributes = data.attributes.with_transactional(true);
+        data
+    };
+    let is_duplicate = |producers: &Producers, sequence, count| {
+        let verdict = producers.check(&data(sequence, count, 9), None);
+        verdict.map(|it| it != Verdict::Append).map_err(|e| e.code())
+    };
+    let (mut producers, reused) = (Producers::default(), Err(ErrorCode::UnknownProducerId));
+    producers.apply(&data(6, 1, 0), None, 0);
+    assert_eq!(is_duplicate(&producers, 6, 1), Ok(true));
+    let mut control = data(-1, 1, 1);
+    control.attributes = control.attributes.with_control(true);
+    let abort = ControlMarker {
+        kind: MarkerKind::Abort,
+        coordinator_epoch: 0,
+    };
+    producers.apply(&control, Some(&abort), 0);
+    assert_eq!(is_duplicate(&producers, 6, 1), reused);
+    assert_eq!(is_duplicate(&producers, 6, 2), reused);
+    assert_eq!(is_duplicate(&producers, 7, 1), Ok(false));
+    producers.apply(&data(7, 1, 2), None, 0);
+    assert_eq!(is_duplicate(&producers, 6, 1), reused);
+    assert_eq!(is_duplicate(&producers, 7, 1), Ok(true));
+}
+
+#[test]
 fn a_marker_says_nothing_about_the_sequence_of_its_epoch() {
     let mut control = header(7, 0, -1, 1, 30);
     control.attributes = control.attributes.with_transactional(true).with_control(true);
