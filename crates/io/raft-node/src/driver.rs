@@ -196,7 +196,10 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
         };
         match check_message(&message, &receiver) {
             Ok(()) => {
-                self.last_contact.insert(from, self.now);
+                // A member that campaigns against this leader does not hear it, and so stores nothing.
+                if !(receiver.is_leader && message.get_msg_type() == MessageType::MsgRequestPreVote) {
+                    self.last_contact.insert(from, self.now);
+                }
                 if message.get_msg_type() == MessageType::MsgReadIndex && !receiver.is_leader {
                     // raft-rs would pass it on in the name of its sender, which the leader refuses. The sender
                     // repeats it as soon as it knows the leader.

@@ -39,7 +39,7 @@ pub struct Member {
     pub storage: Option<StorageId>,
     /// The last index known to be on the member's disk. Only the leader knows this of other members.
     pub matched: Option<u64>,
-    /// Time since the member's last message, in whole ticks.
+    /// Time since the member's last message, in whole ticks. For a leader, requests for pre-votes do not count.
     pub last_contact: Option<Duration>,
     /// The feature levels that the member supports. Empty if its version does not report any.
     pub features: Option<FeatureRange>,

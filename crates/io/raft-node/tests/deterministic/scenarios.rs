@@ -59,6 +59,25 @@ fn a_lagging_member_catches_up_by_snapshot() {
 }
 
 #[test]
+fn a_member_that_does_not_hear_the_leader_is_not_in_contact() {
+    let mut world = calm(3);
+    let leader = world.leader().unwrap();
+    let deaf = (leader + 1) % 3;
+    world.deaf = Some(deaf);
+    for _ in 0..200 {
+        world.step();
+    }
+    let silence = |at: usize| {
+        let id = world.node(at).unwrap().id();
+        let voters = world.node(leader).unwrap().describe().voters;
+        let voter = voters.into_iter().find(|voter| voter.raft_id == id);
+        voter.unwrap().last_contact.unwrap()
+    };
+    assert!(silence(deaf) > Duration::from_secs(8));
+    assert!(silence((leader + 2) % 3) < Duration::from_millis(500));
+}
+
+#[test]
 fn an_isolated_leader_steps_down_and_its_proposals_are_indeterminate() {
     let mut world = calm(3);
     let old = world.leader().unwrap();

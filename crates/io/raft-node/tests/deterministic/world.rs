@@ -81,6 +81,8 @@ pub(crate) struct World {
     network: Network,
     pub(crate) oracle: Arc<Mutex<Oracle>>,
     cut: Option<(usize, u64)>,
+    /// This machine receives nothing, but the others receive its messages.
+    pub(crate) deaf: Option<usize>,
     values: u64,
 }
 
@@ -121,6 +123,7 @@ impl World {
             network: Network::default(),
             oracle: Arc::new(Mutex::new(Oracle::new(seed))),
             cut: None,
+            deaf: None,
             values: 0,
         };
         for _ in 0..size {
@@ -253,7 +256,7 @@ impl World {
     pub(crate) fn step(&mut self) {
         self.now += 1;
         for (to, packet) in self.network.due(self.now) {
-            if !self.is_cut(to) {
+            if !self.is_cut(to) && self.deaf != Some(to) {
                 self.deliver(to, packet);
             }
         }
