@@ -15,7 +15,8 @@ const SILENT_ROUNDS: u32 = 6;
 /// A path replaces the one in use when it has been better in this number of rounds. A peer that is slow or paused
 /// delays all paths alike, so none wins.
 const WINS: u32 = 2;
-/// The direct path replaces a tunnel that works after this number of timely pings.
+/// A bypassed link counts as repaired after this number of timely pings, and replaces the tunnel after the second.
+const REPAIRED_ROUNDS: u32 = 20;
 const RETURN_ROUNDS: u32 = 60;
 /// A path that is not in use is given up after this number of late pings in a row.
 const TRIAL_ROUNDS: u32 = 4;
@@ -250,8 +251,14 @@ impl Link {
             true if self.current.silent_rounds >= SILENT_ROUNDS => Some(State::Silent),
             true if self.is_disk_stalled => Some(State::StalledDisk),
             true => Some(State::Slow),
-            false => (self.current.route != PathRoute::Direct).then_some(State::Bypassed),
+            false => self.needs_tunnel().then_some(State::Bypassed),
         }
+    }
+
+    fn needs_tunnel(&self) -> bool {
+        let is_repaired =
+            |trial: &Path| trial.route == PathRoute::Direct && trial.timely_rounds >= REPAIRED_ROUNDS;
+        self.current.route != PathRoute::Direct && !self.trials.iter().any(is_repaired)
     }
 
     /// The round-trip time of the direct path, unless that is silent, and its last error.

@@ -24,6 +24,8 @@ const PROBLEMS_MAX: usize = 64;
 const ROUNDS_WITHOUT_METADATA: usize = 4;
 /// A contact counts for this number of rounds.
 const CONTACT_ROUNDS: u32 = 6;
+/// Only a newer one ends a loss of contact, so that a slow gateway does not take its clients back and lose them again.
+const REGAINED_CONTACT_ROUNDS: u32 = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LinkTimes {
@@ -49,7 +51,8 @@ pub struct LinkReport {
     /// The endpoints of the controllers with a bad link, if another one has a good link.
     pub slow_controllers: Vec<String>,
     pub problems: Vec<v1::LinkProblem>,
-    /// No broker that this process reaches has been in contact with the cluster recently.
+    /// No broker that this process reaches has been in contact with the cluster recently, or it reaches only demoted
+    /// brokers in time.
     pub has_lost_brokers: bool,
     /// No controller that this process reaches has had a quorum recently.
     pub has_lost_quorum: bool,
@@ -72,6 +75,7 @@ pub struct Links {
     /// These grow by one round in each round, so a pause of this process adds little.
     contact_age: Duration,
     quorum_age: Duration,
+    is_contact_lost: bool,
     metadata_offset: MetadataOffset,
 }
 
@@ -86,6 +90,7 @@ impl Links {
             rounds: 0,
             contact_age: Duration::ZERO,
             quorum_age: Duration::ZERO,
+            is_contact_lost: false,
             metadata_offset: MetadataOffset(0),
         }
     }
@@ -128,6 +133,7 @@ impl Links {
                 Duration::ZERO
             };
         }
+        self.is_contact_lost = self.lacks_contact();
         if !self.is_active() {
             return Vec::new();
         }
@@ -242,10 +248,9 @@ impl Links {
     }
 
     pub fn report(&self, now: Mono) -> LinkReport {
-        let contact_max = self.times.round * CONTACT_ROUNDS;
         let mut report = LinkReport {
-            has_lost_brokers: self.contact_age > contact_max,
-            has_lost_quorum: self.quorum_age > contact_max,
+            has_lost_brokers: self.lacks_contact() || self.is_on_demoted_side(),
+            has_lost_quorum: self.quorum_age > self.times.round * CONTACT_ROUNDS,
             metadata_offset: self.metadata_offset,
             ..LinkReport::default()
         };
@@ -272,6 +277,27 @@ impl Links {
         }
         report.slow_controllers.retain(|_| has_good_controller);
         report
+    }
+
+    fn lacks_contact(&self) -> bool {
+        let rounds = match self.is_contact_lost {
+            true => REGAINED_CONTACT_ROUNDS,
+            false => CONTACT_ROUNDS,
+        };
+        self.contact_age > self.times.round * rounds
+    }
+
+    /// Whether this process shares the slow links of demoted brokers. Slow links alone are no reason to step aside, because
+    /// an overload would affect all gateways.
+    fn is_on_demoted_side(&self) -> bool {
+        let has_broker = |is_demoted: bool, is_bad: bool| {
+            self.topology.peers.iter().any(|(endpoint, peer)| {
+                peer.live_broker()
+                    .is_some_and(|broker| broker.demoted == is_demoted)
+                    && self.by_endpoint.get(endpoint).is_some_and(Link::is_bad) == is_bad
+            })
+        };
+        has_broker(true, false) && has_broker(false, true) && !has_broker(false, false)
     }
 
     fn problem(&self, now: Mono, endpoint: &str, link: &Link) -> Option<v1::LinkProblem> {

@@ -154,7 +154,11 @@ fn a_tunnel_bypasses_a_link_before_it_is_bad_and_ends_30_s_after_the_repair() {
             (gateway.states(), gateway.report().bad_brokers),
             (vec![State::Bypassed], vec![])
         );
-        gateway.run(60, |_, _| QUICK);
+        gateway.run(20, |_, _| QUICK);
+        assert_eq!(gateway.states(), [State::Bypassed]);
+        gateway.run(1, |_, _| QUICK);
+        assert!(gateway.states().is_empty());
+        gateway.run(39, |_, _| QUICK);
         assert!(gateway.changes().is_empty());
         gateway.run(1, |_, _| QUICK);
         assert_eq!(gateway.changes(), ["b0 direct"]);
@@ -252,6 +256,12 @@ fn a_gateway_steps_aside_while_it_has_lost_the_brokers() {
     );
     gateway.run(6, |_, _| None);
     assert_eq!(stances(&gateway), [GatewayStance::SteppedAside; 2]);
+    gateway.run(20, |_, _| Some(2_000));
+    assert_eq!(
+        stances(&gateway),
+        [GatewayStance::SteppedAside, GatewayStance::LastResort],
+        "slow contact does not bring it back"
+    );
     gateway.run(1, |_, _| QUICK);
     assert_eq!(stances(&gateway), [GatewayStance::Serving; 2]);
 }
@@ -274,6 +284,28 @@ fn demoted_brokers_are_no_contact_but_a_quorum_without_brokers_is() {
         "b1"
     ));
     assert!(!has_lost_brokers(|broker| broker.fenced = true, "b"));
+}
+
+#[test]
+fn a_gateway_with_slow_links_steps_aside_only_beside_a_demoted_broker() {
+    let has_lost_brokers = |demoted: &str, near: &[&str]| {
+        let mut topology = topology(3);
+        if let Some(peer) = topology.peers.get_mut(demoted) {
+            peer.broker.as_mut().unwrap().demoted = true;
+        }
+        let mut gateway = Gateway::new(topology);
+        gateway.run(20, |to, (_, route)| {
+            match near.contains(&to) && *route == PathRoute::Direct {
+                true => QUICK,
+                false => SLOW,
+            }
+        });
+        gateway.report().has_lost_brokers
+    };
+    assert!(has_lost_brokers("b0", &["b0"]));
+    assert!(!has_lost_brokers("b0", &["b0", "b1"]));
+    assert!(!has_lost_brokers("b0", &[]));
+    assert!(!has_lost_brokers("none", &["b0"]));
 }
 
 #[test]
