@@ -2,6 +2,7 @@
 //! changes wait for the last records. They are ahead of the replicas, so that opening logs does not delay the lease.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -166,8 +167,11 @@ impl Handovers {
             let reply = BrokerControlClient::new(transport).await_release(request).await;
             reply.map_err(|status| status.message().to_owned())
         };
-        let outcome = timeout_at(deadline, call).await;
-        if let Err(reason) = outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
+        let outcome = tokio::select! {
+            outcome = timeout_at(deadline, call) => outcome.unwrap_or_else(|_| Err("timed out".to_owned())),
+            () = self.await_demotion(leader.id) => Err("it is demoted".to_owned()),
+        };
+        if let Err(reason) = outcome {
             return debug!(broker = %leader.id, reason, "a former leader has not released its partitions");
         }
         for LeaderChange { key, epoch, .. } in ended {
@@ -175,6 +179,17 @@ impl Handovers {
                 partition.step(Event::Released { epoch });
             }
             consume_budget().await;
+        }
+    }
+
+    /// The change that replaces a slow broker must not queue behind a wait for that broker.
+    async fn await_demotion(&self, id: BrokerId) {
+        let metadata = self.broker.metadata();
+        let mut changes = metadata.changes();
+        while !metadata.peek().broker(id).is_some_and(|broker| broker.demoted) {
+            if changes.changed().await.is_err() {
+                return pending().await;
+            }
         }
     }
 }
