@@ -18,7 +18,8 @@ use super::concurrent::join_all;
 use super::{Call, Start};
 use crate::error_codes::kafka;
 
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// A gateway with slow links can still report them. If its round trips take longer than this, it steps aside.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
 
 pub(super) fn start(call: Call, body: Decoder) -> Start {
     unary(call, body, handle)
