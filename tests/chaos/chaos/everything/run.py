@@ -142,8 +142,9 @@ class Run:
                     raise ScenarioFailed(f"timeout after {DEADLINE_S} s: {what} (last error: {error!r})") from error
             time.sleep(0.25)
 
-    def create(self, topic: Topic, source: Client | None = None) -> Topic:
-        """With `source`, the topic does not exist in the live cluster until a mirror copies it."""
+    def create(self, topic: Topic, source: Client | None = None, replaces: bool = False) -> Topic:
+        """With `source`, the topic does not exist in the live cluster until a mirror copies it. An existing topic counts as
+        the result of an attempt without an answer. With `replaces`, it may have another origin, and is deleted."""
         segment_ms = self.random(topic.name).choice([400, 800, 1500])
         defaults = {"segment.ms": str(segment_ms), "retention.ms": "-1", "min.insync.replicas": str(min(topic.replicas, 2))}
         topic.config = defaults | topic.config
@@ -153,6 +154,9 @@ class Run:
                 (source or self.client).create_topic(topic.name, topic.partitions, topic.replicas, topic.config)
             except Refused as refusal:
                 if refusal.code != TOPIC_ALREADY_EXISTS:
+                    raise
+                if replaces:
+                    self.client.delete_topic(topic.name)
                     raise
 
         self.retry(f"create {topic.name}", create)

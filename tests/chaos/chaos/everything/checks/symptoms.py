@@ -74,6 +74,7 @@ class Diagnosis(Check):
                 run.log(f"network: {failure}")
                 findings = []
             self.first_findings.append(findings[0] if findings else None)
+            run.log(f"network: findings: {[(finding['severity'], finding['cause']) for finding in findings]}")
 
     def names(self, outage: Outage) -> set[str]:
         nodes, names = self.run.nodes, set()
@@ -84,7 +85,6 @@ class Diagnosis(Check):
 
     def outage_ends(self, outage: Outage, period: Period) -> None:
         if self.first_findings:
-            self.run.log(f"network: the first finding is: {(self.first_findings[-1] or {}).get('cause')}")
             for kind, text in check_diagnosis(self.first_findings, self.names(outage)):
                 self.run.violation(f"outage.{kind}", f"while {outage}, {text}")
         self.first_findings = []

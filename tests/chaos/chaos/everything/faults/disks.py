@@ -15,8 +15,19 @@ BROKER_IDS = [n for _, n in BROKERS]
 
 def move(run: Run, key: tuple[str, int], replicas: list[int]) -> None:
     run.log(f"{key[0]}-{key[1]} moves to {replicas}")
-    run.retry(f"reassign {key}", lambda: run.client.reassign(*key, replicas))
-    wait_for(f"{key} is on {replicas}", lambda: run.client.placements()[key].replicas == replicas, DEADLINE_S, every=0.25)
+
+    def reassign() -> None:
+        run.retry(f"reassign {key}", lambda: run.client.reassign(*key, replicas))
+
+    def has_moved() -> bool:
+        current = run.client.placements()[key].replicas
+        # The balancer replaces a lost broker at once, also if it is among the new replicas.
+        if "balancer" in run.features and not set(replicas) <= set(current):
+            reassign()
+        return current == replicas
+
+    reassign()
+    wait_for(f"{key} is on {replicas}", has_moved, DEADLINE_S, every=0.25)
 
 
 class Reassignments(Fault):

@@ -28,7 +28,9 @@ class Lifecycle(Workload):
         while not run.calm.wait(2.0):
             began = time.time()
             config = self.rng.choice([{}, TIERED if "tiering" in run.features else {}, {"cleanup.policy": "compact"}])
-            topic = run.create(Topic(NAME, 1, config, is_shared=False, may_be_compacted="cleanup.policy" in config))
+            topic = Topic(NAME, 1, config, is_shared=False, may_be_compacted="cleanup.policy" in config)
+            # A restore whose command has failed can take effect after the deletion that followed it.
+            run.create(topic, replaces=True)
             for _ in range(self.rng.randint(3, 15)):
                 self.write(topic)
             logs = [PartitionLog(topic, 0, run.read(run.nodes, NAME, 1)[0])]
