@@ -307,7 +307,7 @@ impl ActiveController {
             }
             CoreEvent::SlowController => {
                 info!(
-                    "the leases of all brokers are renewed too late; another controller takes over, if there is one"
+                    "most brokers get their leases too late or not at all; another controller takes over, if there is one"
                 );
                 self.raft.step_down();
             }

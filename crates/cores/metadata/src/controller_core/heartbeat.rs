@@ -42,7 +42,7 @@ impl ControllerCore {
         let applied = MetadataOffset(request.metadata_offset);
         self.sessions.contact(broker.id, broker.epoch, applied, now);
         self.demotions.report(request, self.image.brokers().count(), now);
-        self.slow_controller.report(request);
+        self.slow_controller.report(request, now);
         let damaged = self.still_eligible_damaged(&broker, &request.damaged);
         if !damaged.is_empty() {
             if !self.changing.contains(&broker.id) {

@@ -30,7 +30,7 @@ pub enum CoreEvent {
     BrokerStopped(BrokerId),
     /// A broker's demotion begins or ends.
     Demotion(Demotion),
-    /// No broker gets its grants in time. This controller should step down.
+    /// No broker gets its grants in time, or most brokers are silent. This controller should step down.
     SlowController,
     /// The new leaders of these partitions may lack committed records.
     UncleanElection(Vec<TopicIdPartition>),

@@ -1,4 +1,4 @@
-//! Decides from the brokers' heartbeats when the active controller is too slow to renew their leases, and steps down.
+//! Decides from the brokers' heartbeats when the active controller renews their leases too late or not at all, and steps down.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,12 @@ use strom_proto::v1;
 use strom_types::{BrokerId, Mono};
 
 use super::demotions::DemotionTimes;
+use crate::features::LINKS_LEVEL;
 use crate::image::Image;
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct Report {
+    received: Mono,
     are_grants_late: bool,
     has_faster_controller: bool,
 }
@@ -38,25 +40,33 @@ impl SlowController {
     }
 
     /// Records a heartbeat of a registered broker.
-    pub(super) fn report(&mut self, heartbeat: &v1::BrokerHeartbeatRequest) {
+    pub(super) fn report(&mut self, heartbeat: &v1::BrokerHeartbeatRequest, now: Mono) {
         let report = Report {
+            received: now,
             are_grants_late: heartbeat.are_grants_late,
             has_faster_controller: heartbeat.is_controller_slow,
         };
         self.reports.insert(BrokerId(heartbeat.broker_id), report);
     }
 
-    /// Whether to step down now. A single broker whose grants are in time shows that this controller and its quorum are fast.
+    /// Whether to step down now.
     pub(super) fn take_due(&mut self, image: &Image, now: Mono) -> bool {
         if now < self.next_check {
             return false;
         }
         self.next_check = now + self.times.confirm / 10;
+        let unknown = Report {
+            received: self.began,
+            are_grants_late: false,
+            has_faster_controller: false,
+        };
         let reports: Vec<_> = image
             .live_brokers()
-            .map(|broker| self.reports.get(&broker.id).copied().unwrap_or_default())
+            .map(|broker| self.reports.get(&broker.id).copied().unwrap_or(unknown))
             .collect();
-        let is_slow = !reports.is_empty() && reports.iter().all(|report| report.are_grants_late);
+        // A single broker whose grants are in time shows that this controller and its quorum are fast.
+        let is_late = !reports.is_empty() && reports.iter().all(|report| report.are_grants_late);
+        let is_slow = is_late || (image.feature_level() >= LINKS_LEVEL && self.has_lost_most(&reports, now));
         let age = now.since(self.began);
         self.was_fast |= !is_slow && age >= self.times.settle;
         self.slow_since = is_slow.then(|| self.slow_since.unwrap_or(now));
@@ -72,6 +82,14 @@ impl SlowController {
         }
         is_due
     }
+
+    /// If several brokers fall silent, and they are the majority, the fault is more likely here. Raft may not notice it, for
+    /// example if only large packets are lost. If they have really failed, the next leader fences them.
+    fn has_lost_most(&self, reports: &[Report], now: Mono) -> bool {
+        let is_silent = |report: &&Report| now.since(report.received) >= self.times.confirm;
+        let silent = reports.iter().filter(is_silent).count();
+        silent > 1 && 2 * silent > reports.len()
+    }
 }
 
 #[cfg(test)]
@@ -86,17 +104,42 @@ mod tests {
 
     /// Returns the seconds in which the controller steps down.
     fn run(controller: &mut SlowController, seconds: Range<u64>, late: &[i32], faster: &[i32]) -> Vec<u64> {
-        let image = World::with_active(ALL).image;
-        for &broker_id in ALL {
-            controller.report(&v1::BrokerHeartbeatRequest {
-                broker_id,
-                are_grants_late: late.contains(&broker_id),
-                is_controller_slow: faster.contains(&broker_id),
-                ..Default::default()
-            });
-        }
-        let is_due = |second: &u64| controller.take_due(&image, Mono(0) + Duration::from_secs(*second));
+        let heartbeat = |&broker_id: &i32| v1::BrokerHeartbeatRequest {
+            broker_id,
+            are_grants_late: late.contains(&broker_id),
+            is_controller_slow: faster.contains(&broker_id),
+            ..Default::default()
+        };
+        receive(controller, seconds, &Vec::from_iter(ALL.iter().map(heartbeat)))
+    }
+
+    fn receive(
+        controller: &mut SlowController,
+        seconds: Range<u64>,
+        heartbeats: &[v1::BrokerHeartbeatRequest],
+    ) -> Vec<u64> {
+        let image = World::with_active(ALL).at_level(LINKS_LEVEL).image;
+        let is_due = |second: &u64| {
+            let now = Mono(0) + Duration::from_secs(*second);
+            for heartbeat in heartbeats {
+                controller.report(heartbeat, now);
+            }
+            controller.take_due(&image, now)
+        };
         seconds.filter(is_due).collect()
+    }
+
+    #[test]
+    fn a_controller_that_loses_most_brokers_steps_down_but_its_successor_stays() {
+        let heartbeats = [1, 2].map(|broker_id| v1::BrokerHeartbeatRequest {
+            broker_id,
+            ..Default::default()
+        });
+        let mut controller = SlowController::new(DemotionTimes::default(), Mono(0));
+        assert!(receive(&mut controller, 0..20, &heartbeats).is_empty());
+        assert_eq!(receive(&mut controller, 20..40, &heartbeats[..1]), [21]);
+        let mut successor = SlowController::new(DemotionTimes::default(), Mono(0));
+        assert!(receive(&mut successor, 0..40, &heartbeats[..1]).is_empty());
     }
 
     #[test]
