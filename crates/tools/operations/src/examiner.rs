@@ -197,10 +197,6 @@ impl Examiner {
         let min_isr = or_gap(min_isr, &mut health.reasons);
         health.add_partitions(&topics, &min_isr);
         facts.quorum = replicas::quorum(&quorum, &report, &mut facts.gaps);
-        if quorum.is_ok() && matches!(&report, Ok(Some(report)) if report.nodes.is_none()) {
-            let gap = "the active controller did not report the status of the nodes in time";
-            facts.gaps.push(gap.to_owned());
-        }
         let report = or_gap(report, &mut facts.gaps).unwrap_or_default();
         let silent = report.silent_brokers.iter();
         facts

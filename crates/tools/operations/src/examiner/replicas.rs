@@ -31,6 +31,9 @@ pub(super) fn quorum(
     let reaches_no_controller = report
         .as_ref()
         .is_ok_and(|report| report.iter().all(|report| report.nodes.is_none()));
+    if answer.is_ok() && matches!(report, Ok(Some(report)) if report.nodes.is_none()) {
+        gaps.push("the active controller did not report the status of the nodes in time".to_owned());
+    }
     match answer {
         Ok(state) if state.leader_id >= 0 => QuorumFacts::Active {
             voters: state.current_voters.len(),
