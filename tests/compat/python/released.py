@@ -13,7 +13,7 @@ import tempfile
 import time
 
 from checks import equal, expect, wait_for
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
 from harness import processes, servers, wire
@@ -44,6 +44,18 @@ def latest_values():
     return {key: value for key, value in values.items() if value is not None}
 
 
+def end_offset(consumer, place):
+    """A node that has just started may not lead the partition yet, and librdkafka does not repeat this request."""
+    deadline = time.monotonic() + SECONDS
+    while True:
+        try:
+            return consumer.get_watermark_offsets(place, timeout=SECONDS)[1]
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION or time.monotonic() > deadline:
+                raise
+        time.sleep(0.1)
+
+
 class ReleasedData:
     """A server with data of a released version, and the checks that run after each start."""
 
@@ -58,7 +70,7 @@ class ReleasedData:
             "bootstrap.servers": self.server.bootstrap, "group.id": "released-check", "enable.auto.commit": False, "check.crcs": True,
         })
         places = [TopicPartition(topic, p, 0) for p in range(partitions)]
-        ends = {p.partition: consumer.get_watermark_offsets(p, timeout=SECONDS)[1] for p in places}
+        ends = {p.partition: end_offset(consumer, p) for p in places}
         consumer.assign(places)
         found, deadline = {p: [] for p in ends}, time.monotonic() + SECONDS
         while any(ends[p] > (found[p][-1].offset() + 1 if found[p] else 0) for p in ends):
