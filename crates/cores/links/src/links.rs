@@ -154,7 +154,11 @@ impl Links {
             link.end_round(has_pings, &mut effects);
             link.troubled_since = link.problem().map(|_| link.troubled_since.unwrap_or(now));
             if turn % period == 0 || !link.is_flawless() {
-                link.begin_round(now, || choose_relays(&relays, peer, turn), &mut effects);
+                link.begin_round(
+                    now,
+                    || choose_relays(&relays, (endpoint, peer), turn),
+                    &mut effects,
+                );
             }
             all.extend(effects.drain(..).map(|effect| (endpoint.clone(), effect)));
         }
@@ -319,14 +323,14 @@ impl Links {
 
 /// Controllers relay only to controllers, so they never carry records. Each attempt begins at another relay, and takes
 /// one of each rack first.
-fn choose_relays(relays: &[(&String, &Peer)], to: &Peer, turn: usize) -> Vec<String> {
+fn choose_relays(relays: &[(&String, &Peer)], (at, to): (&String, &Peer), turn: usize) -> Vec<String> {
     let fits = |relay: &Peer| match to.live_broker() {
         Some(_) => relay.live_broker().is_some(),
         None => to.has_controller && (relay.has_controller || relay.live_broker().is_some()),
     };
     let mut fitting: Vec<_> = relays
         .iter()
-        .filter(|(_, relay)| fits(relay) && *relay != to)
+        .filter(|(endpoint, relay)| fits(relay) && *endpoint != at)
         .collect();
     let first = turn.checked_rem(fitting.len()).unwrap_or(0);
     fitting.rotate_left(first);

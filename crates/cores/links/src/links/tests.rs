@@ -54,9 +54,9 @@ fn reply_of(peer: &Peer, sent_at: Mono) -> v1::PingReply {
             contact_age_ms: Some(0),
             ..Default::default()
         }),
-        controller: peer.controller_id.map(|id| v1::ControllerPingReply {
+        controller: peer.has_controller.then(|| v1::ControllerPingReply {
             cluster_id: "ours".into(),
-            node_id: id.get(),
+            node_id: peer.controller_id.map_or(0, NodeId::get),
             has_quorum: true,
         }),
         ..Default::default()
@@ -236,6 +236,20 @@ fn a_controller_relays_only_to_controllers() {
         gateway.changes(),
         ["c0 c", "c2 c", "b0 none", "b1 none", "b2 none"]
     );
+}
+
+#[test]
+fn controllers_with_unknown_ids_relay_to_each_other() {
+    let mut known = topology(0);
+    known
+        .peers
+        .values_mut()
+        .for_each(|peer| peer.controller_id = None);
+    let mut gateway = Gateway::new(known);
+    gateway.run(20, |to, (_, route)| {
+        (to != "c0" || *route != PathRoute::Direct).then_some(1)
+    });
+    assert_eq!(gateway.changes(), ["c0 c"]);
 }
 
 #[test]
