@@ -160,6 +160,8 @@ impl MetadataWatcher {
         let mut stub = self.controller.stub_at(controller)?;
         let opened = timeout(OPEN_MAX, stub.watch_metadata(request)).await;
         let mut updates = opened.map_err(|_| WatchError::Silent)??.into_inner();
+        let mut links = self.controller.links().report();
+        links.mark_changed();
         loop {
             let left = self.time_left();
             tokio::select! {
@@ -177,6 +179,7 @@ impl MetadataWatcher {
                     let index = *self.committed.borrow_and_update();
                     self.state.committed(self.now(), index);
                 }
+                Ok(()) = links.changed() => self.state.check_link(&links.borrow_and_update())?,
                 () = sleep(left) => {
                     if let Some(why) = self.state.overdue(self.now()) {
                         return Err(why);

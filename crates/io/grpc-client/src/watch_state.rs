@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_links::LinkReport;
 use strom_metadata::{Delta, Image, ImageError, SUPPORTED_FEATURES};
 use strom_proto::v1::{self, metadata_update::Update};
 use strom_types::{BrokerEpoch, MetadataOffset, Mono};
@@ -36,6 +37,8 @@ pub enum WatchError {
     Snapshot(&'static str),
     #[error("the controller has sent nothing for too long")]
     Silent,
+    #[error("the link to the controller has become slow")]
+    SlowLink,
     #[error(
         "the controller lags: it has sent entries up to {applied}, but the leader has committed {committed}"
     )]
@@ -102,6 +105,7 @@ pub struct WatchState {
     committed: MetadataOffset,
     /// A committed index that this watch has not reached yet, and since when.
     behind: Option<(MetadataOffset, Mono)>,
+    slow_controllers: Vec<String>,
 }
 
 impl WatchState {
@@ -121,6 +125,7 @@ impl WatchState {
             pause: times.pause_min,
             committed: MetadataOffset(0),
             behind: None,
+            slow_controllers: Vec::new(),
         }
     }
 
@@ -133,6 +138,16 @@ impl WatchState {
     /// Sets the endpoints of all controllers.
     pub fn follow(&mut self, endpoints: Vec<String>) {
         self.endpoints = endpoints;
+    }
+
+    /// An error ends the watch, because its link has become slow while another one is good. A later watch may stay with that
+    /// controller, because the others may lag.
+    pub fn check_link(&mut self, report: &LinkReport) -> Result<(), WatchError> {
+        let before = std::mem::replace(&mut self.slow_controllers, report.slow_controllers.clone());
+        match self.slow_controllers.contains(&self.watched) && !before.contains(&self.watched) {
+            true => Err(WatchError::SlowLink),
+            false => Ok(()),
+        }
     }
 
     /// See [`KnownControllers::are_all_known`].

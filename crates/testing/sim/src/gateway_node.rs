@@ -180,7 +180,7 @@ impl GatewayNode {
     pub(crate) fn wake(&mut self, ctx: &mut NodeContext) -> u64 {
         let (now, addr) = (ctx.mono(self.addr()), self.addr());
         if let Some(running) = &mut self.running {
-            running.watcher.advance(ctx, addr);
+            running.watcher.advance(ctx, addr, &running.links.report);
             running.links.advance(ctx);
             running.follow_stance(ctx, addr);
             running.register(ctx, addr, now);

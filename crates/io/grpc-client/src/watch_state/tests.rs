@@ -137,6 +137,21 @@ fn the_watch_leaves_a_controller_that_lags() {
 }
 
 #[test]
+fn the_watch_leaves_a_controller_once_when_its_link_becomes_slow() {
+    let slow = |endpoints: &[&str]| LinkReport {
+        slow_controllers: endpoints.iter().map(ToString::to_string).collect(),
+        ..LinkReport::default()
+    };
+    let mut state = state();
+    assert!(state.check_link(&slow(&["c"])).is_ok());
+    let ended = state.check_link(&slow(&["b", "c"]));
+    assert!(matches!(ended, Err(WatchError::SlowLink)));
+    state.ended();
+    assert_eq!(state.endpoint(), "c");
+    assert!(state.check_link(&slow(&["b", "c"])).is_ok());
+}
+
+#[test]
 fn receiving_a_long_snapshot_is_not_lag() {
     let mut state = state();
     state.committed(Mono(0), MetadataOffset(100));

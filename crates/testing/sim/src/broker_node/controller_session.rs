@@ -176,7 +176,10 @@ impl BrokerNode {
         }
         if let Some(process) = &mut self.process {
             process.request_producer_ids(ctx, now);
-            process.controller_session.watcher.advance(ctx, own);
+            process
+                .controller_session
+                .watcher
+                .advance(ctx, own, &process.links.report);
         }
     }
 

@@ -1,6 +1,7 @@
 //! The metadata watch of a broker or a gateway: `MetadataWatcher` as a state machine.
 
 use strom_grpc_client::{KnownControllers, MetadataChange, WatchError, WatchState};
+use strom_links::LinkReport;
 use strom_metadata::Image;
 use strom_types::{BrokerEpoch, MetadataOffset, Mono};
 
@@ -57,10 +58,12 @@ impl Watcher {
         }
     }
 
-    pub(crate) fn advance(&mut self, ctx: &mut NodeContext, own: Addr) {
+    pub(crate) fn advance(&mut self, ctx: &mut NodeContext, own: Addr, links: &LinkReport) {
         let now = ctx.mono(own);
+        let is_over = self.stream.is_ok()
+            && (self.state.check_link(links).is_err() || self.state.overdue(now).is_some());
         match self.stream {
-            Ok((_, link)) if ctx.is_broken(link) || self.state.overdue(now).is_some() => self.ended(now),
+            Ok((_, link)) if is_over || ctx.is_broken(link) => self.ended(now),
             Err(due) if now >= due => {
                 let request = self.state.begin(now, "");
                 let to = Addr::at(self.state.endpoint());
