@@ -1,6 +1,7 @@
 //! What a process knows about its links to other nodes, from the pings that it sends them: which path each link takes,
 //! which links are bad, and whether a gateway has lost the cluster. See `OVERVIEW.md`.
 
+mod contact;
 mod gateway_stance;
 mod link;
 mod links;

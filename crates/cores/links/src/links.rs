@@ -11,6 +11,7 @@ use strom_proto::v1;
 use strom_proto::v1::link_problem::State;
 use strom_types::{MetadataOffset, Mono};
 
+use crate::contact::{CONTACT_ROUNDS, Contact};
 use crate::link::{Link, LinkEffect, PathFailure, PingResult};
 use crate::path::{PathId, PathRoute};
 use crate::topology::{Peer, Topology};
@@ -22,10 +23,6 @@ const PERIOD_ROUNDS_MAX: usize = 5;
 const PROBLEMS_MAX: usize = 64;
 /// A process that has no metadata after this number of rounds looks for a tunnel to the controllers.
 const ROUNDS_WITHOUT_METADATA: usize = 4;
-/// A contact counts for this number of rounds.
-const CONTACT_ROUNDS: u32 = 6;
-/// Only a newer one ends a loss of contact, so that a slow gateway does not take its clients back and lose them again.
-const REGAINED_CONTACT_ROUNDS: u32 = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LinkTimes {
@@ -51,7 +48,7 @@ pub struct LinkReport {
     /// The endpoints of the controllers with a bad link, if another one has a good link.
     pub slow_controllers: Vec<String>,
     pub problems: Vec<v1::LinkProblem>,
-    /// No broker that this process reaches has been in contact with the cluster recently, or it reaches only demoted
+    /// No broker that this process reaches has been in steady contact with the cluster, or it reaches only demoted
     /// brokers in time.
     pub has_lost_brokers: bool,
     /// No controller that this process reaches has had a quorum recently.
@@ -72,10 +69,9 @@ pub struct Links {
     own: BTreeSet<String>,
     by_endpoint: BTreeMap<String, Link>,
     rounds: usize,
-    /// These grow by one round in each round, so a pause of this process adds little.
-    contact_age: Duration,
+    contact: Contact,
+    /// It grows by one round in each round, so a pause of this process adds little.
     quorum_age: Duration,
-    is_contact_lost: bool,
     metadata_offset: MetadataOffset,
 }
 
@@ -88,9 +84,8 @@ impl Links {
             own: BTreeSet::new(),
             by_endpoint: BTreeMap::new(),
             rounds: 0,
-            contact_age: Duration::ZERO,
+            contact: Contact::new(times.round),
             quorum_age: Duration::ZERO,
-            is_contact_lost: false,
             metadata_offset: MetadataOffset(0),
         }
     }
@@ -126,14 +121,12 @@ impl Links {
     pub fn round(&mut self, now: Mono) -> Effects {
         self.rounds += 1;
         let has_pings = self.topology.has_pings;
-        for age in [&mut self.contact_age, &mut self.quorum_age] {
-            *age = if has_pings {
-                *age + self.times.round
-            } else {
-                Duration::ZERO
-            };
+        if has_pings {
+            self.contact.end_round();
+            self.quorum_age += self.times.round;
+        } else {
+            (self.contact, self.quorum_age) = (Contact::new(self.times.round), Duration::ZERO);
         }
-        self.is_contact_lost = self.lacks_contact();
         if !self.is_active() {
             return Vec::new();
         }
@@ -215,7 +208,7 @@ impl Links {
         effect
     }
 
-    /// Also call this after each round with the reply of this process's own roles.
+    /// Also call this before each round with the reply of this process's own roles.
     pub fn record_contact(&mut self, now: Mono, reply: &v1::PingReply) {
         let round_trip = now.since(Mono(reply.sent_at));
         let mut live = self.topology.peers.values().filter_map(Peer::live_broker);
@@ -227,7 +220,7 @@ impl Links {
             self.quorum_age = self.quorum_age.min(round_trip);
             // No other gateway can do better, and tools need one while all brokers are down.
             if live.clone().next().is_none() {
-                self.contact_age = self.contact_age.min(round_trip);
+                self.contact.record(now, round_trip);
             }
         }
         let Some((broker, age_ms)) = reply
@@ -239,8 +232,8 @@ impl Links {
         };
         let age = Duration::from_millis(age_ms).saturating_add(round_trip);
         // A demoted broker leads next to nothing.
-        if age < self.contact_age && !live.any(|known| known.demoted && known.id.get() == broker.broker_id) {
-            self.contact_age = age;
+        let is_demoted = live.any(|known| known.demoted && known.id.get() == broker.broker_id);
+        if !is_demoted && self.contact.record(now, age) {
             self.metadata_offset = MetadataOffset(broker.metadata_offset);
         }
     }
@@ -253,7 +246,7 @@ impl Links {
 
     pub fn report(&self, now: Mono) -> LinkReport {
         let mut report = LinkReport {
-            has_lost_brokers: self.lacks_contact() || self.is_on_demoted_side(),
+            has_lost_brokers: self.contact.is_lost() || self.is_on_demoted_side(),
             has_lost_quorum: self.quorum_age > self.times.round * CONTACT_ROUNDS,
             metadata_offset: self.metadata_offset,
             ..LinkReport::default()
@@ -281,14 +274,6 @@ impl Links {
         }
         report.slow_controllers.retain(|_| has_good_controller);
         report
-    }
-
-    fn lacks_contact(&self) -> bool {
-        let rounds = match self.is_contact_lost {
-            true => REGAINED_CONTACT_ROUNDS,
-            false => CONTACT_ROUNDS,
-        };
-        self.contact_age > self.times.round * rounds
     }
 
     /// Whether this process shares the slow links of demoted brokers. Slow links alone are no reason to step aside, because

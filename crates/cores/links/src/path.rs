@@ -5,7 +5,7 @@ use std::time::Duration;
 use strom_types::Mono;
 
 /// The last twelve pings count.
-const HISTORY: u16 = (1 << 12) - 1;
+pub(crate) const HISTORY: u16 = (1 << 12) - 1;
 
 /// Identifies a path among those of its link.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

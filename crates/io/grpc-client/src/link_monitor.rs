@@ -89,10 +89,10 @@ impl LinkMonitor {
 
     fn round(&mut self) {
         let now = self.clock.mono();
-        let effects = self.links.round(now);
-        self.carry_out_all(effects);
         let own = self.peers.links().answer(ping(now));
         self.links.record_contact(now, &own);
+        let effects = self.links.round(now);
+        self.carry_out_all(effects);
         let report = self.links.report(now);
         self.peers.links().report.send_if_modified(|known| {
             let is_new = *known != report;

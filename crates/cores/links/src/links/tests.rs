@@ -281,6 +281,20 @@ fn a_gateway_steps_aside_while_it_has_lost_the_brokers() {
 }
 
 #[test]
+fn a_gateway_stays_aside_while_its_links_are_mostly_down() {
+    let mut gateway = Gateway::new(topology(3));
+    let mut flap = |down, up| {
+        gateway.run(down, |_, _| None);
+        gateway.run(up, |_, _| QUICK);
+        gateway.report().has_lost_brokers
+    };
+    assert_eq!([(); 6].map(|()| flap(1, 2)), [false; 6]);
+    assert!(!flap(0, 12));
+    assert_eq!([(); 4].map(|()| flap(3, 2)), [false, true, true, true]);
+    assert!(!flap(0, 2));
+}
+
+#[test]
 fn demoted_brokers_are_no_contact_but_a_quorum_without_brokers_is() {
     let has_lost_brokers = |change: fn(&mut PeerBroker), silent| {
         let mut topology = topology(2);
