@@ -68,6 +68,7 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
 mod raft_voters;
+mod rebootstrap;
 mod restored_topics;
 mod sasl;
 mod scram_credentials;
@@ -209,6 +210,10 @@ pub(crate) fn start(
         let metrics = gateway.metrics();
         metrics.deprecated_request(connection, client_id, api_key, version);
     }
+    let start = match connection.is_dismissed {
+        true => rebootstrap::handler(api, version, &connection.software)?,
+        false => api.start,
+    };
     let call = Call {
         gateway: gateway.clone(),
         connection: connection.clone(),
@@ -223,7 +228,7 @@ pub(crate) fn start(
         version,
         concurrency: api.concurrency,
         client_id: call.client_id.clone(),
-        reply: (api.start)(call, body),
+        reply: start(call, body),
     })
 }
 

@@ -30,7 +30,7 @@ pub(crate) use self::sasl::Sasl;
 pub(crate) use self::sasl::SaslError;
 
 /// The only requests that are allowed before the login.
-const FOR_LOGIN: [ApiKey; 3] = [
+pub(crate) const FOR_LOGIN: [ApiKey; 3] = [
     ApiKey::ApiVersions,
     ApiKey::SaslHandshake,
     ApiKey::SaslAuthenticate,

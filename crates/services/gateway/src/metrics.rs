@@ -277,7 +277,7 @@ impl Metrics {
                 "tls_handshake"
             }
             CloseReason::TooManyNew => "connection_rate",
-            CloseReason::Stopped => "stopped",
+            CloseReason::Stopped | CloseReason::Request(RequestFailure::SteppedAside) => "stopped",
             CloseReason::EndOfStream => "end_of_stream",
         };
         self.inner.closed.get_or_create(&Reason { reason }).inc();

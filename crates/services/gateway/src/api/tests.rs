@@ -22,6 +22,7 @@ mod mirrors;
 mod partitions;
 mod produce;
 mod reassignments;
+mod rebootstrap;
 mod restored_topics;
 mod security;
 mod security_service;

@@ -21,6 +21,8 @@ pub(crate) struct ConnectionInfo {
     pub opened: Mono,
     /// Closes the connection after the replies to its requests in flight.
     pub stop: Shutdown,
+    /// The gateway has stepped aside, and only tells the client to go elsewhere.
+    pub is_dismissed: bool,
     pub listener: Arc<Address>,
     pub protocol: SecurityProtocol,
     pub login: Login,

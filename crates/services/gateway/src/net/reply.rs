@@ -34,6 +34,8 @@ pub(crate) enum RequestFailure {
     Unsupported { api_key: i16, api_version: i16 },
     #[error("a produce request with acks=0 failed")]
     UnacknowledgedProduce,
+    #[error("the gateway has stepped aside")]
+    SteppedAside,
     #[error(transparent)]
     NotLoggedIn(#[from] NotLoggedIn),
 }

@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::{OptionFuture, join_all};
 use strom_links::GatewayStance;
 use strom_settings::{HostPort, SecurityProtocol};
@@ -28,7 +29,7 @@ use crate::gateway_state::GatewayState;
 use crate::nearest_replica::{FollowerReads, Redirects};
 use crate::net::{
     AcceptRate, Address, Admission, ClientStream, CloseReason, ConnectionCounts, ConnectionInfo, ReplyLimit,
-    Throttle,
+    RequestFailure, Throttle,
 };
 use crate::read_position::ReadPosition;
 use crate::schema_registry::RestApi;
@@ -38,6 +39,10 @@ use crate::share_sessions::ShareSessions;
 const PORT_RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum delay of a connection whose address exceeds its quota.
 const NEW_CONNECTION_WAIT_MAX: Duration = Duration::from_secs(10);
+/// A gateway that has stepped aside refuses connections for this time, which makes most clients leave. Then it dismisses the
+/// others for long enough that each one tries again.
+const REFUSAL: Duration = Duration::from_millis(500);
+const DISMISSAL: Duration = Duration::from_secs(2);
 
 /// Shared by the connections of one port.
 #[derive(Clone)]
@@ -53,6 +58,7 @@ struct Port {
     broker: Option<BrokerId>,
     /// Triggered when the gateway stops or steps aside, or the port's broker is removed.
     stop: Shutdown,
+    dismisses_clients: bool,
 }
 
 /// Accepts connections until shutdown, and then answers the requests in flight.
@@ -80,7 +86,7 @@ impl Listeners {
         }
     }
 
-    /// All ports are closed while the gateway has stepped aside.
+    /// All ports are closed while the gateway has stepped aside, except during the dismissal.
     pub(crate) async fn run(
         self,
         mut listeners: Vec<BoundListener>,
@@ -88,16 +94,21 @@ impl Listeners {
         shutdown: Shutdown,
     ) {
         let this = Arc::new(self);
-        let is_aside = |stance: &GatewayStance| *stance == GatewayStance::SteppedAside;
         loop {
             let reopened: Vec<_> = listeners.iter().map(BoundListener::reopened).collect();
+            let of_kafka = listeners.iter().filter(|listener| !listener.serves_schemas);
+            let for_dismissal = join_all(of_kafka.map(BoundListener::reopened));
             let stop = shutdown.child();
-            let mut served = pin!(this.clone().listen(listeners, stop.clone()));
+            let mut served = pin!(this.clone().listen(listeners, stop.clone(), false));
             tokio::select! {
                 () = &mut served => return,
                 true = async { stance.wait_for(is_aside).await.is_ok() } => stop.trigger("the gateway steps aside"),
             }
-            served.await;
+            tokio::join!(
+                served,
+                this.clone()
+                    .dismiss(for_dismissal, stance.clone(), shutdown.child())
+            );
             let returned = async {
                 let _ = stance.wait_for(|stance| !is_aside(stance)).await;
                 join_all(reopened).await
@@ -109,7 +120,31 @@ impl Listeners {
         }
     }
 
-    async fn listen(self: Arc<Self>, listeners: Vec<BoundListener>, stop: Shutdown) {
+    /// Ends early if the gateway returns.
+    async fn dismiss(
+        self: Arc<Self>,
+        reopened: impl Future<Output = Vec<BoundListener>>,
+        mut stance: watch::Receiver<GatewayStance>,
+        stop: Shutdown,
+    ) {
+        let ended = async {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = sleep(REFUSAL + DISMISSAL) => {}
+                () = stance.wait_for(|stance| !is_aside(stance)).map(drop) => {}
+            }
+            stop.trigger("the clients are dismissed");
+        };
+        let served = async {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                listeners = sleep(REFUSAL).then(|()| reopened) => self.listen(listeners, stop.clone(), true).await,
+            }
+        };
+        tokio::join!(ended, served);
+    }
+
+    async fn listen(self: Arc<Self>, listeners: Vec<BoundListener>, stop: Shutdown, dismisses_clients: bool) {
         let mut tasks = JoinSet::new();
         tasks.spawn(close_connections_after_outages(
             self.gateway.clone(),
@@ -134,6 +169,7 @@ impl Listeners {
                 rate: AcceptRate::default(),
                 broker: None,
                 stop: stop.clone(),
+                dismisses_clients,
             };
             if port.address.broker_ports.is_some() {
                 tasks.spawn(self.clone().open_broker_ports(bound.ip(), port.clone()));
@@ -297,7 +333,11 @@ impl Listeners {
         }
         self.gateway.metrics().connection_closed(&closed);
         match closed {
-            CloseReason::EndOfStream | CloseReason::Io(_) | CloseReason::Idle | CloseReason::Stopped => {
+            CloseReason::EndOfStream
+            | CloseReason::Io(_)
+            | CloseReason::Idle
+            | CloseReason::Stopped
+            | CloseReason::Request(RequestFailure::SteppedAside) => {
                 debug!(%peer, reason = %closed, "connection closed");
             }
             _ => {
@@ -338,6 +378,7 @@ impl Listeners {
             peer,
             opened: self.gateway.clock().mono(),
             stop: stop.clone(),
+            is_dismissed: port.dismisses_clients,
             listener: port.address.as_reached(server_name, local),
             protocol: port.security.protocol(),
             login,
@@ -352,6 +393,10 @@ impl Listeners {
         };
         Ok(Box::new((info, stream)))
     }
+}
+
+fn is_aside(stance: &GatewayStance) -> bool {
+    *stance == GatewayStance::SteppedAside
 }
 
 #[cfg(test)]

@@ -158,6 +158,7 @@ pub(super) fn connection_of(principal: Principal, broker: Option<i32>) -> Arc<Co
         peer: ([127, 0, 0, 1], 4711).into(),
         opened: Mono(0),
         stop: Shutdown::new(),
+        is_dismissed: false,
         protocol,
         login: Login::without_sasl(Client::new(principal, [127, 0, 0, 1].into())),
         software: Default::default(),
@@ -369,7 +370,7 @@ impl Cluster {
         reply.unwrap_or_else(|failure| panic!("{} version {version}: {failure}", R::NAME))
     }
 
-    async fn try_send_on<R: Request>(
+    pub(super) async fn try_send_on<R: Request>(
         &self,
         connection: &Arc<ConnectionInfo>,
         version: i16,

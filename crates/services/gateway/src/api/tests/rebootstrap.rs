@@ -1,0 +1,62 @@
+//! Tests of the connections that a gateway accepts after it has stepped aside.
+
+use std::sync::Arc;
+
+use strom_kafka_codec::messages::metadata_request::MetadataRequestTopic;
+use strom_kafka_codec::messages::{ApiVersionsRequest, ListOffsetsRequest, MetadataRequest};
+use strom_types::ErrorCode;
+
+use super::cluster::{Cluster, connection};
+use crate::error_codes::kafka;
+use crate::net::{ClientSoftware, ConnectionInfo, RequestFailure};
+
+async fn dismissed(cluster: &Cluster, software: &'static str) -> Arc<ConnectionInfo> {
+    let mut dismissed = connection(None);
+    Arc::get_mut(&mut dismissed).unwrap().is_dismissed = true;
+    let versions = ApiVersionsRequest {
+        client_software_name: software.into(),
+        client_software_version: "4.0.0".into(),
+        ..Default::default()
+    };
+    assert_eq!(cluster.send_on(&dismissed, 3, &versions).await.error_code, 0);
+    dismissed
+}
+
+fn metadata_of(topic: Option<&'static str>) -> MetadataRequest {
+    let named = |name: &'static str| MetadataRequestTopic {
+        name: Some(name.into()),
+        ..Default::default()
+    };
+    MetadataRequest {
+        topics: topic.map(|name| vec![named(name)]),
+        ..Default::default()
+    }
+}
+
+fn closes<T>(outcome: &Result<T, RequestFailure>) -> bool {
+    matches!(outcome, Err(RequestFailure::SteppedAside))
+}
+
+#[tokio::test]
+async fn a_java_client_is_sent_to_its_bootstrap_servers_and_learns_nothing_else() {
+    let cluster = Cluster::with_topics().await;
+    let java = dismissed(&cluster, ClientSoftware::JAVA).await;
+    let reply = cluster.send_on(&java, 13, &metadata_of(Some("orders"))).await;
+    assert_eq!(reply.error_code, kafka(ErrorCode::RebootstrapRequired));
+    assert!(reply.brokers.is_empty());
+    let errors: Vec<_> = reply.topics.iter().map(|topic| topic.error_code).collect();
+    assert_eq!(errors, [kafka(ErrorCode::LeaderNotAvailable)]);
+    assert!(closes(&cluster.try_send_on(&java, 13, &metadata_of(None)).await));
+    let offsets = ListOffsetsRequest::default();
+    assert!(closes(&cluster.try_send_on(&java, 7, &offsets).await));
+}
+
+#[tokio::test]
+async fn other_clients_get_no_metadata() {
+    let cluster = Cluster::with_topics().await;
+    for (software, version) in [(ClientSoftware::JAVA, 12), ("librdkafka", 13)] {
+        let client = dismissed(&cluster, software).await;
+        let request = metadata_of(Some("orders"));
+        assert!(closes(&cluster.try_send_on(&client, version, &request).await));
+    }
+}
