@@ -206,6 +206,12 @@ impl ControllerCore {
         self.restore_points.status(wall)
     }
 
+    /// Whether no broker gets its grants in time, or most brokers are silent. Call this in every turn, because a slow
+    /// controller nearly always has an entry in flight.
+    pub fn should_step_down(&mut self, now: Mono) -> bool {
+        self.leading && self.slow_controller.take_due(&self.image, now)
+    }
+
     /// Returns the next entry to propose, if none is in flight. It contains either the fencing of one broker, a restore
     /// point, or all queued commands.
     pub fn next_batch(&mut self, now: Mono, wall: WallMs) -> NextBatch {
@@ -370,9 +376,6 @@ impl ControllerCore {
         for demotion in self.demotions.take_due(&self.image, now) {
             next.events.push(CoreEvent::Demotion(demotion));
             self.push(Command::DemoteBroker(demotion), None);
-        }
-        if self.slow_controller.take_due(&self.image, now) {
-            next.events.push(CoreEvent::SlowController);
         }
         if self.next_rebalance.is_some_and(|due| due <= now) {
             self.next_rebalance = self.config.rebalance_interval.map(|interval| now + interval);

@@ -115,6 +115,12 @@ impl ActiveController {
             let now = self.clock.mono();
             self.leadership.begin_turn(now);
             self.publish_status(now);
+            if self.leadership.core().should_step_down(now) {
+                info!(
+                    "most brokers get their leases too late or not at all; another controller takes over, if there is one"
+                );
+                self.raft.step_down();
+            }
             if proposal.is_none() {
                 proposal = self.next_proposal(now);
             }
@@ -304,12 +310,6 @@ impl ActiveController {
             }
             CoreEvent::Demotion(Demotion { broker, .. }) => {
                 info!(broker = broker.get(), "ending the demotion of a broker");
-            }
-            CoreEvent::SlowController => {
-                info!(
-                    "most brokers get their leases too late or not at all; another controller takes over, if there is one"
-                );
-                self.raft.step_down();
             }
             CoreEvent::UncleanElection(partitions) => {
                 let count = u64::try_from(partitions.len()).unwrap_or(u64::MAX);

@@ -30,8 +30,6 @@ pub enum CoreEvent {
     BrokerStopped(BrokerId),
     /// A broker's demotion begins or ends.
     Demotion(Demotion),
-    /// No broker gets its grants in time, or most brokers are silent. This controller should step down.
-    SlowController,
     /// The new leaders of these partitions may lack committed records.
     UncleanElection(Vec<TopicIdPartition>),
     /// A gateway had no stream for longer than its grace period.

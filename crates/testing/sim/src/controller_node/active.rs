@@ -205,6 +205,9 @@ impl Active {
             }
         }
         self.follow(ctx, raft);
+        if self.leadership.core().should_step_down(now) {
+            raft.step_down();
+        }
         for broker in self.broker_streams.remove_broken(ctx) {
             self.leadership.core().broker_disconnected(broker, now);
         }
@@ -267,7 +270,12 @@ impl Active {
         for event in &next.events {
             ctx.trace
                 .line(ctx.now, format_args!("controller {}: {event:?}", self.index));
-            self.handle_event(ctx, raft, event);
+            if let CoreEvent::Demotion(demotion) = event {
+                ctx.demotions += u64::from(demotion.cause.is_some());
+                let result = check_demotion(ctx, self.leadership.core().image(), *demotion);
+                ctx.invariants
+                    .check(format_args!("broker {}", demotion.broker), result);
+            }
         }
         for command in next.commands {
             self.broker_streams.send(ctx, command);
@@ -283,19 +291,6 @@ impl Active {
         match raft.propose(term, batch.encode_to_vec().into()) {
             Ok(id) => self.proposal = Some((id, term)),
             Err(refused) => self.conclude(ctx, raft, term, &Err(refused)),
-        }
-    }
-
-    fn handle_event(&mut self, ctx: &mut NodeContext, raft: &mut Raft, event: &CoreEvent) {
-        match event {
-            CoreEvent::Demotion(demotion) => {
-                ctx.demotions += u64::from(demotion.cause.is_some());
-                let result = check_demotion(ctx, self.leadership.core().image(), *demotion);
-                ctx.invariants
-                    .check(format_args!("broker {}", demotion.broker), result);
-            }
-            CoreEvent::SlowController => raft.step_down(),
-            _ => {}
         }
     }
 
