@@ -17,7 +17,7 @@ use crate::path::{PathId, PathRoute};
 use crate::topology::{Peer, Topology};
 
 const RELAYS_TRIED: usize = 3;
-/// In larger clusters, flawless links are not pinged in every round, but often enough to keep the contact.
+/// With more live brokers, flawless links are not pinged in every round. Each round still reaches some of these brokers.
 const PINGS_PER_ROUND: usize = 25;
 const PERIOD_ROUNDS_MAX: usize = 5;
 const PROBLEMS_MAX: usize = 64;
@@ -133,11 +133,8 @@ impl Links {
         let topology = self.topology.clone();
         let relays = self.relays(&topology);
         let (mut all, mut effects) = (Vec::new(), Vec::new());
-        let period = topology
-            .peers
-            .len()
-            .div_ceil(PINGS_PER_ROUND)
-            .clamp(1, PERIOD_ROUNDS_MAX);
+        let live = topology.peers.values().filter_map(Peer::live_broker).count();
+        let period = live.div_ceil(PINGS_PER_ROUND).clamp(1, PERIOD_ROUNDS_MAX);
         let others = topology
             .peers
             .iter()

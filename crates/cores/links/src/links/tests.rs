@@ -295,6 +295,19 @@ fn a_gateway_stays_aside_while_its_links_are_mostly_down() {
 }
 
 #[test]
+fn the_last_live_broker_of_a_large_cluster_is_a_steady_contact() {
+    let mut topology = topology(100);
+    let brokers = topology
+        .peers
+        .values_mut()
+        .filter_map(|peer| peer.broker.as_mut());
+    brokers.skip(1).for_each(|broker| broker.fenced = true);
+    let mut gateway = Gateway::new(topology);
+    gateway.run(20, |to, _| (to == "b0").then_some(1));
+    assert!(!gateway.report().has_lost_brokers);
+}
+
+#[test]
 fn demoted_brokers_are_no_contact_but_a_quorum_without_brokers_is() {
     let has_lost_brokers = |change: fn(&mut PeerBroker), silent| {
         let mut topology = topology(2);
