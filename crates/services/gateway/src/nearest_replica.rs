@@ -7,7 +7,8 @@ use strom_locks::Mutex;
 use strom_metadata::{Image, PartitionState};
 use strom_types::{BrokerId, Mono, TopicIdPartition};
 
-use crate::net::ClientSoftware;
+/// The name with which Kafka's own client identifies itself.
+pub(crate) const JAVA_CLIENT: &str = "apache-kafka-java";
 
 /// How long a consumer reads from the leader after a follower has failed to answer it.
 const LEADER_ONLY: Duration = Duration::from_secs(60);
@@ -74,7 +75,7 @@ impl Redirects {
 /// recent versions of librdkafka do. franz-go and KafkaJS can wait for that follower for minutes.
 pub(crate) fn returns_to_leader(software: &str, version: &str) -> bool {
     let is_librdkafka = software.starts_with("confluent-kafka-") || software.contains("rdkafka");
-    software == ClientSoftware::JAVA
+    software == JAVA_CLIENT
         || is_librdkafka && librdkafka_version(version).is_some_and(|found| found >= LIBRDKAFKA_MIN)
 }
 

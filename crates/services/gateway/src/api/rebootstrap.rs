@@ -13,6 +13,7 @@ use super::call::decode;
 use super::{Api, Call, Handler, Start};
 use crate::error_codes::kafka;
 use crate::login::FOR_LOGIN;
+use crate::nearest_replica::JAVA_CLIENT;
 use crate::net::{ClientSoftware, RequestFailure};
 
 const ERROR_CODE_SINCE_VERSION: i16 = 13;
@@ -21,9 +22,7 @@ const ERROR_CODE_SINCE_VERSION: i16 = 13;
 pub(super) fn handler(api: &Api, version: i16, software: &ClientSoftware) -> Result<Handler, RequestFailure> {
     match api.key {
         key if FOR_LOGIN.contains(&key) => Ok(api.start),
-        ApiKey::Metadata
-            if version >= ERROR_CODE_SINCE_VERSION && software.name() == Some(ClientSoftware::JAVA) =>
-        {
+        ApiKey::Metadata if version >= ERROR_CODE_SINCE_VERSION && software.name() == Some(JAVA_CLIENT) => {
             Ok(start)
         }
         _ => Err(RequestFailure::SteppedAside),

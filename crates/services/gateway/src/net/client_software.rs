@@ -28,8 +28,6 @@ impl Default for ClientSoftware {
 }
 
 impl ClientSoftware {
-    pub(crate) const JAVA: &str = "apache-kafka-java";
-
     /// Records a request. A connection starts its requests one after the other.
     pub(crate) fn record(&self, api: ApiKey, version: i16, client_id: Option<&str>) {
         if let Some(lowest) = self.lowest_versions.get(api.index())

@@ -21,7 +21,7 @@ pub(crate) struct ConnectionInfo {
     pub opened: Mono,
     /// Closes the connection after the replies to its requests in flight.
     pub stop: Shutdown,
-    /// The gateway has stepped aside, and only tells the client to go elsewhere.
+    /// The gateway has stepped aside, and only sends the client elsewhere.
     pub is_dismissed: bool,
     pub listener: Arc<Address>,
     pub protocol: SecurityProtocol,

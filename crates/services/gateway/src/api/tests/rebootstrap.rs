@@ -8,7 +8,8 @@ use strom_types::ErrorCode;
 
 use super::cluster::{Cluster, connection};
 use crate::error_codes::kafka;
-use crate::net::{ClientSoftware, ConnectionInfo, RequestFailure};
+use crate::nearest_replica::JAVA_CLIENT;
+use crate::net::{ConnectionInfo, RequestFailure};
 
 async fn dismissed(cluster: &Cluster, software: &'static str) -> Arc<ConnectionInfo> {
     let mut dismissed = connection(None);
@@ -39,7 +40,7 @@ fn closes<T>(outcome: &Result<T, RequestFailure>) -> bool {
 #[tokio::test]
 async fn a_java_client_is_sent_to_its_bootstrap_servers_and_learns_nothing_else() {
     let cluster = Cluster::with_topics().await;
-    let java = dismissed(&cluster, ClientSoftware::JAVA).await;
+    let java = dismissed(&cluster, JAVA_CLIENT).await;
     let reply = cluster.send_on(&java, 13, &metadata_of(Some("orders"))).await;
     assert_eq!(reply.error_code, kafka(ErrorCode::RebootstrapRequired));
     assert!(reply.brokers.is_empty());
@@ -53,7 +54,7 @@ async fn a_java_client_is_sent_to_its_bootstrap_servers_and_learns_nothing_else(
 #[tokio::test]
 async fn other_clients_get_no_metadata() {
     let cluster = Cluster::with_topics().await;
-    for (software, version) in [(ClientSoftware::JAVA, 12), ("librdkafka", 13)] {
+    for (software, version) in [(JAVA_CLIENT, 12), ("librdkafka", 13)] {
         let client = dismissed(&cluster, software).await;
         let request = metadata_of(Some("orders"));
         assert!(closes(&cluster.try_send_on(&client, version, &request).await));
