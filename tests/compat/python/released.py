@@ -46,14 +46,16 @@ def latest_values():
 
 def end_offset(consumer, place):
     """A node that has just started may not lead the partition yet, and librdkafka does not repeat this request."""
-    deadline = time.monotonic() + SECONDS
-    while True:
+
+    def watermarks():
         try:
-            return consumer.get_watermark_offsets(place, timeout=SECONDS)[1]
+            return consumer.get_watermark_offsets(place, timeout=SECONDS)
         except KafkaException as error:
-            if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION or time.monotonic() > deadline:
+            if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION:
                 raise
-        time.sleep(0.1)
+            return None
+
+    return wait_for(f"the leader of {place.topic}-{place.partition}", watermarks, SECONDS)[1]
 
 
 class ReleasedData:
