@@ -63,6 +63,8 @@ pub(super) struct SealedBatch {
     pub(super) stamps: Vec<Instant>,
     pub(super) payload_bytes: usize,
     pub(super) deadline: Deadline,
+    /// Whether an attempt has failed.
+    pub(super) is_retry: bool,
 }
 
 /// One partition's batches.
@@ -264,6 +266,7 @@ impl<'a> Producer<'a> {
             stamps: open.stamps,
             payload_bytes: open.payload_bytes,
             deadline: Deadline::after(self.settings.delivery_timeout),
+            is_retry: false,
         });
         queue.next_ordinal += 1;
         Ok(())

@@ -36,8 +36,14 @@ impl Producer<'_> {
         }
         let response = match result {
             Ok(response) => response,
-            Err(error) => {
+            Err(mut error) => {
                 self.connections.remove(&leader);
+                // The deadline can pass during any retry. The user needs to know why there were retries.
+                if let KafkaError::Timeout { last, .. } = &mut error
+                    && sent.iter().any(|(_, batch)| batch.is_retry)
+                {
+                    *last = self.last_error.take().map(Box::new);
+                }
                 return self.retry(sent, error);
             }
         };
@@ -77,7 +83,7 @@ impl Producer<'_> {
 
     /// Schedules the batches for another attempt, unless the error is permanent.
     pub(super) fn retry(&mut self, sent: RequestBatches, error: KafkaError) -> Result<(), KafkaError> {
-        for (index, batch) in sent {
+        for (index, mut batch) in sent {
             let Some(queue) = self.queues.get_mut(&index) else {
                 continue;
             };
@@ -93,6 +99,7 @@ impl Producer<'_> {
                 let what = format!("delivering a batch to {}-{index}", self.topic.name);
                 return Err(batch.deadline.timeout_error(what, Some(error)));
             }
+            batch.is_retry = true;
             queue.retries.push(batch);
             if queue.in_flight.is_empty() {
                 queue.requeue();

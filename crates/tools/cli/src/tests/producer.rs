@@ -1,5 +1,6 @@
 //! The producer keeps the order and avoids duplicates when it retries.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -237,4 +238,20 @@ async fn a_timeout_names_the_limit_that_the_user_has_set() {
     let ran = strom(&broker.address, "produce orders -a 1 --timeout 1s", "a\n").await;
     assert_eq!(ran.code, ExitCode::Timeout, "{}", ran.err);
     assert!(ran.err.contains("gave up after 1s"), "{}", ran.err);
+}
+
+#[tokio::test]
+async fn a_timeout_during_a_retry_names_the_cause_of_the_retry() {
+    let attempts = AtomicUsize::new(0);
+    let broker = FakeBroker::start(move |call| match call.key {
+        ApiKey::Produce if attempts.fetch_add(1, Ordering::Relaxed) == 0 => {
+            produced(call, ErrorCode::NotEnoughReplicas)
+        }
+        ApiKey::Produce => Answer::Silence,
+        _ => call.basics(&[("orders", 1)]),
+    })
+    .await;
+    let ran = strom(&broker.address, "produce orders -a 1 --timeout 2s", "a\n").await;
+    assert_eq!(ran.code, ExitCode::Timeout, "{}", ran.err);
+    assert!(ran.err.contains("NOT_ENOUGH_REPLICAS"), "{}", ran.err);
 }
