@@ -1,21 +1,19 @@
 //! The ports of the gateway: a bootstrap port for each listener, and one port for each broker id, opened as brokers
 //! join.
 
+mod stepping_aside;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::panic::resume_unwind;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{OptionFuture, join_all};
-use strom_links::GatewayStance;
+use futures::future::OptionFuture;
 use strom_settings::{HostPort, SecurityProtocol};
 use strom_tasks::Shutdown;
 use strom_types::BrokerId;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
@@ -39,10 +37,6 @@ use crate::share_sessions::ShareSessions;
 const PORT_RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum delay of a connection whose address exceeds its quota.
 const NEW_CONNECTION_WAIT_MAX: Duration = Duration::from_secs(10);
-/// A gateway that has stepped aside refuses connections for this time, which makes most clients leave. Then it dismisses the
-/// others for long enough that each one tries again.
-const REFUSAL: Duration = Duration::from_millis(500);
-const DISMISSAL: Duration = Duration::from_secs(2);
 
 /// Shared by the connections of one port.
 #[derive(Clone)]
@@ -84,64 +78,6 @@ impl Listeners {
             counts,
             unauthenticated: UnauthenticatedConnections::default(),
         }
-    }
-
-    /// All ports are closed while the gateway has stepped aside, except during the dismissal.
-    pub(crate) async fn run(
-        self,
-        mut listeners: Vec<BoundListener>,
-        mut stance: watch::Receiver<GatewayStance>,
-        shutdown: Shutdown,
-    ) {
-        let this = Arc::new(self);
-        loop {
-            let reopened: Vec<_> = listeners.iter().map(BoundListener::reopened).collect();
-            let of_kafka = listeners.iter().filter(|listener| !listener.serves_schemas);
-            let for_dismissal = join_all(of_kafka.map(BoundListener::reopened));
-            let stop = shutdown.child();
-            let mut served = pin!(this.clone().listen(listeners, stop.clone(), false));
-            tokio::select! {
-                () = &mut served => return,
-                true = async { stance.wait_for(is_aside).await.is_ok() } => stop.trigger("the gateway steps aside"),
-            }
-            tokio::join!(
-                served,
-                this.clone()
-                    .dismiss(for_dismissal, stance.clone(), shutdown.child())
-            );
-            let returned = async {
-                let _ = stance.wait_for(|stance| !is_aside(stance)).await;
-                join_all(reopened).await
-            };
-            listeners = tokio::select! {
-                () = shutdown.cancelled() => return,
-                listeners = returned => listeners,
-            };
-        }
-    }
-
-    /// Ends early if the gateway returns.
-    async fn dismiss(
-        self: Arc<Self>,
-        reopened: impl Future<Output = Vec<BoundListener>>,
-        mut stance: watch::Receiver<GatewayStance>,
-        stop: Shutdown,
-    ) {
-        let ended = async {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = sleep(REFUSAL + DISMISSAL) => {}
-                () = stance.wait_for(|stance| !is_aside(stance)).map(drop) => {}
-            }
-            stop.trigger("the clients are dismissed");
-        };
-        let served = async {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                listeners = sleep(REFUSAL).then(|()| reopened) => self.listen(listeners, stop.clone(), true).await,
-            }
-        };
-        tokio::join!(ended, served);
     }
 
     async fn listen(self: Arc<Self>, listeners: Vec<BoundListener>, stop: Shutdown, dismisses_clients: bool) {
@@ -393,10 +329,6 @@ impl Listeners {
         };
         Ok(Box::new((info, stream)))
     }
-}
-
-fn is_aside(stance: &GatewayStance) -> bool {
-    *stance == GatewayStance::SteppedAside
 }
 
 #[cfg(test)]
