@@ -35,6 +35,8 @@ pub(super) struct Verifications {
     /// One entry for each epoch, since only the coordinator knows which one is current.
     pending: BTreeMap<(ProducerId, ProducerEpoch), Pending>,
     last: u64,
+    /// Guards up to this one may have been dropped without a marker.
+    last_dropped: u64,
 }
 
 impl Verifications {
@@ -63,6 +65,10 @@ impl Verifications {
     ) -> Result<(), ErrorCode> {
         let pending = self.pending.get(&(batch.id, batch.epoch));
         match pending.filter(|pending| Some(pending.guard) == guard) {
+            // The transaction may continue, so the producer must retry.
+            None if guard.is_some_and(|guard| guard.0 <= self.last_dropped) => {
+                Err(ErrorCode::NotEnoughReplicas)
+            }
             None => Err(ErrorCode::InvalidTxnState),
             Some(pending) if is_after(batch.sequence, pending.first_sequence) => {
                 Err(ErrorCode::OutOfOrderSequenceNumber)
@@ -93,8 +99,9 @@ impl Verifications {
         }
     }
 
-    /// Call this when the leadership ends, since another leader may write markers from now on.
+    /// Call this when the replica's role ends, since the markers of other leaders do not invalidate guards.
     pub(super) fn clear(&mut self) {
+        self.last_dropped = self.last;
         self.pending.clear();
     }
 
@@ -102,6 +109,7 @@ impl Verifications {
         if self.pending.len() < PENDING_MAX {
             return;
         }
+        self.last_dropped = self.last;
         self.pending
             .retain(|_, pending| now.since(pending.since) < PENDING_FOR);
         if self.pending.len() >= PENDING_MAX {

@@ -327,6 +327,30 @@ async fn a_late_batch_does_not_open_a_transaction() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_leader_change_during_a_verification_does_not_fail_the_transaction() {
+    let cluster = Cluster::start(Settings::default());
+    cluster.converge().await;
+    // The gateway learns of the new leader before that broker does.
+    let mut producer = Producer::to(&cluster, 2).await;
+    producer.send(1, "t", batch(0, 0)).await;
+    let coordinators = &cluster.node(2).transactions;
+    let question = coordinators.next().await;
+    cluster.elect(2, &[1, 2, 3]);
+    let (leader, writer) = (cluster.partition(2, 0), Writer::new());
+    eventually(
+        || "broker 2 leads".into(),
+        || writer.write(&leader, Acks::All, b"plain").is_ok(),
+    )
+    .await;
+    question.answer.send(Ok(())).unwrap();
+    let retriable = ErrorCode::NotEnoughReplicas as i32;
+    assert_eq!(producer.reply().await, (1, retriable, -1));
+    producer.send(2, "t", batch(0, 0)).await;
+    coordinators.next().await.answer.send(Ok(())).unwrap();
+    assert_eq!(producer.reply().await, (2, 0, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn markers_of_old_coordinators_and_epochs_are_rejected_but_repeated_ones_succeed() {
     let cluster = Cluster::start(Settings::default());
     let mut producer = Producer::new(&cluster).await;
