@@ -20,6 +20,8 @@ const RELAYS_TRIED: usize = 3;
 /// With more live brokers, flawless links are not pinged in every round. Each round still reaches some of these brokers.
 const PINGS_PER_ROUND: usize = 25;
 const PERIOD_ROUNDS_MAX: usize = 5;
+/// A broker that needs more rounds for its answer is no contact. A transaction needs six round trips or more.
+const CONTACT_ROUND_TRIP_ROUNDS_MAX: u32 = 2;
 const PROBLEMS_MAX: usize = 64;
 /// A process that has no metadata after this number of rounds looks for a tunnel to the controllers.
 const ROUNDS_WITHOUT_METADATA: usize = 4;
@@ -230,7 +232,8 @@ impl Links {
         let age = Duration::from_millis(age_ms).saturating_add(round_trip);
         // A demoted broker leads next to nothing.
         let is_demoted = live.any(|known| known.demoted && known.id.get() == broker.broker_id);
-        if !is_demoted && self.contact.record(now, age) {
+        let is_too_far = round_trip > self.times.round * CONTACT_ROUND_TRIP_ROUNDS_MAX;
+        if !is_demoted && !is_too_far && self.contact.record(now, age) {
             self.metadata_offset = MetadataOffset(broker.metadata_offset);
         }
     }
@@ -273,7 +276,7 @@ impl Links {
         report
     }
 
-    /// Whether this process shares the slow links of demoted brokers. Slow links alone are no reason to step aside, because
+    /// Whether this process shares the slow links of demoted brokers. Late pings alone are no reason to step aside, because
     /// an overload would affect all gateways.
     fn is_on_demoted_side(&self) -> bool {
         let has_broker = |is_demoted: bool, is_bad: bool| {

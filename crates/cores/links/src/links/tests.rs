@@ -276,8 +276,17 @@ fn a_gateway_steps_aside_while_it_has_lost_the_brokers() {
         [GatewayStance::SteppedAside, GatewayStance::LastResort],
         "slow contact does not bring it back"
     );
-    gateway.run(1, |_, _| QUICK);
+    gateway.run(4, |_, _| QUICK);
     assert_eq!(stances(&gateway), [GatewayStance::Serving; 2]);
+}
+
+#[test]
+fn a_gateway_steps_aside_if_no_broker_answers_within_a_second() {
+    for (millis, has_lost_brokers) in [(900, false), (1_700, true)] {
+        let mut gateway = Gateway::new(topology(3));
+        gateway.run(8, |_, _| Some(millis));
+        assert_eq!(gateway.report().has_lost_brokers, has_lost_brokers, "{millis} ms");
+    }
 }
 
 #[test]
