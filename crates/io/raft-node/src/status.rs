@@ -23,6 +23,8 @@ pub struct RaftStatus {
     pub leader: Option<NodeId>,
     pub commit: u64,
     pub applied: u64,
+    /// The node is a voter or a learner. A removed node is not, even if it still knows a leader.
+    pub is_member: bool,
     /// The member leads and has applied an entry of its own term, so its state machine contains everything acknowledged
     /// before.
     pub ready_to_lead: bool,

@@ -57,12 +57,6 @@ fn peers(image: &Image, node: NodeId, configured: &BTreeMap<NodeId, String>) -> 
     peer.collect()
 }
 
-/// Whether this node is a member of the quorum. A removed node is not, even if it still knows a leader.
-pub(crate) fn is_member(quorum: &QuorumDescription) -> bool {
-    let mut all = quorum.voters.iter().chain(&quorum.learners);
-    all.any(|member| member.raft_id == quorum.id)
-}
-
 /// The steps with which this controller becomes a member.
 #[derive(Clone)]
 pub struct Admission {
@@ -79,7 +73,7 @@ impl Admission {
     /// The request to join, or `None` if this node is a member, knows a leader and has not changed its address.
     pub async fn join_request(&self) -> Option<v1::JoinQuorumRequest> {
         let quorum = self.raft.describe().await.ok()?;
-        let takes_part = quorum.is_admitted && is_member(&quorum);
+        let takes_part = quorum.is_admitted && quorum.status.is_member;
         if takes_part && quorum.status.leader.is_some() && !self.has_moved(&quorum) {
             return None;
         }

@@ -9,7 +9,6 @@ use strom_telemetry::Probes;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::members::is_member;
 use crate::state_machine::MetadataLog;
 
 /// Interval of the checks of the raft thread.
@@ -97,7 +96,7 @@ async fn watch_raft(raft: &RaftHandle, answers: &watch::Sender<RaftAnswer>) {
         let Ok(quorum) = described else {
             return;
         };
-        let answer = if is_member(&quorum) {
+        let answer = if quorum.status.is_member {
             RaftAnswer::Member
         } else {
             RaftAnswer::Removed

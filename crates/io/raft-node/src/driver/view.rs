@@ -25,6 +25,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
             leader: RaftId::from_raft(raft.leader_id).and_then(RaftId::node),
             commit: raft.raft_log.committed,
             applied: self.applied,
+            is_member: raft.prs().get(self.id.get()).is_some(),
             ready_to_lead: role == RaftRole::Leader && self.applied_term == raft.term,
             feature_level_max: self.feature_level_max(),
         }

@@ -18,6 +18,7 @@ fn leads_in(term: u64) -> RaftStatus {
         leader: Some(NodeId(0)),
         commit: 1,
         applied: 1,
+        is_member: true,
         ready_to_lead: true,
         feature_level_max: 1,
     }

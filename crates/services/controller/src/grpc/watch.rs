@@ -8,6 +8,7 @@ use strom_proto::convert::service_error;
 use strom_proto::status::to_status;
 use strom_proto::v1;
 use strom_proto::v1::metadata_update::Update;
+use strom_raft_node::RaftStatus;
 use strom_tasks::{OnFailure, Shutdown};
 use strom_types::{ErrorCode, MetadataOffset};
 use thiserror::Error;
@@ -30,6 +31,8 @@ const STALL_MAX: Duration = Duration::from_secs(30);
 /// A watch ends after this time without a quorum. It does not end at once, because some watchers reconnect without a
 /// pause.
 const QUORUM_LOST_MAX: Duration = Duration::from_secs(1);
+/// The same for a controller that is not a member. It gets no entries, and brokers cannot renew their leases without them.
+const NOT_MEMBER_MAX: Duration = Duration::from_millis(50);
 
 type Sender = mpsc::Sender<Result<v1::MetadataUpdate, Status>>;
 
@@ -41,6 +44,8 @@ enum WatchEnd {
     Stalled,
     #[error("this controller has no contact with a quorum")]
     NoQuorum,
+    #[error("this controller is not a member of the quorum")]
+    NotMember,
 }
 
 impl Service {
@@ -65,16 +70,16 @@ impl Service {
         let (sender, updates) = mpsc::channel(UPDATES_AHEAD);
         let position = MetadataOffset(request.applied);
         let client = request.client;
-        let has_quorum = self.has_quorum.clone();
+        let (has_quorum, status) = (self.has_quorum.clone(), self.inner.raft.status());
         self.inner.tasks.spawn(
             "metadata watch",
             OnFailure::Log,
             move |stop: Shutdown| async move {
                 tokio::select! {
                     () = stop.cancelled() => {}
-                    Err(ended) = feed(log, position, has_quorum, &sender) => {
+                    Err(ended) = feed(log, position, has_quorum, status, &sender) => {
                         debug!(client, %ended, "metadata watch ended");
-                        if matches!(ended, WatchEnd::NoQuorum) {
+                        if matches!(ended, WatchEnd::NoQuorum | WatchEnd::NotMember) {
                             let error = service_error(ErrorCode::ControllerUnavailable, ended.to_string());
                             // If this fails, the watcher still sees that the stream ends.
                             let _ = sender.try_send(Err(to_status(&error)));
@@ -94,6 +99,7 @@ async fn feed(
     log: MetadataLog,
     mut position: MetadataOffset,
     mut has_quorum: watch::Receiver<bool>,
+    mut status: watch::Receiver<RaftStatus>,
     sender: &Sender,
 ) -> Result<(), WatchEnd> {
     let mut changes = log.changes();
@@ -110,6 +116,7 @@ async fn feed(
                 () = sleep(KEEP_ALIVE) => send(sender, Update::CaughtUp(position.get())).await?,
                 () = sender.closed() => return Err(WatchEnd::Gone),
                 () = quorum_lost(&mut has_quorum) => return Err(WatchEnd::NoQuorum),
+                true = not_member(&mut status) => return Err(WatchEnd::NotMember),
             }
         }
     }
@@ -126,11 +133,55 @@ async fn quorum_lost(has_quorum: &mut watch::Receiver<bool>) {
     }
 }
 
+/// Returns `true` after [`NOT_MEMBER_MAX`] outside the quorum, or `false` if raft has stopped.
+async fn not_member(status: &mut watch::Receiver<RaftStatus>) -> bool {
+    while status.wait_for(|status| !status.is_member).await.is_ok() {
+        sleep(NOT_MEMBER_MAX).await;
+        if !status.borrow().is_member {
+            return true;
+        }
+    }
+    false
+}
+
 async fn send(sender: &Sender, update: Update) -> Result<(), WatchEnd> {
     let message = v1::MetadataUpdate { update: Some(update) };
     match timeout(STALL_MAX, sender.send(Ok(message))).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(_)) => Err(WatchEnd::Gone),
         Err(_) => Err(WatchEnd::Stalled),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use strom_raft_node::RaftRole;
+
+    use super::*;
+    use crate::state_machine::{LogLimits, MetadataStateMachine};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_removed_controller_ends_a_watch_before_it_misses_the_quorum() {
+        let (_machine, log) = MetadataStateMachine::new(LogLimits::default());
+        let (sender, _updates) = mpsc::channel(UPDATES_AHEAD);
+        let has_quorum = watch::Sender::new(true);
+        let status = watch::Sender::new(RaftStatus {
+            role: RaftRole::Follower,
+            term: 1,
+            leader: None,
+            commit: 0,
+            applied: 0,
+            is_member: true,
+            ready_to_lead: false,
+            feature_level_max: 1,
+        });
+        let (quorum, raft) = (has_quorum.subscribe(), status.subscribe());
+        let mut fed = pin!(feed(log, MetadataOffset(0), quorum, raft, &sender));
+        assert!(timeout(KEEP_ALIVE, &mut fed).await.is_err(), "a member goes on");
+        status.send_modify(|status| status.is_member = false);
+        let ended = timeout(NOT_MEMBER_MAX * 2, fed).await;
+        assert!(matches!(ended, Ok(Err(WatchEnd::NotMember))), "{ended:?}");
     }
 }
