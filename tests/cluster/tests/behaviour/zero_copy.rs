@@ -9,6 +9,7 @@ use strom_cluster::until;
 use strom_kafka_codec::messages::fetch_request::FetchPartition;
 use strom_kafka_codec::messages::{FetchRequest, FetchResponse};
 use strom_testkit::{Cluster, ClusterBuilder, Member};
+use tokio::net::TcpStream;
 
 const TOPIC: &str = "lent";
 
@@ -148,7 +149,13 @@ async fn a_stalled_consumer_gets_the_records_from_before_an_unclean_election() {
     stalled.send(FETCH, &request).await;
     stalled.wait_for_reply().await;
     cluster.stop_broker(first).await;
+    // Without a quorum, the gateway closes its ports. After a short outage, that could happen during the next requests.
+    until("the gateway has stepped aside", || async {
+        TcpStream::connect(&address).await.is_err().then_some(())
+    })
+    .await;
     cluster.restart_broker(1 - first).await;
+    cluster.wait_ready().await;
     let topic = (TOPIC_RESOURCE, TOPIC);
     until("unclean elections are allowed", || async {
         let mut raw = RawClient::connect(&address).await;
@@ -161,7 +168,7 @@ async fn a_stalled_consumer_gets_the_records_from_before_an_unclean_election() {
     wait_in_sync(&cluster, TOPIC, 2).await;
     let (_, reply) = stalled.receive::<FetchResponse>(FETCH).await;
     assert!(records(reply) == expected, "the records have changed");
-    let values = read_all(&mut raw, TOPIC, 0, 0).await;
+    let values = read_all(&mut RawClient::connect(&address).await, TOPIC, 0, 0).await;
     assert_eq!(
         String::from_iter(values.iter().map(|(_, value)| &value[..1])),
         "acccc"
