@@ -77,6 +77,7 @@ pub fn leaves_gap(code: ErrorCode) -> bool {
 pub struct ProducerOrder<S> {
     /// The current stream and its number of batches in flight.
     in_flight: Option<(S, usize)>,
+    last_admitted: Option<ProducerBatch>,
     failed: FailedBatch,
     rewinds: u64,
 }
@@ -99,6 +100,7 @@ impl<S> Default for ProducerOrder<S> {
     fn default() -> Self {
         ProducerOrder {
             in_flight: None,
+            last_admitted: None,
             failed: FailedBatch::default(),
             rewinds: 0,
         }
@@ -119,6 +121,7 @@ impl<S: Copy + PartialEq> ProducerOrder<S> {
             Some((_, count)) => *count += 1,
             None => self.in_flight = Some((stream, 1)),
         }
+        self.last_admitted = Some(batch);
         let rewinds = self.rewinds;
         Some(AdmittedBatch { batch, rewinds })
     }
@@ -153,7 +156,9 @@ impl<S: Copy + PartialEq> ProducerOrder<S> {
     fn is_behind_failure(&mut self, batch: ProducerBatch) -> bool {
         let knew = !self.failed.is_none();
         let behind = self.failed.fails(batch);
-        self.rewinds += u64::from(knew && self.failed.is_none());
+        // After a broken connection, the producer can resume before its earlier batches have failed here.
+        let goes_back = self.last_admitted.is_some_and(|last| last.follows(&batch));
+        self.rewinds += u64::from(goes_back || (knew && self.failed.is_none()));
         behind
     }
 }
@@ -207,6 +212,20 @@ mod tests {
             None,
             "behind the second failure of 0"
         );
+    }
+
+    #[test]
+    fn failures_on_a_broken_connection_do_not_hide_that_of_a_retry() {
+        for stream in ['a', 'b'] {
+            let mut order = ProducerOrder::default();
+            let broken = [0, 1].map(|sequence| order.admit(batch(0, sequence), 'a').unwrap());
+            let again = order.admit(batch(0, 0), stream);
+            for admitted in broken.into_iter().chain(again) {
+                order.complete(admitted, true);
+            }
+            assert_eq!(order.admit(batch(0, 1), 'b'), None, "0 has failed on {stream}");
+            assert!(order.admit(batch(0, 0), 'b').is_some() && order.admit(batch(0, 1), 'b').is_some());
+        }
     }
 
     #[test]
