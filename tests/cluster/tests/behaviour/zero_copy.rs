@@ -9,7 +9,6 @@ use strom_cluster::until;
 use strom_kafka_codec::messages::fetch_request::FetchPartition;
 use strom_kafka_codec::messages::{FetchRequest, FetchResponse};
 use strom_testkit::{Cluster, ClusterBuilder, Member};
-use tokio::net::TcpStream;
 
 const TOPIC: &str = "lent";
 
@@ -127,7 +126,8 @@ async fn stalled_consumers_hold_no_thread() {
 #[tokio::test]
 async fn a_stalled_consumer_gets_the_records_from_before_an_unclean_election() {
     let mut cluster = builder()
-        .controllers(3)
+        // The quorum must outlast the processes of both brokers. Without it, the gateway would close its ports.
+        .controllers(5)
         .brokers(2)
         .gateways(3)
         .setting("default.replication.factor", "2")
@@ -149,11 +149,6 @@ async fn a_stalled_consumer_gets_the_records_from_before_an_unclean_election() {
     stalled.send(FETCH, &request).await;
     stalled.wait_for_reply().await;
     cluster.stop_broker(first).await;
-    // Without a quorum, the gateway closes its ports. After a short outage, that could happen during the next requests.
-    until("the gateway has stepped aside", || async {
-        TcpStream::connect(&address).await.is_err().then_some(())
-    })
-    .await;
     cluster.restart_broker(1 - first).await;
     cluster.wait_ready().await;
     let topic = (TOPIC_RESOURCE, TOPIC);
