@@ -14,6 +14,8 @@ from chaos.everything.workloads.transactions import TransactionalClient
 
 INTERVAL_S = 0.5
 CALL_SECONDS = 40
+# It must not be below the session timeout.
+POLL_INTERVAL_MAX_MS = 45_000
 
 
 def produce(run: Run, topic: Topic, name: str) -> None:
@@ -53,9 +55,21 @@ class SteadyTransactions(TransactionalClient):
 
 
 def consume(run: Run, topic: Topic, name: str, config: dict[str, Any]) -> None:
-    """The only member of its group. It succeeds when it has read records of a partition, and committed their offset."""
+    """The only member of its group. A member that hangs in a commit is replaced, and that time counts as a pause."""
+    while not run.stopping.is_set():
+        try:
+            be_member(run, topic, name, config)
+        except TimeoutError:
+            run.log(f"the member of {name} hangs in a call")
+            run.figures["consumers_restarted"] += 1
+
+
+def be_member(run: Run, topic: Topic, name: str, config: dict[str, Any]) -> None:
+    """It succeeds when it has read records of a partition, and committed their offset."""
     consumer = Consumer(run.client_config() | config | {
         "group.id": name, "enable.auto.commit": False, "auto.offset.reset": "earliest", "isolation.level": "read_committed",
+        # A member that hangs then leaves, or lets its session expire.
+        "max.poll.interval.ms": POLL_INTERVAL_MAX_MS,
     })
     consumer.subscribe([topic.name])
     while not run.stopping.is_set():
@@ -65,10 +79,9 @@ def consume(run: Run, topic: Topic, name: str, config: dict[str, Any]) -> None:
         for partition, change in changes.items():
             run.ledger.commits[name, topic.name, partition].append(change)
         offsets = [TopicPartition(topic.name, partition, change.offset) for partition, change in changes.items()]
-        with contextlib.suppress(KafkaException, TimeoutError):
+        with contextlib.suppress(KafkaException):
             for answer in call_or_abandon(lambda: consumer.commit(offsets=offsets, asynchronous=False), CALL_SECONDS) if offsets else []:
                 if answer.error is None:
                     changes[answer.partition].acked_at = time.time()
                     run.ledger.succeed("group", f"{name}/{answer.partition}")
-    with contextlib.suppress(TimeoutError):
-        call_or_abandon(consumer.close, CALL_SECONDS)
+    call_or_abandon(consumer.close, CALL_SECONDS)
