@@ -49,11 +49,24 @@ pub(super) fn explains_replicas(finding: &Finding, id: i32) -> bool {
     finding.kind == NoQuorum || finding.is_about_broker(id) && finding.kind != NearlyFullDisk
 }
 
+/// The brokers that are responsible for a partition's shortage. `None` = no broker is.
+///
+/// Without a leader, no replica can catch up. So a missing one says nothing about a broker that has no other problem.
+fn responsible_brokers(partition: &PartitionFacts, findings: &[Finding]) -> Vec<Option<i32>> {
+    let has_problem = |id: i32| findings.iter().any(|finding| explains_replicas(finding, id));
+    let missing = partition.missing.iter().copied();
+    let responsible = missing.filter(|id| partition.has_leader || has_problem(*id));
+    let mut brokers: Vec<_> = responsible.map(Some).collect();
+    if brokers.is_empty() && !partition.has_leader {
+        brokers.push(None);
+    }
+    brokers
+}
+
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     let mut by_broker: BTreeMap<Option<i32>, Shortages<'_>> = BTreeMap::new();
     for (key, partition) in &facts.partitions {
-        let unexplained = (partition.missing.is_empty() && !partition.has_leader).then_some(None);
-        for broker in partition.missing.iter().copied().map(Some).chain(unexplained) {
+        for broker in responsible_brokers(partition, findings) {
             by_broker
                 .entry(broker)
                 .or_default()
@@ -83,7 +96,7 @@ fn without_known_cause(facts: &Facts, broker: Option<i32>) -> Finding {
     let Some(id) = broker else {
         return Finding::new(Failure, NoLeader, Subject::Cluster, "Partitions have no leader")
             .evidence("Their brokers are up. The reason is unknown.")
-            .advice("Read the logs of their brokers and of the active controller.")
+            .advice("Unless their topics are being restored, read the logs of their brokers and of the active controller.")
             .command("strom cluster health -o json");
     };
     let finding = |severity, kind, problem: &str| {

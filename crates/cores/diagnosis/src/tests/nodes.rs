@@ -113,6 +113,25 @@ fn replicas_of_a_running_broker_are_behind_for_a_reason() {
 }
 
 #[test]
+fn replicas_that_wait_for_a_leader_are_no_cause() {
+    let with_empty_isr = |mut facts: Facts| {
+        for partition in facts.partitions.values_mut() {
+            partition.missing = vec![0, 1];
+        }
+        status(&mut facts, 0).uptime_ms = 5000;
+        causes(&facts)
+    };
+    assert_eq!(
+        with_empty_isr(without_broker_1(State::Crashed, 1, false)),
+        ["Failure: Broker 1 has crashed or was killed, or is cut off from the network"]
+    );
+    assert_eq!(
+        with_empty_isr(without_replica_of_broker_1(false)),
+        ["Failure: Partitions have no leader"]
+    );
+}
+
+#[test]
 fn restarts_are_a_loop_until_the_broker_outlasts_them() {
     let runs = |seconds: &[u64], has_crashed, uptime_s: u64| {
         let mut facts = healthy();
