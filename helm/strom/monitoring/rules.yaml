@@ -111,6 +111,14 @@ groups:
           manual: docs/operating/findings.md#broker-down
           summary: "A broker was fenced because its heartbeats stopped."
           description: "It returns to service when it reaches the controllers again."
+      - alert: StromSafeMode
+        expr: max(strom_controller_safe_mode{job="strom"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          manual: docs/operating/findings.md#safe-mode
+          summary: "The cluster is in safe mode, so nothing expires and disks can fill up."
+          description: "strom cluster health names the cause, and strom cluster safe-mode off ends it."
       - alert: StromBrokerDemoted
         expr: increase(strom_controller_broker_demotions_total{job="strom"}[10m]) > 0
         labels: { severity: warning }

@@ -44,6 +44,12 @@ def synced_lengths(record):
     return found
 
 
+def count_as_synced(data_dir):
+    """Records the current lengths of all files."""
+    files = [path.stat() for path in data_dir.rglob("*") if path.is_file()]
+    pathlib.Path(f"{data_dir}.synced").write_bytes(b"".join(struct.pack("<QQ", facts.st_ino, facts.st_size) for facts in files))
+
+
 def lose_pages(path, synced, length, rng):
     """Pages may reach the disk in any order, so a random half of the pages above the synced length stays empty."""
     with open(path, "r+b") as file:
@@ -84,8 +90,7 @@ def cut(cluster, rng):
             elif unsynced_data == "holes":
                 lose_pages(path, low, length, rng)
                 done["holed_files"] += 1
-        survived = [path.stat() for path in data_dir.rglob("*") if path.is_file()]
-        record.write_bytes(b"".join(struct.pack("<QQ", facts.st_ino, facts.st_size) for facts in survived))
+        count_as_synced(data_dir)
     if done["files"] == 0:
         raise RuntimeError("no append-only file found: the layout of data directories has changed")
     return done

@@ -39,7 +39,7 @@ ERRORS = {
     "kms": (400, "KMS.ThrottlingException"),
     "unknown-error": (418, "SomethingNew"),
 }
-FAULTS = ["outage", "hang", "slow", "lost-answer", "error-in-200", *ERRORS]
+FAULTS = ["outage", "hang", "slow", "lost-answer", "error-in-200", "maintenance-page", *ERRORS]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -236,6 +236,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return error(*ERRORS[fault.kind])
         if fault.kind == "outage":
             return None
+        if fault.kind == "maintenance-page":
+            return Reply(200, b"<html><body><p>We are back soon.</p></body></html>", {"Content-Type": "text/html"})
         if fault.kind == "error-in-200" and (reply := self.error_in_200()):
             return reply
         if fault.kind == "slow":

@@ -88,6 +88,7 @@ const TABLE: &[(&str, &[Role])] = &[
     // Requests of clients.
     ("Controller/RegisterGateway", &[Gateway]),
     ("Controller/UnregisterBroker", &[Gateway]),
+    ("Controller/AlterSafeMode", &[Gateway]),
     ("Controller/DeleteTopics", &[Gateway]),
     ("Controller/CreatePartitions", &[Gateway]),
     ("Controller/ElectLeaders", &[Gateway]),

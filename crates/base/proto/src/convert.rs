@@ -1,7 +1,7 @@
 //! Converts between message fields and validated domain types.
 
 use bytes::Bytes;
-use strom_types::{ErrorCode, TopicId, TopicIdPartition};
+use strom_types::{ErrorCode, MetadataOffset, MetadataPosition, TopicId, TopicIdPartition};
 use thiserror::Error;
 
 use crate::v1;
@@ -24,6 +24,24 @@ pub fn topic_id_partition(id: &[u8], partition: i32) -> Result<TopicIdPartition,
         return Err(MalformedField { field: "partition" });
     }
     Ok(TopicIdPartition::new(topic_id(id)?, partition))
+}
+
+impl From<v1::MetadataPosition> for MetadataPosition {
+    fn from(position: v1::MetadataPosition) -> Self {
+        MetadataPosition {
+            leadership: position.leadership,
+            index: MetadataOffset(position.index),
+        }
+    }
+}
+
+impl From<MetadataPosition> for v1::MetadataPosition {
+    fn from(position: MetadataPosition) -> Self {
+        v1::MetadataPosition {
+            leadership: position.leadership,
+            index: position.index.get(),
+        }
+    }
 }
 
 pub fn topic_id_bytes(id: TopicId) -> Bytes {

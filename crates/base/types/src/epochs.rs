@@ -39,6 +39,14 @@ impl MetadataOffset {
     }
 }
 
+/// An entry of the metadata log. Indexes repeat if the controllers return to an old copy, but positions do not.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MetadataPosition {
+    /// The random id of the active controller's leadership.
+    pub leadership: u64,
+    pub index: MetadataOffset,
+}
+
 impl LeaderEpoch {
     pub const NONE: LeaderEpoch = LeaderEpoch(-1);
 }

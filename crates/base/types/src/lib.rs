@@ -7,6 +7,7 @@ pub mod datetime;
 mod dead_letters;
 mod epochs;
 mod error_code;
+mod expiry_hold;
 mod group_side;
 mod human_units;
 mod identity;
@@ -26,8 +27,9 @@ pub use coordinator::{
     client_error, coordinator_partition, is_internal_topic, java_hash,
 };
 pub use dead_letters::DEAD_LETTER_FAILURE_PREFIX;
-pub use epochs::{BrokerEpoch, LeaderEpoch, MetadataOffset, PartitionEpoch};
+pub use epochs::{BrokerEpoch, LeaderEpoch, MetadataOffset, MetadataPosition, PartitionEpoch};
 pub use error_code::{ErrorCode, OUTCOME_UNKNOWN, UnknownErrorCode};
+pub use expiry_hold::ExpiryHold;
 pub use group_side::GroupSide;
 pub use human_units::{human_bytes, human_duration};
 pub use identity::{Identity, Role, UnknownIdentity};

@@ -23,12 +23,18 @@ impl MetadataCopy {
     /// No valid object is larger. A million partitions take about 37 MB.
     pub const BYTES_MAX: u64 = METADATA_COPY.bytes_max;
 
-    /// Leaves out the records that only concern the backup of the original cluster.
+    /// Leaves out the records that only concern the original cluster: its backup, lineage, disks and time.
     pub fn new(index: MetadataOffset, records: impl Iterator<Item = v1::MetadataRecord>) -> Self {
         let is_restored = |record: &v1::MetadataRecord| {
             !matches!(
                 record.record,
-                Some(Record::RestorePoint(_) | Record::PendingDeletion(_))
+                Some(
+                    Record::RestorePoint(_)
+                        | Record::PendingDeletion(_)
+                        | Record::Lineage(_)
+                        | Record::DirectoryPositions(_)
+                        | Record::ClusterTime(_)
+                )
             )
         };
         MetadataCopy {

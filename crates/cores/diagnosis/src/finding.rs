@@ -21,6 +21,7 @@ pub enum Severity {
 pub enum FindingKind {
     Unreachable,
     NoQuorum,
+    LostMetadata,
     BadNetwork,
     BadZone,
     BadMachine,
@@ -41,6 +42,8 @@ pub enum FindingKind {
     GatewayDown,
     UnreachableAddress,
     ObjectStore,
+    SafeMode,
+    WrongClock,
     NoRestorePoints,
     ExpiringCertificate,
     FailedLogin,

@@ -11,6 +11,7 @@ mod network;
 mod outages;
 mod partitions;
 mod restarts;
+mod safeguards;
 mod services;
 mod transactions;
 mod witnesses;
@@ -30,6 +31,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     network::add(facts, &mut findings);
     outages::add(facts, &mut findings);
     partitions::add(facts, &mut findings);
+    safeguards::add(facts, &mut findings);
     services::add(facts, &mut findings);
     clients::add(facts, &mut findings);
     transactions::add(facts, &mut findings);
@@ -70,13 +72,14 @@ impl Urgency {
     fn of(finding: &Finding) -> Self {
         use FindingKind::{
             BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, ExpiringCertificate, NearlyFullDisk,
-            NoRestorePoints, ObjectStore, Restarting,
+            NoRestorePoints, ObjectStore, Restarting, SafeMode,
         };
         match (finding.severity, finding.kind) {
             (Severity::Failure, _) => Urgency::Failure,
-            (Severity::Warning, NoRestorePoints | ExpiringCertificate | Balancer | NearlyFullDisk) => {
-                Urgency::StandingRisk
-            }
+            (
+                Severity::Warning,
+                SafeMode | NoRestorePoints | ExpiringCertificate | Balancer | NearlyFullDisk,
+            ) => Urgency::StandingRisk,
             (Severity::Warning, kind) if kind <= ObjectStore => Urgency::Infrastructure,
             (Severity::Warning, _) => Urgency::Warning,
             (Severity::Notice, BadZone | BadMachine | CutOffNode | BrokenLink | Restarting) => {

@@ -4,9 +4,6 @@ use strom_types::GROUP_MEMBER_BYTES_MAX;
 
 use crate::assignor::Assignor;
 
-/// A retention time with which offsets never expire, not even those with an own time (up to OffsetCommit 4).
-pub const NO_EXPIRATION: i64 = i64::MAX;
-
 /// The defaults are those of Kafka 4.3. Names end in the unit of the value.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
@@ -20,8 +17,9 @@ pub struct Config {
     pub group_max_size: usize,
     /// `offset.metadata.max.bytes`; counted in UTF-16 units, as Kafka does.
     pub offset_metadata_max_bytes: usize,
-    /// `offsets.retention.minutes`, or [`NO_EXPIRATION`].
+    /// `offsets.retention.minutes`.
     pub offsets_retention_ms: i64,
+    pub expiry_hold: strom_types::ExpiryHold,
     /// `offsets.retention.check.interval.ms`
     pub offsets_retention_check_interval_ms: i64,
     /// `offsets.commit.timeout.ms`: how long a request waits for its records to be committed.
@@ -95,6 +93,7 @@ impl Default for Config {
             group_max_size: 2_147_483_647,
             offset_metadata_max_bytes: 4_096,
             offsets_retention_ms: 10_080 * 60_000,
+            expiry_hold: strom_types::ExpiryHold::None,
             offsets_retention_check_interval_ms: 600_000,
             offsets_commit_timeout_ms: 5_000,
             new_member_join_timeout_ms: 300_000,

@@ -31,8 +31,8 @@ mod usage;
 pub use assignor::Assignor;
 pub use classic::{GroupDescription, GroupMemberDescription, SubscriptionError, parse_subscribed_topics};
 pub use config::{
-    BoundedSetting, Config, ConsumerConfig, GroupConfig, Limits, MigrationPolicy, NO_EXPIRATION, ShareConfig,
-    StreamsConfig, StreamsGroupConfig,
+    BoundedSetting, Config, ConsumerConfig, GroupConfig, Limits, MigrationPolicy, ShareConfig, StreamsConfig,
+    StreamsGroupConfig,
 };
 pub use consumer::{ConsumerGroupDescription, ConsumerGroupMemberDescription, MemberType};
 pub use coordinator::{

@@ -6,7 +6,7 @@ use strom_types::{MetadataOffset, TopicIdPartition};
 
 use crate::bulk_change::{BulkChange, BulkOutcome};
 use crate::features::BULK_PARTITION_CHANGES;
-use crate::image::{ChangedKeys, Delta, Image, ImageError};
+use crate::image::{ChangedKeys, Delta, DirectoryPositions, Image, ImageError, Lineage};
 
 impl Image {
     /// Applies one entry of the metadata log and returns what it changed. After an error the image is unchanged.
@@ -23,6 +23,7 @@ impl Image {
         for record in &batch.records {
             next.apply_record(record, &mut touched)?;
         }
+        next.safeguards.lineage.advance(index);
         let old = std::mem::replace(self, next);
         Ok(Delta::of_touched(&old, self, touched))
     }
@@ -87,6 +88,16 @@ impl Image {
             Record::Mirror(record) => self.apply_mirror(record)?,
             Record::RemoveMirror(record) => self.remove_mirror(record)?,
             Record::MirrorTopic(record) => self.apply_mirror_topic(record)?,
+            Record::Leadership(record) => {
+                let is_new = self.brokers().next().is_none();
+                self.safeguards.lineage.begin(record.id, self.index, is_new);
+            }
+            Record::Lineage(record) => self.safeguards.lineage = Lineage::from_record(record),
+            Record::DirectoryPositions(record) => {
+                self.safeguards.directory_positions = DirectoryPositions::parse(&record.directories)?;
+            }
+            Record::ClusterTime(record) => self.safeguards.cluster_time = Some(*record),
+            Record::SafeMode(record) => self.safeguards.safe_mode = record.safe_mode,
             Record::BulkPartitionChange(record) => {
                 let change = BulkChange::from_record(record)?;
                 touched

@@ -41,6 +41,17 @@ fn balancer_config(image: &Image, static_configs: &ConfigMap) -> BalancerConfig 
     BalancerConfig::of(ClusterConfigs::of(image, static_configs).layers())
 }
 
+/// What stops the balancer altogether.
+fn obstacle_in(image: &Image) -> Option<Obstacle> {
+    if image.feature_level() < BALANCER_LEVEL {
+        let message =
+            format!("the balancer needs {STROM_VERSION} {BALANCER_LEVEL}; run `strom features upgrade`");
+        return Some(Obstacle::new(Reason::FeatureLevel, message));
+    }
+    let paused = || Obstacle::new(Reason::SafeMode, "the cluster is in safe mode".to_owned());
+    image.safeguards.is_safe_mode().then(paused)
+}
+
 /// A pure state machine. A step can take seconds, so it must not run on the thread that answers heartbeats.
 pub struct Balancer {
     static_configs: ConfigMap,
@@ -88,8 +99,9 @@ impl Balancer {
         let config = balancer_config(image, &self.static_configs);
         let mut is_outdated = std::mem::replace(&mut self.config, config) != config;
         is_outdated |= self.outages.follow(image, &config, now);
-        if config.mode == BalancerMode::Off || image.feature_level() < BALANCER_LEVEL {
-            self.stay_off(now);
+        let obstacle = obstacle_in(image);
+        if config.mode == BalancerMode::Off || obstacle.is_some() {
+            self.stay_off(obstacle, now);
             return Vec::new();
         }
         self.reports.expire(image, &config, now);
@@ -138,17 +150,15 @@ impl Balancer {
         self.next_plan = None;
     }
 
-    fn stay_off(&mut self, now: Mono) {
+    fn stay_off(&mut self, obstacle: Option<Obstacle>, now: Mono) {
         self.reports = Reports::default();
         self.rules = Rules::default();
         self.moves.replace_waiting(Vec::new(), &self.config, now);
         self.next_plan = Some(now);
-        let message =
-            format!("the balancer needs {STROM_VERSION} {BALANCER_LEVEL}; run `strom features upgrade`");
-        let level = Obstacle::new(Reason::FeatureLevel, message).to_proto();
+        let obstacle = obstacle.filter(|_| self.config.mode != BalancerMode::Off);
         self.status = v1::DescribeBalancerReply {
             mode: self.config.mode.name().to_owned(),
-            obstacles: Vec::from_iter((self.config.mode != BalancerMode::Off).then_some(level)),
+            obstacles: obstacle.iter().map(Obstacle::to_proto).collect(),
             ..Default::default()
         };
     }

@@ -111,6 +111,7 @@ impl MetadataBatchBuilder {
 
     pub(crate) fn into_parts(mut self) -> (Vec<v1::MetadataRecord>, Image, Vec<TopicIdPartition>) {
         self.flush();
+        self.image.safeguards.lineage.advance(self.image.index);
         (self.records, self.image, self.unclean)
     }
 

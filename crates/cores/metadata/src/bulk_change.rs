@@ -111,7 +111,11 @@ impl BulkChange {
         own: Option<&DynamicConfigs>,
         state: &PartitionState,
     ) -> Option<PartitionChange> {
-        let settings = || self.defaults.with_own(own);
+        let settings = || {
+            let mut settings = self.defaults.with_own(own);
+            settings.unclean_election &= !image.safeguards.is_safe_mode();
+            settings
+        };
         let elect = || PartitionChange {
             allow_unclean: settings().unclean_election,
             ..Default::default()

@@ -24,6 +24,7 @@ mod register_broker;
 mod restore_cluster;
 mod restore_topic;
 mod restored_partitions;
+mod safe_mode;
 mod schema_registry;
 mod scram_credentials;
 #[cfg(test)]
@@ -36,8 +37,8 @@ use strom_config::ConfigMap;
 use strom_proto::convert::service_error;
 use strom_proto::v1;
 use strom_types::{
-    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, Mono, NodeId, TopicId, TopicIdPartition,
-    WallMs,
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, MetadataPosition, Mono, NodeId, TopicId,
+    TopicIdPartition, WallMs,
 };
 use uuid::Uuid;
 
@@ -116,6 +117,9 @@ pub enum Command {
     RestoreCluster(v1::RestoreClusterRequest),
     RestoreTopic(Box<v1::RestoreTopicRequest>),
     CompleteRestore(v1::CompleteRestoreRequest),
+    AlterSafeMode(v1::AlterSafeModeRequest),
+    /// Begins safe mode if the metadata lacks an entry that the broker has seen.
+    CheckPosition(BrokerId, MetadataPosition),
 }
 
 impl Command {
@@ -344,6 +348,8 @@ fn dispatch(
         Command::RestoreCluster(request) => restore_cluster::restore_cluster(builder, context, &request),
         Command::RestoreTopic(request) => restore_topic::restore_topic(builder, context, &request),
         Command::CompleteRestore(request) => restored_partitions::complete_restore(builder, &request),
+        Command::AlterSafeMode(request) => safe_mode::alter(builder, context, request),
+        Command::CheckPosition(broker, seen) => safe_mode::check_position(builder, broker, seen),
     }
 }
 

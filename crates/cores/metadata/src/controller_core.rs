@@ -1,7 +1,9 @@
 //! The core of the active controller: it turns queued commands into batches, and commits into replies.
 
+mod cluster_clock;
 mod deletions;
 mod demotions;
+mod directory_reports;
 mod failed_points;
 mod gateway_leases;
 mod heartbeat;
@@ -10,6 +12,7 @@ mod in_flight;
 mod model;
 mod quota_shares;
 mod restore_points;
+mod safeguard_records;
 mod slow_controller;
 #[cfg(test)]
 mod tests;
@@ -31,8 +34,10 @@ use gateway_leases::GatewayLeases;
 use in_flight::{Entries, InFlight, Waiting, leaving};
 use quota_shares::QuotaShares;
 use restore_points::{MetadataWork, RestorePointContext, RestorePoints};
+use safeguard_records::SafeguardRecords;
 use slow_controller::SlowController;
 
+pub use cluster_clock::CLOCK_SKEW_MS_MAX;
 pub use demotions::DemotionTimes;
 pub use heartbeat::unconfirmed_heartbeat;
 pub use hold_limit::restore_point_hold_max;
@@ -59,6 +64,7 @@ pub struct ControllerCore {
     restore_points: RestorePoints,
     deletions: PendingDeletions,
     demotions: Demotions,
+    safeguards: SafeguardRecords,
     slow_controller: SlowController,
     depositions: Depositions,
     /// Brokers whose change is queued or in flight.
@@ -86,6 +92,7 @@ impl ControllerCore {
             deletions: PendingDeletions::new(&Image::empty(), Mono(0)),
             demotions: Demotions::new(config.demotion, &Image::empty(), Mono(0)),
             slow_controller: SlowController::new(config.demotion, Mono(0)),
+            safeguards: SafeguardRecords::new(&config),
             depositions: Depositions::default(),
             deposed: BTreeSet::new(),
             changing: BTreeSet::new(),
@@ -117,6 +124,7 @@ impl ControllerCore {
         self.demotions = Demotions::new(self.config.demotion, &image, now);
         self.slow_controller = SlowController::new(self.config.demotion, now);
         self.depositions = Depositions::from_snapshot(image.index);
+        self.safeguards.restart(&image, now);
         self.image = image;
         self.update_shutdowns();
         self.next_rebalance = self.config.rebalance_interval.map(|interval| now + interval);
@@ -161,6 +169,9 @@ impl ControllerCore {
                 "too many metadata changes are waiting",
             ));
         }
+        if let Command::RegisterBroker(registration) = &command {
+            self.check_directories(registration);
+        }
         self.push(command, Some(request));
         Ok(())
     }
@@ -203,7 +214,7 @@ impl ControllerCore {
     }
 
     pub fn restore_point_status(&self, wall: WallMs) -> RestorePointStatus {
-        self.restore_points.status(wall)
+        self.restore_points.status(self.safeguards.clock.correct(wall))
     }
 
     /// Whether no broker gets its grants in time, or most brokers are silent. Call this in every turn, because a slow
@@ -218,6 +229,14 @@ impl ControllerCore {
         let mut next = NextBatch::default();
         if !self.leading {
             return next;
+        }
+        self.safeguards.clock.update(&self.image, now, wall);
+        let wall = self.safeguards.clock.correct(wall);
+        if self.in_flight.is_none() && !self.restore_points.is_holding() {
+            self.in_flight = self
+                .safeguards
+                .take_due(&self.image, now)
+                .map(InFlight::of_record);
         }
         if self.in_flight.is_some() {
             next.batch = self.next_entry(wall);
@@ -235,8 +254,7 @@ impl ControllerCore {
             MetadataWork::Continue => {}
             MetadataWork::Wait => return next,
             MetadataWork::Commit(record) => {
-                let record = Record::RestorePoint(record);
-                self.in_flight = Some(InFlight::of_record(v1::MetadataRecord { record: Some(record) }));
+                self.in_flight = Some(InFlight::of_record(Record::RestorePoint(record)));
                 next.batch = self.next_entry(wall);
                 return next;
             }
@@ -276,6 +294,7 @@ impl ControllerCore {
         Some(v1::MetadataBatch {
             records,
             timestamp_ms: wall.0,
+            previous: self.image.position().map(Into::into),
         })
     }
 
@@ -283,7 +302,9 @@ impl ControllerCore {
     pub fn committed(&mut self, index: MetadataOffset, image: &Image, now: Mono) -> Vec<Answer> {
         self.image = image.clone();
         self.depositions.record(index, self.deposed.iter().copied());
-        self.restore_points.committed(index, now);
+        if !self.safeguards.take_in_flight() {
+            self.restore_points.committed(index, now);
+        }
         if let Some(latest) = self.deletions.committed(index, &self.image, now) {
             self.restore_points.take_by(latest);
         }
@@ -315,6 +336,7 @@ impl ControllerCore {
 
     /// Raft has definitely refused the entry in flight, because this node does not lead or is overloaded.
     pub fn refused(&mut self, error: &v1::ServiceError, now: Mono) -> Vec<Answer> {
+        self.safeguards.refused();
         self.restore_points.refused(now);
         self.end_batch();
         if self.in_flight.as_ref().is_some_and(InFlight::begun) {
@@ -388,8 +410,12 @@ impl ControllerCore {
             let Some(QueuedCommand { command, request }) = self.queue.pop_front() else {
                 return;
             };
-            // The epoch of a registration is known only after the commit, and later commands may depend on it.
-            let last = matches!(command, Command::RegisterBroker(_));
+            // The epoch of a registration is known only after the commit, and later commands may depend on it. A new
+            // feature level may need a lineage first.
+            let last = matches!(
+                command,
+                Command::RegisterBroker(_) | Command::FoundCluster { .. } | Command::UpdateFeatures { .. }
+            );
             self.run(command, request, work, next);
             if last && !work.entries.is_empty() {
                 return;
@@ -460,7 +486,7 @@ struct Work {
 fn changed_broker(command: &Command) -> Option<BrokerId> {
     match command {
         Command::ChangeBroker(change) => Some(change.broker),
-        Command::DropDamaged { broker, .. } => Some(*broker),
+        Command::DropDamaged { broker, .. } | Command::CheckPosition(broker, _) => Some(*broker),
         _ => None,
     }
 }

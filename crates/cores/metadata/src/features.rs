@@ -92,6 +92,10 @@ pub const SCHEMA_REGISTRY_LEVEL: i32 = 9;
 /// the calls, and older leaders would answer before the lease of their predecessor has ended.
 pub const LINKS_LEVEL: i32 = 10;
 
+/// The metadata has a lineage, a cluster time and a safe mode. Older processes cannot read these records, and older
+/// brokers would continue to delete.
+pub const SAFE_MODE_LEVEL: i32 = 10;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

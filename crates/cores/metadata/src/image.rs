@@ -6,6 +6,7 @@ mod controller;
 mod delta;
 mod error;
 mod gateway;
+mod lineage;
 mod mirror;
 mod partition;
 mod pending_deletions;
@@ -14,6 +15,7 @@ mod records;
 mod remote_data;
 mod restore;
 mod restore_point;
+mod safeguards;
 mod security;
 mod snapshot;
 #[cfg(test)]
@@ -23,7 +25,7 @@ mod topic;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use strom_types::{BrokerId, MetadataOffset, TopicId, TopicIdPartition};
+use strom_types::{BrokerId, MetadataOffset, MetadataPosition, TopicId, TopicIdPartition};
 use uuid::Uuid;
 
 pub use broker::{BrokerImage, LogDirectory};
@@ -32,11 +34,13 @@ pub use controller::{ControllerId, ControllerImage};
 pub use delta::{Delta, LeaderChange, RemovedTopic};
 pub use error::ImageError;
 pub use gateway::{DirectAddress, GatewayImage, GatewayListener};
+pub use lineage::Lineage;
 pub use mirror::{MirrorImage, MirrorPartitionState, MirrorTopicImage, Mirrors};
 pub use partition::PartitionState;
 pub use remote_data::RemovedTopicImage;
 pub use restore::{RestoreOrigin, RestoredCluster, TopicRestore};
 pub use restore_point::RestorePointImage;
+pub use safeguards::Safeguards;
 pub use security::UserCredentials;
 pub(crate) use security::scram_mechanism;
 pub use topic::TopicImage;
@@ -50,6 +54,7 @@ pub(crate) use partition::uuid_bytes;
 pub(crate) use pending_deletions::pending_deletion_record;
 pub(crate) use remote_data::{REMOTE_STORAGE, is_tiered};
 pub(crate) use restore::topic_restore_record;
+pub(crate) use safeguards::DirectoryPositions;
 pub(crate) use security::{acl_record, coded, quota_entity, quota_record, token_record};
 pub(crate) use snapshot::config_record;
 
@@ -87,6 +92,7 @@ pub struct Image {
     level_in_use: i32,
     next_producer_id: i64,
     restore_point: Option<RestorePointImage>,
+    pub(crate) safeguards: Safeguards,
     partition_count: usize,
 }
 
@@ -119,6 +125,7 @@ impl Image {
             level_in_use: FIRST_LEVEL,
             next_producer_id: 0,
             restore_point: None,
+            safeguards: Safeguards::default(),
             partition_count: 0,
         }
     }
@@ -128,8 +135,20 @@ impl Image {
         &self.cluster_id
     }
 
+    pub fn safeguards(&self) -> &Safeguards {
+        &self.safeguards
+    }
+
+    /// The position of the last entry. `None` below feature level 10.
+    pub fn position(&self) -> Option<MetadataPosition> {
+        self.safeguards.lineage.position()
+    }
+
     /// Whether this image has entries that the log of `newer` has lost.
     fn has_lost_entries(&self, newer: &Image) -> bool {
+        if let (Some(position), Some(_)) = (self.position(), newer.position()) {
+            return newer.safeguards.lineage.lacks(position);
+        }
         // `newer` knows the last entry before its own timeline only.
         match newer.index.timeline().saturating_sub(self.index.timeline()) {
             0 => false,

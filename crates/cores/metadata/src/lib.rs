@@ -28,24 +28,24 @@ pub use commands::{
     Outcome, PRODUCER_ID_BLOCK, Reply, evaluate,
 };
 pub use controller_core::{
-    Answer, BrokerCommand, ControllerCore, CoreConfig, CoreEvent, DemotionTimes, NextBatch,
-    QUOTA_REPORT_INTERVAL, RequestId, RestorePointRules, RestorePointStatus, restore_point_hold_max,
-    unconfirmed_heartbeat,
+    Answer, BrokerCommand, CLOCK_SKEW_MS_MAX, ControllerCore, CoreConfig, CoreEvent, DemotionTimes,
+    NextBatch, QUOTA_REPORT_INTERVAL, RequestId, RestorePointRules, RestorePointStatus,
+    restore_point_hold_max, unconfirmed_heartbeat,
 };
 pub use depositions::Depositions;
 pub use election::{Candidates, ElectedLeader, ElectionKind, elect};
 pub use features::{
     BACKUP_LEVEL, BALANCER_LEVEL, COMPACTION_LEVEL, DEAD_LETTER_FAILURES_LEVEL, FIRST_LEVEL, FeatureRange,
-    HEALTH_LEVEL, LINKS_LEVEL, MIRRORS_LEVEL, PENDING_DELETIONS_LEVEL, RETENTION_LEVEL,
+    HEALTH_LEVEL, LINKS_LEVEL, MIRRORS_LEVEL, PENDING_DELETIONS_LEVEL, RETENTION_LEVEL, SAFE_MODE_LEVEL,
     SCHEMA_REGISTRY_LEVEL, SECURITY_LEVEL, SHARE_GROUPS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION,
     SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL,
 };
 pub use image::{
     BrokerImage, ConfigResource, ControllerId, ControllerImage, Delta, DirectAddress, DynamicConfigs,
-    GatewayImage, GatewayListener, Image, ImageError, LeaderChange, LogDirectory, MirrorImage,
+    GatewayImage, GatewayListener, Image, ImageError, LeaderChange, Lineage, LogDirectory, MirrorImage,
     MirrorPartitionState, MirrorTopicImage, Mirrors, PartitionState, RemovedTopic, RemovedTopicImage,
-    RestoreOrigin, RestorePointImage, RestoredCluster, TopicImage, TopicRestore, UnknownConfigResource,
-    UserCredentials,
+    RestoreOrigin, RestorePointImage, RestoredCluster, Safeguards, TopicImage, TopicRestore,
+    UnknownConfigResource, UserCredentials,
 };
 pub use liveness::{replica_is_online, restoring_broker};
 pub use log_levels::log_directives_of;

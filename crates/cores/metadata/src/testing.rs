@@ -141,6 +141,7 @@ impl World {
             let batch = v1::MetadataBatch {
                 records: outcome.records,
                 timestamp_ms: 0,
+                previous: None,
             };
             self.image.apply(index, &batch).expect("the log accepts it");
             assert_eq!(self.image, outcome.image);

@@ -1,6 +1,6 @@
 //! The inputs of [`RemoteLog::step`](crate::RemoteLog::step).
 
-use strom_types::{MetadataOffset, Mono, Offset, WallMs};
+use strom_types::{ExpiryHold, MetadataOffset, Mono, Offset, WallMs};
 
 use crate::config::Config;
 use crate::local_log::LocalLog;
@@ -14,6 +14,7 @@ pub struct LeaderTime {
     pub now: Mono,
     /// For the expiration of records.
     pub wall: WallMs,
+    pub hold: ExpiryHold,
     /// The latest time at which this broker is known to have led the partition in this leader epoch. `Mono(0)` = not
     /// known yet.
     ///

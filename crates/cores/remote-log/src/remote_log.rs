@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_types::{LeaderEpoch, Mono, TopicIdPartition};
+use strom_types::{ExpiryHold, LeaderEpoch, Mono, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use crate::config::{Config, RemoteMode};
@@ -20,6 +20,8 @@ use crate::written_manifests::WrittenManifests;
 
 /// While something waits for [`LeaderTime::led_at`], it is checked at this interval.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(1);
+/// While nothing may be deleted, that is checked at this interval.
+const HOLD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The wall clock may be corrected, so the next expiration is computed again after this time.
 const EXPIRATION_CHECK_MAX: Duration = Duration::from_secs(3_600);
 
@@ -127,8 +129,10 @@ impl RemoteLog {
             self.expire_retired(at);
             self.begin_upload(at, effects);
             self.begin_manifest(at, effects);
-            self.begin_deletion(at, effects);
-            self.begin_listing(at, effects);
+            if at.hold != ExpiryHold::All {
+                self.begin_deletion(at, effects);
+                self.begin_listing(at, effects);
+            }
         } else if self.read.may_begin(at.now) {
             self.read.begin(());
             effects.push(Effect::ReadManifest);
@@ -157,13 +161,27 @@ impl RemoteLog {
             // Local retention and DeleteRecords decide which records the log has.
             RemoteMode::BackedUp => return self.part.advance_log_start(self.local.start, at.wall),
             RemoteMode::BackupStopped => return,
+            RemoteMode::Enabled | RemoteMode::CopyDisabled if at.hold == ExpiryHold::All => return,
             RemoteMode::Enabled | RemoteMode::CopyDisabled => {}
         }
         let manifest = self.part.manifest();
         let total_bytes = self.part.records_bytes() + self.local.only_local_bytes(manifest.end());
-        if let Some(start) = new_log_start(&manifest.segments, total_bytes, &self.config, at.wall) {
+        if let Some(start) = new_log_start(
+            &manifest.segments,
+            total_bytes,
+            &self.config,
+            self.expiry_time(at),
+        ) {
             self.part.advance_log_start(start, at.wall);
         }
+    }
+
+    /// The time by which the oldest segment expires.
+    fn expiry_time(&self, at: LeaderTime) -> WallMs {
+        let oldest = self.part.manifest().segments.first();
+        oldest.map_or(at.wall, |oldest| {
+            at.hold.time_for(WallMs(oldest.newest_ms), at.wall)
+        })
     }
 
     /// When [`Event::Tick`] is due.
@@ -183,6 +201,7 @@ impl RemoteLog {
             self.next_expiration(at),
             self.cleanup_at,
             waits_for_confirmation.then(|| at.now + CONFIRM_INTERVAL),
+            (at.hold == ExpiryHold::All).then(|| at.now + HOLD_CHECK_INTERVAL),
         ];
         // What was due before this step has begun, or waits for an event.
         deadlines.into_iter().flatten().filter(|due| *due > at.now).min()
@@ -200,7 +219,7 @@ impl RemoteLog {
         let diverged = retired.filter_map(|retired| retired.diverged_until(&self.config));
         let diverged = diverged.filter(|until| *until >= at.wall).map(|until| until.0);
         let expires_ms = expiration.into_iter().chain(diverged).min()?;
-        let left = u64::try_from(expires_ms.saturating_sub(at.wall.0)).unwrap_or(0);
+        let left = u64::try_from(expires_ms.saturating_sub(self.expiry_time(at).0)).unwrap_or(0);
         Some(at.now + Duration::from_millis(left.saturating_add(1)).min(EXPIRATION_CHECK_MAX))
     }
 }

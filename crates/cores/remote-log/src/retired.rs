@@ -40,7 +40,9 @@ impl RemoteLog {
         self.part.mark_retired(at.metadata);
         self.part.forget_retired(|retired, live| {
             !config.needed.include(retired, live)
-                && retired.diverged_until(config).is_none_or(|until| until < at.wall)
+                && retired
+                    .diverged_until(config)
+                    .is_none_or(|until| until < at.hold.held_time(at.wall))
         });
     }
 }

@@ -106,6 +106,7 @@ impl Bench {
         Bench {
             log: RemoteLog::new(leadership, config(mode), local),
             at: LeaderTime {
+                hold: strom_types::ExpiryHold::None,
                 now: Mono(1),
                 wall: WallMs(NOW_MS),
                 led_at: Mono(0),

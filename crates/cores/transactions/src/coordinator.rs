@@ -33,6 +33,7 @@ pub struct Coordinator {
     pub(crate) partitions: usize,
     pub(crate) next_marker: u64,
     pub(crate) timed_out: u64,
+    pub(crate) expiry_hold: strom_types::ExpiryHold,
 }
 
 /// The time of one step, and the list that collects its effects.
@@ -68,6 +69,7 @@ impl Coordinator {
             partitions: 0,
             next_marker: 0,
             timed_out: 0,
+            expiry_hold: strom_types::ExpiryHold::None,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strom_types::{ErrorCode, Mono, WallMs};
+use strom_types::{ErrorCode, ExpiryHold, Mono, WallMs};
 
 use crate::coordinator::{Coordinator, Step};
 use crate::effect::{AbortReason, Effect};
@@ -76,17 +76,18 @@ impl Coordinator {
         Mono(due.0.div_ceil(interval).saturating_mul(interval))
     }
 
+    /// Applies to the following steps. Open transactions still time out.
+    pub fn hold_expiry(&mut self, hold: ExpiryHold) {
+        self.expiry_hold = hold;
+    }
+
     pub(crate) fn remove_expired(&mut self, step: &mut Step<'_>) {
         let next_at = step.after(self.config.remove_expired_interval_ms);
         self.timers.schedule(next_at, Timer::RemoveExpired);
-        let expired_before = WallMs(
-            step.wall
-                .0
-                .saturating_sub(self.config.transactional_id_expiration_ms),
-        );
-        let expired = self
-            .idle()
-            .filter(|(last_update, _)| *last_update <= expired_before);
+        let expired = self.idle().filter(|(last_update, _)| {
+            let now = self.expiry_hold.time_for(*last_update, step.wall);
+            now.0.saturating_sub(last_update.0) >= self.config.transactional_id_expiration_ms
+        });
         let expired: Vec<Arc<str>> = expired.map(|(_, id)| Arc::clone(id)).collect();
         self.forget(step, &expired);
     }

@@ -27,7 +27,7 @@ pub enum HeartbeatAnswer {
 }
 
 /// The state of the broker's session on the controllers, from the reply to an accepted heartbeat.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct BrokerSession {
     /// When the heartbeat was sent. The lease begins at this time.
     pub sent_at: Mono,
@@ -39,6 +39,11 @@ pub struct BrokerSession {
     pub committed: MetadataOffset,
     /// See [`Grant::deposed_at`]. `None` if the reply is no grant.
     pub deposed_at: Option<MetadataOffset>,
+    /// The broker has seen metadata that the controllers lack.
+    pub is_ahead: bool,
+    pub cluster_time: Option<v1::ClusterTimeRecord>,
+    /// Most clocks show the cluster time.
+    pub is_time_agreed: bool,
 }
 
 impl BrokerSession {
@@ -83,6 +88,9 @@ impl HeartbeatAnswer {
                 may_shut_down: reply.may_shut_down,
                 committed: MetadataOffset(reply.metadata_offset),
                 deposed_at: reply.deposed_at.map(MetadataOffset),
+                is_ahead: reply.is_ahead,
+                cluster_time: reply.cluster_time,
+                is_time_agreed: reply.is_time_agreed,
             }),
             error @ (ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered) => {
                 HeartbeatAnswer::Ended(error)

@@ -82,6 +82,7 @@ mod tests {
             may_shut_down: false,
             committed: MetadataOffset(committed),
             deposed_at: None,
+            ..Default::default()
         }
     }
 

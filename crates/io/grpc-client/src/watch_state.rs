@@ -48,6 +48,8 @@ pub enum WatchError {
     },
     #[error("the controller lags: its metadata lacks this broker's registration in entry {0}")]
     BeforeRegistration(BrokerEpoch),
+    #[error("the controller's metadata does not continue that of this node")]
+    Diverged,
 }
 
 impl WatchError {
@@ -293,6 +295,11 @@ impl WatchState {
                 theirs: theirs.to_owned(),
             });
         }
+        // A broker would delete the logs that the controllers no longer know.
+        let is_lost = |position| new.safeguards().lineage.contradicts(position);
+        if self.broker_epoch.is_some() && self.image.position().is_some_and(is_lost) {
+            return Err(WatchError::Diverged);
+        }
         self.needs_snapshot = false;
         let delta = Delta::between(&self.image, &new);
         Ok(self.changed(new, delta, true))
@@ -305,6 +312,10 @@ impl WatchState {
     ) -> Result<Option<MetadataChange>, WatchError> {
         if index <= self.image.index {
             return Ok(None);
+        }
+        if batch.previous.map(Into::into) != self.image.position() {
+            self.needs_snapshot = true;
+            return Err(WatchError::Diverged);
         }
         let mut image = Image::clone(&self.image);
         let applied = image.apply(index, batch);

@@ -5,6 +5,7 @@ mod flusher;
 mod future_logs;
 mod housekeeping;
 pub(crate) mod meta;
+mod metadata_position;
 mod opening;
 mod removal;
 mod retention;
@@ -21,7 +22,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use strom_locks::{Mutex, RwLock};
-use strom_types::{BrokerEpoch, DirectoryIndex, Offset, TopicIdPartition};
+use strom_types::{BrokerEpoch, DirectoryIndex, MetadataPosition, Offset, TopicIdPartition};
 use uuid::Uuid;
 
 use crate::error::LogError;
@@ -49,6 +50,7 @@ pub struct LogDir {
     inner: Arc<Inner>,
     threads: Mutex<Vec<JoinHandle<()>>>,
     meta: Mutex<MetaProperties>,
+    metadata_position: Mutex<Option<MetadataPosition>>,
     clean_epoch: Option<BrokerEpoch>,
     opening: [Mutex<()>; OPENING_STRIPES],
     futures: FutureLogs,
@@ -103,6 +105,9 @@ impl LogDir {
         let mut meta = self.meta.lock();
         meta.set_cluster_id(&self.shared.path, Some(cluster_id))?;
         meta.set_broker_epoch(epoch);
+        // Controllers from before feature level 10 do not check the position.
+        let seen = self.metadata_position();
+        meta.keep_strays |= seen.is_some_and(|seen| epoch.is_registered_by(seen.index));
         match meta.write(&*self.shared.storage, &self.shared.path) {
             // A full disk must not keep a broker from starting. The next process then compares with an older epoch,
             // which works as well.

@@ -17,6 +17,8 @@ use thiserror::Error;
 
 /// Bytes of an answer that are read to look for an error.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+/// A page of Azure has up to 5,000 objects, with names of up to 1 KiB.
+const LISTING_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Characters of a service's message that are passed on.
 const MESSAGE_CHARS_MAX: usize = 300;
 pub(crate) const NO_SUCH_KEY: &str = "NoSuchKey";
@@ -92,13 +94,17 @@ impl HttpService for CheckedClient {
         let may_hide_error =
             request.method() == Method::POST || request.headers().contains_key("x-amz-copy-source");
         let is_head = request.method() == Method::HEAD;
+        let listing_root = listing_root(&request);
         let (parts, body) = self.0.execute(request).await?.into_parts();
         let is_success = parts.status.is_success();
+        if let Some(root) = listing_root.filter(|_| is_success) {
+            return check_listing(parts, read(body, LISTING_BYTES_MAX).await?, root);
+        }
         if is_success && !may_hide_error {
             let body = HttpResponseBody::new(UnsizedBody(body));
             return Ok(HttpResponse::from_parts(parts, body));
         }
-        let body = match read(body).await {
+        let body = match read(body, ANSWER_BYTES_MAX).await {
             Err(error) if is_success => return Err(error),
             body => body.unwrap_or_default(),
         };
@@ -115,13 +121,33 @@ impl HttpService for CheckedClient {
     }
 }
 
-async fn read(mut body: HttpResponseBody) -> Result<Bytes, HttpError> {
+/// The root element of the answer, if the request is a listing.
+fn listing_root(request: &HttpRequest) -> Option<&'static str> {
+    let mut parameters = request.uri().query()?.split('&');
+    parameters.find_map(|parameter| match parameter {
+        "list-type=2" => Some("ListBucketResult"),
+        "comp=list" => Some("EnumerationResults"),
+        _ => None,
+    })
+}
+
+/// `object_store` reads any XML document as an empty listing, such as an error or the page of a proxy.
+fn check_listing(parts: response::Parts, body: Bytes, root: &str) -> Result<HttpResponse, HttpError> {
+    if body.trim_ascii_end().ends_with(format!("</{root}>").as_bytes()) {
+        return Ok(HttpResponse::from_parts(parts, body.into()));
+    }
+    let mut answer = ErrorAnswer::new(&parts, &body);
+    answer.message.insert_str(0, "(not a complete listing) ");
+    Err(HttpError::new(HttpErrorKind::Unknown, answer))
+}
+
+async fn read(mut body: HttpResponseBody, bytes_max: usize) -> Result<Bytes, HttpError> {
     let mut read = BytesMut::new();
     while let Some(frame) = body.frame().await {
         if let Ok(data) = frame?.into_data() {
             read.extend_from_slice(&data);
         }
-        if read.len() >= ANSWER_BYTES_MAX {
+        if read.len() >= bytes_max {
             break;
         }
     }
@@ -159,6 +185,25 @@ mod tests {
         let json = "{\"error\":\n\"invalid_grant\"}";
         assert_eq!(answer(json).message, "{\"error\":\"invalid_grant\"}");
         assert_eq!(answer("<Code>A</Code>").message, "");
+    }
+
+    #[test]
+    fn only_a_complete_listing_is_one() {
+        let is_listing = |body: &'static str| {
+            let parts = http::Response::new(()).into_parts().0;
+            check_listing(parts, body.into(), "ListBucketResult").is_ok()
+        };
+        assert!(is_listing(
+            "<?xml?><ListBucketResult xmlns=\"x\"></ListBucketResult>\n"
+        ));
+        for other in [
+            "",
+            "<html><p>Maintenance</p></html>",
+            "<Error></Error>",
+            "<ListBucketResult><Contents>",
+        ] {
+            assert!(!is_listing(other), "{other}");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ const MARKER_PREFIX: &str = ".strom-folder#";
 const NOTE_BYTES_MAX: u64 = 4096;
 
 pub(crate) struct Folder {
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     /// The marker that was found first.
     marker: OnceCell<PathBuf>,
     /// The files in which a writer keeps the marker's path for its next start. Readers have none, and create no marker.

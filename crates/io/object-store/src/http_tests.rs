@@ -284,12 +284,16 @@ async fn listings_continue_where_they_were() {
         ]
     );
 
-    let found = s3(&Script::new([ok("nonsense")]))
-        .list("a")
-        .next_page()
-        .await
-        .unwrap_err();
-    assert_eq!(found.kind(), ErrorKind::Unexpected);
+    for (answer, kind) in [
+        ("<html>Maintenance</html>", ErrorKind::Unavailable),
+        (
+            "<ListBucketResult><Contents></ListBucketResult>",
+            ErrorKind::Unexpected,
+        ),
+    ] {
+        let found = s3(&Script::new([ok(answer)])).list("a").next_page().await;
+        assert_eq!(found.unwrap_err().kind(), kind, "{answer}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

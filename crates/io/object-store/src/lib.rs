@@ -9,10 +9,12 @@ mod failure;
 #[cfg(feature = "fault-store")]
 mod faults;
 mod folder;
+mod folder_listing;
 #[cfg(test)]
 mod http_tests;
 mod listing;
 mod metrics;
+mod object_info;
 mod parallel_listing;
 mod request;
 mod requests;
@@ -25,8 +27,9 @@ pub use cache::{CacheConfig, CacheMetrics, CacheReader, CachedObject, DiskCache}
 pub use error::{Error, ErrorKind};
 #[cfg(feature = "fault-store")]
 pub use faults::Fault;
-pub use listing::{Listing, ObjectInfo};
+pub use listing::Listing;
 pub use metrics::StoreMetrics;
+pub use object_info::ObjectInfo;
 pub use request::{Request, RequestKind};
 pub use settings::SettingsError;
 pub use store::ObjectStore;

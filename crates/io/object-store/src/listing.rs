@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+#[cfg(feature = "fault-store")]
 use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectMeta;
 use object_store::list::PaginatedListOptions;
@@ -12,20 +13,13 @@ use strom_types::WallMs;
 use crate::backend::{Backend, Service};
 use crate::error::Error;
 use crate::failure::Failure;
+use crate::folder_listing;
+use crate::object_info::ObjectInfo;
 use crate::request::{Request, RequestKind};
 use crate::requests::Requests;
 
 /// Objects on a page. S3 and Google Cloud Storage have the same limit.
 const PAGE_LEN: usize = 1_000;
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ObjectInfo {
-    /// Relative to the store's address, as in all calls.
-    pub name: String,
-    pub bytes: u64,
-    /// By the store's clock.
-    pub modified: WallMs,
-}
 
 /// Created by [`ObjectStore::list`](crate::ObjectStore::list).
 pub struct Listing {
@@ -49,7 +43,7 @@ enum Position {
     End,
 }
 
-type Page = (Vec<ObjectMeta>, Option<String>);
+type Page<T> = (Vec<T>, Option<String>);
 
 impl Listing {
     pub(crate) fn new(requests: Requests, root: Path, folder: Path, name: &str) -> Self {
@@ -96,12 +90,11 @@ impl Listing {
         };
         let (objects, next) = self.page(token).await?;
         self.position = next.map_or(Position::End, Position::After);
-        let objects = objects.iter().map(|object| self.info(object));
         let is_wanted = |object: &ObjectInfo| self.after.as_ref().is_none_or(|after| object.name > *after);
-        Ok(objects.filter(is_wanted).collect())
+        Ok(objects.into_iter().filter(is_wanted).collect())
     }
 
-    async fn page(&self, token: Option<String>) -> Result<Page, Error> {
+    async fn page(&self, token: Option<String>) -> Result<Page<ObjectInfo>, Error> {
         let request = Request {
             kind: RequestKind::List,
             name: &self.name,
@@ -111,27 +104,35 @@ impl Listing {
             let path = format!("{}/{after}", self.root);
             path.trim_start_matches('/').to_owned()
         });
-        if let Backend::Service(service) = &*self.requests.backend {
-            let options = PaginatedListOptions {
-                offset: offset.filter(|_| token.is_none() && self.requests.can_seek),
-                page_token: token,
-                ..PaginatedListOptions::default()
-            };
-            let list = |_| service_page(Arc::clone(service), folder.clone(), options.clone());
-            return self.requests.run(request, list).await;
-        }
-        // A file system lists in no particular order, so it is read at once. A store in memory has pages.
-        let len_max = if self.requests.can_seek {
-            PAGE_LEN
-        } else {
-            usize::MAX
+        let (objects, next) = match &*self.requests.backend {
+            Backend::Service(service) => {
+                let options = PaginatedListOptions {
+                    offset: offset.filter(|_| token.is_none() && self.requests.can_seek),
+                    page_token: token,
+                    ..PaginatedListOptions::default()
+                };
+                let list = |_| service_page(Arc::clone(service), folder.clone(), options.clone());
+                self.requests.run(request, list).await?
+            }
+            // A file system lists in no particular order, so it is read at once.
+            Backend::Folder(store) => {
+                let list = |_| folder_listing::objects(store.path.clone(), folder.to_string());
+                return Ok((self.requests.run(request, list).await?, None));
+            }
+            #[cfg(feature = "fault-store")]
+            Backend::Memory(_) => {
+                let offset = token.or(offset).and_then(|offset| Path::parse(offset).ok());
+                let len_max = if self.requests.can_seek {
+                    PAGE_LEN
+                } else {
+                    usize::MAX
+                };
+                let list =
+                    |store| memory_page(store, folder.clone(), offset.clone().unwrap_or_default(), len_max);
+                self.requests.run(request, list).await?
+            }
         };
-        let offset = token
-            .or(offset)
-            .and_then(|offset| Path::parse(offset).ok())
-            .unwrap_or_default();
-        let list = |store| local_page(store, folder.clone(), offset.clone(), len_max);
-        self.requests.run(request, list).await
+        Ok((objects.iter().map(|object| self.info(object)).collect(), next))
     }
 
     fn info(&self, object: &ObjectMeta) -> ObjectInfo {
@@ -149,7 +150,7 @@ async fn service_page(
     service: Arc<dyn Service>,
     folder: Path,
     options: PaginatedListOptions,
-) -> Result<Page, Failure> {
+) -> Result<Page<ObjectMeta>, Failure> {
     // Without the slash, `a/b` would also list `a/bc`.
     let prefix = (!folder.is_root()).then(|| format!("{folder}/"));
     let page = service.list_paginated(prefix.as_deref(), options).await?;
@@ -157,12 +158,13 @@ async fn service_page(
     Ok((page.result.objects, next))
 }
 
-async fn local_page(
+#[cfg(feature = "fault-store")]
+async fn memory_page(
     store: Arc<dyn object_store::ObjectStore>,
     folder: Path,
     offset: Path,
     len_max: usize,
-) -> Result<Page, Failure> {
+) -> Result<Page<ObjectMeta>, Failure> {
     let objects = store.list_with_offset(Some(&folder), &offset);
     let mut objects: Vec<ObjectMeta> = objects.take(len_max).try_collect().await?;
     objects.sort_unstable_by(|one, other| one.location.cmp(&other.location));

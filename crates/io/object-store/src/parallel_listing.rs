@@ -8,7 +8,7 @@ use std::mem::replace;
 use futures::future::try_join_all;
 
 use crate::error::Error;
-use crate::listing::ObjectInfo;
+use crate::object_info::ObjectInfo;
 use crate::store::ObjectStore;
 
 /// Each round has this many times the requests of the previous one, so that a folder of a few pages needs few.

@@ -17,6 +17,7 @@ use crate::answers::CheckedConnector;
 use crate::backend::Backend;
 use crate::error::Error;
 use crate::folder::Folder;
+use crate::folder_listing;
 use crate::listing::Listing;
 use crate::metrics::StoreMetrics;
 use crate::request::{Request, RequestKind};
@@ -264,13 +265,17 @@ impl ObjectStore {
     /// The names of the folders directly in a folder.
     pub async fn folders(&self, folder: &str) -> Result<Vec<String>, Error> {
         let path = self.path(folder);
-        let send = |store: Arc<dyn object_store::ObjectStore>| {
-            let path = path.clone();
-            async move { Ok(store.list_with_delimiter(Some(&path)).await?.common_prefixes) }
-        };
         let request = Request {
             kind: RequestKind::List,
             name: folder,
+        };
+        if let Backend::Folder(store) = &*self.requests.backend {
+            let list = |_| folder_listing::folders(store.path.join(path.as_ref()));
+            return self.requests.run(request, list).await;
+        }
+        let send = |store: Arc<dyn object_store::ObjectStore>| {
+            let path = path.clone();
+            async move { Ok(store.list_with_delimiter(Some(&path)).await?.common_prefixes) }
         };
         let folders = self.requests.run(request, send).await?;
         let names = folders.iter().filter_map(Path::filename);

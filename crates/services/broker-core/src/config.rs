@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use strom_config::{BrokerLayers, ConfigMap, RemoteLimits, Scope, registry};
+use strom_metadata::Image;
 use strom_settings::{Settings, memory_limit};
 use strom_types::datetime::parse;
 use strom_types::{BrokerId, WallMs};
@@ -138,10 +139,9 @@ pub fn restore_time(settings: &Settings) -> Result<Option<WallMs>, InvalidRestor
     }
 }
 
-/// Whether old data expires and is compacted. Nothing that was restored from a backup goes before operators have looked at
-/// it.
-pub fn deletes_old_data(settings: &Settings) -> bool {
-    settings.text("strom.restore.from").is_none()
+/// Whether nothing is deleted automatically. Below feature level 10, only its key protects a restored cluster.
+pub(crate) fn pauses_deletion(settings: &Settings, image: &Image) -> bool {
+    image.safeguards().is_safe_mode() || settings.text("strom.restore.from").is_some()
 }
 
 /// Buffers shrink with the container's memory, but one record must always fit.
@@ -167,13 +167,13 @@ mod tests {
             });
             settings.unwrap()
         };
-        assert!(deletes_old_data(&settings(&[])));
+        assert!(!pauses_deletion(&settings(&[]), &Image::empty()));
         assert_eq!(restore_time(&settings(&[])), Ok(None));
         let restored = [
             ("strom.restore.from", "file:///backup"),
             ("strom.restore.time", "1970-01-01T00:00:02Z"),
         ];
-        assert!(!deletes_old_data(&settings(&restored)));
+        assert!(pauses_deletion(&settings(&restored), &Image::empty()));
         assert_eq!(restore_time(&settings(&restored)), Ok(Some(WallMs(2_000))));
         let error = restore_time(&settings(&[("strom.restore.time", "14:03")])).unwrap_err();
         assert!(error.to_string().ends_with("not \"14:03\""), "{error}");

@@ -19,7 +19,8 @@ use bytes::Bytes;
 use strom_kafka_codec::{DecodeError, EncodeError};
 use strom_metadata::Image;
 use strom_types::{
-    AppendToken, ErrorCode, Mono, ProducerEpoch, ProducerId, RequestId, WallMs, coordinator_partition,
+    AppendToken, ErrorCode, ExpiryHold, Mono, ProducerEpoch, ProducerId, RequestId, WallMs,
+    coordinator_partition,
 };
 
 pub(crate) use active::earlier;
@@ -110,6 +111,9 @@ pub trait Core: Sized + Send + 'static {
     fn loaded(&mut self, now: CurrentTime, effects: &mut Vec<Effect<Self>>);
 
     fn step(&mut self, now: CurrentTime, input: Input<Self::Event>, effects: &mut Vec<Effect<Self>>);
+
+    /// Applies to the following ticks.
+    fn hold_expiry(&mut self, hold: ExpiryHold);
 
     fn next_deadline(&self) -> Option<Mono>;
 

@@ -1,151 +1,175 @@
-//! The wall clock by which data expires. One wrong reading must not delete records, offsets or producers. So after a
-//! jump ahead, the clock is trusted only once it has stayed there.
+//! The time by which data expires, and with which it is stamped. One wrong clock must not delete records, offsets or
+//! producers, so brokers follow the cluster time of the active controller.
 
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
+mod local_clock;
 
-use strom_locks::Mutex;
+use strom_locks::RwLock;
+use strom_metadata::CLOCK_SKEW_MS_MAX;
+use strom_proto::v1;
 use strom_tasks::Clock;
-use strom_types::{Mono, WallMs};
+use strom_types::{ExpiryHold, WallMs};
 use tracing::{info, warn};
 
-/// The wall clock may gain this much on the monotonic clock between two comparisons. More is a jump.
-const GAIN_MAX_MS: i64 = 60_000;
-const TRUSTED_AFTER: Duration = Duration::from_secs(300);
+use local_clock::{LocalClock, mono_ms};
 
 pub struct ExpiryClock {
     clock: Clock,
-    /// How many milliseconds the trusted wall clock is ahead of the monotonic one.
-    ahead_ms: AtomicI64,
-    jump: Mutex<Option<ClockJump>>,
+    local: LocalClock,
+    state: RwLock<ClockState>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct ClockState {
+    /// The feature level has a cluster time.
+    needs_cluster_time: bool,
+    is_paused: bool,
+    cluster: Option<ClusterTime>,
 }
 
 #[derive(Clone, Copy)]
-struct ClockJump {
-    seen_at: Mono,
+struct ClusterTime {
+    /// How many milliseconds it is ahead of the monotonic clock.
     ahead_ms: i64,
+    is_agreed: bool,
+    hold: ExpiryHold,
 }
 
 impl ExpiryClock {
     pub(crate) fn new(clock: Clock) -> Self {
-        let ahead_ms = AtomicI64::new(ahead_ms(&clock));
         ExpiryClock {
+            local: LocalClock::new(clock.clone()),
             clock,
-            ahead_ms,
-            jump: Mutex::default(),
+            state: RwLock::default(),
         }
     }
 
-    /// The wall-clock time, but without a jump ahead that is not trusted yet. Never later than the wall clock.
+    /// Call this before the replicas apply a metadata change.
+    pub(crate) fn follow_metadata(&self, needs_cluster_time: bool, is_paused: bool) {
+        let mut state = self.state.write();
+        state.cluster.take_if(|_| !needs_cluster_time);
+        state.needs_cluster_time = needs_cluster_time;
+        match (std::mem::replace(&mut state.is_paused, is_paused), is_paused) {
+            (false, true) => warn!("retention, compaction and expiry are paused"),
+            (true, false) => info!("retention, compaction and expiry continue"),
+            _ => {}
+        }
+    }
+
+    /// Takes the time from the reply to a heartbeat.
+    pub fn follow_cluster(&self, time: v1::ClusterTimeRecord, is_agreed: bool) {
+        let hold = time.jump.map_or(ExpiryHold::None, |jump| ExpiryHold::Jump {
+            from: WallMs(jump.from_ms),
+            length_ms: jump.length_ms,
+        });
+        self.state.write().cluster = Some(ClusterTime {
+            ahead_ms: time.time_ms.saturating_sub(mono_ms(self.clock.mono())),
+            is_agreed,
+            hold,
+        });
+    }
+
+    /// This broker's clock, and the cluster time if it differs.
+    fn read(&self) -> (WallMs, Option<(WallMs, ClusterTime)>) {
+        let (own, cluster) = (self.clock.wall(), self.state.read().cluster);
+        let time = |cluster: ClusterTime| WallMs(cluster.ahead_ms.saturating_add(mono_ms(self.clock.mono())));
+        let cluster = cluster.map(|cluster| (time(cluster), cluster));
+        (
+            own,
+            cluster.filter(|(time, _)| time.0.abs_diff(own.0) > CLOCK_SKEW_MS_MAX),
+        )
+    }
+
+    /// The time for expiry, which is never later than this broker's clock. Read [`hold`](Self::hold) afterwards.
     pub fn now(&self) -> WallMs {
-        let (mono, wall) = (mono_ms(self.clock.mono()), self.clock.wall());
-        let trusted = self.ahead_ms.load(Ordering::Relaxed).saturating_add(mono);
-        if wall.0.saturating_sub(trusted) > GAIN_MAX_MS {
-            WallMs(trusted)
-        } else {
-            wall
+        if !self.state.read().needs_cluster_time {
+            return self.local.now();
+        }
+        let (own, other) = self.read();
+        other.map_or(own, |(cluster, _)| cluster.min(own))
+    }
+
+    /// The data that does not expire by [`now`](Self::now) yet.
+    pub fn hold(&self) -> ExpiryHold {
+        let state = *self.state.read();
+        match state.cluster {
+            _ if state.is_paused => ExpiryHold::All,
+            Some(cluster) => cluster.hold,
+            None if state.needs_cluster_time => ExpiryHold::All,
+            None => ExpiryHold::None,
         }
     }
 
-    /// Compares the clocks. Call this every few seconds, so that two short jumps are not mistaken for one that lasts.
+    /// Whether nothing may be deleted automatically.
+    pub fn holds_all(&self) -> bool {
+        self.hold() == ExpiryHold::All
+    }
+
+    /// The time for new data. It is that of this broker's clock, unless most clocks have another one.
+    pub fn timestamp(&self) -> WallMs {
+        match self.read() {
+            (_, Some((time, cluster))) if cluster.is_agreed => time,
+            (own, _) => own,
+        }
+    }
+
+    /// How many milliseconds this broker's clock is ahead of the cluster time, if they differ.
+    pub fn skew_ms(&self) -> Option<i64> {
+        let (own, other) = self.read();
+        other.map(|(cluster, _)| own.0.saturating_sub(cluster.0))
+    }
+
+    /// Call this every few seconds.
     pub fn compare(&self) {
-        let (now, ahead_ms) = (self.clock.mono(), ahead_ms(&self.clock));
-        let mut jump = self.jump.lock();
-        let gained_ms = ahead_ms.saturating_sub(self.ahead_ms.load(Ordering::Relaxed));
-        match *jump {
-            _ if gained_ms <= GAIN_MAX_MS => {}
-            Some(seen) if ahead_ms.abs_diff(seen.ahead_ms) <= GAIN_MAX_MS.unsigned_abs() => {
-                if now.since(seen.seen_at) < TRUSTED_AFTER {
-                    return;
-                }
-                info!(
-                    gained_ms,
-                    "the system clock has stayed ahead; data expires by it again"
-                );
-            }
-            _ => {
-                warn!(
-                    gained_ms,
-                    "the system clock has jumped ahead; data expires by the old time unless the clock stays there"
-                );
-                *jump = Some(ClockJump {
-                    seen_at: now,
-                    ahead_ms,
-                });
-                return;
-            }
+        if !self.state.read().needs_cluster_time {
+            self.local.compare();
         }
-        *jump = None;
-        self.ahead_ms.store(ahead_ms, Ordering::Relaxed);
     }
-}
-
-fn ahead_ms(clock: &Clock) -> i64 {
-    let mono = mono_ms(clock.mono());
-    clock.wall().0.saturating_sub(mono)
-}
-
-fn mono_ms(mono: Mono) -> i64 {
-    i64::try_from(mono.0 / 1_000_000).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use strom_types::Mono;
+
     use super::*;
 
+    const TRUE_MS: i64 = 1_700_000_000_000;
     const YEAR_MS: i64 = 365 * 24 * 3_600_000;
+    const TIME: v1::ClusterTimeRecord = v1::ClusterTimeRecord {
+        time_ms: TRUE_MS,
+        jump: None,
+    };
 
     #[test]
-    fn a_jump_ahead_counts_once_it_has_lasted() {
-        let (clock, hand) = Clock::manual(Mono(7_000_000), WallMs(1_000_000));
-        let expiry = ExpiryClock::new(clock.clone());
-        let pass = |seconds: u64| {
-            for _ in 0..seconds {
-                hand.advance(Duration::from_secs(1));
-                expiry.compare();
-            }
-        };
-        pass(10);
-        assert_eq!(expiry.now(), clock.wall());
-        hand.set_wall(WallMs(clock.wall().0 + GAIN_MAX_MS));
-        assert_eq!(expiry.now(), clock.wall(), "a small correction");
-
-        pass(10);
-        let before = clock.wall();
-        hand.set_wall(WallMs(before.0 + YEAR_MS));
-        assert_eq!(expiry.now(), before, "before the first comparison");
-        pass(299);
-        assert_eq!(
-            expiry.now(),
-            WallMs(before.0 + 299_000),
-            "time continues without the jump"
-        );
-        hand.set_wall(WallMs(before.0 + 299_000));
-        pass(1);
-        hand.set_wall(WallMs(before.0 + YEAR_MS));
-        pass(300);
-        assert_eq!(
-            expiry.now(),
-            WallMs(before.0 + 600_000),
-            "another jump has to last as long"
-        );
-        pass(1);
-        assert_eq!(expiry.now(), clock.wall());
+    fn a_clock_that_is_wrong_from_the_start_neither_expires_nor_stamps_data() {
+        for skew_ms in [YEAR_MS, -YEAR_MS] {
+            let (clock, hand) = Clock::manual(Mono(7_000_000), WallMs(TRUE_MS + skew_ms));
+            let expiry = ExpiryClock::new(clock.clone());
+            expiry.follow_metadata(true, false);
+            assert!(expiry.holds_all(), "before the first heartbeat");
+            expiry.follow_cluster(TIME, true);
+            hand.advance(Duration::from_secs(5));
+            let now = WallMs(TRUE_MS + 5_000);
+            assert_eq!(
+                (expiry.now(), expiry.hold()),
+                (now.min(clock.wall()), ExpiryHold::None)
+            );
+            assert_eq!((expiry.timestamp(), expiry.skew_ms()), (now, Some(skew_ms)));
+            expiry.follow_cluster(TIME, false);
+            assert_eq!(expiry.timestamp(), clock.wall(), "it may be the only right clock");
+        }
     }
 
     #[test]
-    fn a_clock_set_back_counts_at_once() {
-        let (clock, hand) = Clock::manual(Mono(0), WallMs(YEAR_MS));
-        let expiry = ExpiryClock::new(clock);
-        hand.set_wall(WallMs(5));
-        assert_eq!(expiry.now(), WallMs(5));
-        expiry.compare();
-        hand.set_wall(WallMs(YEAR_MS));
-        assert_eq!(expiry.now(), WallMs(5), "setting it forward again is a jump");
-        for wild in [i64::MIN, i64::MAX] {
-            hand.set_wall(WallMs(wild));
-            expiry.compare();
-            assert!(expiry.now() <= WallMs(5));
-        }
+    fn a_right_clock_applies_unchanged_until_safe_mode_holds_everything() {
+        let (clock, _hand) = Clock::manual(Mono(0), WallMs(TRUE_MS + 40));
+        let expiry = ExpiryClock::new(clock.clone());
+        expiry.follow_metadata(true, false);
+        expiry.follow_cluster(TIME, true);
+        assert_eq!((expiry.now(), expiry.skew_ms()), (clock.wall(), None));
+        assert!(!expiry.holds_all());
+        expiry.follow_metadata(true, true);
+        assert!(expiry.holds_all());
     }
 }

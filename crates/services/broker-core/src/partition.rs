@@ -37,7 +37,7 @@ use strom_locks::{Mutex, MutexGuard};
 use strom_log::{Log, LogError};
 use strom_replication::{Event, FetchAnswer, MovingLog, Replica, ReplicaConfig, TimeWithLease};
 use strom_tasks::Clock;
-use strom_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition, WallMs};
+use strom_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 pub use compaction_holds::CompactionHold;
 pub use dir_move::{FutureLog, MoveError};
@@ -63,6 +63,7 @@ pub use waiters::{Ack, AckResult, AckSink, Deletion, Wake};
 pub(crate) use waiters::{AckTimes, FetchWaiters};
 
 use crate::broker_context::{BrokerContext, PartitionEvent};
+use crate::expiry_clock::ExpiryClock;
 use crate::lease::SharedLease;
 use crate::metrics::Traffic;
 use crate::remote_log::remote_mode;
@@ -202,9 +203,8 @@ impl Partition {
         self.context.clock()
     }
 
-    /// The time by which the partition's data expires.
-    pub fn expiry_time(&self) -> WallMs {
-        self.context.expiry_clock().now()
+    pub fn expiry_clock(&self) -> &ExpiryClock {
+        self.context.expiry_clock()
     }
 
     /// Passes an event to the replica and carries out the effects.
@@ -291,7 +291,8 @@ impl Partition {
     /// See [`strom_log::CompactionTerms::may_drop_tombstones`]. A copy of the log or a backup may still have the records
     /// that they delete.
     pub fn may_drop_tombstones(&self) -> bool {
-        self.compaction_holds.end().is_none() && !self.keeps_tombstones()
+        let is_held = self.expiry_clock().hold().covers(self.log().first_segment_time());
+        !is_held && self.compaction_holds.end().is_none() && !self.keeps_tombstones()
     }
 
     /// Whether a compacted log keeps tombstones although they are due.

@@ -24,13 +24,13 @@ use strom_config::TopicConfig;
 use strom_grpc_client::MetadataChange;
 use strom_locks::{Mutex, RwLock};
 use strom_log::{Log, LogDirs};
-use strom_metadata::{Image, Mirrors, PartitionState};
+use strom_metadata::{Image, Mirrors, PartitionState, SAFE_MODE_LEVEL};
 use strom_replication::{BrokerState, Event, Removal, ReplicaConfig};
 use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicIdPartition};
 use tracing::{debug, error, warn};
 
 use crate::broker_context::{BrokerContext, PartitionEvent};
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, pauses_deletion};
 use crate::partition::Partition;
 use dir_moves::DirMoves;
 use reassignments::Reassignments;
@@ -116,6 +116,9 @@ impl Partitions {
     /// Applies one metadata change to the replicas. Pass every change, in order.
     pub fn apply(&self, change: &MetadataChange) {
         let MetadataChange { image, delta, .. } = change;
+        let is_paused = pauses_deletion(&self.config.settings, image);
+        let clock = self.context.expiry_clock();
+        clock.follow_metadata(image.feature_level() >= SAFE_MODE_LEVEL, is_paused);
         self.context.emit(PartitionEvent::MetadataChanged(change.clone()));
         if image.index.timeline() > self.broker_epoch.timeline() {
             self.dirs.keep_strays();

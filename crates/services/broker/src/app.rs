@@ -14,7 +14,6 @@ use serde_json::json;
 use strom_broker_backups::{Backup, Restores};
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::PartitionEvent;
-use strom_broker_core::config::deletes_old_data;
 use strom_broker_core::data::BrokerData;
 use strom_broker_core::partition::TransactionCoordinators;
 use strom_broker_core::replication::Replication;
@@ -48,8 +47,9 @@ use crate::lifecycle::{
     end_fetches_without_contact,
 };
 use crate::tasks::{
-    Cleaner, GroupSampler, alter_log_dirs, apply_metadata, checkpoint, compact, delete_old_records,
-    report_health, report_load, report_status, run_coordinators, scrub, sort_partition_events, tick,
+    Cleaner, GroupSampler, StoredPositions, alter_log_dirs, apply_metadata, checkpoint, compact,
+    delete_old_records, report_health, report_load, report_status, run_coordinators, scrub,
+    sort_partition_events, tick,
 };
 use crate::tiering::RemoteLogs;
 use remote_runtime::RemoteRuntime;
@@ -238,7 +238,7 @@ impl App {
     }
 }
 
-/// A metadata change passes these three tasks in turn.
+/// A metadata change passes these tasks in turn.
 fn spawn_metadata(
     control: &Handle,
     tasks: &TaskGroup,
@@ -256,8 +256,10 @@ fn spawn_metadata(
     };
     tasks.spawn("metadata watch", OnFailure::Shutdown, |stop| watcher.run(stop));
     spawn(tasks, "leader changes", |stop| handovers.run(received, stop));
+    let positions = StoredPositions::new(broker.clone());
+    spawn(tasks, "metadata positions", |stop| positions.clone().run(stop));
     spawn(tasks, "metadata changes", |stop| {
-        apply_metadata(broker.clone(), changes, stop)
+        apply_metadata(broker.clone(), positions, changes, stop)
     });
 }
 
@@ -325,9 +327,7 @@ fn spawn_upkeep(tasks: &TaskGroup, broker: &Broker, mirrors: BrokerMirrors, grou
     spawn(tasks, "retention", |stop| {
         delete_old_records(broker.clone(), stop)
     });
-    if deletes_old_data(&broker.config().settings) {
-        spawn(tasks, "compaction", |stop| compact(Cleaner::of(broker), stop));
-    }
+    spawn(tasks, "compaction", |stop| compact(Cleaner::of(broker), stop));
     spawn(tasks, "log directories", |stop| {
         alter_log_dirs(broker.clone(), stop)
     });

@@ -11,6 +11,7 @@ mod partition_events;
 mod retention;
 mod scrub;
 mod status_reports;
+mod stored_positions;
 mod upkeep;
 
 pub(crate) use alter_log_dirs::alter_log_dirs;
@@ -25,4 +26,5 @@ pub(crate) use retention::check as check_retention;
 pub(crate) use retention::delete_old_records;
 pub(crate) use scrub::scrub;
 pub(crate) use status_reports::report_status;
+pub(crate) use stored_positions::StoredPositions;
 pub(crate) use upkeep::{checkpoint, checkpoint_now, tick};

@@ -173,13 +173,14 @@ impl RemoteLogs {
 
     /// Passes an event to the remote log of a leadership, unless that has ended, and carries out the effects.
     fn step(&self, partition: &Arc<Partition>, leader_epoch: LeaderEpoch, event: Event) {
-        let (wall, led_at) = (partition.expiry_time(), self.inner.metadata.lock().as_of());
+        let (wall, led_at) = (partition.expiry_clock().now(), self.inner.metadata.lock().as_of());
         let mut effects = Vec::new();
         let is_read = matches!(event, Event::ManifestRead(_));
         partition.remote().change(leader_epoch, |led| {
             let at = LeaderTime {
                 now: partition.clock().mono(),
                 wall,
+                hold: partition.expiry_clock().hold(),
                 led_at,
                 // Read under the lock, so that no restore point notes the log start between the index and the step.
                 metadata: *self.inner.broker.applied().borrow(),

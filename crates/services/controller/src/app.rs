@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_metadata::RestorePointStatus;
+use strom_metadata::{CoreConfig, RestorePointStatus};
 use strom_proto::v1::controller_server::ControllerServer;
 use strom_proto::v1::security_server::SecurityServer;
 use strom_raft_node::transport::grpc::{GrpcTransport, service as raft_service};
@@ -65,6 +65,15 @@ pub struct App {
     restore_points: watch::Receiver<RestorePointStatus>,
 }
 
+fn core_config(config: &ControllerConfig, raft: &RaftConfig) -> CoreConfig {
+    CoreConfig {
+        handover_grace: handover_grace(&config.endpoint, raft),
+        node_id: Some(config.node_id),
+        random: strom_tasks::random_id().as_u64_pair().0,
+        ..config.core.clone()
+    }
+}
+
 fn raft_config(config: &ControllerConfig, cluster_id: &str) -> RaftConfig {
     let (data_dir, voters) = (config.data_dir.clone(), config.voters.clone());
     let mut raft = RaftConfig::new(config.node_id, cluster_id, data_dir, voters);
@@ -90,8 +99,7 @@ impl App {
         let raft_config = raft_config(&config, &cluster_id);
         let transport =
             GrpcTransport::from_voters(config.node_id, &config.voters, tls.as_ref(), Handle::current())?;
-        let mut core = config.core;
-        core.handover_grace = handover_grace(&config.endpoint, &raft_config);
+        let core = core_config(&config, &raft_config);
         let (node, raft) = RaftNode::open(&raft_config, machine, transport.clone())?;
         probes.set_not_ready(COMPONENT, "waiting for the quorum's leader");
         let balancer = BalancerHandle::new(&metrics);

@@ -168,6 +168,11 @@ impl Collector for Cluster {
                 age.as_secs_f64(),
             )?;
         }
+        out.gauge(
+            "strom_controller_safe_mode",
+            "1 if the cluster is in safe mode and deletes nothing automatically, else 0",
+            i64::from(now.image.safeguards().is_safe_mode()),
+        )?;
         brokers::write(&now.image, &mut out)?;
         kafka_names::write_cluster(&now, &mut out)
     }

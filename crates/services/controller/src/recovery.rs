@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use prost::Message;
-use strom_metadata::{Image, PartitionState};
+use strom_metadata::{Image, PartitionState, SAFE_MODE_LEVEL};
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_raft_node::store::{RocksStore, Store};
@@ -65,14 +65,18 @@ impl<St: Store> SurvivingController<St> {
         let generation = image.last_controller_generation().saturating_add(1);
         let mut records = new_timeline(image, last);
         records.extend(only_controller(image, self.node(), generation));
+        let index = last.in_next_timeline().get();
+        if image.feature_level() >= SAFE_MODE_LEVEL {
+            records.extend(safe_mode(index));
+        }
         let batch = v1::MetadataBatch {
             records: records
                 .into_iter()
                 .map(|record| v1::MetadataRecord { record: Some(record) })
                 .collect(),
             timestamp_ms: 0,
+            previous: None,
         };
-        let index = last.in_next_timeline().get();
         self.recovery
             .become_sole_voter(generation, index, &batch.encode_to_vec().into())
     }
@@ -106,6 +110,18 @@ fn new_timeline(image: &Image, last: MetadataOffset) -> Vec<Record> {
     let packs = topics.into_values();
     records.extend(packs.map(|partitions| Record::Partitions(v1::PartitionsRecord { partitions })));
     records
+}
+
+/// Ends the last leadership, whose later entries are lost, and pauses deletions until an operator has checked the cluster.
+fn safe_mode(index: u64) -> [Record; 2] {
+    let safe_mode = Some(v1::SafeMode {
+        cause: v1::safe_mode::Cause::Recovery.into(),
+        ..Default::default()
+    });
+    [
+        Record::Leadership(v1::LeadershipRecord { id: index }),
+        Record::SafeMode(v1::SafeModeRecord { safe_mode }),
+    ]
 }
 
 /// Removes all controllers but this one from the metadata.

@@ -11,6 +11,7 @@ mod alter_configs;
 mod alter_mirror;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
+mod alter_safe_mode;
 mod alter_share_group_offsets;
 mod api_versions;
 mod auto_create_topics;

@@ -98,7 +98,13 @@ impl Moment {
         let records = records.filter(|record| {
             !matches!(
                 record.record,
-                Some(Record::RestorePoint(_) | Record::PendingDeletion(_))
+                Some(
+                    Record::RestorePoint(_)
+                        | Record::PendingDeletion(_)
+                        | Record::Lineage(_)
+                        | Record::DirectoryPositions(_)
+                        | Record::ClusterTime(_)
+                )
             )
         });
         match copy.records.into_iter().eq(records) {

@@ -4,6 +4,7 @@
 pub mod brokers;
 pub mod client_properties;
 pub mod examiner;
+pub mod expiring_records;
 pub mod gateway_reports;
 pub mod groups;
 pub mod health;

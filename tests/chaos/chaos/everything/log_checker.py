@@ -3,6 +3,7 @@
 import dataclasses
 import hashlib
 import struct
+import sys
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
@@ -12,6 +13,8 @@ from harness import wire
 
 # The kind of a violation, and its description.
 Anomaly = tuple[str, str]
+# The header of a batch and of its record, or a transaction marker.
+_OVERHEAD_BYTES = 100
 # By the digest of the bytes. The same batches are read many times, and a CRC in Python is so slow that it would starve the
 # object store in this process.
 _CRCS: dict[bytes, int] = {}
@@ -38,7 +41,7 @@ def check_logs(ledger: Ledger, logs: Iterable[PartitionLog], moment: float) -> I
         yield from _entries(ledger, each, moment)
         if any(moment in period for period in each.topic.left_out):
             continue
-        yield from _start(ledger, each, moment)
+        yield from _start(each, moment)
         yield from (_last_values if each.topic.may_be_compacted else _lost)(each, moment)
         for record, is_visible in _transactional_records(each):
             outcomes[record.transaction][is_visible] = each.describe(record)
@@ -76,7 +79,7 @@ def _is_copy(entry: Entry, record: Record, each: PartitionLog) -> bool:
     return is_here and (record.partition, record.key, record.value) == (each.partition, entry.key, entry.value)
 
 
-def _start(ledger: Ledger, each: PartitionLog, moment: float) -> Iterator[Anomaly]:
+def _start(each: PartitionLog, moment: float) -> Iterator[Anomaly]:
     """Only retention and DeleteRecords move the start of a log."""
     topic, deletions = each.topic, list(each.topic.deletions[each.partition])
     if each.is_outdated:
@@ -85,13 +88,22 @@ def _start(ledger: Ledger, each: PartitionLog, moment: float) -> Iterator[Anomal
     if any(entry.offset < deleted for entry in each.log.entries):
         yield "deleted-read", f"{topic.name}-{each.partition} starts at {each.log.start} after a deletion up to {deleted}"
     retention_s = int(topic.config.get("retention.ms", -1)) / 1000
-    if "retention.bytes" in topic.config or (retention_s >= 0 and max(ledger.clock_offsets) > 0):
+    if _size_max(each, moment) >= int(topic.config.get("retention.bytes", sys.maxsize)):
         return
     allowed = max((deletion.offset for deletion in deletions if deletion.sent_at < moment), default=0)
     for record in _acknowledged(each, moment):
         has_expired = retention_s >= 0 and record.sent_at < moment - retention_s
         if allowed <= record.offset < each.log.start and not has_expired:
             yield "lost", f"{each.describe(record)} is before the start, but was not deleted"
+
+
+def _size_max(each: PartitionLog, moment: float) -> int:
+    """How large the leader's log may have been. It also had records that were not acknowledged yet."""
+    log, sent = each.log, [record for record in list(each.topic.records[each.partition]) if record.sent_at < moment]
+    stored = {entry.id for entry in log.entries}
+    later = [record for record in sent if record.id not in stored and (record.offset is None or record.offset >= log.end)]
+    sizes = [len(item.key or b"") + len(item.value or b"") for item in [*log.entries, *later]]
+    return sum(sizes) + _OVERHEAD_BYTES * (log.end - log.start + len(later))
 
 
 def _acknowledged(each: PartitionLog, moment: float) -> list[Record]:

@@ -16,7 +16,6 @@ from chaos.everything.ledger import Period
 from chaos.everything.run import BUCKET, Check, Fault, Options, Run, Workload
 from chaos.s3_server import S3Server
 
-YEAR_MS = 365 * 86_400_000
 # Only runs that use the object store set these, so that the others also work with versions that lack them.
 OBJECT_STORE_PERIODS = {
     "strom.internal.object.store.timeout.ms": 3000, "strom.internal.remote.orphan.interval.ms": 10_000,
@@ -47,8 +46,6 @@ def settings(run: Run) -> dict[str, object]:
         "log.retention.check.interval.ms": 400, "log.cleaner.backoff.ms": 400, "log.segment.delete.delay.ms": 1000,
         "log.cleaner.min.cleanable.ratio": 0, "log.cleaner.delete.retention.ms": 300,
         "auto.create.topics.enable": "false",
-        # With a wrong clock, brokers would reject records and forget producers, as in Kafka.
-        "log.message.timestamp.after.max.ms": YEAR_MS, "producer.id.expiration.ms": 20 * 86_400_000,
         "strom.object.store.url": f"s3://{BUCKET}/{run.prefixes[-1]}",
         "strom.object.store.options": f"aws_region=us-east-1,aws_endpoint={run.store.endpoint}",
         "remote.log.manager.task.interval.ms": 300,

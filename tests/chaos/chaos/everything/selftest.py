@@ -144,6 +144,7 @@ CASES = [
     ("lost", logs([], start=2), logs([], start=2, left_out=[Period(BEFORE, AFTER)])),
     ("lost", logs([1], start=1, **deleted(Change(1, AFTER))), logs([1], start=1, **deleted(Change(1, BEFORE)))),
     ("lost", logs([1], start=1, config={"retention.ms": "15000"}), logs([1], start=1, config={"retention.ms": "5000"})),
+    ("lost", logs([1], start=1, config={"retention.bytes": "5000"}), logs([1], start=1, config={"retention.bytes": "100"})),
     ("lost", logs([0, 1], hidden=(0, 1), transaction=COMMITTED), logs([0, 1], hidden=(0, 1), transaction=COMMITTING)),
     ("lost", logs([GAP, GAP], **COMPACTED), logs([GAP, GAP], TOMBSTONE, **COMPACTED)),
     ("deleted-read", logs([0, 1], **deleted(Change(1, BEFORE, BEFORE))), logs([0, 1], **deleted(Change(1, BEFORE)))),

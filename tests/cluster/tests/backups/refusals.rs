@@ -220,6 +220,7 @@ async fn a_restore_does_not_take_over_the_segments_of_an_earlier_attempt() {
     std::fs::write(topics.join("left-over"), "").unwrap();
     let new = single(&store)
         .setting("strom.cluster.id", RESTORED_ID)
+        .allow_log("expiry are paused")
         .setting("strom.restore.from", &url(&store))
         .allow_log(IN_USE)
         .start()
@@ -231,6 +232,7 @@ async fn a_restore_does_not_take_over_the_segments_of_an_earlier_attempt() {
 async fn a_new_cluster_waits_for_its_backup() {
     let store = TempDir::new().unwrap();
     let cluster = builder()
+        .allow_log("expiry are paused")
         .setting("strom.restore.from", &url(&store))
         .allow_log("there is no backup in file://")
         .start()

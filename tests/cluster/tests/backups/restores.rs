@@ -141,6 +141,7 @@ async fn a_cluster_and_its_topics_are_restored_to_a_moment() {
 
     let new = backed_up(&store)
         .setting("strom.cluster.id", RESTORED_ID)
+        .allow_log("expiry are paused")
         .setting(
             "strom.restore.from",
             &format!("{}/{}", url(&store), cluster_id(&store)),

@@ -82,6 +82,7 @@ async fn old_records_of_a_tiered_topic_do_not_return_to_the_disk() {
 
     let new = node(&store)
         .setting("strom.cluster.id", RESTORED_ID)
+        .allow_log("expiry are paused")
         .setting("strom.restore.from", &url(&store))
         .setting("strom.restore.time", &time)
         .start()
@@ -127,6 +128,7 @@ async fn a_transaction_that_commits_after_the_restore_point_is_aborted_in_all_se
 
     let new = node(&store)
         .setting("strom.cluster.id", RESTORED_ID)
+        .allow_log("expiry are paused")
         .setting("strom.restore.from", &url(&store))
         .setting("strom.restore.time", &time)
         .start()

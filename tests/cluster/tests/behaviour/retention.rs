@@ -7,12 +7,14 @@ use strom_cluster::codes::*;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::*;
 use strom_cluster::{librdkafka, until};
+use strom_kafka_codec::messages::AlterSafeModeRequest;
 use strom_records::{BatchBuilder, NewRecord};
 use strom_testkit::{Cluster, Wiring};
 
 in_both_wirings!(
     old_records_are_deleted_and_consumers_continue,
-    a_partition_stays_within_its_retention_size
+    a_partition_stays_within_its_retention_size,
+    nothing_expires_in_safe_mode
 );
 
 const DAY_MS: i64 = 86_400_000;
@@ -99,4 +101,31 @@ async fn a_partition_stays_within_its_retention_size(wiring: Wiring) {
     assert!(start < 36, "more than the limit is kept: {start}");
     let left = read_all(&mut raw, "sized", 0, start).await;
     assert_eq!(i64::try_from(left.len()).unwrap(), 40 - start);
+}
+
+async fn nothing_expires_in_safe_mode(wiring: Wiring) {
+    let mut cluster = started(wiring).await;
+    cluster.allow_log("expiry are paused");
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    assert_eq!(
+        raw.call(0, &AlterSafeModeRequest { enabled: true })
+            .await
+            .error_code,
+        NONE
+    );
+    create_topic(&mut raw, "aged", 1, &[("retention.bytes", "1")]).await;
+    let old = written_at(now_ms() - 8 * DAY_MS, b"old");
+    assert_eq!(produce(&mut raw, "aged", 0, old).await.error_code, NONE);
+    // Nothing shows that a check has passed. On a slow machine, this only proves less.
+    for _ in 0..5 {
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        assert_eq!(read_all(&mut raw, "aged", 0, 0).await.len(), 1);
+    }
+    assert_eq!(
+        raw.call(0, &AlterSafeModeRequest { enabled: false })
+            .await
+            .error_code,
+        NONE
+    );
+    assert_eq!(begins_at(&cluster, "aged", 1).await, 1);
 }

@@ -362,6 +362,7 @@ impl World {
         let wall = self.wall(self.partitions[number].leader.unwrap_or(0));
         let (at, mut effects) = (
             LeaderTime {
+                hold: strom_types::ExpiryHold::None,
                 now,
                 wall,
                 led_at: now,

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use strom_types::WallMs;
+use strom_types::{ExpiryHold, WallMs};
 
 use super::Coordinator;
 use crate::appends::Waiter;
 use crate::classic::ClassicState;
-use crate::config::NO_EXPIRATION;
 use crate::context::{Context, Step};
 use crate::group::{Group, GroupKind};
 use crate::modern_group::ModernGroup;
@@ -29,6 +28,11 @@ enum RetentionStart {
 }
 
 impl Coordinator {
+    /// Applies to the following steps.
+    pub fn hold_expiry(&mut self, hold: ExpiryHold) {
+        self.groups.config.expiry_hold = hold;
+    }
+
     pub(crate) fn on_expiry_timer(&mut self, step: &mut Step<'_>) {
         self.groups.transactions.forget_idle();
         let mut cx = self.groups.context(step);
@@ -136,15 +140,13 @@ impl Group {
 }
 
 fn is_expired(cx: &Context<'_>, since: &RetentionStart, value: &OffsetCommitValue) -> bool {
-    if cx.config.offsets_retention_ms == NO_EXPIRATION {
-        return false;
-    }
-    if let Some(expire_timestamp) = value.expire_timestamp {
-        return cx.wall >= expire_timestamp;
-    }
-    let WallMs(base) = match since {
+    let start = match since {
         RetentionStart::Commit => value.commit_timestamp,
         RetentionStart::Empty(since) => value.commit_timestamp.max(*since),
     };
-    cx.wall.0.saturating_sub(base) >= cx.config.offsets_retention_ms
+    let now = cx.config.expiry_hold.time_for(start, cx.wall);
+    match value.expire_timestamp {
+        Some(expire_timestamp) => now >= expire_timestamp,
+        None => now.0.saturating_sub(start.0) >= cx.config.offsets_retention_ms,
+    }
 }

@@ -8,6 +8,7 @@ use strom_types::BrokerId;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Reason {
     FeatureLevel,
+    SafeMode,
     BrokerDown,
     LargeOutage,
     NoLeader,
@@ -28,6 +29,7 @@ impl Reason {
     fn name(self) -> &'static str {
         match self {
             Reason::FeatureLevel => "feature_level",
+            Reason::SafeMode => "safe_mode",
             Reason::BrokerDown => "broker_down",
             Reason::LargeOutage => "large_outage",
             Reason::NoLeader => "no_leader",

@@ -11,7 +11,9 @@ use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::{BrokerExit, Event};
 use crate::features::{SEVERAL_LOG_DIRS, STROM_VERSION};
-use crate::image::{BrokerImage, Image, ImageError, LogDirectory, PartitionState};
+use crate::image::{
+    BrokerImage, DirectoryPositions, Image, ImageError, LogDirectory, PartitionState, uuid_bytes,
+};
 use crate::log_levels::reset_log_levels;
 
 /// Placeholder for the index of the entry, which is known only after the commit.
@@ -27,10 +29,14 @@ pub(super) fn register_broker(
     let new = read(&record)?;
     check_features(&builder.image, &new)?;
     check_directories(&builder.image, &new)?;
+    let stored = DirectoryPositions::parse(&request.directory_positions)
+        .map_err(|error| refuse(ErrorCode::InvalidRegistration, error.to_string()))?;
+    check_lineage(&builder.image, &new, &stored)?;
+    let outdated = outdated_directories(&builder.image, &new, &stored);
     let before = builder.image.broker(new.id).cloned();
     if let Some(before) = &before {
         if before.incarnation == new.incarnation {
-            return Ok(reply(&builder.image, before.epoch.get()));
+            return Ok(reply(&builder.image, before.epoch.get(), &outdated));
         }
         let alive = context.sessions.is_alive(before.id, before.epoch, context.now);
         // If both have the same volume, the new process holds the directory's lock. So the old process has ended.
@@ -53,7 +59,8 @@ pub(super) fn register_broker(
         .and_then(|()| {
             reset_log_levels(builder, new.id)?;
             let lost = |index| context.bulk_change(builder, Event::DirectoryLost(new.id, index), None);
-            replaced.into_iter().try_for_each(lost)?;
+            let outdated = outdated.iter().map(|dir| dir.index);
+            replaced.into_iter().chain(outdated).try_for_each(lost)?;
             context.bulk_change(builder, Event::BrokerLeft(new.id, broker_exit), None)?;
             match broker_exit {
                 BrokerExit::DiskLost => move_to_first_directory(builder, &new),
@@ -61,14 +68,15 @@ pub(super) fn register_broker(
             }
         })
         .map_err(|error| broken(&error))?;
-    Ok(reply(&builder.image, PENDING_EPOCH))
+    Ok(reply(&builder.image, PENDING_EPOCH, &outdated))
 }
 
-fn reply(image: &Image, broker_epoch: i64) -> Reply {
+fn reply(image: &Image, broker_epoch: i64, outdated: &[LogDirectory]) -> Reply {
     Reply::RegisterBroker(v1::RegisterBrokerReply {
         broker_epoch,
         cluster_id: image.cluster_id().to_owned(),
         has_more_directories: true,
+        outdated_directory_ids: outdated.iter().map(|dir| uuid_bytes(&dir.id)).collect(),
     })
 }
 
@@ -84,6 +92,31 @@ fn check_cluster(image: &Image, cluster_id: &str) -> Result<(), CommandError> {
             image.cluster_id()
         ),
     ))
+}
+
+/// Refuses a broker that has seen newer metadata. With this one, it would delete logs, and lead with outdated ones.
+fn check_lineage(image: &Image, new: &BrokerImage, stored: &DirectoryPositions) -> Result<(), CommandError> {
+    let lineage = &image.safeguards.lineage;
+    let Some(seen) = stored.0.values().find(|seen| lineage.contradicts(**seen)) else {
+        return Ok(());
+    };
+    Err(refuse(
+        ErrorCode::PolicyViolation,
+        format!(
+            "Broker {} has seen entry {} of the metadata log, which the controllers lack. Their disks are empty or old \
+             copies. Bring back the newest disks, or give up the missing changes with: strom controller recover",
+            new.id, seen.index
+        ),
+    ))
+}
+
+/// The directories that are behind a position which they had stored. They are old copies, and lack records.
+fn outdated_directories(image: &Image, new: &BrokerImage, stored: &DirectoryPositions) -> Vec<LogDirectory> {
+    let index = |positions: &DirectoryPositions, id| positions.0.get(id).map(|position| position.index);
+    let reported = &image.safeguards.directory_positions;
+    let online = new.directories.iter().filter(|dir| dir.online);
+    let outdated = online.filter(|dir| index(stored, &dir.id) < index(reported, &dir.id));
+    outdated.copied().collect()
 }
 
 fn new_record(request: &v1::RegisterBrokerRequest) -> v1::BrokerRecord {

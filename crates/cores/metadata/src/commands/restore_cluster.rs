@@ -5,13 +5,14 @@ use strom_config::{Effective, tiered_default_policy};
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
+use strom_proto::v1::safe_mode::Cause;
 use strom_types::{ErrorCode, LeaderEpoch, TopicIdPartition};
 
 use super::assignment::new_partition;
-use super::{CommandError, Context, Reply, broken, check_broker_epoch, refuse};
+use super::{CommandError, Context, Reply, broken, check_broker_epoch, refuse, safe_mode};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
-use crate::features::{BACKUP_LEVEL, STROM_VERSION};
+use crate::features::{BACKUP_LEVEL, SAFE_MODE_LEVEL, STROM_VERSION};
 use crate::image::{
     ConfigResource, Image, ImageError, PartitionState, REMOTE_STORAGE, RestoreOrigin, TopicRestore,
     config_record, is_true, scram_mechanism, topic_restore_record,
@@ -74,6 +75,9 @@ pub(super) fn restore_cluster(
         return done;
     }
     check_levels(&builder.image, &request.records)?;
+    if builder.image.feature_level() >= SAFE_MODE_LEVEL {
+        safe_mode::begin(builder, Cause::Restore)?;
+    }
     let restored = Record::RestoredCluster(v1::RestoredClusterRecord {
         origin: request.origin.clone(),
         complete: request.last,

@@ -11,8 +11,8 @@ use super::mirrors::forget_source_clusters;
 use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{
-    FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, PENDING_DELETIONS_LEVEL, STANDBY_MIRRORS_LEVEL,
-    STROM_VERSION, SUPPORTED,
+    FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, PENDING_DELETIONS_LEVEL, SAFE_MODE_LEVEL,
+    STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED,
 };
 use crate::image::{ConfigResource, GatewayImage, Image};
 use crate::topic_settings::config_above_level;
@@ -122,6 +122,9 @@ fn check(
             "the deletion of the topic {} waits for a restore point. Try again when the topic is gone.",
             topic.name
         ));
+    }
+    if level < SAFE_MODE_LEVEL && image.safeguards.is_safe_mode() {
+        return Err("the cluster is in safe mode. End it first: strom cluster safe-mode off".to_owned());
     }
     check_mirrors(image, level)?;
     check_topic_configs(image, level)?;

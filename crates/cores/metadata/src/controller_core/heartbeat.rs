@@ -2,7 +2,9 @@
 
 use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
-use strom_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, Mono, TopicIdPartition};
+use strom_types::{
+    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, MetadataPosition, Mono, TopicIdPartition,
+};
 use uuid::Uuid;
 
 use super::ControllerCore;
@@ -17,6 +19,8 @@ pub fn unconfirmed_heartbeat(reply: &v1::BrokerHeartbeatReply) -> v1::BrokerHear
         fenced: true,
         may_shut_down: false,
         deposed_at: None,
+        cluster_time: None,
+        is_ahead: false,
         ..*reply
     }
 }
@@ -32,6 +36,12 @@ impl ControllerCore {
             session_timeout_ms,
             ..Default::default()
         };
+        let stored = request.directory_positions.iter().filter_map(|dir| dir.position);
+        if self.leading && self.check_positions(BrokerId(request.broker_id), stored.chain(request.position)) {
+            reply.is_ahead = true;
+            reply.may_shut_down = request.want_shutdown;
+            return reply;
+        }
         let broker = match self.sender(request) {
             Ok(broker) => broker,
             Err(code) => {
@@ -43,6 +53,9 @@ impl ControllerCore {
         self.sessions.contact(broker.id, broker.epoch, applied, now);
         self.demotions.report(request, self.image.brokers().count(), now);
         self.slow_controller.report(request, now);
+        self.safeguards.report(&self.image, &broker, request, now);
+        reply.cluster_time = self.safeguards.clock.time(now);
+        reply.is_time_agreed = self.safeguards.clock.is_agreed();
         let damaged = self.still_eligible_damaged(&broker, &request.damaged);
         if !damaged.is_empty() {
             if !self.changing.contains(&broker.id) {
@@ -67,6 +80,30 @@ impl ControllerCore {
         reply.may_shut_down = request.want_shutdown && self.may_shut_down(&broker);
         reply.metadata_offset = self.image.index.get();
         reply
+    }
+
+    /// A broker registers with these log directories.
+    pub(super) fn check_directories(&mut self, registration: &v1::RegisterBrokerRequest) {
+        self.safeguards.directories.record_soon();
+        let stored = registration.directory_positions.iter();
+        self.check_positions(
+            BrokerId(registration.broker_id),
+            stored.filter_map(|dir| dir.position),
+        );
+    }
+
+    /// Returns whether the broker has seen an entry that the metadata lacks, and then begins safe mode.
+    fn check_positions(
+        &mut self,
+        broker: BrokerId,
+        seen: impl Iterator<Item = v1::MetadataPosition>,
+    ) -> bool {
+        let mut seen = seen.map(MetadataPosition::from);
+        let lost = seen.find(|seen| self.safeguards.is_lost(&self.image, *seen));
+        if let Some(lost) = lost.filter(|_| !self.changing.contains(&broker)) {
+            self.push(Command::CheckPosition(broker, lost), None);
+        }
+        lost.is_some()
     }
 
     /// Whether every broker in service has reported that it has applied the metadata up to `index`.

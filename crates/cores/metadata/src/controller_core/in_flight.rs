@@ -167,10 +167,10 @@ impl InFlight {
     }
 
     /// A change by the controller itself, which nobody waits for.
-    pub(super) fn of_record(record: v1::MetadataRecord) -> Self {
+    pub(super) fn of_record(record: Record) -> Self {
         InFlight {
             waiting: Waiting::new(),
-            rest: VecDeque::from([vec![record]]),
+            rest: VecDeque::from([vec![v1::MetadataRecord { record: Some(record) }]]),
             proposed: false,
             begun: false,
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use strom_proto::v1;
-use strom_types::{BrokerEpoch, BrokerId, TopicIdPartition};
+use strom_types::{BrokerEpoch, BrokerId, NodeId, TopicIdPartition};
 use uuid::Uuid;
 
 use super::demotions::DemotionTimes;
@@ -68,6 +68,10 @@ pub struct NextBatch {
 #[derive(Clone, PartialEq, Debug)]
 pub struct CoreConfig {
     pub settings: ControllerSettings,
+    /// A broker with this id shares the controller's clock.
+    pub node_id: Option<NodeId>,
+    /// Random for each process. The ids of its leaderships are derived from it.
+    pub random: u64,
     pub session_timeout: Duration,
     /// Extension of all sessions by a new leader. The old leader may have answered heartbeats for this time after the
     /// election. It is at most the quorum's election timeout, because raft checks the quorum.
@@ -91,6 +95,8 @@ impl Default for CoreConfig {
     fn default() -> Self {
         CoreConfig {
             settings: ControllerSettings::default(),
+            node_id: None,
+            random: 0,
             session_timeout: Duration::from_secs(6),
             handover_grace: Duration::ZERO,
             demotion: DemotionTimes::default(),

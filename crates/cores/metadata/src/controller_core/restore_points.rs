@@ -186,6 +186,10 @@ impl RestorePoints {
         self.due = self.due.map(|due| due.min(latest));
     }
 
+    pub(super) fn is_holding(&self) -> bool {
+        matches!(self.phase, Phase::Holding { .. })
+    }
+
     /// The last restore point that is known to be in the object store.
     pub(super) fn stored_index(&self) -> Option<MetadataOffset> {
         self.stored.map(|stored| MetadataOffset(stored.id.index))

@@ -5,6 +5,7 @@ mod grants;
 mod holds;
 mod large;
 mod restore_points;
+mod safeguards;
 
 use std::time::Duration;
 

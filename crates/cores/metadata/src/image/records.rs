@@ -11,11 +11,12 @@ use super::broker::broker_id;
 use super::controller::controller_id;
 use super::partition::uuid;
 use super::{
-    BrokerImage, ConfigResource, ControllerImage, GatewayImage, Image, ImageError, PartitionState, TopicImage,
+    BrokerImage, ConfigResource, ControllerImage, GatewayImage, Image, ImageError, PartitionState,
+    Safeguards, TopicImage,
 };
 use crate::features::{
-    CONTROLLER_CHANGES, LINKS_LEVEL, REASSIGNMENT_LEVEL, SEVERAL_LOG_DIRS, STROM_VERSION, SUPPORTED,
-    TRANSACTIONS_LEVEL,
+    CONTROLLER_CHANGES, LINKS_LEVEL, REASSIGNMENT_LEVEL, SAFE_MODE_LEVEL, SEVERAL_LOG_DIRS, STROM_VERSION,
+    SUPPORTED, TRANSACTIONS_LEVEL,
 };
 
 impl Image {
@@ -101,6 +102,9 @@ impl Image {
                 return Err(ImageError::UnsupportedLevel { level: record.level });
             }
             self.raise_level_in_use(record.level_in_use);
+            if record.level < SAFE_MODE_LEVEL {
+                self.safeguards = Safeguards::default();
+            }
         }
         self.features.insert(record.name.clone(), record.level);
         self.update_transactions_level();

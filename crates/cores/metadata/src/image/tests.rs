@@ -21,6 +21,7 @@ fn batch(records: Vec<Record>) -> v1::MetadataBatch {
     v1::MetadataBatch {
         records: records.into_iter().map(wrap).collect(),
         timestamp_ms: 0,
+        previous: None,
     }
 }
 
@@ -380,6 +381,7 @@ fn an_invalid_record_leaves_the_image_unchanged() {
     let empty = v1::MetadataBatch {
         records: vec![v1::MetadataRecord { record: None }],
         timestamp_ms: 0,
+        previous: None,
     };
     assert_eq!(
         image.apply(MetadataOffset(13), &empty),

@@ -195,6 +195,7 @@ impl World {
             return;
         };
         let at = LeaderTime {
+            hold: strom_types::ExpiryHold::None,
             now: self.now,
             wall,
             led_at: leading.led_at,

@@ -139,3 +139,27 @@ fn a_leader_without_a_manifest_deletes_nothing() {
     assert_eq!(bench.pass(DAY), []);
     assert_eq!(bench.pass(DAY), []);
 }
+
+#[test]
+fn a_hold_keeps_expired_segments_and_their_objects() {
+    use strom_types::ExpiryHold;
+
+    let mut bench = led(&[(0, 40)], local(40, 40));
+    let limited = Config {
+        retention_ms: Some(60_000),
+        ..config(RemoteMode::Enabled)
+    };
+    bench.step(Event::ConfigChanged(limited));
+    let (from, length_ms) = (bench.at.wall, 1_000_000_000);
+    bench.at.wall.0 += length_ms;
+    bench.at.hold = ExpiryHold::Jump { from, length_ms };
+    assert_eq!(bench.pass_second(), []);
+    bench.at.hold = ExpiryHold::All;
+    assert_eq!(bench.pass(DAY), [], "not even the former manifest is deleted");
+    bench.at.hold = ExpiryHold::None;
+    let effects = bench.pass_second();
+    assert_eq!(written(&effects).unwrap().log_start, 40);
+    bench.finish_write();
+    let removed = deleted(&bench.pass(DELETE_DELAY));
+    assert!(removed.contains(&manifest_id(4, 8).into()) && removed.contains(&segment(0, 10).id.into()));
+}

@@ -221,3 +221,28 @@ fn after_an_invalid_entry_the_next_watch_begins_with_a_snapshot() {
     state.take(Mono(5), part(6, vec![named("ours")], true)).unwrap();
     assert_eq!(state.begin(Mono(6), "test").applied, 6);
 }
+
+#[test]
+fn only_a_gateway_follows_controllers_that_have_another_history() {
+    let position = |leadership, index| v1::MetadataPosition { leadership, index };
+    let snapshot = |index, ends| {
+        let record = Some(Record::Lineage(v1::LineageRecord { ends, first_index: 0 }));
+        part(index, vec![named("ours"), v1::MetadataRecord { record }], true)
+    };
+    for is_broker in [false, true] {
+        let mut state = state();
+        if is_broker {
+            state.begin_at_registration(BrokerEpoch(1));
+        }
+        state.take(Mono(1), snapshot(20, vec![position(7, 20)])).unwrap();
+        let batch = Some(v1::MetadataBatch {
+            previous: Some(position(9, 20)),
+            ..Default::default()
+        });
+        let refused = state.take(Mono(2), Update::Delta(v1::MetadataDelta { index: 21, batch }));
+        assert!(matches!(refused, Err(WatchError::Diverged)), "{refused:?}");
+        assert_eq!(state.begin(Mono(3), "test").applied, 0);
+        let other = snapshot(21, vec![position(7, 10), position(9, 21)]);
+        assert_eq!(state.take(Mono(4), other).is_err(), is_broker);
+    }
+}

@@ -3,6 +3,7 @@
 mod balancer;
 mod eligible_leaders;
 mod quorum;
+mod safe_mode;
 mod supported_level;
 
 use strom_kafka_codec::messages::{DescribeClusterRequest, DescribeClusterResponse};
@@ -12,6 +13,7 @@ use crate::{Client, Deadline, KafkaError, Target};
 pub use self::balancer::{BalancerObstacle, BalancerStatus, describe_balancer};
 pub use self::eligible_leaders::eligible_leaders;
 pub use self::quorum::{METADATA_TOPIC, describe, describe_quorum, state_of};
+pub use self::safe_mode::alter_safe_mode;
 pub use self::supported_level::supports_level;
 
 /// Describes the cluster, with fenced brokers if the server supports that, and with the caller's authorized operations.

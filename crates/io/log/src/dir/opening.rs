@@ -50,6 +50,7 @@ impl LogDir {
         let node = (config.node_id, config.directory_index);
         let meta = MetaProperties::open(&*storage, path, config.cluster_id.as_deref(), node)?;
         let marker = meta::take_clean_marker(&*storage, path)?;
+        let position = super::metadata_position::read(&*storage, path)?;
         let DataDirContents {
             partitions: on_disk,
             trash,
@@ -65,7 +66,6 @@ impl LogDir {
             storage.found_synced();
         }
         let durable_offsets = DurableOffsetMarks::open(&*storage, path, &on_disk)?;
-        let threads = config.threads;
         let shared = Arc::new(DirShared::new(
             path.to_owned(),
             storage,
@@ -97,6 +97,7 @@ impl LogDir {
             inner,
             threads: Mutex::default(),
             meta: Mutex::new(meta),
+            metadata_position: Mutex::new(position),
             clean_epoch,
             opening: [const { Mutex::new(()) }; OPENING_STRIPES],
             futures,
@@ -105,7 +106,7 @@ impl LogDir {
         if dir.shared.config.lends_ranges {
             *dir.inner.lent_before.lock() = dir.high_watermarks()?;
         }
-        if threads {
+        if dir.shared.config.threads {
             dir.spawn_threads()?;
         }
         Ok(dir)

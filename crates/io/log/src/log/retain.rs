@@ -92,6 +92,14 @@ impl Log {
         Some(start)
     }
 
+    /// The newest timestamp of the first segment. It is the lowest possible one until the segment has been read.
+    pub fn first_segment_time(&self) -> WallMs {
+        WallMs(
+            self.oldest_segment()
+                .map_or(i64::MIN, |segment| segment.newest_ms),
+        )
+    }
+
     /// What a clean stop records of the log's first segment.
     pub(crate) fn oldest_segment(&self) -> Option<OldestSegment> {
         let state = self.state.lock();

@@ -9,7 +9,7 @@ use strom_backup::{CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint,
 use strom_metadata::{Image, TopicImage};
 use strom_remote_log::PartitionFolder;
 use strom_tasks::random_id;
-use strom_types::{MetadataOffset, TopicId, TopicIdPartition};
+use strom_types::{ExpiryHold, MetadataOffset, TopicId, TopicIdPartition};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -75,12 +75,16 @@ impl Backup {
     /// Returns the oldest restore point that is left, if it is known.
     async fn clean_up(&self, newest: &RestorePoint) -> Result<Option<RestorePoint>, BackupError> {
         let (store, context) = (self.store()?, self.inner.broker.context());
+        let (now, hold) = (context.expiry_clock().now(), context.expiry_clock().hold());
+        if hold == ExpiryHold::All {
+            return Ok(None);
+        }
         let (requests, folder) = (store.storage.requests(), store.folder());
         let listed = store.reader().restore_points().await?;
         let terms = ExpiryTerms {
             retention: self.retention(),
             delay: store.storage.limits.expiry_delay,
-            now: context.expiry_clock().now(),
+            now: hold.held_time(now),
             pinned: pinned_point(&(self.inner.images)(), &store.storage.cluster_id),
         };
         let Some(expiry) = Expiry::new(listed, newest.id, terms) else {

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use strom_replication::AcksState;
-use strom_types::{AppendToken, ErrorCode, Mono, Offset, RequestId};
+use strom_types::{AppendToken, ErrorCode, ExpiryHold, Mono, Offset, RequestId};
 use tracing::{error, warn};
 
 use super::writer::Writer;
@@ -19,8 +19,8 @@ pub trait Host<C: Core> {
     fn now(&self) -> CurrentTime;
 
     /// The time by which data expires. A single wrong reading of the wall clock must not affect it.
-    fn expiry_time(&self) -> CurrentTime {
-        self.now()
+    fn expiry_time(&self) -> (CurrentTime, ExpiryHold) {
+        (self.now(), ExpiryHold::None)
     }
 
     fn reply(&mut self, caller: Self::Caller, reply: C::Reply);
@@ -95,8 +95,9 @@ impl<C: Core, W> ActiveCoordinator<C, W> {
 
     /// Call this after all available input has been handled. It advances the clock, sends replies and writes records.
     pub fn finish_turn<H: Host<C, Caller = W>>(&mut self, host: &mut H) {
-        let now = host.expiry_time();
+        let (now, hold) = host.expiry_time();
         if self.core.next_deadline().is_some_and(|due| due <= now.mono) {
+            self.core.hold_expiry(hold);
             self.core.step(now, Input::Tick, &mut self.effects);
         }
         loop {

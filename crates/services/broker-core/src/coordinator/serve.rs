@@ -7,7 +7,7 @@ use bytes::Bytes;
 use strom_records::{BatchBuilder, BuildError, Compression, NO_SEQUENCE, NewRecord};
 use strom_replication::AcksState;
 use strom_tasks::LazySleep;
-use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset};
+use strom_types::{ErrorCode, ExpiryHold, LeaderEpoch, Mono, Offset};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -194,7 +194,7 @@ impl LedLog {
         let clock = self.partition.clock();
         CurrentTime {
             mono: clock.mono(),
-            wall: clock.wall(),
+            wall: self.partition.expiry_clock().timestamp(),
         }
     }
 
@@ -210,11 +210,14 @@ impl<C: Core> Host<C> for LedLog {
         self.now()
     }
 
-    fn expiry_time(&self) -> CurrentTime {
-        CurrentTime {
-            wall: self.partition.expiry_time(),
-            ..self.now()
-        }
+    fn expiry_time(&self) -> (CurrentTime, ExpiryHold) {
+        let (now, clock) = (self.now(), self.partition.expiry_clock());
+        // Ticks also stamp records, so a clock that is behind must not count.
+        let wall = match now.wall > self.partition.clock().wall() {
+            true => now.wall,
+            false => clock.now(),
+        };
+        (CurrentTime { wall, ..now }, clock.hold())
     }
 
     fn reply(&mut self, caller: Self::Caller, reply: C::Reply) {

@@ -6,8 +6,6 @@ use strom_groups::{
 use strom_records::{Codec, Compression};
 use strom_settings::Settings;
 
-use crate::config::deletes_old_data;
-
 pub(super) fn from_settings(settings: &Settings) -> Config {
     let int = |name| i32::try_from(settings.int(name)).unwrap_or(i32::MAX);
     Config {
@@ -16,10 +14,7 @@ pub(super) fn from_settings(settings: &Settings) -> Config {
         group_initial_rebalance_delay_ms: int("group.initial.rebalance.delay.ms"),
         group_max_size: settings.size("group.max.size"),
         offset_metadata_max_bytes: settings.size("offset.metadata.max.bytes"),
-        offsets_retention_ms: match deletes_old_data(settings) {
-            true => settings.int("offsets.retention.minutes").saturating_mul(60_000),
-            false => strom_groups::NO_EXPIRATION,
-        },
+        offsets_retention_ms: settings.int("offsets.retention.minutes").saturating_mul(60_000),
         offsets_retention_check_interval_ms: settings.int("offsets.retention.check.interval.ms"),
         offsets_commit_timeout_ms: settings.int("offsets.commit.timeout.ms"),
         consumer: consumer_config(settings),

@@ -10,7 +10,7 @@ use strom_groups::{
 };
 use strom_kafka_codec::{DecodeError, EncodeError};
 use strom_records::{ControlMarker, MarkerKind};
-use strom_types::{GROUP_METADATA_TOPIC, Mono, ProducerEpoch, ProducerId};
+use strom_types::{ExpiryHold, GROUP_METADATA_TOPIC, Mono, ProducerEpoch, ProducerId};
 use tracing::info;
 
 use super::metrics::GroupMetrics;
@@ -201,6 +201,10 @@ impl Core for GroupCore {
             Input::Tick => self.tick(now),
         }
         self.pass_on(effects);
+    }
+
+    fn hold_expiry(&mut self, hold: ExpiryHold) {
+        self.groups.hold_expiry(hold);
     }
 
     fn next_deadline(&self) -> Option<Mono> {

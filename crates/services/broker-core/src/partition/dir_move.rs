@@ -85,7 +85,7 @@ impl FutureLog {
         let Some(epoch) = from.move_epoch() else {
             return Ok(Some(0));
         };
-        (self.epoch, self.now) = (epoch, from.clock().wall());
+        (self.epoch, self.now) = (epoch, from.expiry_clock().timestamp());
         self.apply_reply(reply, records)?;
         Ok(is_missing.then_some(bytes))
     }

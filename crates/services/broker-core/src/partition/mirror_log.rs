@@ -158,7 +158,7 @@ impl MirrorLog<'_> {
         let mut inner = partition.inner.lock();
         let by = FollowerAppend {
             leader_epoch: self.admit_copy(&inner)?,
-            now: partition.context.clock().wall(),
+            now: partition.expiry_clock().timestamp(),
         };
         let appended = append(&partition.log.local(), by);
         if appended.is_ok() {
@@ -212,7 +212,7 @@ impl MirrorLog<'_> {
         let open = states
             .into_iter()
             .filter(|producer| producer.txn_start_offset >= 0);
-        let now = partition.context.clock().wall();
+        let now = partition.expiry_clock().timestamp();
         let options = AppendOptions::of_coordinator(now, &partition.config());
         let mut inner = partition.inner.lock();
         let leader_epoch = self.admit_copy(&inner)?;

@@ -95,7 +95,7 @@ impl Partition {
             config: self.config(),
             is_internal_topic: is_internal_topic(&self.topic),
             options,
-            now: self.clock().wall(),
+            now: self.expiry_clock().timestamp(),
         }
     }
 
@@ -120,7 +120,7 @@ impl Partition {
     ) -> Result<AppendInfo, ErrorCode> {
         let options = AppendOptions {
             leader_epoch: Some(leader_epoch),
-            ..AppendOptions::of_coordinator(self.context.clock().wall(), &self.config())
+            ..AppendOptions::of_coordinator(self.expiry_clock().timestamp(), &self.config())
         };
         let batch = Batch::whole(batch).map_err(|_| ErrorCode::CorruptMessage)?;
         let (batch, inner) = (ValidatedBatch { batch, options }, self.inner.lock());

@@ -249,7 +249,7 @@ impl Partition {
         };
         let by = FollowerAppend {
             leader_epoch: inner.replica.leader().1,
-            now: self.context.clock().wall(),
+            now: self.expiry_clock().timestamp(),
         };
         if base_offset < self.log.local().log_end_offset() {
             return self.mutate_log(inner, &Mutation::AppendAcrossStart { records, by });

@@ -119,7 +119,7 @@ impl Partition {
         let last = continuable_time(backup, self.context.last_restore_point());
         let limits = self.context.remote_storage().map(|storage| storage.limits);
         let times = TombstoneTimes::new(limits.unwrap_or_default().tombstone_retention);
-        times.retention(backup.is_enabled(), last, self.expiry_time())
+        times.retention(backup.is_enabled(), last, self.expiry_clock().now())
     }
 }
 

@@ -3,7 +3,7 @@
 
 use strom_config::{RemoteLogMode, TopicConfig};
 use strom_log::{Log, LogError, Retention};
-use strom_types::{Offset, WallMs};
+use strom_types::{ExpiryHold, Offset, WallMs};
 
 use super::{Inner, Partition, UnifiedLog};
 use crate::broker_context::BrokerContext;
@@ -33,6 +33,7 @@ struct RetentionLimits {
     /// a timestamp in the future does not keep uploaded segments on the disks (KAFKA-20609).
     last_write_ms_max: Option<i64>,
     high_watermark: Offset,
+    hold: ExpiryHold,
 }
 
 impl Partition {
@@ -44,12 +45,13 @@ impl Partition {
             let limits = RetentionLimits::of(&inner, &self.log, &self.context);
             (limits, inner.config.cleanup_policy.compact)
         };
-        let expired_end = limits.expired_by_last_write(&self.log(), now)?;
-        if limits.prepare(&self.log(), now)? || expired_end.is_some() {
+        let expiry_time = limits.hold.time_for(self.log().first_segment_time(), now);
+        let expired_end = limits.expired_by_last_write(&self.log(), expiry_time)?;
+        if limits.prepare(&self.log(), expiry_time)? || expired_end.is_some() {
             // Checked again under the lock, since the leadership may have ended.
             let inner = self.inner.lock();
             let limits = RetentionLimits::of(&inner, &self.log, &self.context);
-            if limits.retain(&self.log(), expired_end, now).is_some() {
+            if limits.retain(&self.log(), expired_end, expiry_time).is_some() {
                 return Ok(true);
             }
         }
@@ -63,7 +65,12 @@ impl RetentionLimits {
         let config = &inner.config;
         let leads = inner.replica.admit_fetch(&context.now_with_lease(), None).is_ok();
         let is_tiered = config.remote_log == RemoteLogMode::Enabled;
-        if !leads || !deletes_records(config, inner.mirror.role().is_mirroring()) {
+        // The object store has the records whose local copies expire.
+        let hold = match is_tiered {
+            true => ExpiryHold::None,
+            false => context.expiry_clock().hold(),
+        };
+        if !leads || hold == ExpiryHold::All || !deletes_records(config, inner.mirror.role().is_mirroring()) {
             return RetentionLimits::default();
         }
         let high_watermark = inner.replica.deletable_end();
@@ -80,6 +87,7 @@ impl RetentionLimits {
             needs_upload: is_tiered || backed_up_end.is_some(),
             last_write_ms_max: keep.ms.filter(|_| is_tiered),
             high_watermark,
+            hold,
         }
     }
 

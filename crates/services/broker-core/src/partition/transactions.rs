@@ -87,7 +87,7 @@ pub struct TxnMarker {
 impl Partition {
     /// Whether this replica leads and its oldest open transaction has had no write for longer than `age`.
     pub fn has_transaction_older_than(&self, age: Duration) -> bool {
-        let (log, now) = (self.log.local(), self.context.clock().wall());
+        let (log, now) = (self.log.local(), self.expiry_clock().timestamp());
         let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
         let is_old = log
             .oldest_transaction()
@@ -125,7 +125,7 @@ impl Partition {
     ) -> Result<Offset, ErrorCode> {
         let log = self.log.local();
         log.preload().map_err(|error| error.code())?;
-        let now = self.context.clock().wall();
+        let now = self.expiry_clock().timestamp();
         let batch = marker
             .marker
             .build(marker.producer_id, marker.producer_epoch, now.0)

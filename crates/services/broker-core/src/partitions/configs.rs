@@ -15,7 +15,6 @@ use strom_metadata::{BACKUP_LEVEL, ConfigResource, Delta, Image, TopicImage};
 use strom_types::TopicId;
 
 use super::Partitions;
-use crate::config::deletes_old_data;
 
 impl Partitions {
     pub(super) fn configs_changed(&self, image: &Image, delta: &Delta) {
@@ -119,10 +118,7 @@ impl Partitions {
             },
             ..config.backup
         };
-        let expires = deletes_old_data(&self.config.settings);
         Arc::new(TopicConfig {
-            retention_ms: config.retention_ms.filter(|_| expires),
-            retention_bytes: config.retention_bytes.filter(|_| expires),
             durability,
             remote_log,
             backup,
@@ -139,12 +135,9 @@ impl Partitions {
             file_delete_delay_ms: topic.file_delete_delay_ms,
             index_interval_bytes: size(topic.index_interval_bytes),
             segment_index_bytes: size(topic.segment_index_bytes),
-            producer_id_expiration_ms: match deletes_old_data(&self.config.settings) {
-                true => self.with_layers(image, |layers| {
-                    Effective::broker(layers).int("producer.id.expiration.ms")
-                }),
-                false => i64::MAX,
-            },
+            producer_id_expiration_ms: self.with_layers(image, |layers| {
+                Effective::broker(layers).int("producer.id.expiration.ms")
+            }),
             // `flush.messages=1` means durable, and durable logs share their flushes.
             durable: topic.durability == Durability::Durable || topic.flush_messages == 1,
             flush_messages: topic.flush_messages,

@@ -8,7 +8,7 @@ use strom_transactions::{
     Config, Coordinator as Transactions, Effect as TransactionEffect, Event, Record, Reply,
     TransactionCounts, TxnMarker,
 };
-use strom_types::{LeaderEpoch, Mono, TRANSACTION_STATE_TOPIC};
+use strom_types::{ExpiryHold, LeaderEpoch, Mono, TRANSACTION_STATE_TOPIC};
 use tracing::info;
 
 use super::metrics::TransactionMetrics;
@@ -137,6 +137,10 @@ impl Core for TransactionCore {
             Input::Tick => self.tick(now),
         }
         self.pass_on(effects);
+    }
+
+    fn hold_expiry(&mut self, hold: ExpiryHold) {
+        self.transactions.hold_expiry(hold);
     }
 
     fn next_deadline(&self) -> Option<Mono> {

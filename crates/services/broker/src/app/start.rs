@@ -21,7 +21,7 @@ use strom_broker_core::replication::{self, Replication};
 use strom_broker_core::share::{ShareGroupParts, ShareGroups, ShareMetrics};
 use strom_broker_core::transactions::{self, Cluster, RemoteCoordinators, TransactionMetrics};
 use strom_broker_mirrors::BrokerMirrors;
-use strom_grpc_client::{MetadataWatcher, Peers};
+use strom_grpc_client::{CallError, MetadataWatcher, Peers};
 use strom_log::{LogDirConfig, LogDirs};
 use strom_object_store::ObjectStore;
 use strom_tasks::Shutdown;
@@ -71,7 +71,8 @@ impl App {
             events.listener(dir)
         })?;
         let dirs = Arc::new(dirs);
-        let registration = register(&environment.controller, &config, &dirs).await?;
+        let refused = |error: &CallError| environment.probes.set_not_ready(COMPONENT, error.to_string());
+        let registration = register(&environment.controller, &config, &dirs, refused).await?;
         dirs.registered(&registration.cluster_id, registration.epoch)?;
         let checkpointed = dirs.high_watermarks()?.into_iter().collect();
         let remote_storage = object_store.map(|store| {

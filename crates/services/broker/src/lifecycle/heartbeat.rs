@@ -18,10 +18,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
-use tracing::{debug, info, warn};
+use tracing::{debug, error, info, warn};
 
 use crate::error::BrokerError;
-use crate::lifecycle::registration::directory;
+use crate::lifecycle::registration::{directory, directory_positions};
 
 /// Interval while this broker waits to be unfenced or for its controlled shutdown.
 const WAITING_INTERVAL: Duration = Duration::from_millis(100);
@@ -39,6 +39,8 @@ pub(crate) struct BrokerStatus {
     pub unfenced: bool,
     /// The broker leads no partition and may stop.
     pub may_shut_down: bool,
+    /// It has seen metadata that the controllers lack.
+    pub is_ahead: bool,
 }
 
 /// Why a heartbeat stream ended. `not_leader_at` is a time at which the controller is known not to have led.
@@ -248,6 +250,9 @@ impl Heartbeat {
                 .lease()
                 .read(|exchange| exchange.grants.are_late(now)),
             bad_links: links.bad_brokers,
+            position: self.broker.metadata().peek().position().map(Into::into),
+            directory_positions: directory_positions(self.broker.dirs()),
+            wall_ms: Some(self.broker.clock().wall().0),
         }
     }
 
@@ -286,11 +291,16 @@ impl Heartbeat {
             as_of: session.sent_at,
             index: session.committed,
         });
+        if let Some(time) = session.cluster_time {
+            let clock = self.broker.context().expiry_clock();
+            clock.follow_cluster(time, session.is_time_agreed);
+        }
         let lease = self.broker.context().lease();
         lease.update_grants(|grants| session.renew(grants, long_leases, self.broker.clock().mono()));
         let status = BrokerStatus {
             unfenced: !session.fenced,
             may_shut_down: session.may_shut_down,
+            is_ahead: session.is_ahead,
         };
         self.status.send_if_modified(|known| {
             let changed = *known != status;
@@ -299,6 +309,9 @@ impl Heartbeat {
                     unfenced = status.unfenced,
                     "the controllers have changed the status of this broker"
                 );
+            }
+            if status.is_ahead && !known.is_ahead {
+                error!("the controllers lack metadata that this broker has seen; it serves nothing until they have it again");
             }
             *known = status;
             changed

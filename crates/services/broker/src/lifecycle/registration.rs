@@ -10,7 +10,7 @@ use strom_metadata::SUPPORTED_FEATURES;
 use strom_proto::v1;
 use strom_types::{BrokerEpoch, ErrorCode};
 use tokio::time::sleep;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 use uuid::Uuid;
 
 use crate::error::BrokerError;
@@ -30,6 +30,7 @@ pub(crate) async fn register(
     controller: &ControllerClient,
     config: &BrokerConfig,
     dirs: &LogDirs,
+    report_refusal: impl Fn(&CallError),
 ) -> Result<Registration, BrokerError> {
     let mut directories: Vec<_> = dirs.all().iter().map(|dir| directory(dir)).collect();
     directories.extend(dirs.missing().iter().filter_map(missing));
@@ -46,10 +47,11 @@ pub(crate) async fn register(
         endpoint: config.endpoint.clone(),
         directories,
         more_directories,
+        directory_positions: directory_positions(dirs),
         previous_clean_epoch: dirs.clean_shutdown_epoch().map_or(-1, BrokerEpoch::get),
         features: Some(SUPPORTED_FEATURES.to_proto()),
     };
-    let mut is_logged = false;
+    let mut logged = None;
     loop {
         // The incarnation id makes retries idempotent.
         let call = controller.call(
@@ -63,6 +65,7 @@ pub(crate) async fn register(
                 return Err(BrokerError::SeveralDirectories);
             }
             Ok(reply) => {
+                log_outdated(dirs, &reply.outdated_directory_ids);
                 info!(
                     broker = config.broker_id.get(),
                     epoch = reply.broker_epoch,
@@ -77,9 +80,13 @@ pub(crate) async fn register(
                 return Err(BrokerError::Registration(error));
             }
             Err(error) => {
-                if !is_logged {
+                let is_ahead = error.code() == ErrorCode::PolicyViolation;
+                if logged < Some(is_ahead) {
+                    logged = Some(is_ahead);
                     warn!(%error, "cannot register with the controllers yet; retrying");
-                    is_logged = true;
+                }
+                if is_ahead {
+                    report_refusal(&error);
                 }
                 sleep(RETRY_PAUSE).await;
             }
@@ -99,6 +106,29 @@ pub(super) fn directory(dir: &LogDir) -> v1::LogDirectory {
         index: dir.index().get().into(),
         full: dir.is_full(),
         cordoned: false,
+    }
+}
+
+pub(super) fn directory_positions(dirs: &LogDirs) -> Vec<v1::DirectoryPosition> {
+    let stored = dirs.all().iter().filter_map(|dir| {
+        Some(v1::DirectoryPosition {
+            position: Some(dir.metadata_position()?.into()),
+            directory_id: bytes(dir.directory_id()),
+        })
+    });
+    stored.collect()
+}
+
+fn log_outdated(dirs: &LogDirs, ids: &[Bytes]) {
+    for dir in dirs
+        .all()
+        .iter()
+        .filter(|dir| ids.contains(&bytes(dir.directory_id())))
+    {
+        error!(
+            path = %dir.path().display(),
+            "the log directory is an old copy; its replicas do not lead until they have caught up"
+        );
     }
 }
 

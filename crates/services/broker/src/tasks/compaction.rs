@@ -181,7 +181,8 @@ impl CleanerLogs {
     /// Finds the logs that are due.
     fn find_due(mut self, cleaner: &Cleaner) -> Self {
         // Older versions treat the gaps that compaction leaves as damage.
-        if (cleaner.images)().feature_level() < COMPACTION_LEVEL {
+        if (cleaner.images)().feature_level() < COMPACTION_LEVEL || cleaner.context.expiry_clock().holds_all()
+        {
             return self;
         }
         let now = cleaner.context.clock().mono();
@@ -204,7 +205,7 @@ impl CleanerLogs {
                     return;
                 }
             }
-            if opened < OPENED_PER_SCAN && partition.log().awaits_cleaner(partition.expiry_time()) {
+            if opened < OPENED_PER_SCAN && partition.log().awaits_cleaner(partition.expiry_clock().now()) {
                 opened += 1;
                 open(partition);
             }
@@ -286,7 +287,7 @@ fn terms(partition: &Partition, config: &TopicConfig) -> Option<CompactionTerms>
             delete_retention_ms: config.delete_retention_ms.max(for_backups),
         },
         below: partition.compactable_end()?,
-        now: partition.expiry_time(),
+        now: partition.expiry_clock().now(),
         may_drop_tombstones: partition.may_drop_tombstones(),
     })
 }
@@ -309,8 +310,10 @@ impl CompactionPass {
 
 impl CompactionControl for CompactionPass {
     fn proceed(&self, bytes: u64) -> bool {
-        let is_wanted =
-            || self.partition.config().cleanup_policy.compact && self.partition.log().is_in_service();
+        let is_wanted = || {
+            let is_compacted = self.partition.config().cleanup_policy.compact;
+            is_compacted && self.partition.log().is_in_service() && !self.partition.expiry_clock().holds_all()
+        };
         let mut uncounted = bytes;
         while !self.stop.is_triggered() && is_wanted() {
             let now = self.cleaner.context.clock().mono();

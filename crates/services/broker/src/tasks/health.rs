@@ -95,7 +95,13 @@ pub(crate) async fn report_health(
     let mut has_caught_up = false;
     loop {
         let mut next_check = DISK_CHECK_INTERVAL;
-        if !status.borrow_and_update().unfenced {
+        let session = *status.borrow_and_update();
+        if session.is_ahead {
+            probes.set_not_ready(
+                component,
+                "the controllers lack metadata that this broker has seen",
+            );
+        } else if !session.unfenced {
             probes.set_not_ready(component, "fenced by the controllers");
         } else if !broker.context().now_with_lease().has_contact() {
             let reason = "no lease: neither the active controller nor a majority of the brokers answers";

@@ -10,6 +10,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::StoredPositions;
+
 /// How often to retry opening logs for which no file handle was left.
 const OPEN_AGAIN_EVERY: Duration = Duration::from_secs(1);
 
@@ -17,6 +19,7 @@ const OPEN_AGAIN_EVERY: Duration = Duration::from_secs(1);
 /// syncs.
 pub(crate) async fn apply_metadata(
     broker: Broker,
+    positions: StoredPositions,
     mut changes: mpsc::UnboundedReceiver<MetadataChange>,
     stop: Shutdown,
 ) {
@@ -50,6 +53,7 @@ pub(crate) async fn apply_metadata(
             Some(change) => {
                 let index = change.image.index;
                 broker.context().follow_restore_points(&change.image);
+                positions.store_before(&change).await;
                 let partitions = broker.partitions().clone();
                 join(spawn_blocking(move || partitions.apply(&change))).await;
                 advance(applied, index);

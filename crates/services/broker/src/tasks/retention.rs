@@ -49,10 +49,11 @@ pub(crate) async fn delete_old_records(broker: Broker, stop: Shutdown) {
 
 async fn check_all(broker: &Broker, stop: &Shutdown) {
     let (partitions, now) = (broker.partitions().clone(), broker.context().expiry_clock().now());
+    let held_time = broker.context().expiry_clock().hold().held_time(now);
     let all = spawn_blocking(move || {
         let all = partitions.all();
         all.iter()
-            .for_each(|partition| partition.log().expire_producers(now));
+            .for_each(|partition| partition.log().expire_producers(held_time));
         all
     });
     let Ok(all) = all.await else { return };

@@ -16,6 +16,12 @@ const OFF_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Scrubs all log directories, each at its own pace.
 pub(crate) async fn scrub(broker: Broker, stop: Shutdown) {
+    // Before its logs are open, a pass would end at once and lose its position.
+    let mut applied = broker.applied().subscribe();
+    tokio::select! {
+        () = stop.cancelled() => return,
+        _ = applied.wait_for(|index| broker.epoch().is_registered_by(*index)) => {}
+    }
     let dirs = broker.dirs().all().iter();
     join_all(dirs.map(|dir| scrub_dir(&broker, dir.clone(), &stop))).await;
 }

@@ -1,4 +1,4 @@
-//! Reports the problems of the broker's disks and of its object store to the active controller.
+//! Reports the problems of the broker's disks, object store and clock to the active controller.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -10,6 +10,7 @@ use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::{NodeProblem, NodeStatus};
 use strom_tasks::Shutdown;
 use strom_telemetry::CertificateExpiries;
+use strom_types::human_duration;
 
 /// The limit of the alert StromFsyncSlow.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
@@ -32,7 +33,19 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
                 .failure()
                 .or_else(|| Some(storage.store.write_failure()?.to_string()))
         });
-        let others = [(Kind::SlowDisk, slow), (Kind::ObjectStore, store)].into_iter();
+        let skew = broker.context().expiry_clock().skew_ms().map(|ms| {
+            let side = if ms > 0 { "ahead of" } else { "behind" };
+            format!(
+                "it is {} {side} the cluster time",
+                human_duration(ms.unsigned_abs())
+            )
+        });
+        let others = [
+            (Kind::SlowDisk, slow),
+            (Kind::ObjectStore, store),
+            (Kind::WrongClock, skew),
+        ]
+        .into_iter();
         let others = others.filter_map(|(kind, detail)| Some(problem(kind, Path::new(""), detail?)));
         NodeStatus {
             broker_id: Some(broker.id().get()),

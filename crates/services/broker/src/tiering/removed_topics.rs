@@ -34,7 +34,11 @@ impl RemoteLogs {
 
     /// `empty` has the topics whose objects were deleted before.
     pub(super) async fn delete_topics_once(&self, empty: &mut HashSet<TopicId>) {
-        let (broker, now) = (&self.inner.broker, self.inner.broker.clock().wall());
+        let (broker, clock) = (&self.inner.broker, self.inner.broker.context().expiry_clock());
+        let now = clock.now();
+        if clock.holds_all() {
+            return;
+        }
         let removed = self.unneeded_topics(now);
         empty.retain(|id| removed.contains_key(id));
         for (id, removed_at) in removed {

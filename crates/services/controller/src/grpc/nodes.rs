@@ -105,6 +105,8 @@ impl Service {
             nodes: nodes.history.describe(now),
             observed_ms: now.ms_since(nodes.began),
             demoted_brokers: demoted.map(|broker| broker.id.get()).collect(),
+            safe_mode: image.safeguards().safe_mode,
+            clock_jump: image.safeguards().cluster_time.and_then(|time| time.jump),
             restore_point_obstacle: restore_points.obstacle,
             restore_point_age_ms: restore_points.age.and_then(|age| age.as_millis().try_into().ok()),
         })

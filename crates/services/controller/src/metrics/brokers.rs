@@ -73,6 +73,7 @@ mod tests {
                 .map(|record| v1::MetadataRecord { record: Some(record) })
                 .into(),
             timestamp_ms: 0,
+            previous: None,
         };
         let mut image = Image::empty();
         image.apply(MetadataOffset(1), &batch).expect("valid");

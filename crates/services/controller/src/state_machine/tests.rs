@@ -17,6 +17,7 @@ fn feature(name: &str, level: i32) -> Vec<u8> {
     let batch = v1::MetadataBatch {
         records: vec![v1::MetadataRecord { record: Some(record) }],
         timestamp_ms: 0,
+        previous: None,
     };
     batch.encode_to_vec()
 }
@@ -98,6 +99,7 @@ fn an_invalid_entry_is_rejected_and_not_published() {
     let empty_record = v1::MetadataBatch {
         records: vec![v1::MetadataRecord { record: None }],
         timestamp_ms: 0,
+        previous: None,
     };
     for bad in [&b"\xff\xff"[..], &empty_record.encode_to_vec()] {
         let (mut machine, log) = MetadataStateMachine::new(LogLimits::default());

@@ -36,6 +36,7 @@ fn image() -> Image {
     let batch = MetadataBatch {
         records: records.collect(),
         timestamp_ms: 0,
+        previous: None,
     };
     let mut image = Image::empty();
     image.apply(MetadataOffset(1), &batch).unwrap();

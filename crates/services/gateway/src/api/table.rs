@@ -47,6 +47,7 @@ rows! { SERIAL:
     AlterMirror => alter_mirror::start, (cluster Alter);
     AlterPartitionReassignments => alter_partition_reassignments::start, (cluster Alter);
     AlterReplicaLogDirs => alter_replica_log_dirs::start, [Alter Cluster];
+    AlterSafeMode => alter_safe_mode::start, (cluster Alter);
     AlterShareGroupOffsets => alter_share_group_offsets::start, [Read Group, Read Topic];
     AlterUserScramCredentials => scram_credentials::alter, [Alter Cluster];
     ApiVersions => api_versions::start, anyone;

@@ -58,6 +58,7 @@ impl Server {
         let batch = v1::MetadataBatch {
             records: records.collect(),
             timestamp_ms: 0,
+            previous: None,
         };
         image.apply(MetadataOffset(1), &batch).unwrap();
         Server {

@@ -96,7 +96,7 @@ impl BrokerProcess {
             }],
             previous_clean_epoch: self.clean.map_or(-1, BrokerEpoch::get),
             features: Some(SUPPORTED_FEATURES.to_proto()),
-            more_directories: Vec::new(),
+            ..Default::default()
         };
         let session = &mut self.controller_session;
         let call = session.register.get_or_insert_with(|| {

@@ -82,6 +82,9 @@ impl BrokerProcess {
             bad_links: self.bad_links(ctx),
             are_grants_late: self.exchange.grants.are_late(now),
             is_controller_slow: self.links.report.slow_controllers.contains(&to.endpoint()),
+            position: self.image.position().map(Into::into),
+            directory_positions: Vec::new(),
+            wall_ms: Some(ctx.wall(own).0),
         };
         let call = ctx.number();
         let request = ControllerRequest::Heartbeat(request);

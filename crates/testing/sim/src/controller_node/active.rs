@@ -56,6 +56,7 @@ impl Active {
             handover_grace: TICK * ctx.times.election_ticks,
             gateway_grace: ctx.times.gateway_grace,
             rebalance_interval: Some(Duration::from_secs(4)),
+            random: ctx.now.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ ((index as u64) << 32),
             ..CoreConfig::default()
         };
         Active {

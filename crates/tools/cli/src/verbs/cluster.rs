@@ -3,6 +3,7 @@
 pub(crate) mod doctor;
 mod health;
 mod rebalance;
+mod safe_mode;
 mod scale;
 
 use clap::{Args, Subcommand};
@@ -27,6 +28,7 @@ enum ClusterVerb {
     Doctor(doctor::DoctorArgs),
     Rebalance(rebalance::RebalanceArgs),
     Scale(Box<scale::ScaleArgs>),
+    SafeMode(safe_mode::SafeModeArgs),
 }
 
 pub(crate) async fn run(
@@ -40,5 +42,6 @@ pub(crate) async fn run(
         ClusterVerb::Doctor(verb) => doctor::run(&verb, &args.connect, examiner, output).await,
         ClusterVerb::Rebalance(verb) => rebalance::run(&verb, &args.connect, output).await,
         ClusterVerb::Scale(verb) => scale::run(&verb, &args.connect, output).await,
+        ClusterVerb::SafeMode(verb) => safe_mode::run(&verb, &args.connect, output).await,
     }
 }

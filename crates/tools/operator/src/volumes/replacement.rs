@@ -17,6 +17,8 @@ use crate::kubernetes::Object;
 /// All replicas of the cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replicas {
+    /// Safe mode is on, or the controllers have not answered.
+    pub(super) may_be_safe_mode: bool,
     pub(super) fenced_brokers: BTreeSet<i32>,
     pub(super) topics: Vec<TopicView>,
     pub(super) eligible_leaders: BTreeMap<TopicPartition, Vec<i32>>,
@@ -110,6 +112,9 @@ impl Replacement {
 impl Replicas {
     /// Returns the first reason to keep the volume of `broker`. Brokers in `lost` wait for a new volume, too.
     fn can_spare(&self, broker: i32, lost: &BTreeSet<i32>) -> Result<(), String> {
+        if self.may_be_safe_mode {
+            return Err("the cluster is in safe mode, or has not reported that it is not".to_owned());
+        }
         if !self.fenced_brokers.contains(&broker) {
             return Err(format!("the cluster does not list broker {broker} as fenced"));
         }

@@ -7,7 +7,7 @@ use strom_kafka_client::admin::acls::check_all_topics_visible;
 use strom_kafka_client::admin::cluster::{describe_cluster, describe_quorum, eligible_leaders};
 use strom_kafka_client::{Client, KafkaError};
 use strom_operations::brokers::active_brokers;
-use strom_operations::health::ClusterHealth;
+use strom_operations::health::{ClusterHealth, health_report};
 
 use super::VolumePolicy;
 use super::broker_pod::{BrokerPod, VolumeNode, is_unscheduled, only_node};
@@ -91,7 +91,10 @@ pub(super) async fn replicas(kafka: &Client) -> Result<Replicas, KafkaError> {
     let topics = kafka.all_topics().await?;
     let min_isr = ClusterHealth::fetch_min_isr(kafka, &topics).await?.into_iter();
     let fenced = brokers.iter().filter(|broker| broker.is_fenced);
+    let report = health_report(kafka).await?;
     Ok(Replicas {
+        may_be_safe_mode: report
+            .is_some_and(|report| report.nodes.is_none_or(|nodes| nodes.safe_mode.is_some())),
         fenced_brokers: fenced.map(|broker| broker.broker_id).collect(),
         min_isr: min_isr
             .filter_map(|(topic, value)| Some((topic, value.parse().ok()?)))

@@ -44,3 +44,17 @@ class CommittedOffsets(Check):
             if all(commit.offset != offset for commit in commits[known:]):
                 for kind, text in check_offset(commits[:known], offset, began):
                     run.violation(f"safety.{kind}", f"{key}: {text}")
+
+
+class NoFalseAlarms(Check):
+    """No fault has left safe mode on, and no current disk counts as an old one."""
+
+    name = "no-false-alarms"
+
+    def clients_stopped(self) -> None:
+        run, nodes = self.run, self.run.nodes
+        if any(nodes.metric(node, "strom_controller_safe_mode") for node in nodes.controllers):
+            run.violation("safety.false-alarm", "the cluster is in safe mode")
+        for node in nodes.brokers:
+            if "old-disks" not in run.features and b"is an old copy" in nodes.log_file(node).read_bytes():
+                run.violation("safety.false-alarm", f"the disk of broker-{node[1]} was taken for an old copy")

@@ -30,6 +30,15 @@ def move(run: Run, key: tuple[str, int], replicas: list[int]) -> None:
     wait_for(f"{key} is on {replicas}", has_moved, DEADLINE_S, every=0.25)
 
 
+def move_only_replicas(run: Run, broker: int) -> None:
+    """Afterwards, other brokers have all records of this one."""
+    names = {topic.name for topic in run.ledger.shared_topics()}
+    for key, placement in run.retry("metadata", run.client.placements).items():
+        if key[0] in names and placement.replicas == [broker]:
+            move(run, key, [(broker + 1) % len(BROKERS)])
+    run.wait_in_sync()
+
+
 class Reassignments(Fault):
     """A partition gets other brokers, another order of them, or another number of them."""
 
@@ -55,11 +64,7 @@ class LostDisks(Fault):
         # A gateway that is cut off does not know which replicas are in sync.
         if run.outage:
             return
-        names = {topic.name for topic in run.ledger.shared_topics()}
-        for key, placement in run.retry("metadata", run.client.placements).items():
-            if key[0] in names and placement.replicas == [node[1]]:
-                move(run, key, [(node[1] + 1) % len(BROKERS)])
-        run.wait_in_sync()
+        move_only_replicas(run, node[1])
         run.log(f"broker-{node[1]} loses its disk")
         run.upheavals.append(period := Period())
         run.nodes.stop(node)

@@ -9,7 +9,7 @@ from chaos.everything.ledger import Period
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import BUCKET, Fault
 
-HOUR_S = 3600
+HOUR_S, YEAR_H = 3600, 365 * 24
 
 
 class Kills(Fault):
@@ -107,14 +107,14 @@ class RollingRestarts(Fault):
 
 
 class WrongClocks(Fault):
-    """A broker or a controller runs for some seconds with a clock that is hours or days wrong."""
+    """A broker or a controller runs for some seconds with a clock that is hours, days or a year wrong."""
 
     name, probability = "clocks", 0.3
 
     def inject(self) -> None:
         nodes = self.run.nodes
         node = self.rng.choice([*BROKERS, self.rng.choice(nodes.controllers)])
-        hours = self.rng.choice([-72, -3, 3, 72])
+        hours = self.rng.choice([-YEAR_H, -72, -3, 3, 72, YEAR_H])
         self.run.log(f"the clock of {node[0]}-{node[1]} is wrong by {hours} h")
         self.run.ledger.clock_offsets.add(hours * HOUR_S)
         nodes.clock_offsets[node] = hours * HOUR_S

@@ -15,7 +15,7 @@ RECORDS_PER_SECOND = 100
 
 class Acks1Producer(Workload):
     name, probability = "acks-1-producer", 1.0
-    gives_way_to = ("kills", "pauses", "power", "lost-brokers", "lost-disks", "full-disks", "network")
+    gives_way_to = ("kills", "pauses", "power", "lost-brokers", "lost-disks", "old-disks", "old-metadata", "full-disks", "network")
 
     def configure(self) -> None:
         # A shutdown that runs out of time is not planned.

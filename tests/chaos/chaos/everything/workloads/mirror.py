@@ -31,8 +31,6 @@ SOURCE_SETTINGS = {
     "group.consumer.min.heartbeat.interval.ms": 1000, "group.consumer.heartbeat.interval.ms": 1000,
     "group.consumer.min.session.timeout.ms": 6000, "group.consumer.session.timeout.ms": SESSION_MS,
 }
-# Mirrored topics get this limit from the source, and the clocks of the target jump.
-AHEAD_MAX = "log.message.timestamp.after.max.ms"
 STROM_SETTINGS = {"strom.cpu.nice": 0, "strom.broker.session.timeout.ms": 3000, "strom.shutdown.timeout.ms": 500}
 
 
@@ -73,7 +71,7 @@ class Mirror(Workload):
         else:
             self.source = Nodes(directory, run.nodes.binary, port, brokers=2)
             self.source.settings |= STROM_SETTINGS
-        self.source.settings |= SOURCE_SETTINGS | {AHEAD_MAX: run.nodes.settings[AHEAD_MAX]}
+        self.source.settings |= SOURCE_SETTINGS
         run.clusters.append(self.source)
         self.source.start(*self.source.all)
         (directory / f"{NAME}.properties").write_text(f"bootstrap.servers={self.source.bootstrap}\n")

@@ -33,6 +33,7 @@ class Retention(Workload):
     def prepare(self) -> None:
         limits = [{"retention.ms": "2000"}, {"retention.bytes": "4000"}]
         self.run.create(Topic("short", 1, self.rng.choice(limits)))
+        self.run.create(Topic("lasting", 3, {"retention.ms": "3600000"}))
 
 
 class Compaction(Workload):

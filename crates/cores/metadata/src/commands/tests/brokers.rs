@@ -23,7 +23,7 @@ pub(super) fn registration(id: i32, incarnation: u128) -> v1::RegisterBrokerRequ
         }],
         previous_clean_epoch: -1,
         features: Some(SUPPORTED.to_proto()),
-        more_directories: Vec::new(),
+        ..Default::default()
     }
 }
 

@@ -254,6 +254,7 @@ fn an_error_for_metadata_of_a_later_version_suggests_the_upgrade() {
         let batch = v1::MetadataBatch {
             records: vec![v1::MetadataRecord { record }],
             timestamp_ms: 0,
+            previous: None,
         };
         let error: ImageError = image
             .apply(MetadataOffset(image.index.get() + 1), &batch)

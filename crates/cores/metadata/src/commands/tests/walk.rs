@@ -40,7 +40,7 @@ fn register(random: &mut Random, world: &World) -> Command {
         }],
         previous_clean_epoch: clean,
         features: Some(SUPPORTED.to_proto()),
-        more_directories: Vec::new(),
+        ..Default::default()
     })
 }
 
@@ -353,6 +353,7 @@ fn walk(seed: u64, steps: u64, level: i32) -> (Image, usize) {
         let batch = v1::MetadataBatch {
             records: outcome.records,
             timestamp_ms: 0,
+            previous: None,
         };
         let delta = applied
             .apply(strom_types::MetadataOffset(before.index.get() + 1), &batch)

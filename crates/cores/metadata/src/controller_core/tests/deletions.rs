@@ -149,6 +149,7 @@ impl Cluster {
         let batch = v1::MetadataBatch {
             records: vec![v1::MetadataRecord { record: Some(record) }],
             timestamp_ms: 0,
+            previous: None,
         };
         self.node.commit(&batch, self.ms);
     }

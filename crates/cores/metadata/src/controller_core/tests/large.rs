@@ -49,6 +49,7 @@ fn large_image(topics: u128, level: i32) -> Image {
                 .map(|record| v1::MetadataRecord { record: Some(record) })
                 .into(),
             timestamp_ms: 0,
+            previous: None,
         };
         let index = MetadataOffset(image.index.get() + 1);
         image.apply(index, &batch).expect("good records");
@@ -131,6 +132,7 @@ fn at_the_first_level_a_broker_is_fenced_after_its_partitions_have_changed() {
     let batch = v1::MetadataBatch {
         records,
         timestamp_ms: 0,
+        previous: None,
     };
     let mut whole = world.image.clone();
     whole

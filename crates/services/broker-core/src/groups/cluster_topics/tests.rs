@@ -21,6 +21,7 @@ impl Metadata {
         let batch = v1::MetadataBatch {
             records: records.into_iter().map(wrap).collect(),
             timestamp_ms: 0,
+            previous: None,
         };
         let index = MetadataOffset(self.image.index.get() + 1);
         let delta = self.image.apply(index, &batch).unwrap();

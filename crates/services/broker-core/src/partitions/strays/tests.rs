@@ -278,6 +278,7 @@ fn returned(policy: &str, broker_epoch: i64) -> Image {
             .map(|record| v1::MetadataRecord { record: Some(record) })
             .into(),
         timestamp_ms: 0,
+        previous: None,
     };
     image.apply(MetadataOffset(20), &batch).unwrap();
     image
@@ -369,6 +370,7 @@ fn a_replica_that_the_recovered_metadata_wrongly_lists_as_in_sync_is_reported_an
                 record: Some(partition),
             }],
             timestamp_ms: 0,
+            previous: None,
         };
         image.apply(MetadataOffset(index), &batch).unwrap();
         image

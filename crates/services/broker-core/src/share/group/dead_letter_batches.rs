@@ -188,7 +188,7 @@ impl LetterBatch {
             .map(|header| (&*header.key, header.value.as_deref()))
             .collect();
         let copy = NewRecord {
-            timestamp: self.source.clock().wall().0,
+            timestamp: self.source.expiry_clock().timestamp().0,
             key: record.and_then(|record| record.key.as_deref()),
             value: record.and_then(|record| record.value.as_deref()),
             headers: &headers,

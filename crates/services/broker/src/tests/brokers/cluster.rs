@@ -179,6 +179,7 @@ impl Cluster {
             let batch = v1::MetadataBatch {
                 records: records.into_iter().map(wrap).collect(),
                 timestamp_ms: 0,
+                previous: None,
             };
             let index = MetadataOffset(image.index.get() + 1);
             image.apply(index, &batch).unwrap();

@@ -229,6 +229,7 @@ impl Node {
         let batch = v1::MetadataBatch {
             records: records.into_iter().map(wrap).collect(),
             timestamp_ms: 0,
+            previous: None,
         };
         let change = {
             let mut image = self.image.lock();

@@ -65,6 +65,7 @@ impl FakeController {
         let batch = v1::MetadataBatch {
             records,
             timestamp_ms: 0,
+            previous: None,
         };
         state.image.apply(index, &batch).unwrap();
         if !state.feed_held {
@@ -231,6 +232,13 @@ impl Controller for FakeController {
             AlterPartitionReassignments,
             AlterPartitionReassignments
         )
+    }
+
+    async fn alter_safe_mode(
+        &self,
+        request: Request<v1::AlterSafeModeRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        change!(self, request, AlterSafeMode, Change)
     }
 
     async fn unregister_broker(

@@ -73,6 +73,7 @@ pub(super) async fn cluster_wide(round: &mut Round) {
         })
         .await;
     round.api(|_| ListConfigResourcesRequest::default()).await;
+    round.api(|_| AlterSafeModeRequest::default()).await;
     round.api(|_| DescribeBackupRequest::default()).await;
     round.api(|_| DescribeBalancerRequest::default()).await;
     round.api(|_| DescribeHealthRequest::default()).await;

@@ -139,7 +139,7 @@ fn check_of(kind: Kind) -> &'static str {
     match kind {
         Kind::Unreachable | Kind::HangingGateway | Kind::GatewayDown => "bootstrap",
         Kind::UnreachableAddress | Kind::BrokerDown | Kind::HangingBroker => "address",
-        Kind::NoQuorum | Kind::ControllerDown => "quorum",
+        Kind::NoQuorum | Kind::ControllerDown | Kind::LostMetadata | Kind::SafeMode => "quorum",
         Kind::BadNetwork
         | Kind::BadZone
         | Kind::BadMachine
@@ -148,7 +148,7 @@ fn check_of(kind: Kind) -> &'static str {
         | Kind::BrokenLink
         | Kind::SlowLink
         | Kind::DemotedBroker => "network",
-        Kind::RestartLoop | Kind::Restarting | Kind::NotChecked => "nodes",
+        Kind::RestartLoop | Kind::Restarting | Kind::WrongClock | Kind::NotChecked => "nodes",
         Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk => "disks",
         Kind::NoLeader | Kind::ReplicasOutOfSync => "partitions",
         Kind::Balancer => "balance",

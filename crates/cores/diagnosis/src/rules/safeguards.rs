@@ -1,0 +1,107 @@
+//! Safe mode, and clocks that the cluster does not trust.
+
+use strom_proto::v1::node_description::State;
+use strom_proto::v1::node_problem::Kind;
+use strom_proto::v1::safe_mode::Cause;
+use strom_proto::v1::{self, ClockJump};
+
+use crate::facts::Facts;
+use crate::finding::FindingKind::{LostMetadata, SafeMode, WrongClock};
+use crate::finding::Severity::{Failure, Notice, Warning};
+use crate::finding::{Finding, Subject};
+use crate::text::{duration, sentence};
+
+/// A cluster may well be stopped for this long.
+const USUAL_STOP_MS_MAX: u64 = 7 * 86_400_000;
+
+pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    findings.extend(facts.nodes.safe_mode.map(safe_mode));
+    findings.extend(facts.nodes.clock_jump.and_then(|jump| clock_jump(facts, jump)));
+    let running = facts
+        .statuses()
+        .filter(|(node, _)| node.state() == State::Running);
+    findings.extend(running.filter_map(|(_, status)| {
+        let mut problems = status.problems.iter();
+        let problem = problems.find(|problem| problem.kind() == Kind::WrongClock)?;
+        let id = status.broker_id?;
+        let cause = format!("The clock of broker {id} differs from the others");
+        let finding = Finding::new(Warning, WrongClock, Subject::Broker { id }, cause);
+        let advice = "Synchronize the clocks of all machines. No data expires early meanwhile.";
+        Some(finding.evidence(sentence(&problem.detail)).advice(advice))
+    }));
+}
+
+fn safe_mode(safe_mode: v1::SafeMode) -> Finding {
+    let began = match safe_mode.cause() {
+        Cause::LostMetadata => return lost_metadata(safe_mode),
+        Cause::Operator => "An operator has switched it on.",
+        Cause::Recovery => {
+            "The controllers were recovered, and may have lost changes of topics and their configs."
+        }
+        Cause::Restore => "The cluster was restored from a backup.",
+    };
+    Finding::new(Warning, SafeMode, Subject::Cluster, "The cluster is in safe mode")
+        .evidence(began)
+        .symptom("Retention, compaction and the balancer are paused, so disks can fill up.")
+        .advice("Check the topics and their retention. Then end safe mode, which first shows what expires.")
+        .command("strom cluster safe-mode off")
+}
+
+fn lost_metadata(v1::SafeMode { broker_id, index, .. }: v1::SafeMode) -> Finding {
+    let cause = "The controllers lack metadata that brokers have seen";
+    Finding::new(Failure, LostMetadata, Subject::Controllers, cause)
+        .evidence(format!("Broker {broker_id} has seen entry {index} of another history."))
+        .symptom("Such brokers keep all their logs and serve nothing. The cluster is in safe mode.")
+        .advice(
+            "The disks of the controllers are empty or old copies. Bring back the newest ones. If they are lost, stop the \
+             controllers, and give up the missing changes on one of them.",
+        )
+        .command("strom controller recover")
+}
+
+/// A single node that was off for some days is not reported.
+fn clock_jump(facts: &Facts, jump: ClockJump) -> Option<Finding> {
+    let length_ms = jump.length_ms.unsigned_abs();
+    let severity = match length_ms {
+        ..=USUAL_STOP_MS_MAX if facts.brokers.len() <= 1 => return None,
+        ..=USUAL_STOP_MS_MAX => Notice,
+        _ => Warning,
+    };
+    let cause = "The clocks have jumped ahead, or the cluster was stopped";
+    let finding = Finding::new(severity, WrongClock, Subject::Cluster, cause)
+        .evidence(format!(
+            "The time has advanced by {} at once.",
+            duration(length_ms)
+        ))
+        .symptom(format!(
+            "Older data ages by that time in {}, and may then expire.",
+            duration(jump.left_ms)
+        ))
+        .advice("If the clocks are wrong, correct them before then. Otherwise, nothing needs to be done.");
+    Some(finding)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::facts::BrokerFacts;
+
+    #[test]
+    fn a_single_node_may_be_off_for_a_weekend() {
+        let severity = |brokers: i32, days: i64| {
+            let facts = Facts {
+                brokers: (0..brokers).map(|id| (id, BrokerFacts::default())).collect(),
+                ..Facts::default()
+            };
+            let jump = ClockJump {
+                length_ms: days * 86_400_000,
+                ..ClockJump::default()
+            };
+            clock_jump(&facts, jump).map(|finding| finding.severity)
+        };
+        assert_eq!(
+            [severity(1, 3), severity(3, 3), severity(1, 365)],
+            [None, Some(Notice), Some(Warning)]
+        );
+    }
+}

@@ -1,0 +1,74 @@
+//! Begins and ends safe mode, in which nothing is deleted automatically.
+
+use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
+use strom_proto::v1::safe_mode::Cause;
+use strom_types::{BrokerId, ErrorCode, MetadataPosition};
+
+use super::{CommandError, Context, Reply, broken, refuse};
+use crate::batch_builder::MetadataBatchBuilder;
+use crate::bulk_change::Event;
+use crate::features::{SAFE_MODE_LEVEL, STROM_VERSION};
+
+pub(super) fn alter(
+    builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
+    request: v1::AlterSafeModeRequest,
+) -> Result<Reply, CommandError> {
+    let level = builder.image.feature_level();
+    if level < SAFE_MODE_LEVEL {
+        return Err(refuse(
+            ErrorCode::UnsupportedVersion,
+            format!(
+                "Safe mode needs {STROM_VERSION} {SAFE_MODE_LEVEL}, and the cluster runs at {level}. Once all nodes \
+                 run a version that supports it, raise it: strom features upgrade"
+            ),
+        ));
+    }
+    if request.is_on {
+        begin(builder, Cause::Operator)?;
+    } else if builder.image.safeguards.is_safe_mode() {
+        set(builder, None)?;
+        let elected = context.bulk_change(builder, Event::LeaderlessElection, None);
+        elected.map_err(|error| broken(&error))?;
+    }
+    Ok(Reply::Change(v1::ChangeReply::default()))
+}
+
+/// An earlier cause stays.
+pub(super) fn begin(builder: &mut MetadataBatchBuilder, cause: Cause) -> Result<(), CommandError> {
+    if builder.image.safeguards.is_safe_mode() {
+        return Ok(());
+    }
+    let safe_mode = v1::SafeMode {
+        cause: cause.into(),
+        ..Default::default()
+    };
+    set(builder, Some(safe_mode))
+}
+
+/// Lost metadata replaces any other cause, because only a recovery brings the broker back.
+pub(super) fn check_position(
+    builder: &mut MetadataBatchBuilder,
+    broker: BrokerId,
+    seen: MetadataPosition,
+) -> Result<Reply, CommandError> {
+    let safeguards = &builder.image.safeguards;
+    let is_known = safeguards
+        .safe_mode
+        .is_some_and(|safe_mode| safe_mode.cause() == Cause::LostMetadata);
+    if !is_known && safeguards.lineage.contradicts(seen) {
+        let safe_mode = v1::SafeMode {
+            cause: Cause::LostMetadata.into(),
+            broker_id: broker.get(),
+            index: seen.index.get(),
+        };
+        set(builder, Some(safe_mode))?;
+    }
+    Ok(Reply::Change(v1::ChangeReply::default()))
+}
+
+fn set(builder: &mut MetadataBatchBuilder, safe_mode: Option<v1::SafeMode>) -> Result<(), CommandError> {
+    let record = Record::SafeMode(v1::SafeModeRecord { safe_mode });
+    builder.push(record).map_err(|error| broken(&error))
+}

@@ -1,0 +1,186 @@
+//! The cluster time, which follows the majority of the clocks of the brokers and the active controller.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use strom_proto::v1;
+use strom_types::{BrokerId, Mono, NodeId, WallMs};
+
+use crate::features::SAFE_MODE_LEVEL;
+use crate::image::Image;
+
+/// Clocks that differ by no more than this agree.
+pub const CLOCK_SKEW_MS_MAX: u64 = 60_000;
+/// A smaller step ahead counts at once.
+const JUMP_MS_MIN: i64 = 3_600_000;
+/// A wrong time server looks like a long shutdown. So a jump counts once the cluster has run for this long.
+const JUMP_HOLD: Duration = Duration::from_secs(24 * 3_600);
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+const RECORD_INTERVAL_MS: u64 = 60_000;
+
+/// How many milliseconds a wall clock is ahead of this controller's monotonic one.
+type ClockOffset = i64;
+
+#[derive(Clone, Copy)]
+struct Jump {
+    from_ms: i64,
+    length_ms: i64,
+    counts_at: Mono,
+}
+
+pub(super) struct ClusterClock {
+    own_node: Option<NodeId>,
+    /// A vote counts for this time.
+    session_timeout: Duration,
+    votes: BTreeMap<BrokerId, (ClockOffset, Mono)>,
+    own_vote: ClockOffset,
+    /// `None` until a majority has agreed for the first time.
+    offset: Option<ClockOffset>,
+    is_agreed: bool,
+    jump: Option<Jump>,
+    next_update: Mono,
+}
+
+fn mono_ms(now: Mono) -> i64 {
+    i64::try_from(now.ms_since(Mono(0))).unwrap_or(i64::MAX)
+}
+
+fn offset_of(wall: WallMs, now: Mono) -> ClockOffset {
+    wall.0.saturating_sub(mono_ms(now))
+}
+
+fn agree(one: ClockOffset, other: ClockOffset) -> bool {
+    one.abs_diff(other) <= CLOCK_SKEW_MS_MAX
+}
+
+impl ClusterClock {
+    pub(super) fn new(own_node: Option<NodeId>, session_timeout: Duration) -> Self {
+        ClusterClock {
+            own_node,
+            session_timeout,
+            votes: BTreeMap::new(),
+            own_vote: 0,
+            offset: None,
+            is_agreed: false,
+            jump: None,
+            next_update: Mono(0),
+        }
+    }
+
+    /// This controller begins to lead, and continues from the committed time.
+    pub(super) fn restart(&mut self, image: &Image, now: Mono) {
+        let committed = image.safeguards.cluster_time;
+        *self = ClusterClock {
+            offset: committed.map(|time| offset_of(WallMs(time.time_ms), now)),
+            jump: committed.and_then(|time| time.jump).map(|jump| Jump {
+                from_ms: jump.from_ms,
+                length_ms: jump.length_ms,
+                counts_at: now + Duration::from_millis(jump.left_ms),
+            }),
+            ..ClusterClock::new(self.own_node, self.session_timeout)
+        };
+    }
+
+    pub(super) fn report(&mut self, broker: BrokerId, wall: WallMs, now: Mono) {
+        let vote = offset_of(wall, now);
+        let before = self.votes.insert(broker, (vote, now));
+        if before.is_none_or(|(before, _)| !agree(before, vote)) {
+            self.next_update = now;
+        }
+    }
+
+    /// Call this in every turn. `wall` is this controller's clock.
+    pub(super) fn update(&mut self, image: &Image, now: Mono, wall: WallMs) {
+        if image.feature_level() < SAFE_MODE_LEVEL {
+            (self.offset, self.jump, self.is_agreed) = (None, None, false);
+            return;
+        }
+        let vote = offset_of(wall, now);
+        let has_stepped = !agree(std::mem::replace(&mut self.own_vote, vote), vote);
+        if now < self.next_update && !has_stepped {
+            return;
+        }
+        self.next_update = now + UPDATE_INTERVAL;
+        self.votes
+            .retain(|_, (_, at)| now.since(*at) <= self.session_timeout);
+        let majority = self.majority(image);
+        self.is_agreed = majority.is_some();
+        if let Some(offset) = majority {
+            self.follow(offset, now);
+        }
+        self.jump.take_if(|jump| jump.counts_at <= now);
+    }
+
+    /// The latest time that most clocks have reached, if they agree. A single clock counts only without other nodes.
+    fn majority(&self, image: &Image) -> Option<ClockOffset> {
+        let is_other_node = |id: &BrokerId| self.own_node != Some(NodeId(id.get()));
+        let others = self.votes.iter().filter(|(id, _)| is_other_node(id));
+        let mut votes: Vec<_> = others.map(|(_, (vote, _))| *vote).collect();
+        let is_alone = image
+            .brokers()
+            .map(|broker| is_other_node(&broker.id))
+            .eq([false]);
+        if votes.is_empty() && !is_alone {
+            return None;
+        }
+        votes.push(self.own_vote);
+        votes.sort_unstable();
+        let median = *votes.get((votes.len() - 1) / 2)?;
+        let agreeing = votes.iter().filter(|vote| agree(**vote, median)).count();
+        (agreeing > votes.len() / 2).then_some(median)
+    }
+
+    fn follow(&mut self, offset: ClockOffset, now: Mono) {
+        let before = self.offset.replace(offset).unwrap_or(offset);
+        let (length_ms, time_ms) = (offset.saturating_sub(before), offset.saturating_add(mono_ms(now)));
+        // The clocks were corrected.
+        self.jump
+            .take_if(|jump| time_ms < jump.from_ms.saturating_add(jump.length_ms / 2));
+        // A small jump must not make a large one count.
+        if length_ms > self.jump.map_or(JUMP_MS_MIN, |jump| jump.length_ms) {
+            self.jump = Some(Jump {
+                from_ms: time_ms.saturating_sub(length_ms),
+                length_ms,
+                counts_at: now + JUMP_HOLD,
+            });
+        }
+    }
+
+    pub(super) fn time(&self, now: Mono) -> Option<v1::ClusterTimeRecord> {
+        Some(v1::ClusterTimeRecord {
+            time_ms: self.offset?.saturating_add(mono_ms(now)),
+            jump: self.jump.map(|jump| v1::ClockJump {
+                from_ms: jump.from_ms,
+                length_ms: jump.length_ms,
+                left_ms: jump.counts_at.ms_since(now),
+            }),
+        })
+    }
+
+    pub(super) fn is_agreed(&self) -> bool {
+        self.is_agreed
+    }
+
+    /// The time for records. It is that of this controller's clock, unless the majority has another one.
+    pub(super) fn correct(&self, wall: WallMs) -> WallMs {
+        match self.offset {
+            Some(offset) if self.is_agreed && !agree(offset, self.own_vote) => {
+                WallMs(wall.0.saturating_sub(self.own_vote).saturating_add(offset))
+            }
+            _ => wall,
+        }
+    }
+
+    /// The time, if the committed one is outdated.
+    pub(super) fn due_record(&self, image: &Image, now: Mono) -> Option<v1::ClusterTimeRecord> {
+        let time = self.time(now)?;
+        let jump = |time: v1::ClusterTimeRecord| time.jump.map(|jump| jump.from_ms);
+        let is_current = image.safeguards.cluster_time.is_some_and(|committed| {
+            committed.time_ms.abs_diff(time.time_ms) < RECORD_INTERVAL_MS && jump(committed) == jump(time)
+        });
+        (!is_current).then_some(time)
+    }
+}

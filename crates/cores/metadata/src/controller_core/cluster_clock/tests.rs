@@ -1,0 +1,88 @@
+//! Tests of the cluster time.
+
+use super::*;
+use crate::testing::World;
+
+const START_MS: i64 = 1_700_000_000_000;
+const DAY_MS: i64 = 86_400_000;
+
+struct Cluster {
+    clock: ClusterClock,
+    image: Image,
+    now: Mono,
+}
+
+impl Cluster {
+    /// The controller shares its node with broker 1.
+    fn of(brokers: &[i32]) -> Self {
+        Cluster {
+            clock: ClusterClock::new(Some(NodeId(1)), Duration::from_secs(6)),
+            image: World::with_active(brokers).at_level(SAFE_MODE_LEVEL).image,
+            now: Mono(0),
+        }
+    }
+
+    /// Lets time pass with clocks that are this many days ahead, from node 1 on. Returns by how many days the cluster
+    /// time is ahead, and the days of its jump.
+    fn pass(&mut self, seconds: u64, days: &[i64]) -> Option<(i64, i64)> {
+        self.now = self.now + Duration::from_secs(seconds);
+        let true_ms = START_MS + mono_ms(self.now);
+        for (id, days) in (1..).zip(days) {
+            self.clock
+                .report(BrokerId(id), WallMs(true_ms + days * DAY_MS), self.now);
+        }
+        self.clock
+            .update(&self.image, self.now, WallMs(true_ms + days[0] * DAY_MS));
+        if let Some(record) = self.clock.due_record(&self.image, self.now) {
+            self.image.safeguards.cluster_time = Some(record);
+        }
+        let time = self.clock.time(self.now)?;
+        let jump_ms = time.jump.map_or(0, |jump| jump.length_ms);
+        Some(((time.time_ms - true_ms) / DAY_MS, jump_ms / DAY_MS))
+    }
+
+    fn restart(&mut self) {
+        self.clock.restart(&self.image, self.now);
+    }
+}
+
+#[test]
+fn one_wrong_clock_changes_nothing() {
+    let mut cluster = Cluster::of(&[1, 2, 3]);
+    assert_eq!(cluster.pass(10, &[365]), None, "one node of three");
+    assert_eq!(cluster.pass(10, &[365, 0]), None, "no majority");
+    for days in [[365, 0, 0], [0, -365, 0], [0, 0, 365], [-365, 0, 0]] {
+        assert_eq!(cluster.pass(10, &days), Some((0, 0)), "{days:?}");
+        let true_time = WallMs(START_MS + mono_ms(cluster.now));
+        assert_eq!(
+            cluster.clock.correct(WallMs(true_time.0 + days[0] * DAY_MS)),
+            true_time
+        );
+    }
+    cluster.restart();
+    for days in [&[365][..], &[365, 0], &[0, -365]] {
+        assert_eq!(cluster.pass(10, days), Some((0, 0)), "{days:?}");
+        assert!(!cluster.clock.is_agreed());
+    }
+}
+
+#[test]
+fn a_jump_of_all_clocks_counts_after_a_day_of_uptime() {
+    let mut node = Cluster::of(&[1]);
+    assert_eq!(node.pass(10, &[0]), Some((0, 0)));
+    node.restart();
+    assert_eq!(node.pass(10, &[365]), Some((365, 365)));
+    assert_eq!(node.pass(80_000, &[365]), Some((365, 365)));
+    node.restart();
+    assert_eq!(node.pass(10, &[367]), Some((367, 365)), "a smaller jump");
+    assert_eq!(node.pass(6_400, &[367]), Some((367, 0)));
+}
+
+#[test]
+fn a_correction_ends_a_jump() {
+    let mut cluster = Cluster::of(&[1, 2, 3]);
+    cluster.pass(10, &[0, 0, 0]);
+    assert_eq!(cluster.pass(10, &[0, 30, 30]), Some((30, 30)));
+    assert_eq!(cluster.pass(10, &[0, 0, 30]), Some((0, 0)));
+    assert_eq!(cluster.image.safeguards.cluster_time.unwrap().jump, None);
+}

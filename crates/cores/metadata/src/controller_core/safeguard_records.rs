@@ -1,0 +1,87 @@
+//! The records that the active controller writes by itself: its leadership, the cluster time, and the positions of log
+//! directories. They change nothing that a restore point contains.
+
+use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
+use strom_types::{MetadataPosition, Mono, WallMs};
+
+use super::CoreConfig;
+use super::cluster_clock::ClusterClock;
+use super::directory_reports::DirectoryReports;
+use crate::features::SAFE_MODE_LEVEL;
+use crate::image::{BrokerImage, Image};
+
+pub(super) struct SafeguardRecords {
+    leadership: u64,
+    pub(super) clock: ClusterClock,
+    pub(super) directories: DirectoryReports,
+    is_in_flight: bool,
+}
+
+impl SafeguardRecords {
+    pub(super) fn new(config: &CoreConfig) -> Self {
+        SafeguardRecords {
+            leadership: config.random,
+            clock: ClusterClock::new(config.node_id, config.session_timeout),
+            directories: DirectoryReports::default(),
+            is_in_flight: false,
+        }
+    }
+
+    /// This controller begins to lead.
+    pub(super) fn restart(&mut self, image: &Image, now: Mono) {
+        self.leadership = self.leadership.wrapping_add(1);
+        self.clock.restart(image, now);
+        self.directories = DirectoryReports::default();
+        self.is_in_flight = false;
+    }
+
+    /// Whether the metadata lacks an entry that a broker has seen.
+    pub(super) fn is_lost(&self, image: &Image, seen: MetadataPosition) -> bool {
+        // Brokers can learn of a commit before this controller.
+        seen.leadership != self.leadership && image.safeguards.lineage.contradicts(seen)
+    }
+
+    pub(super) fn report(
+        &mut self,
+        image: &Image,
+        broker: &BrokerImage,
+        heartbeat: &v1::BrokerHeartbeatRequest,
+        now: Mono,
+    ) {
+        if let Some(wall_ms) = heartbeat.wall_ms {
+            self.clock.report(broker.id, WallMs(wall_ms), now);
+        }
+        self.directories
+            .report(image, broker, &heartbeat.directory_positions);
+    }
+
+    /// A record to commit alone, before any other.
+    pub(super) fn take_due(&mut self, image: &Image, now: Mono) -> Option<Record> {
+        if image.feature_level() < SAFE_MODE_LEVEL {
+            self.directories = DirectoryReports::default();
+            return None;
+        }
+        let id = self.leadership;
+        let record = if image.position().is_none_or(|position| position.leadership != id) {
+            Record::Leadership(v1::LeadershipRecord { id })
+        } else if let Some(time) = self.clock.due_record(image, now) {
+            Record::ClusterTime(time)
+        } else {
+            self.directories.take_due(image, now)?
+        };
+        self.is_in_flight = true;
+        Some(record)
+    }
+
+    /// Call this after each commit. Returns whether the entry had one of these records.
+    pub(super) fn take_in_flight(&mut self) -> bool {
+        std::mem::take(&mut self.is_in_flight)
+    }
+
+    pub(super) fn refused(&mut self) {
+        if self.take_in_flight() {
+            self.directories.record_soon();
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Tests of controllers and log directories that return from old copies, and of safe mode.
+
+use strom_proto::v1::safe_mode::Cause;
+use strom_types::MetadataPosition;
+
+use super::*;
+use crate::features::{SAFE_MODE_LEVEL, STROM_VERSION, SUPPORTED};
+use crate::testing::World;
+
+/// A controller process with its own random number.
+fn started(image: &Image, random: u64) -> Node {
+    let mut core = ControllerCore::new(CoreConfig {
+        random,
+        ..CoreConfig::default()
+    });
+    core.became_leader(image.clone(), "unused", SAFE_MODE_LEVEL, at(0));
+    let image = image.clone();
+    let mut node = Node { core, image };
+    node.commit_all(0);
+    node
+}
+
+fn cluster() -> Node {
+    started(&World::with_active(&[1, 2]).at_level(SAFE_MODE_LEVEL).image, 100)
+}
+
+fn stored(position: Option<MetadataPosition>) -> Vec<v1::DirectoryPosition> {
+    Vec::from_iter(position.map(|position| v1::DirectoryPosition {
+        directory_id: uuid_bytes(1),
+        position: Some(position.into()),
+    }))
+}
+
+fn submit(node: &mut Node, command: Command) -> Result<Reply, v1::ServiceError> {
+    node.core.enqueue(command, RequestId(99)).unwrap();
+    node.commit_all(1).remove(0).reply
+}
+
+/// Broker 1 starts again. Returns whether its directory is an old copy.
+fn register(node: &mut Node, position: Option<MetadataPosition>) -> Result<bool, i32> {
+    let request = v1::RegisterBrokerRequest {
+        broker_id: 1,
+        incarnation: uuid_bytes(node.image.index.get().into()),
+        endpoint: "h:1".into(),
+        directories: vec![v1::LogDirectory {
+            directory_id: uuid_bytes(1),
+            online: true,
+            ..Default::default()
+        }],
+        features: Some(SUPPORTED.to_proto()),
+        directory_positions: stored(position),
+        ..Default::default()
+    };
+    match submit(node, Command::RegisterBroker(request)) {
+        Ok(Reply::RegisterBroker(reply)) => Ok(!reply.outdated_directory_ids.is_empty()),
+        other => Err(other.unwrap_err().code),
+    }
+}
+
+fn cause(node: &Node) -> Option<Cause> {
+    node.image.safeguards.safe_mode.map(|safe_mode| safe_mode.cause())
+}
+
+/// The controllers after their return to a copy, and the position that they have lost.
+fn rolled_back() -> (Node, Option<MetadataPosition>) {
+    let mut node = cluster();
+    let copy = node.image.clone();
+    node.create("new", 7, &[1]);
+    node.commit_all(0);
+    let mut failed_over = started(&node.image, 300);
+    assert_eq!(register(&mut failed_over, node.image.position()), Ok(false));
+    assert_eq!(cause(&failed_over), None);
+    (started(&copy, 200), node.image.position())
+}
+
+#[test]
+fn a_broker_that_has_seen_lost_entries_cannot_register() {
+    let (mut node, lost) = rolled_back();
+    assert_eq!(register(&mut node, lost), Err(ErrorCode::PolicyViolation as i32));
+    assert_eq!(cause(&node), Some(Cause::LostMetadata));
+    assert_eq!(
+        Image::from_records(node.image.index, node.image.to_records()).unwrap(),
+        node.image
+    );
+}
+
+#[test]
+fn a_running_broker_that_has_seen_lost_entries_gets_no_lease() {
+    let (mut node, lost) = rolled_back();
+    let reply = node.heartbeat(1, 1, |request| request.position = lost.map(Into::into));
+    assert!(reply.is_ahead && reply.fenced && reply.deposed_at.is_none());
+    node.commit_all(1);
+    assert_eq!(cause(&node), Some(Cause::LostMetadata));
+}
+
+#[test]
+fn the_replicas_of_an_old_copy_of_a_directory_cannot_lead() {
+    for is_old in [false, true] {
+        let mut node = cluster();
+        let old = node.image.position();
+        node.heartbeat(1, 0, |request| request.directory_positions = stored(old));
+        node.create("only", 7, &[1]);
+        node.commit_all(0);
+        let new = node.image.position();
+        node.heartbeat(1, 0, |request| request.directory_positions = stored(new));
+        assert_eq!(register(&mut node, if is_old { old } else { new }), Ok(is_old));
+        node.heartbeat(1, 1, |_| {});
+        node.commit_all(1);
+        let (_, state) = node.image.partitions().next().unwrap();
+        assert_eq!((state.leader.is_none(), cause(&node)), (is_old, None));
+    }
+}
+
+#[test]
+fn a_downgrade_waits_for_the_end_of_safe_mode_and_leaves_no_new_records() {
+    let mut node = cluster();
+    let downgrade = || Command::UpdateFeatures {
+        request: v1::UpdateFeaturesRequest {
+            updates: vec![v1::FeatureUpdate {
+                name: STROM_VERSION.into(),
+                level: SAFE_MODE_LEVEL - 1,
+                upgrade_type: v1::feature_update::UpgradeType::SafeDowngrade.into(),
+            }],
+            validate_only: false,
+        },
+        controllers: Vec::new(),
+    };
+    let switch = |is_on| Command::AlterSafeMode(v1::AlterSafeModeRequest { is_on });
+    submit(&mut node, switch(true)).unwrap();
+    assert!(
+        submit(&mut node, downgrade())
+            .unwrap_err()
+            .message
+            .contains("safe mode")
+    );
+    submit(&mut node, switch(false)).unwrap();
+    submit(&mut node, downgrade()).unwrap();
+    assert_eq!(node.image.safeguards, Default::default());
+    assert!(submit(&mut node, switch(true)).is_err());
+}

@@ -1,0 +1,63 @@
+//! What keeps one wrong disk or clock from deleting data: the lineage, the positions of log directories, the cluster
+//! time and safe mode.
+
+use imbl::OrdMap;
+use strom_proto::convert::MalformedField;
+use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
+use strom_types::MetadataPosition;
+use uuid::Uuid;
+
+use super::Lineage;
+use super::partition::{uuid, uuid_bytes};
+
+/// Empty below feature level 10.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Safeguards {
+    pub lineage: Lineage,
+    /// What each log directory had stored, some time ago.
+    pub(crate) directory_positions: DirectoryPositions,
+    pub cluster_time: Option<v1::ClusterTimeRecord>,
+    pub safe_mode: Option<v1::SafeMode>,
+}
+
+/// By the id of the directory.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(crate) struct DirectoryPositions(pub(crate) OrdMap<Uuid, MetadataPosition>);
+
+impl DirectoryPositions {
+    pub(crate) fn parse(directories: &[v1::DirectoryPosition]) -> Result<Self, MalformedField> {
+        let parse = |directory: &v1::DirectoryPosition| {
+            let position = directory.position.ok_or(MalformedField { field: "position" })?;
+            Ok((uuid(&directory.directory_id)?, MetadataPosition::from(position)))
+        };
+        directories.iter().map(parse).collect::<Result<_, _>>().map(Self)
+    }
+
+    pub(crate) fn to_record(&self) -> Record {
+        let directories = self.0.iter().map(|(id, position)| v1::DirectoryPosition {
+            directory_id: uuid_bytes(id),
+            position: Some((*position).into()),
+        });
+        Record::DirectoryPositions(v1::DirectoryPositionsRecord {
+            directories: directories.collect(),
+        })
+    }
+}
+
+impl Safeguards {
+    pub fn is_safe_mode(&self) -> bool {
+        self.safe_mode.is_some()
+    }
+
+    pub(super) fn to_records(&self) -> impl Iterator<Item = Record> + use<> {
+        let (directories, safe_mode) = (&self.directory_positions, self.safe_mode);
+        let records = [
+            self.lineage.to_record().map(Record::Lineage),
+            (!directories.0.is_empty()).then(|| directories.to_record()),
+            self.cluster_time.map(Record::ClusterTime),
+            safe_mode.map(|_| Record::SafeMode(v1::SafeModeRecord { safe_mode })),
+        ];
+        records.into_iter().flatten()
+    }
+}

@@ -1,0 +1,61 @@
+//! The last entry of the metadata log that the directory has seen. It shows whether the directory or the controllers'
+//! disks are old copies.
+
+use std::path::Path;
+
+use strom_types::{MetadataOffset, MetadataPosition};
+
+use super::LogDir;
+use crate::checksummed_text::{number, verified_lines, with_checksum};
+use crate::error::LogError;
+use crate::storage::{Storage, read_file, replace_file};
+
+const FILE: &str = "metadata-position";
+const VERSION_LINE: &str = "strom-metadata-position 1";
+const BYTES_MAX: u64 = 4 << 10;
+
+/// A damaged file counts as missing.
+pub(super) fn read(storage: &dyn Storage, dir: &Path) -> Result<Option<MetadataPosition>, LogError> {
+    let path = dir.join(FILE);
+    let bytes = read_file(storage, &path, BYTES_MAX).map_err(|error| LogError::io("read", &path, error))?;
+    let position = bytes.as_deref().and_then(parse);
+    if bytes.is_some() && position.is_none() {
+        tracing::warn!(path = %path.display(), "the file is damaged, so the directory counts as an old copy");
+    }
+    Ok(position)
+}
+
+fn parse(bytes: &[u8]) -> Option<MetadataPosition> {
+    let mut lines = verified_lines(bytes)?;
+    lines.next().filter(|line| *line == VERSION_LINE)?;
+    Some(MetadataPosition {
+        leadership: number(lines.next(), "leadership")?,
+        index: MetadataOffset(number(lines.next(), "index")?),
+    })
+}
+
+impl LogDir {
+    /// The last position that was stored durably.
+    pub fn metadata_position(&self) -> Option<MetadataPosition> {
+        *self.metadata_position.lock()
+    }
+
+    /// Only one thread may call this. A full disk keeps its old position, and any other error fails the directory.
+    pub fn store_metadata_position(&self, position: MetadataPosition) {
+        let is_usable = self.failure().is_none() && self.lock.lock().is_some();
+        if !is_usable || self.metadata_position() == Some(position) {
+            return;
+        }
+        let MetadataPosition { leadership, index } = position;
+        let text = format!("{VERSION_LINE}\nleadership {leadership}\nindex {index}\n");
+        let path = self.shared.path.join(FILE);
+        let written = replace_file(&*self.shared.storage, &path, &with_checksum(text), true);
+        match written.map_err(|error| LogError::io("write", &path, error)) {
+            Ok(()) => *self.metadata_position.lock() = Some(position),
+            Err(error) if error.is_resource_shortage() => {
+                tracing::debug!(%error, "cannot store the position of the metadata");
+            }
+            Err(error) => self.fail(&error),
+        }
+    }
+}
