@@ -45,6 +45,16 @@ impl BackupError {
         matches!(self, BackupError::Store(error) if error.kind() == ErrorKind::NotFound)
     }
 
+    /// Whether an object is intact, but in a storage class that cannot be read.
+    pub fn is_archived(&self) -> bool {
+        matches!(self, BackupError::Store(error) if error.kind() == ErrorKind::Archived)
+    }
+
+    /// Whether a restore must do without an object. It is no reason to delete anything: an archived object can return.
+    pub fn is_unreadable(&self) -> bool {
+        self.is_damage() || self.is_archived()
+    }
+
     /// Whether an object is missing or damaged. Otherwise, a later attempt may succeed.
     pub fn is_damage(&self) -> bool {
         match self {

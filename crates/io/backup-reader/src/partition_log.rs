@@ -133,6 +133,35 @@ impl PartitionLog {
         self.pieces.iter().map(|stored| stored.piece.length).sum()
     }
 
+    /// The error of the first archived object among the oldest `objects_max` segments or copies. Listings do not show
+    /// whether an object is archived, so this reads one byte of each. Increments were read for their indexes.
+    pub async fn first_archived(
+        &self,
+        logs: &PartitionLogs,
+        objects_max: usize,
+    ) -> Result<Option<BackupError>, BackupError> {
+        let mut names = Vec::new();
+        for stored in &self.pieces {
+            if names.len() < objects_max && !matches!(stored.piece.object, PieceObject::Increments(_)) {
+                names.push(&stored.name);
+            }
+        }
+        for name in names {
+            match logs
+                .store()
+                .get_range(name, 0..1)
+                .await
+                .map_err(BackupError::from)
+            {
+                Err(error) if error.is_archived() => return Ok(Some(error)),
+                // The cluster may have replaced the object since it was listed.
+                Err(error) if !error.is_not_found() => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
     /// The names of the first objects, as far as they are whole segments without a gap between them.
     pub fn segments(&self) -> impl Iterator<Item = (&str, RemoteSegment)> {
         let mut end = None;
@@ -199,7 +228,7 @@ impl StoredObjects {
                         .retain(|retired| exists(retired.segment.id, retired.segment.object_len));
                     return Ok(Some(manifest));
                 }
-                Err(error) if error.is_damage() => damaged.push(error),
+                Err(error) if error.is_unreadable() => damaged.push(error),
                 Err(error) => return Err(error),
             }
         }

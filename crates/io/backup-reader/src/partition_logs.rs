@@ -62,7 +62,7 @@ impl PartitionLogs {
                     // The cleanup has deleted it. Manifests are read later, so they have its records.
                     Err(error) if error.is_not_found() => {}
                     // If somebody needs it, its records are reported as missing.
-                    Err(error) if error.is_damage() => logs.damaged.push(error),
+                    Err(error) if error.is_unreadable() => logs.damaged.push(error),
                     Err(error) => return Err(error),
                 }
             }

@@ -1,5 +1,6 @@
 //! Reads backups that the tests write into a store in memory.
 
+mod archives;
 mod changes;
 mod requests;
 

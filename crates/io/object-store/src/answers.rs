@@ -6,14 +6,16 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use http::{Method, StatusCode, response};
-use http_body::Body;
 use http_body_util::BodyExt;
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody,
-    HttpService, ReqwestConnector,
+    HttpService,
 };
 use thiserror::Error;
+
+use crate::network::NetworkConnector;
+use crate::progress::CountedBody;
 
 /// Bytes of an answer that are read to look for an error.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
@@ -72,9 +74,7 @@ impl CheckedConnector {
     }
 
     pub(crate) fn over_network() -> Self {
-        // reqwest needs a default for the process. An error means that there is one already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        CheckedConnector::new(ReqwestConnector::default())
+        CheckedConnector::new(NetworkConnector)
     }
 }
 
@@ -96,12 +96,12 @@ impl HttpService for CheckedClient {
         let is_head = request.method() == Method::HEAD;
         let listing_root = listing_root(&request);
         let (parts, body) = self.0.execute(request).await?.into_parts();
+        let body = HttpResponseBody::new(CountedBody::new(body));
         let is_success = parts.status.is_success();
         if let Some(root) = listing_root.filter(|_| is_success) {
             return check_listing(parts, read(body, LISTING_BYTES_MAX).await?, root);
         }
         if is_success && !may_hide_error {
-            let body = HttpResponseBody::new(UnsizedBody(body));
             return Ok(HttpResponse::from_parts(parts, body));
         }
         let body = match read(body, ANSWER_BYTES_MAX).await {
@@ -152,21 +152,6 @@ async fn read(mut body: HttpResponseBody, bytes_max: usize) -> Result<Bytes, Htt
         }
     }
     Ok(read.freeze())
-}
-
-/// A body that does not announce its length. Otherwise, `object_store` would allocate any length that a server claims.
-struct UnsizedBody(HttpResponseBody);
-
-impl Body for UnsizedBody {
-    type Data = Bytes;
-    type Error = HttpError;
-
-    fn poll_frame(
-        mut self: std::pin::Pin<&mut Self>,
-        context: &mut std::task::Context<'_>,
-    ) -> std::task::Poll<Option<Result<http_body::Frame<Bytes>, HttpError>>> {
-        std::pin::Pin::new(&mut self.0).poll_frame(context)
-    }
 }
 
 #[cfg(test)]

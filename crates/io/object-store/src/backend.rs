@@ -2,7 +2,6 @@
 
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
@@ -16,8 +15,7 @@ use strom_config::ObjectStoreService;
 use crate::answers::CheckedConnector;
 use crate::failure::Failure;
 use crate::folder::Folder;
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::network::CONNECT_TIMEOUT;
 
 /// A service over HTTP.
 #[async_trait]

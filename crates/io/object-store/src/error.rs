@@ -37,6 +37,15 @@ pub enum Error {
     /// The object does not have the expected size.
     #[error("the object {name} is damaged: {cause}")]
     Damaged { name: String, cause: String },
+    /// The object is intact, but in a storage class that cannot be read.
+    #[error(
+        "the object {name} is archived ({cause}). Restore it in the object store, and remove the rule that archives \
+         objects"
+    )]
+    Archived { name: String, cause: String },
+    /// A retention policy or a hold of the bucket forbids deleting or overwriting the object. It may end later.
+    #[error("the object {name} is locked by a retention policy or a hold ({cause})")]
+    Locked { name: String, cause: String },
     #[error("the object {name} has {bytes} bytes, the limit is {bytes_max}")]
     TooLarge {
         name: String,
@@ -55,11 +64,13 @@ pub enum ErrorKind {
     Unavailable,
     Unexpected,
     Damaged,
+    Archived,
+    Locked,
     TooLarge,
 }
 
 impl ErrorKind {
-    pub const ALL: [ErrorKind; 8] = [
+    pub const ALL: [ErrorKind; 10] = [
         ErrorKind::NotFound,
         ErrorKind::Denied,
         ErrorKind::NoBucket,
@@ -67,6 +78,8 @@ impl ErrorKind {
         ErrorKind::Unavailable,
         ErrorKind::Unexpected,
         ErrorKind::Damaged,
+        ErrorKind::Archived,
+        ErrorKind::Locked,
         ErrorKind::TooLarge,
     ];
 
@@ -80,6 +93,8 @@ impl ErrorKind {
             ErrorKind::Unavailable => "unavailable",
             ErrorKind::Unexpected => "unexpected",
             ErrorKind::Damaged => "damaged",
+            ErrorKind::Archived => "archived",
+            ErrorKind::Locked => "locked",
             ErrorKind::TooLarge => "too_large",
         }
     }
@@ -97,6 +112,8 @@ impl Error {
             Error::Unavailable { .. } => ErrorKind::Unavailable,
             Error::Unexpected { .. } => ErrorKind::Unexpected,
             Error::Damaged { .. } => ErrorKind::Damaged,
+            Error::Archived { .. } => ErrorKind::Archived,
+            Error::Locked { .. } => ErrorKind::Locked,
             Error::TooLarge { .. } => ErrorKind::TooLarge,
         }
     }

@@ -62,6 +62,21 @@ const WRONG_REGION: &[&str] = &[
 const NO_BUCKET: &[&str] = &["NoSuchBucket", "ContainerNotFound"];
 /// The status 404 alone proves nothing: it also comes from proxies and from wrong endpoints.
 const NO_OBJECT: &[&str] = &[NO_SUCH_KEY, "BlobNotFound"];
+/// S3's codes for reading and copying, and Azure's.
+const ARCHIVED: &[&str] = &[
+    "InvalidObjectState",
+    "ObjectNotInActiveTierError",
+    "BlobArchived",
+    "BlobBeingRehydrated",
+];
+/// The codes of Google, Azure and Cloudflare R2. S3 accepts the deletion, and keeps the locked version.
+const LOCKED: &[&str] = &[
+    "RetentionPolicyNotMet",
+    "ObjectUnderActiveHold",
+    "BlobImmutableDueToPolicy",
+    "BlobImmutableDueToLegalHold",
+    "ObjectLockedByBucketPolicy",
+];
 /// How `object_store` reports a range that begins after the end of a file. The type of this error is private.
 const RANGE_AFTER_END: &str = "Wanted range starting at";
 
@@ -102,9 +117,15 @@ fn of_answer(answer: &ErrorAnswer, request: Request<'_>, bucket: &str) -> Error 
         let bucket = bucket.to_owned();
         return Error::NoBucket { bucket };
     }
-    // With any status: Azure reports a missing object inside a successful answer to a deletion.
+    // With any status: Azure reports errors inside a successful answer to a deletion.
     if NO_OBJECT.contains(&code) {
         return Error::NotFound { name };
+    }
+    if ARCHIVED.contains(&code) {
+        return Error::Archived { name, cause };
+    }
+    if LOCKED.contains(&code) {
+        return Error::Locked { name, cause };
     }
     if status == StatusCode::INSUFFICIENT_STORAGE || code.contains("Quota") || code.contains("StorageFull") {
         return Error::Full { cause };

@@ -18,6 +18,7 @@ use crate::{Error, ErrorKind, ObjectStore, RequestKind, SettingsError};
 
 mod evidence;
 mod settings;
+mod slow_links;
 
 /// Status, headers and body.
 type Answer = (u16, Vec<(&'static str, String)>, String);
@@ -129,6 +130,8 @@ async fn errors_have_a_kind_and_a_remedy() {
         (404, "KMS.NotFoundException", ErrorKind::Denied, "KMS key"),
         (400, "KMS.ThrottlingException", ErrorKind::Unavailable, "KMS"),
         (416, "InvalidRange", ErrorKind::Damaged, "InvalidRange"),
+        (403, "InvalidObjectState", ErrorKind::Archived, "a/b is archived"),
+        (409, "BlobArchived", ErrorKind::Archived, "Restore it"),
         (503, "SlowDown", ErrorKind::Unavailable, "SlowDown"),
         (400, "RequestTimeout", ErrorKind::Unavailable, "RequestTimeout"),
     ] {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use crate::backend::Backend;
 use crate::error::{Error, ErrorKind};
@@ -14,11 +14,12 @@ use crate::failure::Failure;
 #[cfg(feature = "fault-store")]
 use crate::faults::Faults;
 use crate::metrics::StoreMetrics;
+use crate::progress::StallTimer;
 use crate::request::{Request, RequestKind};
 use crate::write_failures::WriteFailures;
 
 pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
-/// An attempt may take this share of the deadline, so that a connection that hangs is replaced.
+/// An attempt may be without progress for this share of the deadline, so that a connection that hangs is replaced.
 const ATTEMPTS_IN_DEADLINE: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -37,6 +38,7 @@ pub(crate) struct Requests {
     pub(crate) can_seek: bool,
     pub(crate) metrics: Arc<StoreMetrics>,
     pub(crate) write_failures: Arc<WriteFailures>,
+    pub(crate) stall_timer: Arc<StallTimer>,
     pub(crate) deadline: Duration,
     #[cfg(feature = "fault-store")]
     pub(crate) faults: Option<Faults>,
@@ -44,7 +46,7 @@ pub(crate) struct Requests {
 
 impl Requests {
     /// Repeats the request until it succeeds, cannot succeed, or the deadline has passed. So it can take effect several
-    /// times, and also after this has returned an error.
+    /// times, and also after this has returned an error. An attempt that has begun ends only if it makes no progress.
     pub(crate) async fn run<T, F>(
         &self,
         request: Request<'_>,
@@ -54,36 +56,28 @@ impl Requests {
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
-        let mut last_error = None;
-        let attempts = async {
-            let mut attempt = 0;
-            loop {
-                attempt += 1;
-                let failure = match self.attempt(request, &send).await {
-                    Ok(answer) => {
-                        self.count_success(request);
-                        return Ok(answer);
-                    }
-                    Err(failure) => failure,
-                };
-                let may_recover =
-                    matches!(failure, Failure::Credentials(_)) && attempt < CREDENTIAL_ATTEMPTS_MAX;
-                let error = self.count_failure(request, failure);
-                if error.kind() != ErrorKind::Unavailable && !may_recover {
-                    return Err(error);
+        let deadline = Instant::now() + self.deadline;
+        let mut attempt = 0;
+        loop {
+            attempt += 1;
+            let failure = match self.attempt(request, &send).await {
+                Ok(answer) => {
+                    self.count_success(request);
+                    return Ok(answer);
                 }
-                last_error = Some(error);
-                sleep(pause(attempt)).await;
+                Err(failure) => failure,
+            };
+            let may_recover = matches!(failure, Failure::Credentials(_)) && attempt < CREDENTIAL_ATTEMPTS_MAX;
+            let error = self.count_failure(request, failure);
+            if error.kind() != ErrorKind::Unavailable && !may_recover {
+                return Err(error);
             }
-        };
-        let answer = timeout(self.deadline, attempts).await;
-        answer.unwrap_or_else(|_| {
-            Err(last_error.unwrap_or_else(|| {
-                let cause = format!("no answer within {:?}", self.deadline);
-                self.metrics.count_error(request.kind, ErrorKind::Unavailable);
-                Error::Unavailable { cause }
-            }))
-        })
+            let next = Instant::now() + pause(attempt);
+            sleep_until(next.min(deadline)).await;
+            if next >= deadline {
+                return Err(error);
+            }
+        }
     }
 
     /// Waits for a request that cannot be repeated.
@@ -120,16 +114,17 @@ impl Requests {
             let answer = send(store).await;
             self.backend.check_answer().await.and(answer)
         };
+        let wait = self.deadline / ATTEMPTS_IN_DEADLINE;
         // `object_store` panics on some invalid answers.
-        let limit = self.deadline / ATTEMPTS_IN_DEADLINE;
-        match timeout(limit, AssertUnwindSafe(answer).catch_unwind()).await {
+        let answer = AssertUnwindSafe(answer).catch_unwind().boxed();
+        match self.stall_timer.run(wait, answer).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_panic)) => Err(Failure::Known(Error::Unexpected {
                 name: request.name.to_owned(),
                 cause: "the answer cannot be read".to_owned(),
             })),
-            Err(_elapsed) => Err(Failure::Known(Error::Unavailable {
-                cause: format!("no answer within {limit:?}"),
+            Err(waited) => Err(Failure::Known(Error::Unavailable {
+                cause: format!("no answer within {waited:?}"),
             })),
         }
     }

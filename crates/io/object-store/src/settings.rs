@@ -76,8 +76,12 @@ fn value<'a>(settings: &'a [(String, String)], name: &str) -> Option<&'a str> {
 }
 
 fn is_on(settings: &[(String, String)], name: &str) -> bool {
-    let value = value(settings, name).unwrap_or_default().to_ascii_lowercase();
-    ["1", "true", "on", "yes", "y"].contains(&value.as_str())
+    value(settings, name).is_some_and(is_true)
+}
+
+/// Reads a switch as the client does.
+pub(crate) fn is_true(value: &str) -> bool {
+    ["1", "true", "on", "yes", "y"].contains(&value.to_ascii_lowercase().as_str())
 }
 
 /// Sentences to append to an error, about variables that are set and have no effect. Empty if there are none.

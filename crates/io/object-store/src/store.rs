@@ -20,6 +20,7 @@ use crate::folder::Folder;
 use crate::folder_listing;
 use crate::listing::Listing;
 use crate::metrics::StoreMetrics;
+use crate::progress::Progress;
 use crate::request::{Request, RequestKind};
 use crate::requests::{DEADLINE, Requests};
 use crate::settings::{SettingsError, can_seek, check_conflicts, client_settings, credentials_hint};
@@ -120,6 +121,7 @@ impl ObjectStore {
                 credentials_hint: "".into(),
                 metrics: Arc::new(StoreMetrics::default()),
                 write_failures: Arc::default(),
+                stall_timer: Arc::default(),
                 deadline: DEADLINE,
                 #[cfg(feature = "fault-store")]
                 faults: None,
@@ -130,7 +132,8 @@ impl ObjectStore {
     }
 
     /// The same store with another time limit for each call, including its retries. The default is three minutes. An
-    /// attempt may take a third of it. For uploads, the limit applies to each part.
+    /// attempt ends after a third of it without progress. The last attempt may exceed the limit. For uploads,
+    /// the limit applies to each part.
     pub fn with_deadline(&self, deadline: Duration) -> ObjectStore {
         let mut store = self.clone();
         store.requests.deadline = deadline;
@@ -232,6 +235,8 @@ impl ObjectStore {
                     };
                     return Err(too_large.into());
                 }
+                // A folder reads the content without showing its progress.
+                Progress::current().add(usize::try_from(bytes).unwrap_or(usize::MAX));
                 let content = object.bytes().await?;
                 if content.len() as u64 != bytes {
                     let cause = format!("{} of {bytes} bytes arrived", content.len());
@@ -283,10 +288,11 @@ impl ObjectStore {
     }
 
     /// Deletes several objects at a time. Objects that do not exist count as deleted. If this returns an error, the
-    /// others have still been tried.
+    /// others have still been tried. [`Error::Locked`] means that all objects that are left are locked.
     pub async fn delete(&self, names: Vec<String>) -> Result<(), Error> {
         let deletions = stream::iter(names).map(|name| self.delete_one(name));
-        let outcomes: Vec<Result<(), Error>> = deletions.buffer_unordered(DELETIONS_MAX).collect().await;
+        let mut outcomes: Vec<Result<(), Error>> = deletions.buffer_unordered(DELETIONS_MAX).collect().await;
+        outcomes.sort_by_key(|outcome| matches!(outcome, Err(Error::Locked { .. })));
         outcomes.into_iter().collect()
     }
 

@@ -12,11 +12,22 @@ use tokio::task::JoinSet;
 
 use crate::backend::{Backend, Service};
 use crate::error::Error;
+use crate::progress::Progress;
 use crate::request::{Request, RequestKind};
 use crate::requests::Requests;
 
-/// Services want at least 5 MiB, and some want parts of equal size.
+/// Services want at least 5 MiB.
 const PART_BYTES: usize = 32 * 1024 * 1024;
+/// Two parts are in memory.
+const PART_BYTES_MAX: usize = 2 * 1024 * 1024 * 1024;
+/// Cloudflare R2 wants parts of equal size, so they grow only after the first 5,000.
+const EQUAL_PARTS_BYTES: u64 = 5_000 * PART_BYTES as u64;
+
+/// The size of the next part. S3 takes 10,000 parts, which then hold more than 3 TiB.
+fn part_bytes(sent_bytes: u64) -> usize {
+    let growth = usize::try_from(sent_bytes.saturating_sub(EQUAL_PARTS_BYTES) / 1_000).unwrap_or(usize::MAX);
+    PART_BYTES.saturating_add(growth).min(PART_BYTES_MAX)
+}
 
 /// Created by [`ObjectStore::upload`](crate::ObjectStore::upload). If it is dropped before [`finish`](Upload::finish)
 /// has succeeded, what it has sent is deleted in the background.
@@ -24,7 +35,6 @@ pub struct Upload {
     requests: Requests,
     name: String,
     path: Path,
-    part_bytes: usize,
     /// The content of the next part.
     buffer: Vec<Bytes>,
     buffered_bytes: usize,
@@ -52,7 +62,6 @@ impl Upload {
             requests,
             name: name.to_owned(),
             path,
-            part_bytes: PART_BYTES,
             buffer: Vec::new(),
             buffered_bytes: 0,
             sent_bytes: 0,
@@ -61,13 +70,13 @@ impl Upload {
         }
     }
 
-    /// Takes the next bytes. While one part of 32 MiB is on its way, the next one is filled. When that is full, too, this
+    /// Takes the next bytes. While one part is on its way, the next one is filled. When that is full, too, this
     /// waits.
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Error> {
-        while self.buffered_bytes + bytes.len() >= self.part_bytes {
-            let rest = bytes.split_off(self.part_bytes - self.buffered_bytes);
+        while self.buffered_bytes + bytes.len() >= part_bytes(self.sent_bytes) {
+            let rest = bytes.split_off(part_bytes(self.sent_bytes) - self.buffered_bytes);
+            self.buffered_bytes += bytes.len();
             self.buffer.push(bytes);
-            self.buffered_bytes = self.part_bytes;
             self.send_part().await?;
             bytes = rest;
         }
@@ -252,6 +261,8 @@ pub(crate) async fn put(
     let send = |store: Arc<dyn object_store::ObjectStore>| {
         let (path, content) = (path.clone(), content.clone());
         async move {
+            // A folder writes the content without showing its progress.
+            Progress::current().add(bytes);
             store.put(&path, content).await?;
             Ok(())
         }
@@ -259,4 +270,21 @@ pub(crate) async fn put(
     requests.run(request, send).await?;
     requests.metrics.count_bytes(RequestKind::Put, bytes);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ten_thousand_parts_hold_three_tebibytes() {
+        let mut sent = 0;
+        for number in 0..10_000 {
+            let bytes = part_bytes(sent);
+            assert_eq!(bytes == PART_BYTES, number <= 5_000, "{number}");
+            assert!(bytes <= PART_BYTES_MAX);
+            sent += bytes as u64;
+        }
+        assert!(sent > 3 << 40, "{sent}");
+    }
 }

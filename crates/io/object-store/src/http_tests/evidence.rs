@@ -59,6 +59,27 @@ async fn a_missing_blob_counts_as_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_locked_object_is_tried_once() {
+    let (in_azure, in_google) = (
+        Script::new([error(202, "BlobImmutableDueToPolicy")]),
+        Script::new([error(403, "RetentionPolicyNotMet")]),
+    );
+    let google = open("gs://logs", &[("GOOGLE_BEARER_TOKEN", "hunter2")], &in_google).unwrap();
+    for (store, script) in [(azure(&in_azure), in_azure), (google, in_google)] {
+        let found = store.delete(vec!["a".to_owned()]).await.unwrap_err();
+        assert_eq!(found.kind(), ErrorKind::Locked, "{found}");
+        assert_eq!(script.requests().len(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_locked_object_does_not_hide_other_errors() {
+    let script = Script::new([error(403, "RetentionPolicyNotMet"), error(403, "AccessDenied")]);
+    let found = s3(&script).delete(vec!["a".to_owned(), "b".to_owned()]).await;
+    assert_eq!(found.unwrap_err().kind(), ErrorKind::Denied);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_option_for_object_lock_is_named() {
     let body = "<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is required \
                 for Put Object requests with Object Lock parameters</Message></Error>";

@@ -9,7 +9,7 @@ use strom_types::TopicIdPartition;
 use strom_types::datetime::rfc3339;
 use tracing::{debug, error};
 
-/// Partitions in one check. Each costs a listing and a manifest.
+/// Partitions in one check. Each costs a listing, a manifest and one byte of a segment.
 const PARTITIONS_MAX: usize = 100;
 
 /// Checks the newest and the oldest restore point in turn. A check that has failed is repeated first.
@@ -42,7 +42,7 @@ impl Verification {
         let keys = keys.take(PARTITIONS_MAX).copied().collect();
         let problem = match missing_records(backup, point, keys).await {
             Ok(Some(problem)) => problem,
-            Err(error) if error.is_damage() => error.to_string(),
+            Err(error) if error.is_unreadable() => error.to_string(),
             Ok(None) => {
                 self.skipped = Some(skipped + if self.checks_oldest { PARTITIONS_MAX } else { 0 });
                 self.checks_oldest = !self.checks_oldest;
@@ -71,7 +71,12 @@ async fn missing_records(
     let (_, metadata) = backup.metadata(point.metadata).await?;
     let logs = PartitionLogs::open(backup.clone(), point, keys.clone()).await?;
     for key in keys.into_iter().filter(|key| logs.covers(*key)) {
-        if let Some(offsets) = logs.partition(key).await?.missing.first() {
+        let log = logs.partition(key).await?;
+        // Rules archive the oldest objects first.
+        if let Some(error) = log.first_archived(&logs, 1).await? {
+            return Err(error);
+        }
+        if let Some(offsets) = log.missing.first() {
             let topic = metadata.topic(key.topic_id).map_or("", |topic| &topic.name);
             let (first, last) = (offsets.start, offsets.end - 1);
             return Ok(Some(format!(

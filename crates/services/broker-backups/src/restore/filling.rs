@@ -90,7 +90,7 @@ impl LogFilling {
             let read = match records.next_records().await {
                 Ok(Some(read)) => read,
                 Ok(None) => break,
-                Err(error) if error.is_damage() && self.skips_damage => {
+                Err(error) if error.is_unreadable() && self.skips_damage => {
                     warn!(partition = %self.log.id(), %error, "damaged records of the backup are left out");
                     let end = records.skip_piece();
                     gaps.skipped(end);

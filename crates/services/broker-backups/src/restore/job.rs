@@ -226,7 +226,7 @@ impl RestoreJob {
         let extent = restoring.log.extent();
         // The segments have the producers of the original topic, which a copy must not have.
         let begin = match restoring.is_tiered && !is_other_topic && extent.start == extent.end {
-            true => restores.copy_segments(key, epoch, source, logs).await?,
+            true => restores.copy_segments(key, epoch, source, logs, may_miss).await?,
             false => None,
         };
         let on_bytes = |bytes| restores.progress().add_bytes(bytes);

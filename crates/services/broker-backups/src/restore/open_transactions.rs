@@ -100,7 +100,7 @@ impl BackupTransactions {
             match records.next_records().await {
                 Ok(Some(read)) => states.replay(read.records),
                 Ok(None) => break,
-                Err(error) if error.is_damage() => {
+                Err(error) if error.is_unreadable() => {
                     is_damaged = true;
                     records.skip_piece();
                 }

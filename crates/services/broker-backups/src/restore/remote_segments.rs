@@ -44,12 +44,13 @@ impl Restores {
         epoch: LeaderEpoch,
         source: &PartitionLog,
         logs: &PartitionLogs,
+        may_miss: bool,
     ) -> Result<Option<RemoteEnd>, RestoreError> {
         let Some(storage) = self.broker.context().remote_storage() else {
             return Ok(None);
         };
         let mut segments: Vec<(&str, RemoteSegment)> = source.segments().collect();
-        let Some(last) = last_segment(logs.store(), &segments).await? else {
+        let Some(last) = last_segment(logs.store(), &segments, may_miss).await? else {
             return Ok(None);
         };
         segments.truncate(last.count);
@@ -100,6 +101,7 @@ fn manifest_id(leader_epoch: LeaderEpoch, segments: usize) -> ManifestId {
 async fn last_segment(
     store: &ObjectStore,
     segments: &[(&str, RemoteSegment)],
+    may_miss: bool,
 ) -> Result<Option<LastSegment>, RestoreError> {
     let (mut history, mut ends) = (Vec::new(), Vec::new());
     'segments: for some in segments.chunks(REQUESTS_MAX) {
@@ -109,7 +111,7 @@ async fn last_segment(
         for ((_, segment), footer) in some.iter().zip(join_all(footers).await) {
             let footer = match footer {
                 // The local log gets the records from here on, which needs no footers.
-                Err(error) if error.is_damage() => break 'segments,
+                Err(error) if error.is_damage() || (may_miss && error.is_archived()) => break 'segments,
                 footer => footer?,
             };
             let offset = segment.end_offset;
@@ -204,7 +206,7 @@ mod tests {
             newest_ms: 0,
             has_gaps: false,
         };
-        let last = last_segment(&store, &[("segment", segment)]).await;
+        let last = last_segment(&store, &[("segment", segment)], false).await;
         assert!(last.unwrap().is_none());
     }
 }

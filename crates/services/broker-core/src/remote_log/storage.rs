@@ -106,7 +106,12 @@ impl RemoteStorage {
     pub fn failed(&self, error: &Error, now: Mono) -> bool {
         let concerns_all = match error.kind() {
             ErrorKind::Denied | ErrorKind::NoBucket | ErrorKind::Full | ErrorKind::Unavailable => true,
-            ErrorKind::NotFound | ErrorKind::Unexpected | ErrorKind::Damaged | ErrorKind::TooLarge => false,
+            ErrorKind::NotFound
+            | ErrorKind::Unexpected
+            | ErrorKind::Damaged
+            | ErrorKind::Archived
+            | ErrorKind::Locked
+            | ErrorKind::TooLarge => false,
         };
         if concerns_all {
             let mut failure = self.failure.lock();

@@ -120,7 +120,7 @@ pub(super) async fn of_store(backup: &Backup, output: &mut Output) -> Result<(),
     let first_ms = points.first().map_or(0, |id| id.time.0);
     let mut deleted_topics = match deleted_topics(backup, &timeline).await {
         Ok(topics) => topics,
-        Err(error) if error.is_damage() => {
+        Err(error) if error.is_unreadable() => {
             output.note(&format!("cannot list the deleted topics: {error}"));
             Vec::new()
         }

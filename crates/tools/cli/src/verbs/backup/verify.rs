@@ -238,6 +238,8 @@ async fn check(logs: &PartitionLogs, log: PartitionLog, full: bool) -> Result<Ch
         unreadable: log.damaged.iter().map(BackupError::to_string).collect(),
     };
     if !full {
+        let archived = log.first_archived(logs, usize::MAX).await?;
+        checked.problems.extend(archived.map(|error| error.to_string()));
         return Ok(checked);
     }
     let mut records = log.records(logs, 0);
@@ -245,7 +247,7 @@ async fn check(logs: &PartitionLogs, log: PartitionLog, full: bool) -> Result<Ch
         match records.next_records().await {
             Ok(Some(_)) => {}
             Ok(None) => break,
-            Err(error) if error.is_damage() => {
+            Err(error) if error.is_unreadable() => {
                 checked.problems.push(error.to_string());
                 records.skip_piece();
             }
