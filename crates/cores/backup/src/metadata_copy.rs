@@ -34,6 +34,7 @@ impl MetadataCopy {
                         | Record::Lineage(_)
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)
+                        | Record::ObjectStore(_)
                 )
             )
         };

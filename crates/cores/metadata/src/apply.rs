@@ -98,6 +98,7 @@ impl Image {
             }
             Record::ClusterTime(record) => self.safeguards.cluster_time = Some(*record),
             Record::SafeMode(record) => self.safeguards.safe_mode = record.safe_mode,
+            Record::ObjectStore(record) => self.safeguards.apply_object_store(record)?,
             Record::BulkPartitionChange(record) => {
                 let change = BulkChange::from_record(record)?;
                 touched

@@ -26,6 +26,11 @@ pub enum Error {
         marker: String,
         remedy: String,
     },
+    /// The request was not sent.
+    #[error(
+        "this is not the cluster's object store: {cause}. Check strom.object.store.url, and the mount of a folder"
+    )]
+    OtherStore { cause: String },
     #[error("the object store is full or over its quota: {cause}")]
     Full { cause: String },
     /// No connection, no answer in time, throttling, or an error inside the service.
@@ -105,9 +110,10 @@ impl Error {
         match self {
             Error::NotFound { .. } => ErrorKind::NotFound,
             Error::Denied { .. } => ErrorKind::Denied,
-            Error::NoBucket { .. } | Error::NoFolder { .. } | Error::FolderReplaced { .. } => {
-                ErrorKind::NoBucket
-            }
+            Error::NoBucket { .. }
+            | Error::NoFolder { .. }
+            | Error::FolderReplaced { .. }
+            | Error::OtherStore { .. } => ErrorKind::NoBucket,
             Error::Full { .. } => ErrorKind::Full,
             Error::Unavailable { .. } => ErrorKind::Unavailable,
             Error::Unexpected { .. } => ErrorKind::Unexpected,

@@ -1,5 +1,6 @@
 //! Objects in S3, Google Cloud Storage, Azure Blob Storage or a folder, and a disk cache for what was read from them.
 
+mod access;
 mod answers;
 mod backend;
 mod cache;
@@ -25,6 +26,7 @@ mod store;
 mod upload;
 mod write_failures;
 
+pub use access::Access;
 pub use cache::{CacheConfig, CacheMetrics, CacheReader, CachedObject, DiskCache};
 pub use error::{Error, ErrorKind};
 #[cfg(feature = "fault-store")]

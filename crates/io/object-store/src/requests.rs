@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use tokio::time::{Instant, sleep_until};
 
+use crate::access::AccessGate;
 use crate::backend::Backend;
 use crate::error::{Error, ErrorKind};
 use crate::failure::Failure;
@@ -30,6 +31,7 @@ const CREDENTIAL_ATTEMPTS_MAX: u32 = 3;
 #[derive(Clone)]
 pub(crate) struct Requests {
     pub(crate) backend: Arc<Backend>,
+    pub(crate) access: AccessGate,
     /// The name of the bucket or folder, for errors.
     pub(crate) bucket: Arc<str>,
     /// Appended to the cause if access is denied.
@@ -104,6 +106,7 @@ impl Requests {
     {
         self.metrics.count_request(request.kind);
         let answer = async {
+            self.access.pass().await?;
             let store = self.backend.connect().await?;
             #[cfg(feature = "fault-store")]
             let answer = match &self.faults {

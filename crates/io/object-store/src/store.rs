@@ -13,6 +13,7 @@ use object_store::{GetOptions, ObjectStoreExt};
 use strom_config::ObjectStoreUrl;
 use strom_types::root_cause;
 
+use crate::access::AccessGate;
 use crate::answers::CheckedConnector;
 use crate::backend::Backend;
 use crate::error::Error;
@@ -117,6 +118,7 @@ impl ObjectStore {
             requests: Requests {
                 can_seek: !matches!(backend, Backend::Folder(_)),
                 backend: Arc::new(backend),
+                access: AccessGate::default(),
                 bucket: bucket.into(),
                 credentials_hint: "".into(),
                 metrics: Arc::new(StoreMetrics::default()),

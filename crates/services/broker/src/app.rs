@@ -49,7 +49,7 @@ use crate::lifecycle::{
 use crate::tasks::{
     Cleaner, GroupSampler, StoredPositions, alter_log_dirs, apply_metadata, checkpoint, compact,
     delete_old_records, report_health, report_load, report_status, run_coordinators, scrub,
-    sort_partition_events, tick,
+    sort_partition_events, tick, verify_store,
 };
 use crate::tiering::RemoteLogs;
 use remote_runtime::RemoteRuntime;
@@ -305,6 +305,9 @@ fn spawn_coordinators(
     let remote_logs = remote_logs.as_ref().map(|(logs, runtime)| {
         let run = |stop| logs.clone().run(stop);
         spawn_on(runtime.handle(), tasks, "remote logs", run);
+        spawn_on(runtime.handle(), tasks, "store identity", |stop| {
+            verify_store(broker.clone(), stop)
+        });
         logs.clone()
     });
     spawn(tasks, "coordinators", |stop| {

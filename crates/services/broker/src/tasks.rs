@@ -11,6 +11,7 @@ mod partition_events;
 mod retention;
 mod scrub;
 mod status_reports;
+mod store_identity;
 mod stored_positions;
 mod upkeep;
 
@@ -26,5 +27,6 @@ pub(crate) use retention::check as check_retention;
 pub(crate) use retention::delete_old_records;
 pub(crate) use scrub::scrub;
 pub(crate) use status_reports::report_status;
+pub(crate) use store_identity::verify_store;
 pub(crate) use stored_positions::StoredPositions;
 pub(crate) use upkeep::{checkpoint, checkpoint_now, tick};

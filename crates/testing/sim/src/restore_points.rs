@@ -104,6 +104,7 @@ impl Moment {
                         | Record::Lineage(_)
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)
+                        | Record::ObjectStore(_)
                 )
             )
         });

@@ -1,5 +1,7 @@
-//! The records that the active controller writes by itself: its leadership, the cluster time, and the positions of log
-//! directories. They change nothing that a restore point contains.
+//! The records that the active controller writes by itself: its leadership, the cluster time, the id of the object
+//! store, and the positions of log directories. They change nothing that a restore point contains.
+
+mod store_votes;
 
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
@@ -9,12 +11,14 @@ use super::CoreConfig;
 use super::cluster_clock::ClusterClock;
 use super::directory_reports::DirectoryReports;
 use crate::features::SAFE_MODE_LEVEL;
-use crate::image::{BrokerImage, Image};
+use crate::image::{BrokerImage, Image, Safeguards};
+use store_votes::StoreVotes;
 
 pub(super) struct SafeguardRecords {
     leadership: u64,
     pub(super) clock: ClusterClock,
     pub(super) directories: DirectoryReports,
+    stores: StoreVotes,
     is_in_flight: bool,
 }
 
@@ -24,6 +28,7 @@ impl SafeguardRecords {
             leadership: config.random,
             clock: ClusterClock::new(config.node_id, config.session_timeout),
             directories: DirectoryReports::default(),
+            stores: StoreVotes::default(),
             is_in_flight: false,
         }
     }
@@ -33,6 +38,7 @@ impl SafeguardRecords {
         self.leadership = self.leadership.wrapping_add(1);
         self.clock.restart(image, now);
         self.directories = DirectoryReports::default();
+        self.stores = StoreVotes::default();
         self.is_in_flight = false;
     }
 
@@ -54,6 +60,7 @@ impl SafeguardRecords {
         }
         self.directories
             .report(image, broker, &heartbeat.directory_positions);
+        self.stores.report(broker, &heartbeat.store_id);
     }
 
     /// A record to commit alone, before any other.
@@ -67,6 +74,8 @@ impl SafeguardRecords {
             Record::Leadership(v1::LeadershipRecord { id })
         } else if let Some(time) = self.clock.due_record(image, now) {
             Record::ClusterTime(time)
+        } else if let Some(store_id) = self.stores.take_due(image, now) {
+            Safeguards::object_store_record(store_id)
         } else {
             self.directories.take_due(image, now)?
         };

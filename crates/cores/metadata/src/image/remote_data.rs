@@ -70,6 +70,13 @@ impl Image {
         self.removed_topics.values()
     }
 
+    /// A topic whose old records may exist only in the object store.
+    pub fn any_tiered_topic(&self) -> Option<&TopicImage> {
+        let is_tiered = |id| is_tiered(self.config(&ConfigResource::Topic(id)));
+        let mut topics = self.topics.values().map(Arc::as_ref);
+        topics.find(|topic| topic.may_have_remote_data && is_tiered(topic.id))
+    }
+
     pub fn removed_topic(&self, id: TopicId) -> Option<&RemovedTopicImage> {
         self.removed_topics.get(&id)
     }

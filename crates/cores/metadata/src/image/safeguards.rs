@@ -1,5 +1,5 @@
-//! What keeps one wrong disk or clock from deleting data: the lineage, the positions of log directories, the cluster
-//! time and safe mode.
+//! What keeps one wrong disk, clock or address from deleting data: the lineage, the positions of log directories, the
+//! cluster time, the id of the object store, and safe mode.
 
 use imbl::OrdMap;
 use strom_proto::convert::MalformedField;
@@ -19,6 +19,8 @@ pub struct Safeguards {
     pub(crate) directory_positions: DirectoryPositions,
     pub cluster_time: Option<v1::ClusterTimeRecord>,
     pub safe_mode: Option<v1::SafeMode>,
+    /// Brokers use their object store only if it has the marker with this id.
+    pub store_id: Option<Uuid>,
 }
 
 /// By the id of the directory.
@@ -50,6 +52,20 @@ impl Safeguards {
         self.safe_mode.is_some()
     }
 
+    pub(crate) fn apply_object_store(
+        &mut self,
+        record: &v1::ObjectStoreRecord,
+    ) -> Result<(), MalformedField> {
+        self.store_id = Some(uuid(&record.store_id)?);
+        Ok(())
+    }
+
+    pub(crate) fn object_store_record(id: Uuid) -> Record {
+        Record::ObjectStore(v1::ObjectStoreRecord {
+            store_id: uuid_bytes(&id),
+        })
+    }
+
     pub(super) fn to_records(&self) -> impl Iterator<Item = Record> + use<> {
         let (directories, safe_mode) = (&self.directory_positions, self.safe_mode);
         let records = [
@@ -57,6 +73,7 @@ impl Safeguards {
             (!directories.0.is_empty()).then(|| directories.to_record()),
             self.cluster_time.map(Record::ClusterTime),
             safe_mode.map(|_| Record::SafeMode(v1::SafeModeRecord { safe_mode })),
+            self.store_id.map(Self::object_store_record),
         ];
         records.into_iter().flatten()
     }

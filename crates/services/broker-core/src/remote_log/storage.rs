@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use strom_config::RemoteLimits;
 use strom_locks::Mutex;
-use strom_object_store::{Error, ErrorKind, ObjectStore};
+use strom_object_store::{Access, Error, ErrorKind, ObjectStore};
 use strom_tasks::Clock;
 use strom_types::{LeaderEpoch, Mono, TopicIdPartition};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
+use uuid::Uuid;
 
 use crate::throttle::Throttle;
 
@@ -23,6 +25,8 @@ pub struct RemoteStorage {
     pub store: ObjectStore,
     pub cluster_id: Arc<str>,
     pub limits: RemoteLimits,
+    /// The id of the marker that this broker has found in the store.
+    pub store_id: watch::Sender<Option<Uuid>>,
     failure: Mutex<Failure>,
     /// Why uncleanly elected leaders do not serve yet.
     waiting_leaders: Mutex<BTreeMap<(TopicIdPartition, LeaderEpoch), String>>,
@@ -42,6 +46,7 @@ impl RemoteStorage {
             store,
             cluster_id: cluster_id.into(),
             limits,
+            store_id: watch::Sender::default(),
             failure: Mutex::default(),
             waiting_leaders: Mutex::default(),
             uploads: Throttle::default(),
@@ -74,7 +79,10 @@ impl RemoteStorage {
 
     /// Why the store does not work, for operators.
     pub fn failure(&self) -> Option<String> {
-        self.failure.lock().cause.clone()
+        match self.store.access() {
+            Access::Refused(error @ Error::OtherStore { .. }) => Some(error.to_string()),
+            _ => self.failure.lock().cause.clone(),
+        }
     }
 
     /// Why an uncleanly elected leader does not serve yet, for operators.

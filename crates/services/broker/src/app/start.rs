@@ -23,7 +23,7 @@ use strom_broker_core::transactions::{self, Cluster, RemoteCoordinators, Transac
 use strom_broker_mirrors::BrokerMirrors;
 use strom_grpc_client::{CallError, MetadataWatcher, Peers};
 use strom_log::{LogDirConfig, LogDirs};
-use strom_object_store::ObjectStore;
+use strom_object_store::{Access, ObjectStore};
 use strom_tasks::Shutdown;
 use strom_types::BrokerEpoch;
 use tokio::sync::{Notify, mpsc};
@@ -225,6 +225,7 @@ fn open_object_store(config: &BrokerConfig) -> Result<Option<ObjectStore>, Broke
     let options = settings.list("strom.object.store.options");
     let notes = config.data_dirs.iter().map(|dir| dir.join(FOLDER_MARKER_NOTE));
     let store = ObjectStore::open(&url, &options)?;
+    store.set_access(Access::Undecided);
     Ok(Some(store.with_folder_marker(notes.collect())))
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::CommittedMetadata;
 use strom_grpc_client::{
@@ -148,6 +149,8 @@ impl Heartbeat {
         let mut tick = ticks(WAITING_INTERVAL);
         let (mut applied, mut want_shutdown) = (self.applied.clone(), self.want_shutdown.clone());
         let mut damaged = self.broker.context().damaged_logs().found();
+        let storage = self.broker.context().remote_storage();
+        let mut store_id = storage.map(|storage| storage.store_id.subscribe());
         let mut applied_due = None;
         loop {
             let waits = !self.status.borrow().unfenced || *want_shutdown.borrow();
@@ -183,6 +186,7 @@ impl Heartbeat {
                 }
                 changed = want_shutdown.changed() => changed.map_err(|e| e.to_string())?,
                 changed = damaged.changed() => changed.map_err(|e| e.to_string())?,
+                Some(Ok(())) = OptionFuture::from(store_id.as_mut().map(watch::Receiver::changed)) => {}
             }
             let now = self.broker.clock().mono();
             if now.since(*silent_since.get_or_insert(now)) > ANSWER_MAX {
@@ -229,6 +233,8 @@ impl Heartbeat {
 
     fn heartbeat(&self, controller: &str) -> v1::BrokerHeartbeatRequest {
         let links = self.controller.links().report().borrow().clone();
+        let storage = self.broker.context().remote_storage();
+        let store_id = storage.and_then(|storage| *storage.store_id.borrow());
         let now = self.broker.clock().mono();
         v1::BrokerHeartbeatRequest {
             broker_id: self.broker.id().get(),
@@ -253,6 +259,7 @@ impl Heartbeat {
             position: self.broker.metadata().peek().position().map(Into::into),
             directory_positions: directory_positions(self.broker.dirs()),
             wall_ms: Some(self.broker.clock().wall().0),
+            store_id: store_id.map_or_else(Vec::new, Vec::from).into(),
         }
     }
 

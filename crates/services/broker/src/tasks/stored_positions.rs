@@ -45,16 +45,15 @@ impl StoredPositions {
 
     async fn store_in(&self, dir: &Arc<LogDir>) {
         let mut requests = self.requests.subscribe();
-        let mut last = None;
         loop {
             let position = self.broker.metadata().peek().position();
-            if let Some(position) = position.filter(|_| position != last) {
+            // A full disk gets another attempt in each round.
+            if let Some(position) = position.filter(|_| position != dir.metadata_position()) {
                 let dir = dir.clone();
                 join(spawn_blocking(move || dir.store_metadata_position(position))).await;
                 self.attempted
                     .send_modify(|index| *index = position.index.max(*index));
             }
-            last = position;
             // Either a request or the interval leads to the next round.
             let _ = timeout(INTERVAL, requests.changed()).await;
         }

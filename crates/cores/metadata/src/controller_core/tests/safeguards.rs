@@ -138,3 +138,35 @@ fn a_downgrade_waits_for_the_end_of_safe_mode_and_leaves_no_new_records() {
     assert_eq!(node.image.safeguards, Default::default());
     assert!(submit(&mut node, switch(true)).is_err());
 }
+
+/// Brokers report the markers in their stores. Returns the committed id.
+fn vote(node: &mut Node, votes: &[(i32, u128)]) -> Option<u128> {
+    for &(broker, id) in votes {
+        node.heartbeat(broker, 0, |request| request.store_id = uuid_bytes(id));
+    }
+    node.commit_all(0);
+    node.image.safeguards.store_id.map(|id| id.as_u128())
+}
+
+#[test]
+fn the_object_store_is_the_one_of_most_registered_brokers() {
+    let mut node = started(
+        &World::with_active(&[1, 2, 3]).at_level(SAFE_MODE_LEVEL).image,
+        100,
+    );
+    assert_eq!(vote(&mut node, &[(1, 7)]), None);
+    assert_eq!(vote(&mut node, &[(2, 8)]), None);
+    assert_eq!(vote(&mut node, &[(3, 8)]), Some(8));
+    assert_eq!(vote(&mut node, &[(2, 7)]), Some(7));
+    let snapshot = Image::from_records(node.image.index, node.image.to_records());
+    assert_eq!(snapshot.unwrap(), node.image);
+}
+
+#[test]
+fn a_cluster_with_tiered_topics_never_leaves_its_object_store() {
+    let mut world = World::with_active(&[1, 2]).at_level(SAFE_MODE_LEVEL);
+    world.create("tiered", &[&[1]], &[("remote.storage.enable", "true")]);
+    let mut node = started(&world.image, 100);
+    assert_eq!(vote(&mut node, &[(1, 7), (2, 7)]), Some(7));
+    assert_eq!(vote(&mut node, &[(1, 8), (2, 8)]), Some(7));
+}

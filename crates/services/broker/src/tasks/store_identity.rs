@@ -1,0 +1,172 @@
+//! Uses the object store only if it has the marker that the metadata names. A wrong prefix or an empty mount point would
+//! otherwise look like a store whose objects are missing.
+//!
+//! A marker is the empty object `<cluster id>/store/<store id>`. While the cluster can still choose its store, each broker
+//! reports the first marker in its own, and creates one if there is none. The controller commits the id of the majority.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use strom_broker_core::broker::Broker;
+use strom_broker_core::remote_log::RemoteStorage;
+use strom_metadata::SAFE_MODE_LEVEL;
+use strom_object_store::{Access, Error, ObjectStore};
+use strom_tasks::Shutdown;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+/// Once the pauses have grown to this, requests no longer wait for the choice of a store.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// What the metadata asks of the store.
+#[derive(Clone, Copy, PartialEq)]
+enum Expected {
+    /// The metadata is from before this start.
+    Unknown,
+    /// The feature level has no store ids.
+    Nothing,
+    Marker(Option<Uuid>),
+}
+
+struct StoreIdentity {
+    broker: Broker,
+    storage: Arc<RemoteStorage>,
+    /// Not held back by the access.
+    store: ObjectStore,
+}
+
+pub(crate) async fn verify_store(broker: Broker, stop: Shutdown) {
+    let Some(storage) = broker.context().remote_storage().cloned() else {
+        return stop.cancelled().await;
+    };
+    let identity = StoreIdentity {
+        store: storage.requests().with_own_access(),
+        broker,
+        storage,
+    };
+    let mut changes = identity.broker.metadata().changes();
+    loop {
+        let expected = identity.expected();
+        let changed = async { while changes.changed().await.is_ok() && identity.expected() == expected {} };
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => return,
+            never = identity.verify(expected) => match never {},
+            () = changed => {}
+        }
+        if changes.has_changed().is_err() {
+            return stop.cancelled().await;
+        }
+    }
+}
+
+impl StoreIdentity {
+    fn expected(&self) -> Expected {
+        let image = self.broker.metadata().peek();
+        match image.feature_level() {
+            _ if !self.broker.epoch().is_registered_by(image.index) => Expected::Unknown,
+            ..SAFE_MODE_LEVEL => Expected::Nothing,
+            _ => Expected::Marker(image.safeguards().store_id),
+        }
+    }
+
+    async fn verify(&self, expected: Expected) -> Infallible {
+        let guarded = &self.storage.store;
+        guarded.set_access(match expected {
+            Expected::Nothing => Access::Granted,
+            Expected::Marker(id @ Some(_)) if id == *self.storage.store_id.borrow() => Access::Granted,
+            _ => Access::Undecided,
+        });
+        let Expected::Marker(id) = expected else {
+            return std::future::pending().await;
+        };
+        let mut pause = FIRST_PAUSE;
+        loop {
+            let access = match self.check(id, pause == PAUSE_MAX).await {
+                // An outage says nothing about a store that was right before.
+                Err(_) if guarded.access() == Access::Granted => Access::Granted,
+                checked => checked.unwrap_or_else(Access::Refused),
+            };
+            let is_granted = access == Access::Granted;
+            guarded.set_access(access);
+            sleep(if is_granted { RECHECK_INTERVAL } else { pause }).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    async fn check(&self, expected: Option<Uuid>, is_overdue: bool) -> Result<Access, Error> {
+        let refuse = |cause: String| Access::Refused(Error::OtherStore { cause });
+        if let Some(id) = expected {
+            match self.store.size(&self.marker(id)).await {
+                Ok(_) => {
+                    self.report(Some(id));
+                    return Ok(Access::Granted);
+                }
+                Err(Error::NotFound { .. }) => {}
+                Err(error) => return Err(error),
+            }
+            if let Some(topic) = self.broker.metadata().image().any_tiered_topic() {
+                self.report(None);
+                return Ok(refuse(format!(
+                    "{} lacks the object {}, so it is not where the topic {} is tiered. If that object was deleted from \
+                     the right store, create it again, empty",
+                    self.store,
+                    self.marker(id),
+                    topic.name
+                )));
+            }
+        }
+        Ok(match self.first_marker().await {
+            Err(error) => Access::Refused(error),
+            Ok(id) => {
+                self.report(Some(id));
+                match is_overdue {
+                    true => refuse(format!("most brokers are stopped, or do not use {}", self.store)),
+                    false => Access::Undecided,
+                }
+            }
+        })
+    }
+
+    /// Brokers that start together may each create a marker. They agree once they have listed them all.
+    async fn first_marker(&self) -> Result<Uuid, Error> {
+        let markers = self.store.list_all(&self.folder()).await?;
+        let ids = markers
+            .iter()
+            .filter_map(|marker| marker.name.rsplit('/').next()?.parse::<Uuid>().ok());
+        if let Some(first) = ids.min() {
+            return Ok(first);
+        }
+        // A listing that lags must not lead to a new marker in each round.
+        let id = self
+            .storage
+            .store_id
+            .borrow()
+            .filter(|id| Some(*id) != self.committed());
+        let id = id.unwrap_or_else(Uuid::new_v4);
+        self.store.put(&self.marker(id), Bytes::new()).await?;
+        Ok(id)
+    }
+
+    fn committed(&self) -> Option<Uuid> {
+        self.broker.metadata().peek().safeguards().store_id
+    }
+
+    fn report(&self, id: Option<Uuid>) {
+        self.storage
+            .store_id
+            .send_if_modified(|reported| std::mem::replace(reported, id) != id);
+    }
+
+    fn folder(&self) -> String {
+        format!("{}/store", self.storage.cluster_id)
+    }
+
+    fn marker(&self, id: Uuid) -> String {
+        format!("{}/{id}", self.folder())
+    }
+}
