@@ -241,6 +241,14 @@ groups:
           manual: docs/operating/findings.md#no-restore-points
           summary: "The newest restore point is {{ $value | humanizeDuration }} old."
           description: "A restore would lose everything since then. The status of brokers and controllers names the cause."
+      - alert: StromBackupIncomplete
+        expr: max(strom_controller_postponed_partitions{job="strom"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          manual: docs/operating/findings.md#incomplete-backup
+          summary: "The backup lacks the newest records of {{ $value }} partitions."
+          description: "Their leaders have too much to upload, or cannot read them. strom cluster health names one of them."
       - alert: StromBackupDamaged
         expr: increase(strom_broker_backup_failed_verifications_total{job="strom"}[150m]) > 0
         labels: { severity: critical }

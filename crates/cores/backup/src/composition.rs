@@ -34,6 +34,8 @@ pub struct RestorePointHead {
     pub retention: Duration,
     /// See [`BackupNeeds::first_increment`](crate::BackupNeeds::first_increment).
     pub first_needed: MetadataOffset,
+    /// A partition that its leader has not reported is outdated, like one without a leader. Otherwise, it is an error.
+    pub allows_postponing: bool,
 }
 
 impl RestorePoint {
@@ -62,9 +64,11 @@ impl RestorePoint {
                     lost.extend(known(&key).filter(|_| reported.needs_old_increments));
                     reported.end
                 }
-                None if has_leader => return Err(CompositionError::Unreported(key)),
+                None if has_leader && !head.allows_postponing => {
+                    return Err(CompositionError::Unreported(key));
+                }
                 None => {
-                    // Until it has a leader again, it needs these increments and no later ones.
+                    // Until a leader reports it again, it needs these increments and no later ones.
                     lost.extend(known(&key).filter(|known| !known.is_outdated));
                     // Replicas of a topic that is left out drop their tombstones now, so its log cannot be continued.
                     let continued = known(&key).filter(|known| !(known.is_compacted && is_left_out(key)));
@@ -161,6 +165,7 @@ mod tests {
             interval: Duration::from_secs(1),
             retention: Duration::from_secs(100),
             first_needed: MetadataOffset(0),
+            allows_postponing: false,
         }
     }
 
@@ -224,6 +229,19 @@ mod tests {
         assert_eq!(next(false, Some(&first)).unwrap().partitions[&key(2)], outdated);
         assert_eq!(kept(&next(false, Some(&first)).unwrap()), [(7, 10)]);
         assert_eq!(next(false, None).unwrap().partitions[&key(2)].end, 0);
+    }
+
+    #[test]
+    fn a_postponed_partition_is_outdated_like_one_without_a_leader() {
+        let first = compose(head(10), None, &[(1, 10, false)]);
+        let mut head = head(20);
+        head.allows_postponing = true;
+        let next = |leads: bool| {
+            let (existing, previous) = ([(key(1), leads), (key(2), leads)].into_iter(), Some(&first));
+            RestorePoint::compose(&head, existing, |_| false, parts(previous, &[]), previous).unwrap()
+        };
+        assert_eq!(next(true), next(false));
+        assert!(next(true).partitions.values().all(|end| end.is_outdated));
     }
 
     #[test]

@@ -200,6 +200,14 @@ impl NeededObjects<'_> {
         };
         let is_named = [oldest, self.newest].map(named_by).contains(&Some(copy));
         let may_be_named_later = match copy.index() {
+            // The partition may have been waiting for this copy.
+            _ if oldest
+                .partitions
+                .get(&partition)
+                .is_some_and(|end| end.is_outdated) =>
+            {
+                true
+            }
             // Leaders give up a copy unless the increments at its end are still needed.
             Some(index) => {
                 let end = oldest.partitions.get(&partition).filter(|end| end.is_compacted);

@@ -1,6 +1,6 @@
 //! The copies of compacted logs that a broker is making, or that no restore point names yet.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
@@ -18,6 +18,8 @@ pub struct CopyJob {
     pub end: Offset,
     /// The restore point at which the log ended there.
     pub at: RestorePointId,
+    /// No restore point has the log up to `end`, so only one that names the copy can continue there.
+    pub is_for_backlog: bool,
 }
 
 impl CopyJob {
@@ -88,18 +90,18 @@ impl LogCopies {
         usable.collect()
     }
 
-    /// A restore point was stored after `previous`. It has used or refused the usable copies. Another one remains useful
-    /// only if it ends at a stored restore point whose increments are still needed. `first_increment` returns the first
-    /// needed one. The cleanup relies on this rule.
+    /// A restore point was stored. It has used or refused the usable copies. Another one remains useful only if its
+    /// partition was postponed for it, or if it ends at a stored restore point whose increments are still needed.
+    /// `first_increment` returns the first needed one. The cleanup relies on this rule.
     pub(crate) fn follow(
         &mut self,
-        previous: Option<MetadataOffset>,
+        awaiting_copy: &BTreeSet<TopicIdPartition>,
         first_increment: impl Fn(&CopyJob) -> Option<MetadataOffset>,
     ) {
-        self.0.retain(|_, (job, state)| {
-            !matches!(state, CopyState::Usable(_))
-                && Some(job.at.index) <= previous
-                && first_increment(job).is_some_and(|first| first <= job.at.index)
+        self.0.retain(|partition, (job, state)| {
+            let is_continued =
+                !job.is_for_backlog && first_increment(job).is_some_and(|first| first <= job.at.index);
+            !matches!(state, CopyState::Usable(_)) && (is_continued || awaiting_copy.contains(partition))
         });
     }
 }

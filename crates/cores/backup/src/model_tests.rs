@@ -32,6 +32,15 @@ fn run(world: &mut World) -> Verdict {
     if world.count_of("restore points") < points + 10 {
         return Err("restore points do not resume".to_owned());
     }
+    let mut newest = world
+        .points
+        .values()
+        .rev()
+        .take(10)
+        .map(|(written, _)| &written.point);
+    if newest.all(|point| point.partitions.values().any(|end| end.is_outdated)) {
+        return Err("postponed partitions do not return".to_owned());
+    }
     if later_peak > peak + peak / 2 + 20 {
         return Err(format!("the store has grown from {peak} to {later_peak} objects"));
     }

@@ -14,7 +14,7 @@ use strom_types::{TopicIdPartition, WallMs};
 use crate::held_log::{HeldLog, LogKind};
 use crate::log_copies::{CopyJob, LogCopies};
 use crate::names::RestorePointId;
-use crate::planner::{BackupLimits, LedProgress, PlannedPart, Planner, PlannerBasis};
+use crate::planner::{BackupLimits, LedProgress, PartProgress, PlannedPart, Planner, PlannerBasis};
 use crate::restore_point::{FullLogUpload, PartitionEnd, RestorePoint};
 
 /// A failed copy is repeated after this fraction of [`BackupLimits::copy_interval`].
@@ -50,7 +50,7 @@ pub struct Participant {
     /// The writer has accepted this broker's last part. So both use the same object store, and `stored` is there.
     is_confirmed: bool,
     /// It counts once its restore point is stored.
-    uploaded: Option<(RestorePointId, BTreeMap<TopicIdPartition, LedProgress>)>,
+    uploaded: Option<(RestorePointId, PartProgress)>,
     copies: LogCopies,
 }
 
@@ -72,13 +72,13 @@ impl Participant {
         if stored != self.stored {
             self.is_confirmed = uploaded.is_some();
             let progress = uploaded.map(|(_, progress)| progress).unwrap_or_default();
-            self.copies.follow(self.stored.map(|id| id.index), |job| {
-                let led = progress.get(&job.partition)?;
+            self.copies.follow(&progress.awaiting_copy, |job| {
+                let led = progress.led.get(&job.partition)?;
                 let is_same =
                     led.held.leader_epoch == job.leader_epoch && led.held.kind == LogKind::Compacted;
                 led.progress.stored.first_increment.filter(|_| is_same)
             });
-            (self.stored, self.progress) = (stored, Arc::new(progress));
+            (self.stored, self.progress) = (stored, Arc::new(progress.led));
         }
         self.copies.begin_hold();
     }
@@ -118,6 +118,7 @@ impl Participant {
             leader_epoch: led.held.leader_epoch,
             end: led.held.end,
             at,
+            is_for_backlog: false,
         });
         let mut jobs: Vec<CopyJob> = jobs.collect();
         jobs.retain(|job| self.copies.begin(*job));

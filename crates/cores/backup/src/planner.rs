@@ -1,7 +1,7 @@
-//! Plans a broker's part of one restore point: the increments to upload, or what has to be uploaded first.
+//! Plans a broker's part of one restore point: the increments to upload, and the partitions that have to wait.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +43,13 @@ pub(crate) struct LedProgress {
     pub(crate) progress: PartitionProgress,
 }
 
+/// What a broker remembers of a part that it has uploaded.
+#[derive(Debug, Default)]
+pub(crate) struct PartProgress {
+    pub(crate) led: BTreeMap<TopicIdPartition, LedProgress>,
+    pub(crate) awaiting_copy: BTreeSet<TopicIdPartition>,
+}
+
 /// The restore point that the plan continues. The default is none.
 #[derive(Default)]
 pub(crate) struct PlannerBasis {
@@ -70,7 +77,7 @@ pub struct Planner {
     part: PlannedPart,
 }
 
-/// Too much is missing for one restore point. It fails, and a later one finds these records in the object store.
+/// The partitions that lack too much for one restore point. They are postponed until the object store has these records.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Backlog {
     pub bytes: u64,
@@ -86,6 +93,8 @@ pub struct PlannedPart {
     id: RestorePointId,
     previous: Option<RestorePointId>,
     partitions: BTreeMap<TopicIdPartition, PlannedPartition>,
+    /// The compacted partitions that are postponed until their logs are copied.
+    awaiting_copy: BTreeSet<TopicIdPartition>,
 }
 
 /// The content of one object with increments.
@@ -117,6 +126,7 @@ impl Planner {
             id,
             previous: basis.stored,
             partitions: BTreeMap::new(),
+            awaiting_copy: BTreeSet::new(),
         };
         Planner {
             limits,
@@ -126,7 +136,8 @@ impl Planner {
         }
     }
 
-    /// Call this for each partition that the broker led. It asks for details only if the log has changed.
+    /// Call this for each partition that the broker led. It asks for details only if the log has changed. After an error,
+    /// the part lacks the partition.
     pub fn add<L: LogDetails>(
         &mut self,
         key: TopicIdPartition,
@@ -169,9 +180,9 @@ impl Planner {
             LogKind::Compacted => {
                 stored.since_copy.bytes = stored.since_copy.bytes.saturating_add(bytes);
                 // Another copy would only chase the end of the log.
-                let follows_copy = self.copies.get(&key).is_some_and(|(job, upload)| {
-                    stored.copy == Some(*upload) && Some(job.at) > self.basis.stored
-                });
+                let copy = self.copies.get(&key);
+                let follows_copy =
+                    copy.is_some_and(|(job, upload)| stored.copy == Some(*upload) && job.is_for_backlog);
                 if follows_copy { 0 } else { bytes }
             }
             _ if bytes == 0 => 0,
@@ -226,8 +237,9 @@ impl Planner {
         }
     }
 
-    pub fn finish(self) -> Result<PlannedPart, Backlog> {
-        let (limits, part) = (self.limits, self.part);
+    /// The part lacks the partitions of the backlog.
+    pub fn finish(self) -> (PlannedPart, Backlog) {
+        let (limits, mut part) = (self.limits, self.part);
         let mut movable: Vec<_> = part
             .partitions
             .iter()
@@ -256,14 +268,16 @@ impl Planner {
                     leader_epoch: one.held.leader_epoch,
                     end: one.held.end,
                     at: part.id,
+                    is_for_backlog: true,
                 }),
                 false => backlog.segments.push(*key),
             }
         }
-        match backlog.bytes {
-            0 => Ok(part),
-            _ => Err(backlog),
+        part.awaiting_copy = backlog.copies.iter().map(|job| job.partition).collect();
+        for key in part.awaiting_copy.iter().chain(&backlog.segments) {
+            part.partitions.remove(key);
         }
+        (part, backlog)
     }
 }
 
@@ -329,11 +343,14 @@ impl PlannedPart {
         }
     }
 
-    pub(crate) fn into_progress(self) -> BTreeMap<TopicIdPartition, LedProgress> {
+    pub(crate) fn into_progress(self) -> PartProgress {
         let progress = self.partitions.into_iter().map(|(key, one)| {
             let (held, progress) = (one.held, one.plan.progress);
             (key, LedProgress { held, progress })
         });
-        progress.collect()
+        PartProgress {
+            led: progress.collect(),
+            awaiting_copy: self.awaiting_copy,
+        }
     }
 }

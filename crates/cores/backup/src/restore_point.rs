@@ -44,8 +44,8 @@ pub struct PartitionEnd {
     pub is_compacted: bool,
     /// The log of a compacted partition up to an earlier restore point. `None` if the increments have all records.
     pub copy: Option<FullLogUpload>,
-    /// The partition had no leader. This is its end at the last restore point at which it had one, so the log may lack
-    /// records that were visible.
+    /// The partition had no leader, or its leader has postponed it. This is its end at the last restore point at which it
+    /// was not outdated, so the log may lack records that were visible.
     pub is_outdated: bool,
     /// The time of that restore point. `None` if the partition is not outdated, and at feature level 8.
     pub outdated_since: Option<WallMs>,
@@ -90,6 +90,12 @@ impl KeptIncrements {
 impl RestorePoint {
     /// No valid object is larger. A million partitions take about 25 MB.
     pub const BYTES_MAX: u64 = RESTORE_POINT.bytes_max;
+
+    /// The partitions whose last records may be missing.
+    pub fn outdated(&self) -> impl Iterator<Item = TopicIdPartition> + '_ {
+        let outdated = self.partitions.iter().filter(|(_, end)| end.is_outdated);
+        outdated.map(|(key, _)| *key)
+    }
 
     /// The first increments that these partitions need.
     pub(crate) fn first_increment(&self, counts: impl Fn(&PartitionEnd) -> bool) -> MetadataOffset {

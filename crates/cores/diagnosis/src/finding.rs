@@ -45,6 +45,7 @@ pub enum FindingKind {
     SafeMode,
     WrongClock,
     NoRestorePoints,
+    IncompleteBackup,
     ExpiringCertificate,
     FailedLogin,
     MissingAcl,

@@ -71,14 +71,15 @@ enum Urgency {
 impl Urgency {
     fn of(finding: &Finding) -> Self {
         use FindingKind::{
-            BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, ExpiringCertificate, NearlyFullDisk,
-            NoRestorePoints, ObjectStore, Restarting, SafeMode,
+            BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, ExpiringCertificate, IncompleteBackup,
+            NearlyFullDisk, NoRestorePoints, ObjectStore, Restarting, SafeMode,
         };
         match (finding.severity, finding.kind) {
             (Severity::Failure, _) => Urgency::Failure,
             (
                 Severity::Warning,
-                SafeMode | NoRestorePoints | ExpiringCertificate | Balancer | NearlyFullDisk,
+                SafeMode | NoRestorePoints | IncompleteBackup | ExpiringCertificate | Balancer
+                | NearlyFullDisk,
             ) => Urgency::StandingRisk,
             (Severity::Warning, kind) if kind <= ObjectStore => Urgency::Infrastructure,
             (Severity::Warning, _) => Urgency::Warning,

@@ -14,6 +14,7 @@ mod quota_shares;
 mod restore_points;
 mod safeguard_records;
 mod slow_controller;
+mod stored_points;
 #[cfg(test)]
 mod tests;
 
@@ -383,7 +384,7 @@ impl ControllerCore {
             wall: work.wall,
             is_awaited: self.deletions.awaits_point(),
         };
-        let topics = self.deletions.due(&at, &self.restore_points);
+        let topics = self.deletions.due(&at, self.restore_points.stored());
         if !topics.is_empty() {
             self.run(Command::CompleteDeletions(topics), None, work, next);
         }

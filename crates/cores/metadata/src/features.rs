@@ -96,6 +96,10 @@ pub const LINKS_LEVEL: i32 = 10;
 /// brokers would continue to delete.
 pub const SAFE_MODE_LEVEL: i32 = 10;
 
+/// Restore points go on without the partitions that cannot be backed up yet. An older broker's cleanup could delete the
+/// copy that such a partition waits for.
+pub(crate) const POSTPONED_PARTITIONS_LEVEL: i32 = 10;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

@@ -15,6 +15,7 @@ mod part;
 mod verification;
 mod writer;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strom_backup::{
@@ -25,9 +26,11 @@ use strom_broker_core::broker_context::Images;
 use strom_broker_core::remote_log::RemoteStorage;
 use strom_grpc_client::Peers;
 use strom_locks::Mutex;
+use strom_types::TopicIdPartition;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
+use tokio::time::Instant;
 
 use cleanup::CleanupState;
 use error::BackupError;
@@ -68,6 +71,8 @@ struct State {
     held: Option<HeldPartitions>,
     /// The upload for the last restore point.
     upload: Option<AbortHandle>,
+    /// When the records of these partitions could not be read for an increment.
+    unreadable: BTreeMap<TopicIdPartition, Instant>,
     parts: CollectedParts,
     /// The last restore point that this broker has written or read.
     last: Option<Arc<RestorePoint>>,
@@ -87,6 +92,7 @@ impl Backup {
             participant,
             held: None,
             upload: None,
+            unreadable: BTreeMap::new(),
             parts: CollectedParts::default(),
             last: None,
             folder: FolderCheck::default(),

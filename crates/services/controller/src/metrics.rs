@@ -160,12 +160,18 @@ impl Collector for Cluster {
             "Index of the last applied entry",
             now.status.applied,
         )?;
-        let age = self.restore_points.borrow().age;
-        if let Some(age) = age.filter(|_| now.is_active()) {
+        let backup = self.restore_points.borrow().clone();
+        if let Some(age) = backup.age.or(backup.enabled_for).filter(|_| now.is_active()) {
             out.gauge(
                 "strom_controller_restore_point_age_seconds",
-                "Age of the last restore point in the object store, not counting the time in which nothing has changed",
+                "Age of the last restore point, not counting the time in which nothing has changed. Before the first one, \
+                 the time since backups were enabled",
                 age.as_secs_f64(),
+            )?;
+            out.gauge(
+                "strom_controller_postponed_partitions",
+                "Partitions with a leader whose last records the last restore point lacks",
+                u64::from(backup.postponed.map_or(0, |postponed| postponed.count)),
             )?;
         }
         out.gauge(

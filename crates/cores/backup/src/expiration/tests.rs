@@ -243,3 +243,14 @@ fn copies_of_feature_level_8_stay_until_the_oldest_restore_point_names_a_newer_k
     let newer_kind = FullLogUploadId::new(500, MetadataOffset(40), Uuid::nil());
     assert!(!keeps_shorter_copy(Some(newer_kind)));
 }
+
+#[test]
+fn a_copy_stays_while_its_partition_is_postponed() {
+    let (mut oldest, newest) = (point(60, [0, 0], None), point(100, [0, 0], None));
+    let slow = FullLogUploadId::new(500, MetadataOffset(20), Uuid::nil());
+    for is_outdated in [false, true] {
+        oldest.partitions.get_mut(&key(1)).unwrap().is_outdated = is_outdated;
+        let needed = expiry(listed(), TERMS).needed(Some(&oldest), &newest);
+        assert_eq!(needed.contain_copy(key(1), slow), is_outdated);
+    }
+}

@@ -49,6 +49,7 @@ struct Attempt {
     turn: u64,
     metadata: MetadataOffset,
     writer: usize,
+    allows_postponing: bool,
     /// `None` for a partition without a leader.
     logs: BTreeMap<TopicIdPartition, Option<Rc<Snapshot>>>,
 }
@@ -239,6 +240,7 @@ impl World {
             turn: self.turn,
             metadata,
             writer,
+            allows_postponing: self.rng.chance(70),
             logs,
         });
         self.trace(format_args!("{id:?} continues {stored:?}"));
@@ -322,18 +324,25 @@ impl World {
         self.brokers[broker].previous = found;
         let mut planner = self.brokers[broker].participant.planner(attempt.id, previous);
         for (key, log) in &led {
+            if self.happens("unreadable logs", 20) {
+                continue;
+            }
             let (partition, mut held) = (&mut self.partitions[number_of(*key)], log.held);
             (partition.epoch == held.leader_epoch).then_some(())?;
             if log.lacks_log_start {
-                held.log_start = partition.log_start(held.log_start)?;
+                let Some(log_start) = partition.log_start(held.log_start) else {
+                    continue;
+                };
+                held.log_start = log_start;
             }
             partition.deleted_end = partition.deleted_end.max(held.log_start);
             planner.add(*key, held, &Details(log, partition)).unwrap();
         }
-        let part = planner
-            .finish()
-            .map_err(|backlog| self.reduce(broker, backlog))
-            .ok()?;
+        let (part, backlog) = planner.finish();
+        if backlog.bytes > 0 {
+            self.reduce(broker, backlog);
+            attempt.allows_postponing.then_some(())?;
+        }
         let report = part.report(self.upload(broker, &part, &led)?);
         self.trace(format_args!("broker {broker}: {report:?}"));
         self.brokers[broker].participant.uploaded(part);
@@ -436,6 +445,7 @@ impl World {
             interval: INTERVAL,
             retention: RETENTION,
             first_needed: self.brokers[writer].needs.first_increment(),
+            allows_postponing: attempt.allows_postponing,
         };
         let existing = attempt.logs.iter().map(|(key, log)| (*key, log.is_some()));
         let previous_point = previous.as_ref().map(|previous| &*previous.point);
@@ -451,7 +461,8 @@ impl World {
         }
         let logs = attempt.logs.iter().filter_map(|(key, log)| {
             let known = || previous.as_ref()?.logs.get(key).cloned();
-            Some((*key, log.clone().or_else(known)?))
+            let reported = log.clone().filter(|_| !point.partitions[key].is_outdated);
+            Some((*key, reported.or_else(known)?))
         });
         let written = Rc::new(WrittenPoint {
             point: point.clone(),

@@ -95,7 +95,15 @@ impl Bench {
         self.running.extend(self.participant.due_copies());
     }
 
+    /// Without postponed partitions.
     fn plan(&mut self, previous: PreviousPoint) -> Result<PlannedPart, Backlog> {
+        match self.plan_with_backlog(previous) {
+            (part, Backlog { bytes: 0, .. }) => Ok(part),
+            (_, backlog) => Err(backlog),
+        }
+    }
+
+    fn plan_with_backlog(&mut self, previous: PreviousPoint) -> (PlannedPart, Backlog) {
         self.index += 1;
         let id = RestorePointId {
             index: MetadataOffset(self.index),
@@ -112,15 +120,11 @@ impl Bench {
             };
             planner.add(key(number), held, log).unwrap();
         }
-        let planned = planner.finish();
-        let copies = planned
-            .as_ref()
-            .err()
-            .into_iter()
-            .flat_map(|backlog| &backlog.copies);
+        let (part, backlog) = planner.finish();
+        let copies = backlog.copies.iter();
         self.running
             .extend(copies.filter(|job| self.participant.begin_copy(**job)));
-        planned
+        (part, backlog)
     }
 
     /// Returns the uploaded records.
@@ -138,6 +142,12 @@ impl Bench {
     fn take(&mut self) -> Result<Vec<Range<Offset>>, Backlog> {
         self.hold();
         self.plan(PreviousPoint::Remembered).map(|part| self.store(part))
+    }
+
+    fn take_postponing(&mut self) -> Vec<Range<Offset>> {
+        self.hold();
+        let (part, _) = self.plan_with_backlog(PreviousPoint::Remembered);
+        self.store(part)
     }
 
     /// Returns their number. The log has ten keys.
@@ -293,4 +303,29 @@ fn large_increments_are_divided_among_objects() {
     let objects = bench.plan(PreviousPoint::Missing).unwrap().objects(4);
     let sizes: Vec<usize> = objects.iter().map(|object| object.increments.len()).collect();
     assert_eq!(sizes, [2; 4]);
+}
+
+#[test]
+fn other_partitions_get_restore_points_while_a_large_log_is_copied() {
+    let mut bench = Bench::new(LogKind::Compacted, &[0, 500]);
+    for end in 1..5 {
+        (bench.logs[0].end, bench.logs[1].end) = (end, 500 + end);
+        assert_eq!(bench.take_postponing(), std::slice::from_ref(&(end - 1..end)));
+    }
+    assert_eq!(bench.finish_copies(), 1, "restore points do not end the copy");
+    bench.logs[1].end = 5_000;
+    assert_eq!(bench.take_postponing(), std::slice::from_ref(&(501..5_000)));
+}
+
+#[test]
+fn a_copy_is_given_up_if_its_partition_returns_without_it() {
+    let mut bench = Bench::new(LogKind::Compacted, &[0, 500]);
+    bench.take_postponing();
+    (bench.logs[1].start, bench.logs[1].end) = (450, 510);
+    assert_eq!(bench.take_postponing().first(), Some(&(450..510)));
+    bench.hold();
+    assert!(
+        !bench.participant.awaits_copy(&bench.running[0]),
+        "no increment begins at its end"
+    );
 }

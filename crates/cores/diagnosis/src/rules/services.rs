@@ -10,7 +10,7 @@ use super::add_effect;
 use super::gateways::gateway_name;
 use crate::facts::{BalancerObstacle, Facts};
 use crate::finding::FindingKind::{
-    Balancer, ExpiringCertificate, NoRestorePoints, ObjectStore, WaitingForBackup,
+    Balancer, ExpiringCertificate, IncompleteBackup, NoRestorePoints, ObjectStore, WaitingForBackup,
 };
 use crate::finding::Severity::{Failure, Warning};
 use crate::finding::{Finding, Subject};
@@ -23,7 +23,7 @@ const RESTORE_POINT_MS_MAX: u64 = 60_000;
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     findings.extend(object_store(facts));
-    if let Some(finding) = restore_points(facts) {
+    if let Some(finding) = restore_points(facts).or_else(|| postponed_partitions(facts)) {
         add_effect(findings, finding, |cause| {
             cause.kind == ObjectStore || cause.severity == Failure && cause.is_about_brokers()
         });
@@ -97,6 +97,19 @@ fn restore_points(facts: &Facts) -> Option<Finding> {
     .symptom(newest)
     .advice("Remove this obstacle. The controller keeps trying.");
     (age_ms.unwrap_or(facts.nodes.observed_ms) >= RESTORE_POINT_MS_MAX).then_some(finding)
+}
+
+fn postponed_partitions(facts: &Facts) -> Option<Finding> {
+    let postponed = facts.nodes.postponed_partitions.as_ref()?;
+    let cause = format!(
+        "The backup lacks the newest records of {}",
+        quantity(postponed.count, "partition")
+    );
+    let finding = Finding::new(Warning, IncompleteBackup, Subject::Cluster, cause)
+        .evidence(format!("The leader of {} has not uploaded them yet.", postponed.example))
+        .symptom("A restore refuses such partitions, and the deletion of their topics waits.")
+        .advice("This ends by itself after a restore or an outage of the object store. Otherwise, read the leader's log.");
+    Some(finding)
 }
 
 fn certificates(facts: &Facts) -> impl Iterator<Item = Finding> {

@@ -229,6 +229,19 @@ fn the_object_store_explains_missing_restore_points() {
 }
 
 #[test]
+fn postponed_partitions_are_reported() {
+    let mut facts = healthy();
+    facts.nodes.postponed_partitions = Some(strom_proto::v1::PostponedPartitions {
+        count: 2,
+        example: "orders-0".to_owned(),
+    });
+    assert_eq!(
+        causes(&facts),
+        ["Warning: The backup lacks the newest records of 2 partitions"]
+    );
+}
+
+#[test]
 fn a_certificate_is_named_three_weeks_before_its_end() {
     let expiring = |days: i64| {
         let mut facts = healthy();

@@ -8,7 +8,8 @@ use strom_proto::v1;
 use strom_proto::v1::restore_point_report::Report;
 use strom_types::{MetadataOffset, Mono, TopicId};
 
-use super::restore_points::{RestorePointContext, RestorePoints};
+use super::restore_points::RestorePointContext;
+use super::stored_points::StoredPoints;
 use crate::commands::needs_restore_point;
 use crate::image::{Image, TopicImage};
 use crate::topic_settings::{BACKUP_ENABLE, ClusterConfigs};
@@ -19,13 +20,15 @@ const DISTANCE_MIN: Duration = Duration::from_millis(50);
 const DISTANCE_PER_PARTITION: Duration = Duration::from_micros(20);
 /// While a transaction delays a deletion, the brokers are asked again after this time.
 const OPEN_TRANSACTION_PAUSE: Duration = Duration::from_secs(1);
+/// The same while a partition of the topic is postponed. That may take hours, and each attempt is a whole restore point.
+const POSTPONED_PAUSE: Duration = Duration::from_secs(10);
 /// The records that delete this many topics fit into one entry.
 const TOPICS_PER_BATCH: usize = 4_096;
 
 /// What the active controller knows about pending deletions beside the image. A new one takes another restore point.
 pub(super) struct PendingDeletions {
     /// The index since which each deletion is pending and all partitions of the topic have a leader. Every later
-    /// restore point has all its records. A topic with an offline partition is missing here. A restore point
+    /// restore point has all its records, unless it postpones a partition. A topic with an offline partition is missing here. A restore point
     /// with an open transaction in the topic moves the index, because restoring it would abort that transaction.
     led_since: BTreeMap<TopicId, MetadataOffset>,
     /// The time of the last restore point, or of the one that was requested last.
@@ -53,10 +56,13 @@ impl PendingDeletions {
         }
     }
 
-    /// Returns when to take another restore point, if a transaction keeps this one from counting for a deletion.
+    /// Returns when to take another restore point, if this one does not count for a deletion.
     pub(super) fn report(&mut self, report: &v1::RestorePointReport, now: Mono) -> Option<Mono> {
         let held = match &report.report {
             Some(Report::Held(held)) if report.hold >= self.hold => held,
+            Some(Report::Stored(stored)) if !stored.postponed_deletion_topic_ids.is_empty() => {
+                return Some(now + POSTPONED_PAUSE);
+            }
             _ => return None,
         };
         if report.hold > self.hold {
@@ -99,20 +105,15 @@ impl PendingDeletions {
     }
 
     /// The topics to delete now.
-    pub(super) fn due(&self, at: &RestorePointContext<'_>, restore_points: &RestorePoints) -> Vec<TopicId> {
+    pub(super) fn due(&self, at: &RestorePointContext<'_>, stored: &StoredPoints) -> Vec<TopicId> {
         if at.image.pending_deletions().next().is_none() {
             return Vec::new();
         }
-        let stored = restore_points.stored_index();
-        // Nobody relies on a backup that has never worked, and its first restore point may be hours away.
-        let has_never_worked = restore_points.has_never_worked();
         let is_enabled = ClusterConfigs::of(at.image, &at.settings.static_configs).broker_bool(BACKUP_ENABLE);
         let is_due = |topic: &&TopicImage| {
-            let is_stored = self
-                .led_since
-                .get(&topic.id)
-                .is_some_and(|since| stored > Some(*since));
-            is_stored || has_never_worked || !needs_restore_point(at.image, is_enabled, topic)
+            let since = self.led_since.get(&topic.id);
+            let is_stored = since.is_some_and(|since| stored.have_topic(topic.id, *since));
+            is_stored || !needs_restore_point(at.image, is_enabled, topic)
         };
         let due = at.image.pending_deletions().filter(is_due);
         due.map(|topic| topic.id).take(TOPICS_PER_BATCH).collect()

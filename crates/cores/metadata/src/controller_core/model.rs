@@ -44,13 +44,17 @@ pub struct BrokerCommand {
 }
 
 /// How well backups work.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct RestorePointStatus {
     /// Age of the last restore point, not counting the time in which nothing has changed. `None` = there is none, or
     /// backups are disabled.
     pub age: Option<Duration>,
+    /// How long this controller has been trying to take restore points. `None` = backups are disabled.
+    pub enabled_for: Option<Duration>,
     /// Why the last attempts have failed.
     pub obstacle: Option<String>,
+    /// The partitions that are outdated in the last restore point, although they had a leader.
+    pub postponed: Option<v1::PostponedPartitions>,
 }
 
 /// The output of `ControllerCore::next_batch`.

@@ -14,16 +14,15 @@ use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono, WallMs};
 use super::failed_points::FailedPoints;
 use super::hold_limit::HoldLimit;
 use super::model::{BrokerCommand, RestorePointStatus};
+use super::stored_points::{StoredPoint, StoredPoints};
 use crate::commands::ControllerSettings;
-use crate::features::{BACKUP_LEVEL, STROM_VERSION};
+use crate::features::{BACKUP_LEVEL, POSTPONED_PARTITIONS_LEVEL, STROM_VERSION};
 use crate::image::Image;
 use crate::liveness::brokers_to_hold;
 use crate::topic_settings::ClusterConfigs;
 
 /// Brokers have this time to connect to a new active controller.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-/// If nothing changes, restore points have this distance. They prove that backups work.
-const UNCHANGED_MAX_MS: i64 = 3_600_000;
 
 strom_types::switchable_rules! {
     /// Every broker in service stops its high watermarks.
@@ -32,14 +31,6 @@ strom_types::switchable_rules! {
     freeze_metadata,
     /// The high watermarks go on only once the record is committed.
     release_after_record,
-}
-
-/// A restore point in the object store, or on its way there.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct StoredPoint {
-    id: v1::StoredRestorePoint,
-    /// `None` if it is unknown, after a change of the active controller.
-    metadata: Option<MetadataOffset>,
 }
 
 fn connection_lost(broker: BrokerId) -> String {
@@ -94,20 +85,20 @@ pub(super) struct RestorePoints {
     /// The brokers that take part in it.
     brokers: Vec<BrokerId>,
     writer: Option<BrokerId>,
+    /// Whether its leaders may postpone partitions.
+    allows_postponing: bool,
     /// When to take the next one. `None` while backups are disabled.
     due: Option<Mono>,
     failed: FailedPoints,
     is_enabled: bool,
+    /// Since when this controller has known that.
+    enabled_at: Option<WallMs>,
     interval: Duration,
     /// The last entry that changed anything but restore points.
     changed_at: MetadataOffset,
-    stored: Option<StoredPoint>,
-    /// Whether an earlier active controller has taken a restore point. Only the next record says if it was stored.
-    has_inherited: bool,
+    stored: StoredPoints,
     /// A restore point that may still be stored, and its hold.
     given_up: Option<(u64, StoredPoint)>,
-    /// Until this time, nothing had changed since `stored`.
-    unchanged_until: WallMs,
     /// Passed on from the broker that cleans up the backup to all others.
     oldest: Option<v1::StoredRestorePoint>,
     commands: Vec<BrokerCommand>,
@@ -123,15 +114,15 @@ impl RestorePoints {
             hold_limit: HoldLimit::default(),
             brokers: Vec::new(),
             writer: None,
+            allows_postponing: false,
             due: None,
             failed: FailedPoints::default(),
             is_enabled: false,
+            enabled_at: None,
             interval: Duration::ZERO,
             changed_at: MetadataOffset(0),
-            stored: None,
-            has_inherited: false,
+            stored: StoredPoints::default(),
             given_up: None,
-            unchanged_until: WallMs(0),
             oldest: None,
             commands: Vec::new(),
         }
@@ -147,10 +138,8 @@ impl RestorePoints {
             Some(last) if last.index == image.index => last.metadata,
             _ => image.index,
         };
-        let stored = last.and_then(|last| last.stored);
-        self.stored = stored.map(|id| StoredPoint { id, metadata: None });
-        self.has_inherited = last.is_some();
-        self.unchanged_until = WallMs(0);
+        self.stored = StoredPoints::new(image);
+        self.enabled_at = None;
         self.given_up = None;
     }
 
@@ -190,14 +179,8 @@ impl RestorePoints {
         matches!(self.phase, Phase::Holding { .. })
     }
 
-    /// The last restore point that is known to be in the object store.
-    pub(super) fn stored_index(&self) -> Option<MetadataOffset> {
-        self.stored.map(|stored| MetadataOffset(stored.id.index))
-    }
-
-    /// Whether restore points keep failing, and none can have been stored.
-    pub(super) fn has_never_worked(&self) -> bool {
-        self.stored.is_none() && !self.has_inherited && self.failed.obstacle().is_some()
+    pub(super) fn stored(&self) -> &StoredPoints {
+        &self.stored
     }
 
     /// When [`advance`](Self::advance) has something to do.
@@ -210,13 +193,14 @@ impl RestorePoints {
     }
 
     pub(super) fn status(&self, wall: WallMs) -> RestorePointStatus {
-        let exact_until = self.exact_until();
-        let age = exact_until
-            .filter(|_| self.is_enabled)
-            .map(|until| wall.0.saturating_sub(until));
+        if !self.is_enabled {
+            return RestorePointStatus::default();
+        }
         RestorePointStatus {
-            age: age.map(|age| Duration::from_millis(u64::try_from(age).unwrap_or(0))),
-            obstacle: self.failed.obstacle().filter(|_| self.is_enabled),
+            age: self.stored.exact_until().map(|until| wall.since(until)),
+            enabled_for: self.enabled_at.map(|at| wall.since(at)),
+            obstacle: self.failed.obstacle(),
+            postponed: self.stored.postponed().cloned(),
         }
     }
 
@@ -254,6 +238,7 @@ impl RestorePoints {
 
     fn begin(&mut self, at: &RestorePointContext<'_>) {
         self.configure(at.image, at.settings);
+        self.enabled_at = self.is_enabled.then(|| self.enabled_at.unwrap_or(at.wall));
         if !self.is_enabled {
             self.due = None;
             return;
@@ -266,6 +251,9 @@ impl RestorePoints {
             self.brokers.pop();
         }
         self.hold += 1;
+        // Most obstacles end within seconds, and a complete restore point is worth that wait.
+        let is_lasting = self.failed.obstacle().is_some() || self.stored.postponed().is_some();
+        self.allows_postponing = is_lasting && at.image.feature_level() >= POSTPONED_PARTITIONS_LEVEL;
         self.due = Some(at.now + self.interval);
         let hold_max = self.hold_limit.begin(at.image, at.now);
         self.phase = Phase::Holding {
@@ -275,7 +263,7 @@ impl RestorePoints {
         };
         self.send(&Command::Begin(v1::BeginHold {
             metadata_index: at.image.index.get(),
-            stored: self.stored.map(|stored| stored.id),
+            stored: self.stored.last(),
             oldest: self.oldest,
             hold_max_ms: u32::try_from(hold_max.as_millis()).unwrap_or(u32::MAX),
         }));
@@ -290,7 +278,13 @@ impl RestorePoints {
                  version that supports it, raise it: strom features upgrade"
             ));
         }
-        if image.is_being_restored() {
+        if image
+            .restored_cluster()
+            .is_some_and(|restored| !restored.is_complete)
+        {
+            return Some("the cluster does not have all topics of its backup yet".to_owned());
+        }
+        if level < POSTPONED_PARTITIONS_LEVEL && image.is_being_restored() {
             return Some("the cluster does not have all records of its own backup yet".to_owned());
         }
         let is_away = |id: &&BrokerId| {
@@ -313,8 +307,7 @@ impl RestorePoints {
                 ..
             }
         );
-        if !has_changes && !at.is_awaited && self.is_stored_exact(at.wall) {
-            self.unchanged_until = at.wall;
+        if !has_changes && !at.is_awaited && self.stored.extend(self.changed_at, at.wall) {
             self.hold_limit.end(at.now);
             self.end_hold(None);
             self.succeed();
@@ -323,7 +316,7 @@ impl RestorePoints {
         let record = v1::RestorePointRecord {
             time_ms: at.wall.0,
             metadata_index: self.changed_at.get(),
-            stored: self.stored.map(|stored| stored.id),
+            stored: self.stored.last(),
             index: 0,
         };
         self.phase = Phase::Recording(record);
@@ -332,14 +325,6 @@ impl RestorePoints {
             self.end_hold(Some((index, &record)));
         }
         MetadataWork::Commit(record)
-    }
-
-    /// Whether the metadata is the same as in the last restore point, which is not too old.
-    fn is_stored_exact(&self, wall: WallMs) -> bool {
-        self.stored.is_some_and(|stored| {
-            let age = wall.0.saturating_sub(stored.id.time_ms);
-            stored.metadata == Some(self.changed_at) && (0..UNCHANGED_MAX_MS).contains(&age)
-        })
     }
 
     /// An entry was committed.
@@ -399,25 +384,17 @@ impl RestorePoints {
             (Some(Report::Obstacle(reason)), Phase::Holding { .. } | Phase::Storing { .. }) if is_current => {
                 self.fail(now, format!("broker {broker}: {reason}"));
             }
-            (Some(Report::Stored(_)), Phase::Storing { point, .. }) if is_current => {
-                let point = *point;
-                self.stored(point);
+            (Some(Report::Stored(stored)), Phase::Storing { point, .. }) if is_current => {
+                self.stored.add(*point, stored);
                 self.succeed();
             }
             // During a hold, the brokers already know which restore point the next one continues.
-            (Some(Report::Stored(_)), Phase::Idle | Phase::Storing { .. }) => {
+            (Some(Report::Stored(stored)), Phase::Idle | Phase::Storing { .. }) => {
                 if let Some((_, point)) = self.given_up.take_if(|(hold, _)| *hold == report.hold) {
-                    self.stored(point);
+                    self.stored.add(point, stored);
                 }
             }
             _ => {}
-        }
-    }
-
-    fn stored(&mut self, point: StoredPoint) {
-        if self.stored.is_none_or(|stored| stored.id.index < point.id.index) {
-            self.stored = Some(point);
-            self.unchanged_until = WallMs(point.id.time_ms);
         }
     }
 
@@ -464,6 +441,7 @@ impl RestorePoints {
             interval_ms: i64::try_from(self.interval.as_millis()).unwrap_or(i64::MAX),
             broker_ids: self.brokers.iter().map(|id| id.get()).collect(),
             writer,
+            allows_postponing: self.allows_postponing,
         });
         self.send(&Command::End(v1::EndHold { taken }));
     }
@@ -472,14 +450,8 @@ impl RestorePoints {
         v1::StoredRestorePoint {
             index: index.get(),
             time_ms: record.time_ms,
-            previous_until_ms: self.exact_until().unwrap_or(0),
+            previous_until_ms: self.stored.exact_until().map_or(0, |until| until.0),
         }
-    }
-
-    /// Until when the last stored restore point is known to be exact.
-    fn exact_until(&self) -> Option<i64> {
-        let stored = self.stored?;
-        Some(stored.id.time_ms.max(self.unchanged_until.0))
     }
 
     fn send(&mut self, command: &Command) {

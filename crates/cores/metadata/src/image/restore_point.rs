@@ -1,7 +1,8 @@
 //! The last restore point in the metadata log.
 
+use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_types::{MetadataOffset, WallMs};
+use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 
 use super::Image;
 use crate::features::BACKUP_LEVEL;
@@ -32,6 +33,27 @@ impl Image {
     /// The last restore point, whether it was stored or not. `None` if the cluster never had backups.
     pub fn restore_point(&self) -> Option<RestorePointImage> {
         self.restore_point
+    }
+
+    /// What the writer reports of the restore point at this image's index. `outdated` are its outdated partitions, in order.
+    pub fn stored_report(&self, outdated: impl Iterator<Item = TopicIdPartition>) -> v1::RestorePointStored {
+        let has_leader =
+            |key: &TopicIdPartition| self.partition(*key).is_some_and(|state| state.leader.is_some());
+        let postponed: Vec<TopicIdPartition> = outdated.filter(has_leader).collect();
+        let mut deletions: Vec<_> = postponed.iter().map(|key| key.topic_id).collect();
+        deletions.dedup();
+        deletions.retain(|id| self.is_deletion_pending(*id));
+        v1::RestorePointStored {
+            postponed: postponed.first().map(|key| v1::PostponedPartitions {
+                count: u32::try_from(postponed.len()).unwrap_or(u32::MAX),
+                example: format!(
+                    "{}-{}",
+                    self.topic(key.topic_id).map_or("", |topic| &topic.name),
+                    key.partition
+                ),
+            }),
+            postponed_deletion_topic_ids: deletions.into_iter().map(topic_id_bytes).collect(),
+        }
     }
 
     pub(crate) fn apply_restore_point(&mut self, record: &v1::RestorePointRecord) {

@@ -115,12 +115,8 @@ impl Backup {
         let (this, reports) = (self.clone(), reports.clone());
         let upload = store.runtime.spawn(async move {
             match this.store_part(&taken, held).await {
-                Ok(()) if taken.writer == this.inner.broker.id().get() => {
-                    reports
-                        .send(hold, Report::Stored(v1::RestorePointStored {}))
-                        .await;
-                }
-                Ok(()) => {}
+                Ok(Some(stored)) => reports.send(hold, Report::Stored(stored)).await,
+                Ok(None) => {}
                 Err(error) => {
                     info!(%error, "cannot store a restore point");
                     reports.failed(hold, &error).await;

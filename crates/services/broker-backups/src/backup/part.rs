@@ -15,7 +15,7 @@ use strom_tasks::{join, random_id};
 use strom_types::{BrokerId, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::warn;
+use tracing::{debug, warn};
 
 use super::Backup;
 use super::error::BackupError;
@@ -26,6 +26,8 @@ use super::increments::IncrementsObject;
 /// How long to wait until high watermarks reach the ends of their partitions.
 const REPLICATION_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// A partition whose records could not be read is postponed for this time. Each attempt lets a restore point fail.
+const UNREADABLE_PAUSE: Duration = Duration::from_secs(300);
 const REPORT_MAX: Duration = Duration::from_secs(30);
 /// Large increments are divided among this many objects of each kind, if the process has this much memory for each.
 const OBJECTS_MAX: u64 = 4;
@@ -34,28 +36,46 @@ const MEMORY_PER_OBJECT: u64 = 1 << 30;
 type Partitions = BTreeMap<TopicIdPartition, HeldPartition>;
 
 impl Backup {
-    /// Uploads what the restore point needs of this broker. The writer also writes the restore point.
+    /// Uploads what the restore point needs of this broker. The writer also writes the restore point, and returns its
+    /// report for the controller.
     pub(super) async fn store_part(
         &self,
         taken: &v1::TakenRestorePoint,
         held: HeldPartitions,
-    ) -> Result<(), BackupError> {
-        let (broker, partitions) = (&self.inner.broker, held.partitions);
+    ) -> Result<Option<v1::RestorePointStored>, BackupError> {
+        let (broker, mut partitions) = (&self.inner.broker, held.partitions);
+        let allows_postponing = taken.allows_postponing;
+        if allows_postponing {
+            let unreadable = &mut self.inner.state.lock().unreadable;
+            unreadable.retain(|_, at| at.elapsed() < UNREADABLE_PAUSE);
+            partitions.retain(|key, _| !unreadable.contains_key(key));
+        }
         let id = RestorePointId::from(taken.id.unwrap_or_default());
         let is_writer = BrokerId(taken.writer) == broker.id();
         let previous = self.previous(&partitions, is_writer).await?;
         let planner = self.inner.state.lock().participant.planner(id, previous.clone());
-        let (planner, partitions) = join(spawn_blocking(move || plan(planner, partitions))).await?;
-        let part = planner.finish().map_err(|backlog| self.reduce(backlog))?;
+        let (planner, partitions) = join(spawn_blocking(move || {
+            plan(planner, partitions, allows_postponing)
+        }))
+        .await?;
+        let (part, backlog) = planner.finish();
+        let mib = backlog.bytes.div_ceil(1 << 20);
+        self.reduce(backlog);
+        if mib > 0 && !allows_postponing {
+            return Err(BackupError::Behind { mib });
+        }
         let increments = self.upload(&part, partitions).await?;
         let report = part.report(increments).encode(broker.id(), broker.epoch());
         self.inner.state.lock().participant.uploaded(part);
         match is_writer {
             true => {
                 self.collect(&report)?;
-                self.write(taken, previous.point()).await
+                self.write(taken, previous.point()).await.map(Some)
             }
-            false => self.report_to(BrokerId(taken.writer), report).await,
+            false => self
+                .report_to(BrokerId(taken.writer), report)
+                .await
+                .map(|()| None),
         }
     }
 
@@ -96,7 +116,7 @@ impl Backup {
     }
 
     /// Begins the uploads that a later restore point can build on.
-    fn reduce(&self, backlog: Backlog) -> BackupError {
+    fn reduce(&self, backlog: Backlog) {
         for key in backlog.segments {
             self.inner.broker.context().request_upload(key);
         }
@@ -105,9 +125,6 @@ impl Backup {
             if begins {
                 self.copy_log(job);
             }
-        }
-        BackupError::Behind {
-            mib: backlog.bytes.div_ceil(1 << 20),
         }
     }
 
@@ -149,7 +166,13 @@ impl Backup {
             {
                 sleep(POLL_INTERVAL).await;
             }
-            object.add(increment, &partition, end.records).await?;
+            let added = object.add(increment, &partition, end.records).await;
+            if let Err(error @ (BackupError::Read(_) | BackupError::Index(_))) = &added {
+                let (topic, key) = (partition.topic(), partition.key());
+                warn!(%topic, partition = key.partition, %error, "cannot read records for a restore point");
+                self.inner.state.lock().unreadable.insert(key, Instant::now());
+            }
+            added?;
             drop(end.compaction);
         }
         object.finish().await?;
@@ -177,11 +200,21 @@ impl Backup {
 }
 
 /// May read the files of logs.
-fn plan(mut planner: Planner, partitions: Partitions) -> Result<(Planner, Partitions), BackupError> {
+fn plan(
+    mut planner: Planner,
+    partitions: Partitions,
+    allows_postponing: bool,
+) -> Result<(Planner, Partitions), BackupError> {
     for (key, held) in &partitions {
-        planner.add(*key, held.log()?, held)?;
-        // The answers of a follower's log would not be those of the restore point.
-        led_high_watermark(&held.partition, held.end.log.leader_epoch)?;
+        let added = held.log().and_then(|log| Ok(planner.add(*key, log, held)?));
+        match added {
+            // The answers of a follower's log would not be those of the restore point.
+            Ok(()) => _ = led_high_watermark(&held.partition, held.end.log.leader_epoch)?,
+            Err(error) if allows_postponing => {
+                debug!(topic = %held.partition.topic(), partition = key.partition, %error, "postponed a partition");
+            }
+            Err(error) => return Err(error),
+        }
     }
     Ok((planner, partitions))
 }

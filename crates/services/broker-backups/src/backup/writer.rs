@@ -41,7 +41,7 @@ impl Backup {
         &self,
         taken: &v1::TakenRestorePoint,
         previous: Option<Arc<RestorePoint>>,
-    ) -> Result<(), BackupError> {
+    ) -> Result<v1::RestorePointStored, BackupError> {
         let (store, id) = (self.store()?, RestorePointId::from(taken.id.unwrap_or_default()));
         let parts = self.wait_for_parts(id.index, &taken.broker_ids).await;
         let increments = parts.values().flat_map(|part| &part.increments);
@@ -60,6 +60,7 @@ impl Backup {
                 .backup_needs()
                 .read()
                 .first_increment(),
+            allows_postponing: taken.allows_postponing,
         };
         let existing = image
             .partitions()
@@ -84,8 +85,9 @@ impl Backup {
         put(&requests, &folder.name(id.into()), point.encode()).await?;
         store.storage.succeeded();
         self.inner.state.lock().last = Some(point.clone());
+        let report = image.stored_report(point.outdated());
         self.clean_up_if_due(store, point);
-        Ok(())
+        Ok(report)
     }
 
     /// The controllers decide when to give up.

@@ -107,6 +107,7 @@ impl Service {
             demoted_brokers: demoted.map(|broker| broker.id.get()).collect(),
             safe_mode: image.safeguards().safe_mode,
             clock_jump: image.safeguards().cluster_time.and_then(|time| time.jump),
+            postponed_partitions: restore_points.postponed,
             restore_point_obstacle: restore_points.obstacle,
             restore_point_age_ms: restore_points.age.and_then(|age| age.as_millis().try_into().ok()),
         })

@@ -151,7 +151,7 @@ pub(super) fn pending_deletion(image: &Image, id: TopicId) -> Option<String> {
         Some(partition) => format!("That needs a leader for partition {partition}."),
         None => {
             "An open transaction in the topic has to end first. `strom cluster doctor` shows what prevents \
-             restore points."
+             restore points, or what they lack."
                 .to_owned()
         }
     };

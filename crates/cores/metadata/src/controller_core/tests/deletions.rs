@@ -8,12 +8,14 @@ use strom_proto::v1::feature_update::UpgradeType;
 use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::restore_point_command::Command as BrokerOrder;
 use strom_proto::v1::restore_point_report::Report;
-use strom_types::{BrokerId, NodeId};
+use strom_types::{BrokerId, NodeId, TopicIdPartition, WallMs};
 
 use super::{Node, at};
 use crate::commands::{BrokerChange, Command, ControllerSettings};
 use crate::controller_core::{BrokerCommand, ControllerCore, CoreConfig, RequestId};
-use crate::features::{BACKUP_LEVEL, PENDING_DELETIONS_LEVEL, STROM_VERSION, SUPPORTED};
+use crate::features::{
+    BACKUP_LEVEL, PENDING_DELETIONS_LEVEL, POSTPONED_PARTITIONS_LEVEL, STROM_VERSION, SUPPORTED,
+};
 use crate::image::{ConfigResource, Image, config_record};
 use crate::testing::World;
 
@@ -21,6 +23,8 @@ use crate::testing::World;
 #[derive(Clone, Copy, PartialEq)]
 enum Uploads {
     Succeed,
+    /// The leader of `a` cannot upload it.
+    LackA,
     Fail,
     Hang,
 }
@@ -112,7 +116,9 @@ impl Cluster {
             Some(BrokerOrder::End(v1::EndHold { taken: Some(taken) })) if taken.writer == broker.get() => {
                 self.points += 1;
                 match self.uploads {
-                    Uploads::Succeed => Report::Stored(v1::RestorePointStored {}),
+                    Uploads::Succeed => Report::Stored(v1::RestorePointStored::default()),
+                    Uploads::LackA if taken.allows_postponing => Report::Stored(self.without_a()),
+                    Uploads::LackA => Report::Obstacle("older records are still to be uploaded".to_owned()),
                     Uploads::Fail => Report::Obstacle("no object store".to_owned()),
                     Uploads::Hang => return,
                 }
@@ -124,6 +130,14 @@ impl Cluster {
             report: Some(report),
         };
         self.node.core.restore_point_report(*broker, report, at(self.ms));
+    }
+
+    fn without_a(&self) -> v1::RestorePointStored {
+        let (image, id) = (
+            &self.node.image,
+            self.node.image.topic_by_name("a").expect("exists").id,
+        );
+        image.stored_report([TopicIdPartition::new(id, 0)].into_iter())
     }
 
     /// Takes one millisecond.
@@ -310,24 +324,43 @@ fn leaving_the_backup_ends_the_wait_for_a_transaction() {
 }
 
 #[test]
-fn a_backup_that_has_never_worked_does_not_prevent_deletions() {
+fn a_deletion_waits_for_the_first_restore_point() {
     let mut cluster = Cluster::start(PENDING_DELETIONS_LEVEL, Uploads::Fail);
     cluster.delete("a");
-    cluster.run(100);
-    assert_eq!(cluster.pending(), ["a"], "the first failures are normal");
-    cluster.run(10_000);
+    cluster.run(20_000);
+    assert_eq!(cluster.pending(), ["a"]);
+    let status = cluster.node.core.restore_point_status(WallMs(i64::MAX / 2));
+    assert!(status.age.is_none() && status.enabled_for > Some(Duration::from_secs(300)));
+    cluster.uploads = Uploads::Succeed;
+    cluster.run(20_000);
     assert_eq!(cluster.topics(), ["b", "c"]);
 }
 
 #[test]
-fn a_new_controller_assumes_that_the_first_restore_point_was_stored() {
-    let mut cluster = Cluster::start(PENDING_DELETIONS_LEVEL, Uploads::Succeed);
-    assert_eq!(cluster.points, 1);
-    cluster.node = leader(cluster.node.image.clone(), cluster.ms);
-    cluster.uploads = Uploads::Fail;
+fn a_postponed_partition_delays_only_the_deletion_of_its_own_topic() {
+    let mut cluster = Cluster::start(POSTPONED_PARTITIONS_LEVEL, Uploads::Succeed);
+    cluster.uploads = Uploads::LackA;
     cluster.delete("a");
+    cluster.delete("b");
+    cluster.run(5_000);
+    assert_eq!(cluster.pending(), ["a", "b"], "the first failures are normal");
+    cluster.run(25_000);
+    assert_eq!(cluster.topics(), ["a", "c"]);
+    cluster.delete("c");
+    cluster.run(200);
+    assert_eq!(cluster.topics(), ["a"]);
+    cluster.uploads = Uploads::Succeed;
+    cluster.run(10_100);
+    assert!(cluster.topics().is_empty());
+    assert_eq!(cluster.node.core.restore_point_status(WallMs(0)).postponed, None);
+}
+
+#[test]
+fn a_lower_level_postpones_no_partition() {
+    let mut cluster = Cluster::start(PENDING_DELETIONS_LEVEL, Uploads::LackA);
+    cluster.delete("b");
     cluster.run(20_000);
-    assert_eq!(cluster.pending(), ["a"]);
+    assert_eq!(cluster.pending(), ["b"]);
 }
 
 #[test]

@@ -80,7 +80,7 @@ fn a_restore_point_that_is_stored_late_counts_only_before_the_next_hold() {
         let (first_hold, _) = bench.begin();
         let first = bench.give_up(first_hold, None);
         let early = is_during_hold.then(|| bench.begin());
-        bench.report(first_hold, Report::Stored(v1::RestorePointStored {}));
+        bench.report(first_hold, Report::Stored(v1::RestorePointStored::default()));
         let (hold, begin) = early.unwrap_or_else(|| bench.begin());
         assert_eq!(begin.stored, (!is_during_hold).then_some(first));
         let continued_ms = begin.stored.map_or(0, |stored| stored.time_ms);

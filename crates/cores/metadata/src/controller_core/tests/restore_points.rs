@@ -257,7 +257,11 @@ impl World {
             return Ok(());
         }
         self.stored += 1;
-        self.report(taken.writer, hold, Report::Stored(v1::RestorePointStored {}));
+        self.report(
+            taken.writer,
+            hold,
+            Report::Stored(v1::RestorePointStored::default()),
+        );
         let Some(seen) = self.seen.get(&index) else {
             return Err("a restore point is stored before its record is committed".to_owned());
         };

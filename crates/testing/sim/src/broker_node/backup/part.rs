@@ -44,6 +44,8 @@ pub(super) struct PartUpload {
     step: Step,
     requests: BucketRequests,
     previous: PreviousPoint,
+    /// The writer's report.
+    stored: Option<v1::RestorePointStored>,
 }
 
 impl PartUpload {
@@ -56,6 +58,7 @@ impl PartUpload {
             step: Step::Read,
             requests: BucketRequests::default(),
             previous: PreviousPoint::Missing,
+            stored: None,
         }
     }
 
@@ -74,16 +77,17 @@ impl BackupParticipant<'_> {
         let Some(mut upload) = self.backup().and_then(|backup| backup.upload.take()) else {
             return;
         };
-        let (hold, is_writer) = (upload.held.hold, self.writes(&upload));
+        let hold = upload.held.hold;
         let advanced = self.advance_part(&mut upload);
         let Some(backup) = self.backup() else { return };
         match advanced {
             Err(reason) => self.report(hold, Report::Obstacle(reason.to_owned())),
             Ok(()) if !matches!(upload.step, Step::Done) => backup.upload = Some(upload),
-            Ok(()) if is_writer => {
-                self.report(hold, Report::Stored(v1::RestorePointStored {}));
+            Ok(()) => {
+                if let Some(stored) = upload.stored {
+                    self.report(hold, Report::Stored(stored));
+                }
             }
-            Ok(()) => {}
         }
     }
 
@@ -147,7 +151,7 @@ impl BackupParticipant<'_> {
         }
     }
 
-    /// Fails if logs have to be copied first, and begins these copies.
+    /// Begins the copies that logs have to wait for.
     fn plan(&mut self, upload: &PartUpload) -> Result<PlannedPart, &'static str> {
         for (key, held) in &upload.held.partitions {
             self.led_log(*key, held.log.leader_epoch)?;
@@ -157,14 +161,16 @@ impl BackupParticipant<'_> {
         for (key, held) in &upload.held.partitions {
             let Ok(()) = planner.add(*key, held.log, &held.records.0);
         }
-        planner.finish().map_err(|backlog| {
-            for job in backlog.copies {
-                if backup.participant.begin_copy(job) {
-                    backup.copies.push(LogCopy::new(job));
-                }
+        let (part, backlog) = planner.finish();
+        for job in backlog.copies {
+            if backup.participant.begin_copy(job) {
+                backup.copies.push(LogCopy::new(job));
             }
-            "older records are still to be uploaded"
-        })
+        }
+        match backlog.bytes == 0 || upload.taken.allows_postponing {
+            true => Ok(part),
+            false => Err("older records are still to be uploaded"),
+        }
     }
 
     /// Whether the high watermarks have reached the ends of their partitions.
@@ -243,6 +249,7 @@ impl BackupParticipant<'_> {
             interval: Duration::from_secs(1),
             retention: RETENTION,
             first_needed: backup.needs.first_increment(),
+            allows_postponing: upload.taken.allows_postponing,
         };
         let existing = image
             .partitions()
@@ -250,6 +257,7 @@ impl BackupParticipant<'_> {
         let previous = upload.previous.clone().point();
         let point = RestorePoint::compose(&head, existing, |_| false, parts, previous.as_deref());
         let point = point.map_err(|_| "the parts do not make a restore point")?;
+        upload.stored = Some(image.stored_report(point.outdated()));
         if previous.is_none_or(|previous| previous.metadata != metadata) {
             let copy = MetadataCopy::new(metadata, image.to_records()).encode();
             upload

@@ -50,7 +50,7 @@ impl Findings {
         let limit = AGE_MIN.max(interval.unwrap_or_default().saturating_mul(INTERVALS_MAX));
         if age > limit {
             let detail = format!(
-                "the newest restore point is {} minutes old: younger changes could not be restored",
+                "there has been no restore point for {} minutes: younger changes could not be restored",
                 age.as_secs() / 60
             );
             self.add(Verdict::Failed, "backup", subject, detail);

@@ -152,7 +152,9 @@ fn check_of(kind: Kind) -> &'static str {
         Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk => "disks",
         Kind::NoLeader | Kind::ReplicasOutOfSync => "partitions",
         Kind::Balancer => "balance",
-        Kind::WaitingForBackup | Kind::ObjectStore | Kind::NoRestorePoints => "backup",
+        Kind::WaitingForBackup | Kind::ObjectStore | Kind::NoRestorePoints | Kind::IncompleteBackup => {
+            "backup"
+        }
         Kind::ExpiringCertificate => "certificate",
         Kind::FailedLogin
         | Kind::MissingAcl
