@@ -4,7 +4,10 @@
 //! A restore point is a *dead end* if the newest one does not descend from it: the controllers had given it up, or the
 //! active one changed before it knew that the restore point was stored. A dead end can be restored like any other. But it says
 //! nothing about what later restore points need, and they do not cover its records.
+//!
+//! A listing may lack any object. So the oldest restore point must show by its own name that all earlier ones have expired.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -16,6 +19,11 @@ use crate::restore_point::{PartitionEnd, RestorePoint};
 /// Each cleanup lists the copies of one in this many partitions, and of about a thousand at most.
 const SAMPLE_STEP_MIN: usize = 24;
 const SAMPLE_MAX: usize = 1_000;
+
+/// A cluster that restores from the backup writes a new pin at this interval.
+pub const PIN_INTERVAL: Duration = Duration::from_secs(3_600);
+/// A pin counts for this time, so the restoring cluster may be down for a while.
+const PIN_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
 /// When restore points expire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -46,19 +54,22 @@ struct ListedPoint {
 pub struct Expiry {
     /// By index.
     points: Vec<ListedPoint>,
+    /// When the object store received the newest one.
+    store_time: WallMs,
     terms: ExpiryTerms,
 }
 
 impl Expiry {
-    /// `listed` has the restore points with the times at which the object store received them. `None` if it lacks
-    /// `newest`: such a listing is no evidence of anything.
+    /// `listed` has the restore points with the times at which the object store received them, from one or
+    /// more listings. `None` if it lacks `newest`: such a listing is no evidence of anything.
     pub fn new(
         mut listed: Vec<(RestorePointId, WallMs)>,
         newest: RestorePointId,
         terms: ExpiryTerms,
     ) -> Option<Self> {
         listed.retain(|(id, _)| id.index <= newest.index);
-        listed.sort_unstable();
+        listed.sort_unstable_by_key(|(id, modified)| (*id, Reverse(*modified)));
+        listed.dedup_by_key(|(id, _)| *id);
         let (_, store_time) = *listed.iter().find(|(id, _)| id.index == newest.index)?;
         // From the newest one back, each name leads to the restore point that it continues.
         let mut next: Option<RestorePointId> = None;
@@ -82,7 +93,20 @@ impl Expiry {
         });
         let mut points: Vec<ListedPoint> = points.collect();
         points.reverse();
-        Some(Expiry { points, terms })
+        Some(Expiry {
+            points,
+            store_time,
+            terms,
+        })
+    }
+
+    /// Keeps the restore point that another cluster has pinned, unless the pin has lapsed. Returns whether it counts.
+    pub fn pin(&mut self, index: MetadataOffset, modified: WallMs) -> bool {
+        let counts = self.store_time.since(modified) <= PIN_LIFETIME;
+        if counts {
+            self.terms.pinned = Some(self.terms.pinned.map_or(index, |pinned| pinned.min(index)));
+        }
+        counts
     }
 
     /// The number of restore points that are older than `limit`, by the broker's clock and by that of the object store.
@@ -94,7 +118,12 @@ impl Expiry {
 
     /// The restore points that can become the oldest one, the best one first. Use the first that can be read.
     pub fn oldest_candidates(&self) -> impl Iterator<Item = RestorePointId> + '_ {
-        let expired = self.count_older(self.terms.retention.saturating_add(self.terms.delay));
+        let kept = self.terms.retention.saturating_add(self.terms.delay);
+        let expired = self.count_older(kept);
+        let follows_expired = self.points.get(expired).is_some_and(|first| {
+            let until = first.id.previous_until;
+            until.is_none_or(|until| self.terms.now.since(until) > kept)
+        });
         let is_suitable = |point: &&ListedPoint| {
             !point.is_dead_end
                 && !point.is_bypassed
@@ -102,7 +131,11 @@ impl Expiry {
         };
         // A restore point before a younger one may still be on its way.
         let settled = self.count_older(self.terms.delay);
-        let candidates = self.points.iter().take(settled.min(expired + 1)).rev();
+        let candidates = self
+            .points
+            .iter()
+            .take(settled.min(expired + usize::from(follows_expired)))
+            .rev();
         candidates.filter(is_suitable).map(|point| point.id)
     }
 

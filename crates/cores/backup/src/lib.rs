@@ -25,7 +25,7 @@ pub use assembly::{
     assemble_existing, reusable_segments,
 };
 pub use composition::{CompositionError, RestorePointHead};
-pub use expiration::{Expiry, ExpiryTerms, NeededObjects};
+pub use expiration::{Expiry, ExpiryTerms, NeededObjects, PIN_INTERVAL};
 pub use held_log::{HeldLog, LogDetails, LogKind};
 pub use increments::{INDEX_TAIL_BYTES, IncrementSection, IncrementsIndex};
 pub use log_copies::CopyJob;

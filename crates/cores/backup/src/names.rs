@@ -5,6 +5,7 @@
 //! <cluster id>/restore/metadata/<index>
 //! <cluster id>/restore/increments/<index>-<broker>-<uuid>
 //! <cluster id>/restore/compacted/<index>-<broker>-<uuid>
+//! <cluster id>/restore/pins/<index>-<uuid>
 //! <cluster id>/topics/<topic id>/<partition>/copies/<end offset>-<uuid>
 //! ```
 //!
@@ -154,6 +155,25 @@ impl BackupFolder {
         format!("{}/{kind}", self.0)
     }
 
+    pub fn pins(&self) -> String {
+        format!("{}/pins", self.0)
+    }
+
+    /// An object with which another cluster keeps the restore point `index` from expiring.
+    pub fn pin(&self, index: MetadataOffset, random: Uuid) -> String {
+        format!("{}/{:020}-{random}", self.pins(), index.get())
+    }
+
+    /// The restore point of a pin. `None` for other objects.
+    pub fn parse_pin(&self, name: &str) -> Option<MetadataOffset> {
+        let (index, random) = name
+            .strip_prefix(&self.pins())?
+            .strip_prefix('/')?
+            .split_once('-')?;
+        Uuid::try_parse(random).ok()?;
+        parse_digits(index, OFFSET_DIGITS).map(MetadataOffset)
+    }
+
     pub fn name(&self, id: BackupObjectId) -> String {
         match id {
             BackupObjectId::RestorePoint(id) => {
@@ -279,6 +299,17 @@ mod tests {
             "5L6g3nShT-eMCtK--X86sw/restore/compacted/\
              00000000000000001234-0000000007-00000000-0000-0000-0000-000000000009"
         );
+    }
+
+    #[test]
+    fn a_pin_names_its_restore_point() {
+        let folder = BackupFolder::new("c");
+        let name = folder.pin(MetadataOffset(12), Uuid::max());
+        assert_eq!(
+            (folder.parse_pin(&name), folder.parse(&name)),
+            (Some(MetadataOffset(12)), None)
+        );
+        assert_eq!(folder.parse_pin(&format!("{name}.bak")), None);
     }
 
     #[test]

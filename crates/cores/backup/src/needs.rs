@@ -13,7 +13,6 @@ use crate::restore_point::RestorePoint;
 pub struct FrozenBackup {
     /// The last restore point in the metadata when the backup was read.
     last_attempt: MetadataOffset,
-    has_restore_points: bool,
     ends: BTreeMap<TopicIdPartition, Offset>,
     topics: BTreeSet<TopicId>,
 }
@@ -29,7 +28,6 @@ impl FrozenBackup {
         let ends: BTreeMap<_, _> = partitions.map(|(key, end)| (*key, end.end)).collect();
         FrozenBackup {
             last_attempt,
-            has_restore_points: newest.is_some(),
             topics: ends.keys().map(|key| key.topic_id).chain(removed).collect(),
             ends,
         }
@@ -62,8 +60,8 @@ pub struct BackupNeeds {
     first_increment: Option<MetadataOffset>,
     expired_topics: BTreeSet<TopicId>,
     frozen: Option<FrozenBackup>,
-    /// The last attempt of the disabled backup, if the previous listing showed no restore points.
-    seen_empty: Option<MetadataOffset>,
+    /// What the previous listing of the disabled backup showed.
+    listed: Option<FrozenBackup>,
 }
 
 impl BackupNeeds {
@@ -96,13 +94,13 @@ impl BackupNeeds {
         self.expired_topics = topics;
     }
 
-    /// Call this at most once per cleanup interval. The backup counts as deleted only after two listings in a row
-    /// without restore points, because the store may look empty for a moment.
+    /// Call this at most once per cleanup interval. It counts only after two listings in a row agree, because the store
+    /// may look empty or lack its newest restore points for a moment.
     pub fn freeze(&mut self, backup: FrozenBackup) {
-        let was_empty = self.seen_empty == Some(backup.last_attempt);
-        self.seen_empty = (!backup.has_restore_points).then_some(backup.last_attempt);
-        if backup.has_restore_points || was_empty {
+        if self.listed.as_ref() == Some(&backup) {
             self.frozen = Some(backup);
+        } else {
+            self.listed = Some(backup);
         }
     }
 
@@ -195,18 +193,20 @@ mod tests {
     #[test]
     fn a_disabled_backup_keeps_its_own_records_only() {
         let mut needs = BackupNeeds::default();
-        needs.freeze(FrozenBackup::new(
-            MetadataOffset(9),
-            Some(&newest()),
-            [TOPICS[1]].into(),
-        ));
+        for _ in 0..2 {
+            needs.freeze(FrozenBackup::new(
+                MetadataOffset(9),
+                Some(&newest()),
+                [TOPICS[1]].into(),
+            ));
+        }
         assert_eq!(needed(&needs, false, Some(9)), (50, [true, true, false]));
         assert_eq!(needed(&needs, true, Some(9)), (Offset::MAX, [true; 3]));
         assert_eq!(needed(&needs, false, Some(12)), (Offset::MAX, [true; 3]));
     }
 
     #[test]
-    fn a_backup_counts_as_deleted_after_two_empty_listings_in_a_row() {
+    fn a_listing_of_a_disabled_backup_counts_once_the_next_one_agrees() {
         let mut needs = BackupNeeds::default();
         let mut list = |last_attempt: u64, newest: Option<RestorePoint>| {
             let backup = FrozenBackup::new(MetadataOffset(last_attempt), newest.as_ref(), BTreeSet::new());
@@ -215,6 +215,10 @@ mod tests {
         };
         let (everything, own) = ((Offset::MAX, [true; 3]), (50, [true, false, false]));
         assert_eq!(list(9, None), everything);
+        let mut stale = newest();
+        stale.partitions.values_mut().for_each(|end| end.end = 20);
+        assert_eq!(list(9, Some(stale)), everything);
+        assert_eq!(list(9, Some(newest())), everything);
         assert_eq!(list(9, Some(newest())), own);
         assert_eq!(list(9, None), own);
         assert_eq!(list(9, None), (0, [false; 3]));

@@ -1,5 +1,7 @@
 //! What the cleanup deletes, and what its check of the backup finds.
 
+use std::os::unix::fs::FileExt;
+
 use strom_cluster::codes::NONE;
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::{create_topic, delete_records, delete_topic, produce_values};
@@ -82,6 +84,31 @@ async fn the_writer_notices_that_objects_are_missing() {
         let logs = cluster.logs();
         logs.iter()
             .any(|line| line.text.contains("changes-0 lacks the offsets 0 to"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_writer_notices_damaged_records() {
+    let store = TempDir::new().unwrap();
+    let mut cluster = node(&store).start().await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "orders", 1, &[]).await;
+    produce_values(&mut raw, "orders", 0, &[&"precious".repeat(10_000)]).await;
+    next_restore_point(&cluster, &store).await;
+    // A new process has not used up its share yet.
+    cluster.stop_all().await;
+    for file in [files(&store, "increments"), files(&store, "segments")].concat() {
+        let content = std::fs::read(&file).unwrap_or_default();
+        if let Some(at) = content.windows(8).position(|bytes| bytes == b"precious") {
+            let file = std::fs::File::options().write(true).open(file).unwrap();
+            file.write_all_at(b"x", u64::try_from(at).unwrap()).unwrap();
+        }
+    }
+    cluster.restart_all().await;
+    with_restore_points(&cluster, &store, "a check reads the records", || {
+        let logs = cluster.logs();
+        logs.iter().any(|line| line.text.contains("is damaged at byte"))
     })
     .await;
 }

@@ -254,3 +254,34 @@ fn a_copy_stays_while_its_partition_is_postponed() {
         assert_eq!(needed.contain_copy(key(1), slow), is_outdated);
     }
 }
+
+#[test]
+fn no_listing_with_holes_gives_up_a_restore_point_that_has_not_expired() {
+    for holes in 0..1_u32 << 9 {
+        let present = listed()
+            .into_iter()
+            .zip(0..)
+            .filter(|(_, bit)| holes & (1 << bit) == 0);
+        let oldest = oldest(present.map(|(point, _)| point).collect(), TERMS);
+        assert!(oldest <= Some(60), "{holes:b}: {oldest:?}");
+    }
+}
+
+#[test]
+fn a_dead_end_counts_if_one_of_two_listings_has_it() {
+    let mut complete = listed();
+    (complete[6].0, complete[7].0) = (id(70, 50), id(80, 60));
+    let mut partial = complete.clone();
+    partial.remove(6);
+    assert_eq!(oldest(partial.clone(), TERMS), Some(60));
+    assert_eq!(oldest([partial, complete].concat(), TERMS), Some(50));
+}
+
+#[test]
+fn a_pin_of_another_cluster_keeps_its_restore_point_for_a_day() {
+    let mut expiry = expiry(listed(), TERMS);
+    assert!(!expiry.pin(MetadataOffset(10), WallMs(-86_400_000)));
+    assert!(expiry.pin(MetadataOffset(30), WallMs(-86_000_000)));
+    assert!(expiry.pin(MetadataOffset(40), WallMs(9_000)));
+    assert_eq!(expiry.oldest_candidates().next(), Some(id(30, 20)));
+}

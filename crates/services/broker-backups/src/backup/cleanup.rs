@@ -1,16 +1,18 @@
 //! Deletes restore points that have expired, and then the objects that only they needed. The broker that writes the
 //! restore points does this.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use strom_backup::{CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
 use strom_metadata::{Image, TopicImage};
+use strom_object_store::{Error as StoreError, ErrorKind, ObjectInfo, ObjectStore};
 use strom_remote_log::PartitionFolder;
 use strom_tasks::random_id;
 use strom_types::{ExpiryHold, MetadataOffset, TopicId, TopicIdPartition};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::error::BackupError;
@@ -20,6 +22,12 @@ use super::{Backup, BackupStore};
 
 /// Partitions whose copies are listed at the same time.
 const LISTINGS_MAX: usize = 8;
+/// The second listing follows the first one after this fraction of the cleanup's interval.
+const LISTING_PAUSE_FRACTION: u32 = 12;
+/// Objects that are deleted before the outcome is looked at.
+const DELETIONS_MAX: usize = 100;
+/// After this many groups with a locked object, the younger objects count as locked, too.
+const LOCKED_GROUPS_MAX: usize = 10;
 
 #[derive(Default)]
 pub(super) struct CleanupState {
@@ -75,55 +83,11 @@ impl Backup {
     /// Returns the oldest restore point that is left, if it is known.
     async fn clean_up(&self, newest: &RestorePoint) -> Result<Option<RestorePoint>, BackupError> {
         let (store, context) = (self.store()?, self.inner.broker.context());
-        let (now, hold) = (context.expiry_clock().now(), context.expiry_clock().hold());
-        if hold == ExpiryHold::All {
-            return Ok(None);
-        }
-        let (requests, folder) = (store.storage.requests(), store.folder());
-        let listed = store.reader().restore_points().await?;
-        let terms = ExpiryTerms {
-            retention: self.retention(),
-            delay: store.storage.limits.expiry_delay,
-            now: hold.held_time(now),
-            pinned: pinned_point(&(self.inner.images)(), &store.storage.cluster_id),
-        };
-        let Some(expiry) = Expiry::new(listed, newest.id, terms) else {
+        let Some((expiry, mut unneeded)) = self.expiry(store, newest.id).await? else {
             return Ok(None);
         };
-        let oldest = first_readable(store, expiry.oldest_candidates().collect()).await?;
-        let expired: Vec<RestorePointId> = oldest
-            .iter()
-            .flat_map(|oldest| expiry.before(oldest.id))
-            .collect();
-        let first_expired = first_readable(store, expired.clone()).await?;
         // Restore points go first, so that each one that is listed has all of its objects.
-        requests
-            .delete(expired.iter().map(|id| folder.name((*id).into())).collect())
-            .await?;
-        let needed = expiry.needed(oldest.as_ref(), newest);
-        let mut names = Vec::new();
-        for kind in [
-            folder.metadata(),
-            folder.increments(false),
-            folder.increments(true),
-        ] {
-            let listed = requests
-                .list_all(&kind)
-                .await?
-                .into_iter()
-                .map(|object| object.name);
-            names.extend(
-                listed.filter(|name| folder.parse(name).is_some_and(|object| !needed.contain(&object))),
-            );
-        }
-        let random = usize::from(random_id().as_fields().1);
-        let partitions = needed.with_unneeded_copies(first_expired.as_ref(), random);
-        names.extend(unneeded_copies(store, &needed, partitions).await?);
-        let objects = expired.len() + names.len();
-        requests.delete(names).await?;
-        if objects > 0 {
-            info!(objects, "deleted expired objects of backups");
-        }
+        let (first_expired, oldest) = delete_expired(store, &expiry).await?;
         if let Some(oldest) = &oldest {
             context.backup_needs().write().advance(oldest);
             if (self.inner.images)().removed_topics().next().is_some() {
@@ -131,8 +95,108 @@ impl Backup {
                 context.backup_needs().write().set_expired_topics(topics);
             }
         }
+        let (requests, folder) = (store.storage.requests(), store.folder());
+        let needed = expiry.needed(oldest.as_ref(), newest);
+        let is_unneeded =
+            |object: &ObjectInfo| folder.parse(&object.name).is_some_and(|id| !needed.contain(&id));
+        for kind in [
+            folder.metadata(),
+            folder.increments(false),
+            folder.increments(true),
+        ] {
+            unneeded.extend(requests.list_all(&kind).await?.into_iter().filter(is_unneeded));
+        }
+        let random = usize::from(random_id().as_fields().1);
+        let partitions = needed.with_unneeded_copies(first_expired.as_ref(), random);
+        unneeded.extend(unneeded_copies(store, &needed, partitions).await?);
+        let objects = delete_unlocked(&requests, unneeded).await?;
+        if objects > 0 {
+            info!(objects, "deleted expired objects of backups");
+        }
         Ok(oldest)
     }
+
+    /// Also returns the pins that have lapsed. A restore point or a pin counts if one of two listings has it.
+    async fn expiry(
+        &self,
+        store: &BackupStore,
+        newest: RestorePointId,
+    ) -> Result<Option<(Expiry, Vec<ObjectInfo>)>, BackupError> {
+        let (limits, folder) = (store.storage.limits, store.folder());
+        let (mut points, mut pins) = (Vec::new(), BTreeMap::new());
+        for pause in [Duration::ZERO, limits.cleanup_interval / LISTING_PAUSE_FRACTION] {
+            sleep(pause).await;
+            points.extend(store.reader().restore_points().await?);
+            let listed = store.storage.requests().list_all(&folder.pins()).await?;
+            pins.extend(listed.into_iter().map(|pin| (pin.name.clone(), pin)));
+        }
+        let clock = self.inner.broker.context().expiry_clock();
+        let (now, hold) = (clock.now(), clock.hold());
+        let terms = ExpiryTerms {
+            retention: self.retention(),
+            delay: limits.expiry_delay,
+            now: hold.held_time(now),
+            pinned: pinned_point(&(self.inner.images)(), &store.storage.cluster_id),
+        };
+        let Some(mut expiry) = Expiry::new(points, newest, terms).filter(|_| hold != ExpiryHold::All) else {
+            return Ok(None);
+        };
+        let mut lapsed = Vec::new();
+        for pin in pins.into_values() {
+            if folder
+                .parse_pin(&pin.name)
+                .is_some_and(|index| !expiry.pin(index, pin.modified))
+            {
+                lapsed.push(pin);
+            }
+        }
+        Ok(Some((expiry, lapsed)))
+    }
+}
+
+/// Deletes the expired restore points. Returns the first of them, and the oldest one that is left. That is an expired one
+/// if the bucket locks objects for longer than the backup keeps them.
+async fn delete_expired(
+    store: &BackupStore,
+    expiry: &Expiry,
+) -> Result<(Option<RestorePoint>, Option<RestorePoint>), BackupError> {
+    let Some(oldest) = first_readable(store, expiry.oldest_candidates().collect()).await? else {
+        return Ok((None, None));
+    };
+    let expired: Vec<RestorePointId> = expiry.before(oldest.id).collect();
+    let first_expired = first_readable(store, expired.clone()).await?;
+    for group in expired.chunks(DELETIONS_MAX) {
+        let names = group.iter().map(|id| store.folder().name((*id).into()));
+        match store.storage.requests().delete(names.collect()).await {
+            Err(error) if error.kind() == ErrorKind::Locked => {
+                let first_left = first_readable(store, group.to_vec()).await?;
+                let is_suitable = |point: &RestorePoint| expiry.oldest_candidates().any(|id| id == point.id);
+                return Ok((first_expired, first_left.filter(is_suitable)));
+            }
+            deleted => deleted?,
+        }
+    }
+    Ok((first_expired, Some(oldest)))
+}
+
+/// Begins with the oldest objects, whose locks end first. Returns how many are certainly deleted.
+async fn delete_unlocked(store: &ObjectStore, mut objects: Vec<ObjectInfo>) -> Result<usize, StoreError> {
+    objects.sort_by_key(|object| object.modified);
+    let (mut deleted, mut locked_groups) = (0, 0);
+    for group in objects.chunks(DELETIONS_MAX) {
+        match store
+            .delete(group.iter().map(|object| object.name.clone()).collect())
+            .await
+        {
+            Ok(()) => deleted += group.len(),
+            Err(error) if error.kind() == ErrorKind::Locked => locked_groups += 1,
+            Err(error) => return Err(error),
+        }
+        if locked_groups == LOCKED_GROUPS_MAX {
+            break;
+        }
+    }
+    Ok(deleted)
 }
 
 /// The oldest restore point of this cluster from which a topic is being restored.
@@ -172,17 +236,19 @@ async fn unneeded_copies(
     store: &BackupStore,
     needed: &NeededObjects<'_>,
     partitions: Vec<TopicIdPartition>,
-) -> Result<Vec<String>, BackupError> {
+) -> Result<Vec<ObjectInfo>, BackupError> {
     let listings = stream::iter(partitions).map(|key| async move {
         let folder = CopyFolder::new(&PartitionFolder::new(&store.storage.cluster_id, key));
         let listed = store.storage.requests().list_all(folder.as_str()).await?;
-        let is_unneeded = |name: &String| {
+        let is_unneeded = |object: &ObjectInfo| {
             folder
-                .parse(name)
+                .parse(&object.name)
                 .is_some_and(|copy| !needed.contain_copy(key, copy))
         };
-        let names = listed.into_iter().map(|object| object.name);
-        Ok::<Vec<String>, BackupError>(names.filter(is_unneeded).collect())
+        Ok::<Vec<ObjectInfo>, BackupError>(listed.into_iter().filter(is_unneeded).collect())
     });
     listings.buffer_unordered(LISTINGS_MAX).try_concat().await
 }
+
+#[cfg(test)]
+mod tests;

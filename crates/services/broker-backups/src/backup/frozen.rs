@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::future::pending;
 
-use strom_backup::FrozenBackup;
+use strom_backup::{FrozenBackup, RestorePointId};
 use strom_types::MetadataOffset;
 use tokio::time::sleep;
 use tracing::warn;
@@ -37,7 +37,11 @@ impl Backup {
     async fn freeze(&self, last_attempt: MetadataOffset) -> Result<(), BackupError> {
         let store = self.store()?;
         let listed = store.reader().restore_points().await?;
-        let newest = first_readable(store, listed.iter().rev().map(|(id, _)| *id).collect()).await?;
+        // This one is found even if the listing lacks it.
+        let recorded = (self.inner.images)().restore_point().and_then(|last| last.stored);
+        let listed = listed.into_iter().map(|(id, _)| id);
+        let ids: BTreeSet<RestorePointId> = listed.chain(recorded.map(Into::into)).collect();
+        let newest = first_readable(store, ids.into_iter().rev().collect()).await?;
         let removed = match &newest {
             Some(newest) => removed_topics(store, newest).await?,
             None => BTreeSet::new(),

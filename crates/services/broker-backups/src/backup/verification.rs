@@ -1,9 +1,10 @@
-//! After each cleanup, checks that some partitions of a restore point could be restored. It reads no records.
+//! After each cleanup, checks that some partitions of a restore point could be restored, and reads a share of their
+//! records.
 
 use std::collections::BTreeSet;
 
 use strom_backup::RestorePoint;
-use strom_backup_reader::{Backup, BackupError, PartitionLogs};
+use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
 use strom_tasks::random_id;
 use strom_types::TopicIdPartition;
 use strom_types::datetime::rfc3339;
@@ -11,6 +12,11 @@ use tracing::{debug, error};
 
 /// Partitions in one check. Each costs a listing, a manifest and one byte of a segment.
 const PARTITIONS_MAX: usize = 100;
+/// On average, a check reads this fraction of the records of its partitions, but at most this many bytes.
+const READ_FRACTION: u64 = 100;
+const READ_BYTES_MAX: u64 = 256 << 20;
+/// A log without segments is read from its start, up to this size.
+const UNSEGMENTED_BYTES_MAX: u64 = 1 << 30;
 
 /// Checks the newest and the oldest restore point in turn. A check that has failed is repeated first.
 #[derive(Default)]
@@ -18,6 +24,47 @@ pub(super) struct Verification {
     checks_oldest: bool,
     /// The number of partitions to skip. At first, it is random, because the writer may change often.
     skipped: Option<usize>,
+    sample: RecordSample,
+}
+
+/// Decides which records are read. Only whole segments can be, so it reads one whenever the checks have earned some bytes.
+#[derive(Clone, Copy, Default)]
+struct RecordSample {
+    /// Bytes that were read beyond the share.
+    debt: u64,
+    /// Chooses the segments.
+    random: usize,
+}
+
+impl RecordSample {
+    /// Fails if a batch is damaged. `partitions` is their number in this check.
+    async fn read(
+        &mut self,
+        log: &PartitionLog,
+        logs: &PartitionLogs,
+        partitions: usize,
+    ) -> Result<(), BackupError> {
+        let share_max = READ_BYTES_MAX / u64::try_from(partitions).unwrap_or(1).max(1);
+        let share = log.bytes().div_ceil(READ_FRACTION).min(share_max);
+        if self.debt < share {
+            let chosen = self.random.checked_rem(log.segments().count());
+            let segment = chosen.and_then(|number| log.segments().nth(number));
+            let (offsets, bytes_max) = match segment {
+                Some((_, segment)) => (segment.id.base_offset..segment.end_offset, u64::MAX),
+                None => (log.end.log_start..log.end.end, UNSEGMENTED_BYTES_MAX),
+            };
+            let (mut records, mut bytes) = (log.records(logs, offsets.start), 0);
+            while let Some(read) = records.next_records().await? {
+                bytes += u64::try_from(read.records.len()).unwrap_or(0);
+                if read.next_offset >= offsets.end || bytes >= bytes_max {
+                    break;
+                }
+            }
+            self.debt += bytes;
+        }
+        self.debt = self.debt.saturating_sub(share);
+        Ok(())
+    }
 }
 
 impl Verification {
@@ -40,12 +87,17 @@ impl Verification {
             .unwrap_or(0);
         let keys = point.partitions.keys().cycle().skip(skipped);
         let keys = keys.take(PARTITIONS_MAX).copied().collect();
-        let problem = match missing_records(backup, point, keys).await {
+        let mut sample = self.sample;
+        let problem = match missing_records(backup, point, keys, &mut sample).await {
             Ok(Some(problem)) => problem,
             Err(error) if error.is_unreadable() => error.to_string(),
             Ok(None) => {
                 self.skipped = Some(skipped + if self.checks_oldest { PARTITIONS_MAX } else { 0 });
                 self.checks_oldest = !self.checks_oldest;
+                self.sample = RecordSample {
+                    random: random(),
+                    ..sample
+                };
                 return false;
             }
             Err(error) => {
@@ -67,10 +119,11 @@ async fn missing_records(
     backup: &Backup,
     point: RestorePoint,
     keys: BTreeSet<TopicIdPartition>,
+    sample: &mut RecordSample,
 ) -> Result<Option<String>, BackupError> {
     let (_, metadata) = backup.metadata(point.metadata).await?;
     let logs = PartitionLogs::open(backup.clone(), point, keys.clone()).await?;
-    for key in keys.into_iter().filter(|key| logs.covers(*key)) {
+    for key in keys.iter().copied().filter(|key| logs.covers(*key)) {
         let log = logs.partition(key).await?;
         // Rules archive the oldest objects first.
         if let Some(error) = log.first_archived(&logs, 1).await? {
@@ -84,6 +137,7 @@ async fn missing_records(
                 key.partition
             )));
         }
+        sample.read(&log, &logs, keys.len()).await?;
     }
     Ok(None)
 }
