@@ -42,7 +42,7 @@ class NodeProcesses:
         self.bootstrap = f"127.0.0.1:{base_port}"
         # These apply to processes that start later.
         self.settings: dict[str, object] = {}
-        # Each is called at every start of a process, and returns further settings for it.
+        # Each is called at every start of a process, and returns further settings for it. None removes a key.
         self.own_settings: list[Callable[[Node], dict[str, object]]] = []
         self.access_key = "strom"
         self.clock_offsets: dict[Node, int] = {}
@@ -89,7 +89,7 @@ class NodeProcesses:
             "gateway": ["--kafka", f"127.0.0.1:{port}", "--broker-ports", port + 1, "--controllers", voters],
         }[role]
         values = self.settings | {key: value for source in self.own_settings for key, value in source(node).items()}
-        settings = [word for key, value in values.items() for word in ("--set", f"{key}={value}")]
+        settings = [word for key, value in values.items() if value is not None for word in ("--set", f"{key}={value}")]
         command = [self.binary, role, *own, "--cluster-id", self.cluster_id, "--admin", self._admin(node), *settings]
         return list(map(str, command))
 
@@ -120,6 +120,9 @@ class NodeProcesses:
         """Starts the processes, and waits until they are ready."""
         for node in nodes:
             self.launch(node)
+        self.wait_until_ready(*nodes)
+
+    def wait_until_ready(self, *nodes: Node) -> None:
         wait_for = Wait(DEADLINE_S, every=0.15, tolerated=(Exception,), failure=self.failure)
         for node in nodes:
             wait_for(f"{node[0]}-{node[1]} is ready", lambda: self._is_ready(node))

@@ -26,7 +26,7 @@ import tempfile
 import threading
 import time
 import urllib.parse
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 # Requests with this access key are not counted, and have no latency and no faults.
@@ -78,6 +78,9 @@ class StoredObject:
     def size(self) -> int:
         return sum(part.size for part in self.parts)
 
+    def read(self) -> bytes:
+        return b"".join(pathlib.Path(part.path).read_bytes() if part.path else part.data for part in self.parts)
+
 
 class Bucket:
     """Objects by name, and the names in order."""
@@ -118,6 +121,8 @@ class S3Server(http.server.ThreadingHTTPServer):
         self.endpoint = f"http://127.0.0.1:{self.server_port}"
         self.latency_s, self.folder = latency_s, folder
         self.fault: Fault | None = None
+        # Returns what listings show instead of a bucket's objects.
+        self.wrong_listing: Callable[[Bucket], Bucket] | None = None
         self.lock = threading.Lock()
         self.buckets: collections.defaultdict[str, Bucket] = collections.defaultdict(Bucket)
         self.uploads: dict[str, dict[int, Content]] = {}
@@ -144,6 +149,14 @@ class S3Server(http.server.ThreadingHTTPServer):
     def objects(self, bucket: str) -> dict[str, StoredObject]:
         with self.lock:
             return dict(self.buckets[bucket].objects)
+
+    def replace(self, bucket: str, name: str, old: StoredObject, new: StoredObject | None) -> None:
+        """Replaces or deletes an object, unless a client has done that already."""
+        with self.lock:
+            if self.buckets[bucket].objects.get(name) is old:
+                self.buckets[bucket].delete(name)
+                if new:
+                    self.buckets[bucket].put(name, new)
 
     def counters(self) -> collections.Counter[str]:
         """`requests`, `requests.METHOD`, `bytes_in`, `bytes_in.FOLDER` by the innermost folder, and `bytes_out`."""
@@ -195,7 +208,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if "counters" in self.query:
             stored = sum(len(bucket.objects) for bucket in list(self.server.buckets.values()))
             return self.send(Reply(body=json.dumps({**self.server.counters(), "objects": stored}).encode()))
-        if f"Credential={OBSERVER}/" in self.headers.get("Authorization", ""):
+        self.is_observer = f"Credential={OBSERVER}/" in self.headers.get("Authorization", "")
+        if self.is_observer:
             return self.send(self.execute())
         reply = self.execute_with_faults()
         self.count(reply)
@@ -305,6 +319,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return Reply(206, b"", headers | {"Content-Range": f"bytes {span[0]}-{span[-1]}/{size}"}, stored, span)
 
     def listing(self, bucket: Bucket) -> Reply:
+        if (wrong_listing := self.server.wrong_listing) and not self.is_observer:
+            bucket = wrong_listing(bucket)
         after = self.query.get("continuation-token") or self.query.get("start-after", "")
         limit = min(int(self.query.get("max-keys", 1000)), 1000)
         entries = bucket.entries(self.query.get("prefix", ""), self.query.get("delimiter", ""), after)

@@ -6,10 +6,12 @@ import json
 import random
 import subprocess
 import time
+from collections.abc import Set
 from typing import Any
 
 from chaos.cluster import ScenarioFailed, wait_for
 from chaos.everything.client import FAILURES, UNKNOWN_TOPIC, Refused
+from chaos.everything.features import knows_key
 from chaos.everything.ledger import Topic
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs
 from chaos.everything.nodes import DEADLINE_S, Nodes
@@ -17,6 +19,12 @@ from chaos.everything.run import BUCKET, Run
 from chaos.restore import milliseconds
 from chaos.s3_server import OBSERVER
 from harness.nodes import environment
+
+DAY_MS = 86_400_000
+# A restored topic stays as it is while it is read.
+UNCHANGING = {"min.compaction.lag.ms": str(30 * DAY_MS)}
+ALLOW_OUTDATED = "strom.restore.allow.outdated"
+Leaderless = Set[tuple[str, int]]
 
 
 class CommandFailed(Exception):
@@ -54,9 +62,10 @@ class RestorePoint:
 
 
 class Backup:
-    def __init__(self, run: Run, bucket: str = BUCKET, prefix: str | None = None) -> None:
-        self.run, self.url = run, f"s3://{bucket}/{prefix or run.prefixes[-1]}"
-        self.address = f"{self.url}/{run.nodes.cluster_id}"
+    def __init__(self, run: Run, bucket: str = BUCKET, prefix: str | None = None, of: Nodes | None = None) -> None:
+        self.run, self.bucket, self.prefix = run, bucket, prefix or run.prefixes[-1]
+        self.url = f"s3://{bucket}/{self.prefix}"
+        self.address = f"{self.url}/{(of or run.nodes).cluster_id}"
 
     def _show(self, *arguments: str) -> dict[str, Any]:
         options = str(self.run.nodes.settings["strom.object.store.options"]).split(",")
@@ -79,12 +88,25 @@ class Backup:
             [f"{each['topic']}-{each['partition']}: {each['problem']}" for each in problems if each["is_damage"]],
         )
 
-    def wait_for_point(self, after: float) -> None:
-        def has_point() -> bool:
-            time.sleep(0.5)
-            return self.verify().moment > after
+    def first_point(self, time_ms: int) -> RestorePoint | None:
+        """The restore point for this time, or the next one if the time is in a gap. None if there is none yet."""
+        later = [times for times in self.offered() if times.stop > time_ms]
+        try:
+            return self.verify(max(later[0].start, time_ms)) if later else None
+        except CommandFailed:  # it has just expired
+            return None
 
-        wait_for(f"a new restore point in {self.url}", has_point, DEADLINE_S, every=0.5)
+    def wait_for_point(self, after: float) -> RestorePoint:
+        def new_point() -> RestorePoint | None:
+            time.sleep(0.5)
+            return point if (point := self.verify()).moment > after else None
+
+        return wait_for(f"a new restore point in {self.url}", new_point, DEADLINE_S, every=0.5)
+
+
+def allow_outdated(run: Run) -> str:
+    """The key that allows partitions without their last records. The key of older releases also allows missing objects."""
+    return ALLOW_OUTDATED if knows_key(run.nodes.binary, ALLOW_OUTDATED) else "strom.restore.allow.missing"
 
 
 def random_time(offered: list[range], rng: random.Random) -> int:
@@ -108,12 +130,12 @@ def wait_until_stable(nodes: Nodes, partitions: list[tuple[str, int]], seconds: 
     wait_for("no transaction is open", is_stable, seconds, every=0.25)
 
 
-def delete_topic(run: Run, name: str) -> None:
+def delete_topic(run: Run, nodes: Nodes, name: str) -> None:
     """Returns when the topic is gone. With backups, that takes until the next restore point."""
 
     def delete() -> None:
         try:
-            run.client.delete_topic(name)
+            nodes.client.delete_topic(name)
         except Refused as refusal:
             if refusal.code != UNKNOWN_TOPIC:
                 raise
@@ -121,32 +143,82 @@ def delete_topic(run: Run, name: str) -> None:
     run.retry(f"delete {name}", delete)
 
 
-def check_restored_topic(
-    run: Run, topic: Topic, name: str, point: RestorePoint, began: float, moment: float | None = None
-) -> list[Anomaly]:
-    """Waits for the restore of `topic` as `name` in the live cluster, and compares it with the ledger at `moment`,
-    or at the restore point. Gives up if the restore point expires, or if there was an upheaval since `began`."""
-    keys = [(name, partition) for partition in range(topic.partitions)]
+class TopicRestore:
+    """Restores `topic` as `name`, and compares the copy with the ledger. Each restore returns whether it has passed."""
 
-    def is_disturbed() -> bool:
-        return any(period.end > began for period in run.upheavals)
+    def __init__(self, run: Run, nodes: Nodes, topic: Topic, name: str) -> None:
+        self.run, self.nodes, self.topic, self.name = run, nodes, topic, name
+        self.began = time.time()
 
-    def has_expired() -> bool:
-        return time.time() > point.moment + run.seconds("strom.backup.retention.ms")
+    def from_point(self, point: RestorePoint) -> bool:
+        config = {"strom.restore.topic": f"{self.topic.name}@{point.time}", **UNCHANGING}
+        if any(name == self.topic.name for name, _ in point.leaderless):
+            config[allow_outdated(self.run)] = "true"
+        try:
+            self.nodes.client.create_topic(self.name, -1, -1, config)
+        except FAILURES as failure:
+            self.run.log(f"cannot restore {self.topic.name} from {point}: {failure!r}")
+            self.run.figures["topic_restores_refused"] += 1
+            return False
+        anomalies = self._compare(point.moment, point.leaderless, self._has_expired(point.moment))
+        self.run.report("restore", anomalies or [], f"topic from {point}: ")
+        return anomalies == []
 
-    def has_leaders() -> bool:
-        placements = run.client.placements()
-        return all(key in placements and placements[key].leader >= 0 for key in keys)
+    def after_deletion(self, deleted_at: float, moment: float, leaderless: Leaderless = frozenset()) -> bool:
+        """`strom topic restore NAME` brings back what the topic had at `moment`. Faults can only delay it."""
+        run, deadline = self.run, time.monotonic() + DEADLINE_S
+        configs = [f"--config={key}={value}" for key, value in UNCHANGING.items()]
+        while True:
+            try:
+                strom(run, "topic", "restore", self.name, "--no-wait", "-b", self.nodes.bootstrap, *configs)
+                break
+            except CommandFailed as failure:
+                # A command that has failed may still have taken effect.
+                if (self.name, 0) in run.retry("metadata", self.nodes.client.placements):
+                    break
+                if self._has_expired(deleted_at) or self._is_left_behind():
+                    return False
+                if time.monotonic() > deadline or not any(period.end > deleted_at - 5 for period in run.fault_periods):
+                    run.violation("restore.deleted-topic", str(failure))
+                    return False
+                time.sleep(1)
+        anomalies = self._compare(moment, leaderless, self._has_expired(deleted_at))
+        for kind, text in anomalies or []:
+            run.violation("restore.deleted-topic", f"{self.name}: {kind}: {text}")
+        return anomalies == []
 
-    try:
-        wait_for("the topic is restored", lambda: is_disturbed() or has_expired() or has_leaders(), DEADLINE_S, every=0.3)
-        if is_disturbed() or not run.retry("metadata", has_leaders):
-            run.figures["topic_restores_given_up"] += 1
-            return []
-        wait_until_stable(run.nodes, keys)
-        logs = run.read(run.nodes, name, topic.partitions)
-    except (ScenarioFailed, *FAILURES) as failure:
-        return [] if is_disturbed() else [("stuck", str(failure))]
-    run.figures["topic_restores"] += 1
-    restored = [PartitionLog(topic, n, log, (topic.name, n) in point.leaderless) for n, log in logs.items()]
-    return [] if is_disturbed() else list(check_logs(run.ledger, restored, moment or point.moment))
+    def delete(self) -> float:
+        """Returns the time of the request."""
+        requested_at = time.time()
+        delete_topic(self.run, self.nodes, self.name)
+        return requested_at
+
+    def _has_expired(self, moment: float) -> bool:
+        return time.time() > moment + self.run.seconds("strom.backup.retention.ms")
+
+    def _is_left_behind(self) -> bool:
+        return any(period.end > self.began for period in self.run.backup_changes)
+
+    def _compare(self, moment: float, leaderless: Leaderless, was_expired: bool) -> list[Anomaly] | None:
+        """None if the restore may never end. It keeps its restore point, unless that had expired before it began."""
+        run, nodes, topic = self.run, self.nodes, self.topic
+        keys = [(self.name, partition) for partition in range(topic.partitions)]
+
+        def has_leaders() -> bool:
+            placements = nodes.client.placements()
+            return all(key in placements and placements[key].leader >= 0 for key in keys)
+
+        try:
+            seconds = 5 if was_expired else DEADLINE_S
+            wait_for("the topic is restored", lambda: self._is_left_behind() or has_leaders(), seconds, every=0.3)
+            if not self._is_left_behind():
+                wait_until_stable(nodes, keys)
+                logs = run.read(nodes, self.name, topic.partitions)
+                run.figures["topic_restores"] += 1
+                restored = [PartitionLog(topic, n, log, (topic.name, n) in leaderless) for n, log in logs.items()]
+                return list(check_logs(run.ledger, restored, moment))
+        except ScenarioFailed as failure:
+            if not was_expired and not self._is_left_behind():
+                return [("stuck", str(failure))]
+        run.figures["topic_restores_given_up"] += 1
+        return None

@@ -12,6 +12,7 @@ from harness.wire import array, i8, i16, i32, i64, string
 DELETE_TOPICS, DELETE_RECORDS, ALTER_PARTITION_REASSIGNMENTS = 20, 21, 45
 OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS, TOPIC_ALREADY_EXISTS = 1, 3, 5, 19, 36
 INVALID_RECORD = 87
+EARLIEST_LOCAL = -4
 TOPIC, BROKER, GROUP = 2, 4, 32
 TRANSACTIONAL, CONTROL = 0x10, 0x20
 TIMEOUT_MS = 10_000
@@ -114,6 +115,17 @@ class Client:
         reply.take(8)
         expect_success(reply.i16(), reply.string())
 
+    def describe(self, kind: int, name: str, keys: list[str]) -> dict[str, str | None]:
+        resource = i8(kind) + string(name) + array([string(key) for key in keys])
+        reply = self.request(wire.DESCRIBE_CONFIGS, 1, array([resource]) + i8(0))
+        reply.take(8)
+        expect_success(reply.i16(), reply.string())
+        reply.take(1 + len(string(name)))
+        return {entry[0]: entry[1] for entry in reply.array(lambda: (reply.string(), reply.string(), reply.take(7)))}
+
+    def elect_preferred_leader(self, topic: str, partition: int) -> None:
+        self.request(wire.ELECT_LEADERS, 0, array([string(topic) + array([i32(partition)])]) + i32(TIMEOUT_MS))
+
     def delete_records(self, topic: str, partition: int, offset: int) -> None:
         topics = array([string(topic) + array([i32(partition) + i64(offset)])])
         reply = self.request(DELETE_RECORDS, 1, topics + i32(TIMEOUT_MS))
@@ -156,6 +168,15 @@ class Client:
         topics = array([string(topic) + array([i32(partition) + i64(timestamp)])])
         reply = self.request(wire.LIST_OFFSETS, 2, i32(-1) + i8(is_stable) + topics)
         reply.take(8 + len(string(topic)) + 8)
+        expect_success(reply.i16())
+        reply.i64()
+        return reply.i64()
+
+    def local_start(self, topic: str, partition: int) -> int:
+        """The first offset on the leader's disk."""
+        topics = one(compact(topic) + one(i32(partition) + i32(-1) + i64(EARLIEST_LOCAL) + b"\0") + b"\0")
+        reply = self.request(wire.LIST_OFFSETS, 8, i32(-1) + i8(0) + topics + b"\0", flexible=True)
+        reply.take(5 + 1 + len(compact(topic)) + 1 + 4)  # tags and throttle time, topics, name, partitions, index
         expect_success(reply.i16())
         reply.i64()
         return reply.i64()

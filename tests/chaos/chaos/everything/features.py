@@ -1,5 +1,6 @@
 """Finds the workloads, faults and checks, and chooses the features of a seed."""
 
+import functools
 import importlib
 import mmap
 import pathlib
@@ -36,11 +37,15 @@ def usable(features: set[str]) -> set[str]:
     return features if kept == features else usable(kept)
 
 
-def unsupported(wanted: Iterable[type[Plugin]], binary: pathlib.Path) -> set[str]:
+@functools.cache
+def knows_key(binary: pathlib.Path, key: str) -> bool:
     """A binary contains the names of all configuration keys that it knows."""
-    keys = {plugin.name: plugin.server_key for plugin in wanted if plugin.server_key}
     with open(binary, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as contents:
-        return {name for name, key in keys.items() if contents.find(key.encode()) < 0}
+        return contents.find(key.encode()) >= 0
+
+
+def unsupported(wanted: Iterable[type[Plugin]], binary: pathlib.Path) -> set[str]:
+    return {plugin.name for plugin in wanted if plugin.server_key and not knows_key(binary, plugin.server_key)}
 
 
 def choose(seed: int, added: set[str], removed: set[str]) -> set[str]:

@@ -34,7 +34,8 @@ class LiveNodes(Nodes):
         return f"127.0.0.{FIRST_HOST[node[0]] + node[1]}"
 
     def roles(self, node: Node) -> list[str]:
-        has_role = {"controller": node in self.controllers, "broker": node[0] == "broker", "gateway": node in self.all_gateways}
+        is_gateway = node[0] == "gateway" or node in self.all_gateways
+        has_role = {"controller": node in self.controllers, "broker": node[0] == "broker", "gateway": is_gateway}
         return [role for role, has in has_role.items() if has]
 
     def gateway_address(self, node: Node, listener: str = PLAINTEXT) -> str:

@@ -51,7 +51,7 @@ class Record:
 
 @dataclasses.dataclass
 class Change:
-    """A request that sets an offset: a commit of a group, or DeleteRecords."""
+    """A request that sets an offset: a commit of a group, or a deletion of the records before it."""
 
     offset: int
     sent_at: float = dataclasses.field(default_factory=time.time)
@@ -73,6 +73,7 @@ class Topic:
 
     name: str
     partitions: int
+    # The intended values, including those that the topic inherits from the nodes' files.
     config: dict[str, str] = dataclasses.field(default_factory=dict)
     replicas: int = 3
     # Producers and groups of all workloads use a shared topic.
@@ -105,6 +106,10 @@ class Ledger:
         self.delivered_bytes = 0
         # All offsets in seconds that the clocks of nodes have had. They are hours apart.
         self.clock_offsets = {0}
+        # When only one broker was running.
+        self.lone_periods: list[Period] = []
+        # The runs of the cluster that a rollback has abandoned.
+        self.abandoned: list[Period] = []
         # When the clients that never rest have succeeded, by their kind and name.
         self.successes: dict[tuple[str, str], list[float]] = {}
         # When each gateway has last answered a request for records or offsets without an error.
@@ -128,6 +133,12 @@ class Ledger:
 
     def shared_topics(self) -> list[Topic]:
         return [topic for topic in self.topics if topic.is_shared]
+
+    def shared_partitions(self) -> list[tuple[Topic, int]]:
+        return [(topic, partition) for topic in self.shared_topics() for partition in range(topic.partitions)]
+
+    def is_abandoned(self, moment: float) -> bool:
+        return any(moment in period for period in self.abandoned)
 
     def true_time(self, shown: float) -> float:
         """The time at which the clock of a node showed this time."""

@@ -198,3 +198,10 @@ def check_offset(commits: list[Change], offset: int, moment: float) -> Iterator[
     }
     if offset not in possible and (offset, replaced_before) != (-1, None):
         yield "committed-offset", f"{offset} instead of one of {sorted(possible)[-5:]}"
+
+
+def check_spread(replicas: list[list[int]], brokers: int) -> Iterator[Anomaly]:
+    """A restored cluster uses as many brokers as the original. `replicas` has the brokers of each partition."""
+    used = {broker for partition in replicas for broker in partition}
+    if len(used) < brokers <= len(replicas):
+        yield "unused-broker", f"its {len(replicas)} partitions are only on the brokers {sorted(used)}, but the original used {brokers}"

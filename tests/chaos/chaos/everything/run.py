@@ -1,5 +1,6 @@
 """The state of one run, and the three kinds of parts that it consists of: workloads, faults and checks."""
 
+import contextlib
 import dataclasses
 import random
 import threading
@@ -7,7 +8,6 @@ import time
 import traceback
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from chaos.cluster import ScenarioFailed, client_logger, wait_for
@@ -23,6 +23,8 @@ from harness.network import Network
 T = TypeVar("T")
 W = TypeVar("W", bound="Workload")
 BUCKET = "live"
+# The topic configs that topics inherit, and their keys in the nodes' files.
+INHERITED = {"retention.ms": "log.retention.ms", "min.insync.replicas": "min.insync.replicas"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -61,8 +63,12 @@ class Run:
         self.lanes: dict[str, threading.Lock] = {}
         # The network fault that lasts, or has just been repaired.
         self.outage: Outage | None = None
-        # When disks were lost or the prefix changed. Restores that run meanwhile may never end.
-        self.upheavals: list[Period] = []
+        # When the operator has left a backup behind, by a new prefix or a rollback. Restores from it may never end.
+        self.backup_changes: list[Period] = []
+        # A fault holds it while an object in the bucket is damaged.
+        self.bucket_damage = threading.Lock()
+        # Held during changes of the cleanup policy and of tiering, which exclude each other.
+        self.reconfiguring = threading.Lock()
         # Set when faults and administrative changes end, and when the clients stop.
         self.calm, self.stopping = threading.Event(), threading.Event()
         self._threads: list[tuple[threading.Thread, threading.Event]] = []
@@ -84,6 +90,10 @@ class Run:
             self.log(f"VIOLATION {kind}: {text}")
         self.violations[kind].append(text)
 
+    def report(self, prefix: str, anomalies: Iterable[Anomaly], where: str = "") -> None:
+        for kind, text in anomalies:
+            self.violation(f"{prefix}.{kind}", where + text)
+
     def seconds(self, setting: str) -> float:
         """The value of a setting in milliseconds, as seconds."""
         return int(str(self.nodes.settings[setting])) / 1000
@@ -95,7 +105,7 @@ class Run:
             "reconnect.backoff.max.ms": 500, "retry.backoff.max.ms": 500, "topic.metadata.refresh.interval.ms": 5000,
         }
 
-    @contextmanager
+    @contextlib.contextmanager
     def reporting(self, kind: str) -> Iterator[None]:
         """Turns a missed deadline into a violation, so that the other checks still run."""
         try:
@@ -148,10 +158,12 @@ class Run:
         segment_ms = self.random(topic.name).choice([400, 800, 1500])
         defaults = {"segment.ms": str(segment_ms), "retention.ms": "-1", "min.insync.replicas": str(min(topic.replicas, 2))}
         topic.config = defaults | topic.config
+        inherited = set() if source else {(key, str(self.nodes.settings[setting])) for key, setting in INHERITED.items()}
+        own = dict(topic.config.items() - inherited)
 
         def create() -> None:
             try:
-                (source or self.client).create_topic(topic.name, topic.partitions, topic.replicas, topic.config)
+                (source or self.client).create_topic(topic.name, topic.partitions, topic.replicas, own)
             except Refused as refusal:
                 if refusal.code != TOPIC_ALREADY_EXISTS:
                     raise
@@ -165,10 +177,16 @@ class Run:
         self.ledger.topics.append(topic)
         return topic
 
+    def write(self, topic: Topic, partition: int, key: bytes, size: int | None) -> None:
+        """Repeats the request until it is acknowledged."""
+        record = self.ledger.add(topic, partition, key, size)
+        request = (topic.name, partition, record.id, key, record.value)
+        record.acknowledge(self.retry(f"write to {topic.name}", lambda: self.client.produce(*request)))
+
     def read(self, nodes: Nodes, name: str, partitions: int) -> dict[int, Log]:
         return {n: self.retry(f"read {name}-{n}", lambda: nodes.client.read(name, n)) for n in range(partitions)}
 
-    def wait_in_sync(self) -> None:
+    def wait_in_sync(self, seconds: float = DEADLINE_S) -> None:
         """Waits until all replicas of the ledger's topics and of the internal topics are in sync."""
 
         def is_in_sync() -> bool:
@@ -183,7 +201,12 @@ class Run:
             return True
 
         # A demoted broker returns up to a minute after the end of a network fault.
-        wait_for("all replicas are in sync", is_in_sync, DEADLINE_S * (2 if "network" in self.features else 1), every=0.25)
+        wait_for("all replicas are in sync", is_in_sync, seconds * (2 if "network" in self.features else 1), every=0.25)
+
+    def let_catch_up(self) -> None:
+        """Gives the replicas some time, while a fault may keep them out of sync."""
+        with contextlib.suppress(ScenarioFailed):
+            self.wait_in_sync(6)
 
 
 class Plugin:

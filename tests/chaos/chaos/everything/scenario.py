@@ -39,7 +39,7 @@ def settings(run: Run) -> dict[str, object]:
         "strom.log.wal.bytes": run.random("wal").choice([0, 0, 64 << 10, 4 << 20]),
         "strom.cpu.nice": 0, "strom.broker.session.timeout.ms": 3000,
         "strom.shutdown.timeout.ms": 500, "replica.lag.time.max.ms": 4000, "leader.imbalance.check.interval.seconds": 3,
-        "default.replication.factor": 3, "min.insync.replicas": 2,
+        "default.replication.factor": 3, "min.insync.replicas": 2, "log.retention.ms": -1,
         "offsets.topic.num.partitions": 1, "offsets.topic.replication.factor": 3,
         "transaction.state.log.num.partitions": 2, "transaction.state.log.replication.factor": 3,
         "transaction.state.log.min.isr": 2, "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,

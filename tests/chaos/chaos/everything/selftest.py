@@ -2,6 +2,7 @@
 
 import collections
 import dataclasses
+import pathlib
 from collections.abc import Iterable
 from typing import Any
 
@@ -9,9 +10,19 @@ from chaos.everything import campaign, outage_checker, schema_checker
 from chaos.everything.checks.cost import Usage, Work, check_usage
 from chaos.everything.client import Entry, Log
 from chaos.everything.ledger import NEVER, Change, Ledger, Period, Record, Topic, Transaction
-from chaos.everything.log_checker import Anomaly, PartitionLog, check_crcs, check_handovers, check_logs, check_offset
+from chaos.everything.log_checker import (
+    Anomaly,
+    PartitionLog,
+    check_crcs,
+    check_handovers,
+    check_logs,
+    check_offset,
+    check_spread,
+)
 from chaos.everything.mirror_checker import SOURCE, TARGET, Relation, Stay, Write, check_copy, check_stays
 from chaos.everything.schema_checker import Deletion, Read, Registration, SchemaHistory, Version
+from chaos.everything.segment_files import StoredBatch, check_copies
+from chaos.everything.settings_checker import check_expiry, check_min_in_sync, check_reported
 from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
 from harness import wire
 
@@ -45,6 +56,19 @@ def deleted(*changes: Change) -> dict[str, Any]:
 
 def offset(found: int, *later: Change) -> Iterable[Anomaly]:
     return check_offset([Change(5, 1, 2), *later], found, MOMENT)
+
+
+def alone(minimum: int = 2, sent_at: float = MOMENT, acked_at: float = MOMENT) -> Iterable[Anomaly]:
+    """Only one broker runs from BEFORE until AFTER."""
+    ledger = Ledger()
+    ledger.lone_periods.append(Period(BEFORE, AFTER))
+    record = ledger.add(Topic("t", 1, {"min.insync.replicas": str(minimum)}), 0, b"k", 10)
+    record.sent_at, record.acked_at = sent_at, acked_at
+    return check_min_in_sync(ledger)
+
+
+def copies(*contents: bytes) -> Iterable[Anomaly]:
+    return check_copies([StoredBatch(pathlib.Path("t-0/0.log"), 0, BATCH)], list(contents))
 
 
 def usage(**used: int) -> Iterable[Anomaly]:
@@ -162,6 +186,15 @@ CASES = [
     ("committed-offset", offset(6, Change(6, AFTER, AFTER)), offset(6, Change(6, BEFORE, AFTER))),
     ("lost-in-handover", check_handovers({7: 1}, log_of([6, 8])), check_handovers({7: 1}, log_of([6, 7]))),
     ("lost-in-handover", check_handovers({7: 1}, log_of([6])), check_handovers({7: 1}, Log(2, 2, []))),
+    ("wrong-setting", check_reported({"k": 2}, {"k": "1"}), check_reported({"k": 2}, {"k": "2"})),
+    ("wrong-setting", check_reported({"k": 2}, {}), check_reported({}, {"k": "2"})),
+    ("below-min-isr", alone(), alone(minimum=1)),
+    ("below-min-isr", alone(sent_at=BEFORE), alone(sent_at=BEFORE - 1)),
+    ("below-min-isr", alone(acked_at=AFTER), alone(acked_at=AFTER + 1)),
+    ("expired-early", check_expiry([BEFORE], 15, MOMENT), check_expiry([BEFORE], 5, MOMENT)),
+    ("last-copy-deleted", copies(BATCH.replace(b"value", b"other"), BATCH[:-1]), copies(b"", b"before" + BATCH)),
+    ("unused-broker", check_spread([[0], [1], [0]], 3), check_spread([[0], [1]], 3)),
+    ("unused-broker", check_spread([[0, 1]] * 3, 3), check_spread([[0, 1], [0, 1], [1, 2]], 3)),
     ("pause", paused(9, 21, 29), paused(1, 19, 28)),
     ("pause", paused(11, 19, 31), paused(11, 19, 21, 50)),
     ("pause", paused(11, 22), paused(12, 22)),

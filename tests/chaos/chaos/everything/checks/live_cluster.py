@@ -2,8 +2,10 @@
 
 import time
 
+from chaos.cluster import wait_for
 from chaos.everything.backup import wait_until_stable
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs, check_offset
+from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import Check
 
 
@@ -14,11 +16,31 @@ class LiveCluster(Check):
         run = self.run
         with run.reporting("progress.open-transaction"):
             wait_until_stable(run.nodes, list(run.retry("metadata", run.client.placements)))
+        self.check_leaders()
+        # Replicas that were copied again may differ from their leaders.
+        for _, broker in BROKERS if run.features & {"damage", "double-damage", "late-compaction", "stop-tiering"} else []:
+            self.make_leader(broker)
+            self.check_leaders(f"while broker-{broker} leads: ")
+
+    def check_leaders(self, where: str = "") -> None:
         # Compaction can remove a tombstone after its key's old value was read. That does not happen twice.
-        if anomalies := self.log_anomalies():
-            anomalies = self.log_anomalies()
-        for kind, text in anomalies:
-            run.violation(f"safety.{kind}", text)
+        if self.log_anomalies():
+            self.run.report("safety", self.log_anomalies(), where)
+
+    def make_leader(self, broker: int) -> None:
+        """The broker leads all shared partitions of which it has a replica."""
+        client, names = self.run.client, {topic.name for topic in self.run.ledger.shared_topics()}
+
+        def leads_all() -> bool:
+            placements = {key: each for key, each in client.placements().items() if key[0] in names and broker in each.replicas}
+            for key, each in placements.items():
+                if each.replicas[0] != broker:
+                    client.reassign(*key, sorted(each.replicas, key=lambda replica: replica != broker))
+                if each.leader != broker:
+                    client.elect_preferred_leader(*key)
+            return all(each.leader == broker for each in placements.values())
+
+        wait_for(f"broker-{broker} leads", leads_all, DEADLINE_S, every=0.2)
 
     def log_anomalies(self) -> list[Anomaly]:
         run = self.run

@@ -1,4 +1,4 @@
-"""Progress of the backup: restore points resume, do not fail without a fault, and expire."""
+"""Progress of the backup: restore points resume, do not fail without a fault, and expire, but not too early."""
 
 import re
 import time
@@ -7,7 +7,8 @@ from chaos.cluster import wait_for
 from chaos.everything.backup import Backup
 from chaos.everything.client import TOPIC
 from chaos.everything.nodes import BROKERS, DEADLINE_S
-from chaos.everything.run import Check
+from chaos.everything.run import BUCKET, Check
+from chaos.everything.settings_checker import check_expiry
 
 FAILURE = "cannot store a restore point"
 # The reasons that a slow machine, a backlog or the election of a preferred leader can cause.
@@ -22,6 +23,16 @@ class RestorePoints(Check):
 
     def start(self) -> None:
         Backup(self.run).wait_for_point(0)
+        self.run.spawn(self.name, self.watch_deletions, self.run.stopping)
+
+    def watch_deletions(self) -> None:
+        run, before = self.run, set()
+        while not run.stopping.wait(0.5):
+            points = {name for name in run.store.objects(BUCKET) if "/restore/points/" in name}
+            # The name of a restore point begins with its time.
+            deleted = [run.ledger.true_time(int(name.rpartition("/")[2].partition("-")[0]) / 1000) for name in before - points]
+            run.report("restore", check_expiry(deleted, run.seconds("strom.backup.retention.ms"), time.time()))
+            before = points
 
     def recovered(self) -> None:
         run, now = self.run, time.time()

@@ -1,10 +1,23 @@
 """Safety of the backup: the restore points that `strom backup list` offers are intact, and give the right clusters."""
 
+import contextlib
 import shutil
+import time
 
 from chaos.cluster import ScenarioFailed, wait_for
-from chaos.everything.backup import Backup, CommandFailed, RestorePoint, random_time, rfc3339, wait_until_stable
-from chaos.everything.log_checker import PartitionLog, check_logs, check_offset
+from chaos.everything.backup import (
+    Backup,
+    CommandFailed,
+    RestorePoint,
+    TopicRestore,
+    allow_outdated,
+    random_time,
+    rfc3339,
+    wait_until_stable,
+)
+from chaos.everything.client import FAILURES
+from chaos.everything.ledger import Topic
+from chaos.everything.log_checker import PartitionLog, check_logs, check_offset, check_spread
 from chaos.everything.nodes import DEADLINE_S, Nodes
 from chaos.everything.run import BUCKET, Check, Run
 from chaos.s3_server import OBSERVER
@@ -12,6 +25,7 @@ from chaos.s3_server import OBSERVER
 # How many restore points are verified for each one that is restored.
 VERIFIED_PER_RESTORED = 4
 FREEZE_INTERVAL_S = 8
+LATE_START_S = 5
 
 
 class Restores(Check):
@@ -23,9 +37,24 @@ class Restores(Check):
         super().__init__(run)
         self.frozen: list[Backup] = []
         self.offered: dict[Backup, list[range]] = {}
+        # The number of brokers that led partitions, by time.
+        self.leaders: dict[float, int] = {}
 
     def start(self) -> None:
+        self.run.spawn(self.name, self.count_leaders, self.run.stopping)
         self.run.spawn(self.name, self.freeze_repeatedly, self.run.stopping)
+
+    def count_leaders(self) -> None:
+        while not self.run.stopping.wait(1):
+            leaders = set()
+            with contextlib.suppress(*FAILURES):
+                leaders = {placement.leader for placement in self.run.client.placements().values()} - {-1}
+            self.leaders[time.time()] = len(leaders)
+
+    def brokers_used(self, moment: float) -> int:
+        """At least this many brokers had replicas."""
+        near = {at: count for at, count in self.leaders.items() if abs(at - moment) < 3}
+        return min(near.values()) if near and min(near) < moment < max(near) else 0
 
     def freeze_repeatedly(self) -> None:
         while not self.run.stopping.wait(FREEZE_INTERVAL_S):
@@ -33,7 +62,8 @@ class Restores(Check):
 
     def freeze(self) -> Backup:
         bucket = f"frozen-{len(self.frozen)}"
-        self.run.store.freeze(BUCKET, bucket)
+        with self.run.bucket_damage:
+            self.run.store.freeze(BUCKET, bucket)
         self.frozen.append(Backup(self.run, bucket))
         return self.frozen[-1]
 
@@ -51,7 +81,9 @@ class Restores(Check):
         others = [self.verify(*choice) for choice in self.choose(VERIFIED_PER_RESTORED * self.run.options.moments - 2)]
         # Restore points with leaderless partitions are rare, so they come first.
         others.sort(key=lambda point: not (point and point.leaderless))
-        points = {point.time: point for point in [*others[:1], *ends, *others[1:]] if point and not point.damage}
+        others = [point for point in others if point and not self.run.ledger.is_abandoned(point.moment)]
+        ends = [point for point in ends if point and not self.run.ledger.is_abandoned(point.moment)]
+        points = {point.time: point for point in [*others[:1], *ends, *others[1:]] if not point.damage}
         for number, point in enumerate(list(points.values())[: self.run.options.moments]):
             self.restore(point, number)
 
@@ -81,24 +113,26 @@ class Restores(Check):
     def restore(self, point: RestorePoint, number: int) -> None:
         run, live = self.run, self.run.nodes
         run.log(f"restoring a cluster from {point}" + (f" without leaders of {sorted(point.leaderless)}" if point.leaderless else ""))
+        brokers = sum(role == "broker" for role, _ in live.all)
         # With other ports, so that no client of the live cluster can reach it.
-        nodes = Nodes(live.dir.with_name(f"restored-{number}"), live.binary, live.base_port + 100)
+        nodes = Nodes(live.dir.with_name(f"restored-{number}"), live.binary, live.base_port + 100, brokers=brokers)
         nodes.access_key = OBSERVER
         nodes.settings = live.settings | {
-            "strom.backup.enable": "false", "strom.object.store.url": point.backup.url,
+            "strom.object.store.url": point.backup.url,
             "strom.restore.from": point.backup.address, "strom.restore.time": point.time,
-            "strom.restore.allow.missing": str(bool(point.leaderless)).lower(),
+            allow_outdated(run): str(bool(point.leaderless)).lower(),
         }
         for workload in run.workloads:
             workload.configure_restored(nodes)
         violations = sum(map(len, run.violations.values()))
         try:
             with run.reporting("restore.stuck"):
-                nodes.start(*nodes.all)
+                self.start_with_late_brokers(nodes)
                 self.compare(nodes, point)
                 for workload in run.workloads:
                     for kind, text in workload.check_restored(nodes, point.moment, point.leaderless):
                         run.violation(f"restore.{kind}", f"cluster from {point}: {text}")
+                self.check_own_backup(nodes, point)
         finally:
             nodes.destroy()
         for line in nodes.panics():
@@ -107,9 +141,32 @@ class Restores(Check):
         if violations == sum(map(len, run.violations.values())) and not run.context.keep:
             shutil.rmtree(nodes.dir)
 
+    def start_with_late_brokers(self, nodes: Nodes) -> None:
+        late = self.rng.sample(nodes.brokers, self.rng.randrange(len(nodes.brokers)))
+        for node in nodes.all:
+            if node not in late:
+                nodes.launch(node)
+        time.sleep(LATE_START_S if late else 0)
+        nodes.start(*late)
+        nodes.wait_until_ready(*nodes.all)
+
+    def topics_at(self, point: RestorePoint) -> list[Topic]:
+        return [topic for topic in self.run.ledger.topics if point.moment in topic.exists]
+
+    def check_own_backup(self, nodes: Nodes, point: RestorePoint) -> None:
+        """The restored cluster takes intact restore points, and brings back a topic that is deleted in it."""
+        run, topics = self.run, [topic for topic in self.topics_at(point) if topic.is_shared and not topic.left_out]
+        if not topics or point.leaderless:
+            return
+        backup = Backup(run, point.backup.bucket, point.backup.prefix, of=nodes)
+        backup.wait_for_point(0)
+        self.verify(backup, None)
+        topic = self.rng.choice(topics)
+        restore = TopicRestore(run, nodes, topic, topic.name)
+        restore.after_deletion(restore.delete(), point.moment)
+
     def compare(self, nodes: Nodes, point: RestorePoint) -> None:
-        run = self.run
-        topics = [topic for topic in run.ledger.topics if point.moment in topic.exists]
+        run, topics = self.run, self.topics_at(point)
         if not topics:
             return
         wanted = {(topic.name, partition) for topic in topics for partition in range(topic.partitions)}
@@ -121,6 +178,8 @@ class Restores(Check):
             return list(placements)
 
         partitions = wait_for(f"all partitions are restored from {point}", restored_partitions, DEADLINE_S, every=0.25)
+        replicas = [placement.replicas for placement in run.retry("metadata", nodes.client.placements).values()]
+        run.report("restore", check_spread(replicas, self.brokers_used(point.moment)), f"cluster from {point}: ")
         try:
             wait_until_stable(nodes, partitions, DEADLINE_S / 2)
         except ScenarioFailed as failure:

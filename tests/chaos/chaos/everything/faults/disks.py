@@ -2,11 +2,9 @@
 
 import pathlib
 import shutil
-import time
 
 from chaos.cluster import wait_for
 from chaos.everything.client import BROKER
-from chaos.everything.ledger import Period
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import Fault, Run
 
@@ -66,13 +64,11 @@ class LostDisks(Fault):
             return
         move_only_replicas(run, node[1])
         run.log(f"broker-{node[1]} loses its disk")
-        run.upheavals.append(period := Period())
         run.nodes.stop(node)
         shutil.rmtree(run.nodes.data_dir(node))
         pathlib.Path(f"{run.nodes.data_dir(node)}.synced").unlink(missing_ok=True)
         run.nodes.start(node)
         run.wait_in_sync()
-        period.end = time.time()
 
 
 class FullDisks(Fault):

@@ -1,7 +1,13 @@
-"""An object store that fails, hangs, throttles and answers with errors."""
+"""An object store that fails, hangs, throttles, and answers with errors or wrong listings."""
+
+import signal
+import time
+import zlib
 
 from chaos import s3_server
-from chaos.everything.run import Fault
+from chaos.everything.nodes import BROKERS
+from chaos.everything.run import BUCKET, Fault
+from chaos.s3_server import Bucket
 
 
 class StoreFaults(Fault):
@@ -14,3 +20,26 @@ class StoreFaults(Fault):
         self.run.store.fault = fault
         self.run.calm.wait(seconds)
         self.run.store.fault = None
+
+
+class WrongListings(Fault):
+    """Listings are well-formed, but empty, partial or some seconds old. Meanwhile, a restart gives partitions new leaders."""
+
+    name, probability = "wrong-listings", 0.4
+
+    def inject(self) -> None:
+        run, node, kind = self.run, self.rng.choice(BROKERS), self.rng.choice(["empty", "partial", "stale"])
+        old = Bucket(run.store.objects(BUCKET))
+        run.calm.wait(3)
+        run.log(f"listings are {kind}, and broker-{node[1]} restarts")
+        run.store.wrong_listing = {"empty": lambda _: Bucket(), "partial": half, "stale": lambda _: old}[kind]
+        run.nodes.stop(node, sign=signal.SIGTERM)
+        run.nodes.launch(node)
+        time.sleep(self.rng.uniform(3.0, 6.0))
+        run.store.wrong_listing = None
+        run.nodes.wait_until_ready(node)
+
+
+def half(bucket: Bucket) -> Bucket:
+    """Each listing lacks the same objects, so a second one does not reveal the fault."""
+    return Bucket({name: stored for name, stored in bucket.objects.items() if zlib.crc32(name.encode()) % 2})

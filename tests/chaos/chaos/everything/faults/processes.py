@@ -7,7 +7,8 @@ from chaos import power_cut
 from chaos.cluster import wait_for
 from chaos.everything.ledger import Period
 from chaos.everything.nodes import BROKERS, DEADLINE_S
-from chaos.everything.run import BUCKET, Fault
+from chaos.everything.run import BUCKET, Fault, Run
+from harness.nodes import Node
 
 HOUR_S, YEAR_H = 3600, 365 * 24
 
@@ -46,6 +47,27 @@ class LostBrokers(Fault):
             run.nodes.start(node)
 
 
+def leave_alone(run: Run, broker: Node) -> None:
+    """All other brokers stop for some seconds, so this one gets all their tasks. They are not ready yet afterwards."""
+    others = [node for node in run.nodes.all if node[0] == "broker" and node != broker]
+    run.log(f"all brokers except broker-{broker[1]} stop")
+    for node in others:
+        run.nodes.stop(node, sign=signal.SIGTERM)
+    run.ledger.lone_periods.append(period := Period())
+    time.sleep(4)
+    period.end = time.time()
+    for node in others:
+        run.nodes.launch(node)
+
+
+class LoneBroker(Fault):
+    name, probability = "lone-broker", 0.3
+
+    def inject(self) -> None:
+        leave_alone(self.run, self.rng.choice(BROKERS))
+        self.run.nodes.wait_until_ready(*self.run.nodes.all)
+
+
 class Pauses(Fault):
     """Some pauses are longer than a broker's session."""
 
@@ -75,6 +97,23 @@ class PowerFailures(Fault):
         nodes.start(*nodes.all)
 
 
+def rolling_restart(run: Run, change: dict[str, object]) -> None:
+    run.log(f"rolling restart with {change}")
+    run.nodes.settings |= change
+    restarting = [node for node in run.nodes.all if node[0] != "gateway"]
+    for node in run.random(f"restart with {change}").sample(restarting, len(restarting)):
+        run.nodes.restart(node)
+        run.wait_in_sync()
+
+
+def change_prefix(run: Run) -> None:
+    """Begins a new backup."""
+    run.backup_changes.append(period := Period())
+    run.prefixes.append(f"prefix-{len(run.prefixes)}")
+    rolling_restart(run, {"strom.object.store.url": f"s3://{BUCKET}/{run.prefixes[-1]}"})
+    period.end = time.time()
+
+
 class RollingRestarts(Fault):
     """Restarts the brokers and controllers one by one with a changed setting."""
 
@@ -82,28 +121,16 @@ class RollingRestarts(Fault):
 
     def inject(self) -> None:
         run = self.run
-        # Tiered records stay under their prefix, so it must not change.
+        # Tiered records stay under their prefix, so no operator changes it on purpose.
         if "backups" in run.features and "tiering" not in run.features:
-            run.upheavals.append(period := Period())
-            run.prefixes.append(f"prefix-{len(run.prefixes)}")
-            self.restart({"strom.object.store.url": f"s3://{BUCKET}/{run.prefixes[-1]}"})
-            period.end = time.time()
+            change_prefix(run)
             return
         key, values = self.rng.choice([
             ("remote.log.manager.task.interval.ms", [200, 500]),
             ("strom.log.wal.bytes", [0, 64 << 10, 4 << 20]),
             ("log.segment.delete.delay.ms", [0, 3000]),
         ])
-        self.restart({key: self.rng.choice(values)})
-
-    def restart(self, change: dict[str, object]) -> None:
-        nodes = self.run.nodes
-        self.run.log(f"rolling restart with {change}")
-        nodes.settings |= change
-        restarting = [node for node in nodes.all if node[0] != "gateway"]
-        for node in self.rng.sample(restarting, len(restarting)):
-            nodes.restart(node)
-            self.run.wait_in_sync()
+        rolling_restart(run, {key: self.rng.choice(values)})
 
 
 class WrongClocks(Fault):

@@ -15,7 +15,10 @@ RECORDS_PER_SECOND = 100
 
 class Acks1Producer(Workload):
     name, probability = "acks-1-producer", 1.0
-    gives_way_to = ("kills", "pauses", "power", "lost-brokers", "lost-disks", "old-disks", "old-metadata", "full-disks", "network")
+    gives_way_to = (
+        "kills", "pauses", "power", "lost-brokers", "lone-broker", "lost-disks", "full-disks", "old-disks", "old-metadata",
+        "rollback", "wrong-settings", "damage", "double-damage", "damaged-manifests", "network",
+    )
 
     def configure(self) -> None:
         # A shutdown that runs out of time is not planned.

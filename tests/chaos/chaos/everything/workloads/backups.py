@@ -3,14 +3,9 @@
 import itertools
 import time
 
-from chaos.everything.backup import Backup, CommandFailed, RestorePoint, check_restored_topic, delete_topic
-from chaos.everything.client import FAILURES
+from chaos.everything.backup import DAY_MS, Backup, CommandFailed, RestorePoint, TopicRestore
 from chaos.everything.ledger import Topic
 from chaos.everything.run import Workload
-
-DAY_MS = 86_400_000
-# The restored topic stays as it is while it is read.
-UNCHANGING = {"strom.backup.disable": "true", "min.compaction.lag.ms": str(30 * DAY_MS)}
 
 
 class Backups(Workload):
@@ -26,8 +21,8 @@ class Backups(Workload):
             "strom.internal.backup.copy.min.bytes": choice([4 << 10, 16 << 10, 128 << 10]),
             "strom.internal.backup.copy.interval.ms": choice([4000, 8000]),
             "strom.internal.remote.active.segment.interval.ms": choice([1000, 2000, 4000]),
-            # Clocks may differ by a 24th of this time. Copies must stay usable for several attempts, which are a second apart.
-            "strom.internal.backup.tombstone.retention.ms": 100 * DAY_MS if "clocks" in self.run.features else 5000,
+            # Copies must stay usable for several attempts, which are a second apart.
+            "strom.internal.backup.tombstone.retention.ms": 5000,
             "strom.backup.retention.ms": choice([6000, 10_000]) if "expiry" in self.run.features else 30 * DAY_MS,
         }
 
@@ -64,32 +59,23 @@ class TopicRestores(Workload):
             elif topics:
                 self.restore(f"restored-{number}", self.rng.choice(topics), time.time() - self.rng.uniform(0, 3))
 
-    def first_point(self, time_ms: int) -> RestorePoint | None:
-        """The restore point for this time, or the next one if the time is in a gap."""
+    def wait_for_point(self, time_ms: int) -> RestorePoint | None:
         for _ in range(8):
-            if later := [times for times in Backup(self.run).offered() if times.stop > time_ms]:
-                return Backup(self.run).verify(max(later[0].start, time_ms))
+            if point := Backup(self.run).first_point(time_ms):
+                return point
             if self.run.calm.wait(0.7):
                 break
         return None
 
     def restore(self, name: str, topic: Topic, moment: float) -> None:
-        run, began = self.run, time.time()
+        restore = TopicRestore(self.run, self.run.nodes, topic, name)
         try:
-            point = self.first_point(int(moment * 1000))
+            point = self.wait_for_point(int(moment * 1000))
         except CommandFailed:
             return
-        if point is None:
+        if point is None or self.run.ledger.is_abandoned(point.moment):
             return
-        config = {"strom.restore.topic": f"{topic.name}@{point.time}", **UNCHANGING}
-        if any(leaderless == topic.name for leaderless, _ in point.leaderless):
-            config["strom.restore.allow.missing"] = "true"
-        try:
-            run.client.create_topic(name, -1, -1, config)
-        except FAILURES as failure:
-            run.log(f"cannot restore {topic.name} from {point}: {failure!r}")
-            run.figures["topic_restores_refused"] += 1
-        else:
-            for kind, text in check_restored_topic(run, topic, name, point, began):
-                run.violation(f"restore.{kind}", f"topic from {point}: {text}")
-        delete_topic(run, name)
+        # The copy has a backup like any other topic.
+        if restore.from_point(point) and self.rng.random() < 0.4:
+            restore.after_deletion(restore.delete(), point.moment, point.leaderless)
+        restore.delete()

@@ -3,14 +3,12 @@
 import concurrent.futures
 import time
 
-from chaos.everything.backup import Backup, CommandFailed, RestorePoint, check_restored_topic, delete_topic, strom
+from chaos.everything.backup import Backup, TopicRestore
 from chaos.everything.client import FAILURES
 from chaos.everything.ledger import Topic
 from chaos.everything.log_checker import PartitionLog, check_logs
 from chaos.everything.run import Workload
-from chaos.everything.workloads.backups import UNCHANGING
 from chaos.everything.workloads.topics import TIERED
-from chaos.restore import milliseconds
 
 NAME = "recreated"
 
@@ -26,9 +24,9 @@ class Lifecycle(Workload):
         if "backups" in run.features:
             Backup(run).wait_for_point(0)
         while not run.calm.wait(2.0):
-            began = time.time()
             config = self.rng.choice([{}, TIERED if "tiering" in run.features else {}, {"cleanup.policy": "compact"}])
             topic = Topic(NAME, 1, config, is_shared=False, may_be_compacted="cleanup.policy" in config)
+            restore = TopicRestore(run, run.nodes, topic, NAME)
             # A restore whose command has failed can take effect after the deletion that followed it.
             run.create(topic, replaces=True)
             for _ in range(self.rng.randint(3, 15)):
@@ -38,13 +36,14 @@ class Lifecycle(Workload):
                 run.violation(f"safety.{kind}", text)
             topic.exists.end = time.time()
             with concurrent.futures.ThreadPoolExecutor(1) as pool:
-                deletion = pool.submit(delete_topic, run, NAME)
+                deletion = pool.submit(restore.delete)
                 while not deletion.done():
                     self.write(topic)
-            deletion.result()
+            deleted_at = deletion.result()
             run.figures["topics_deleted"] += 1
             if "backups" in run.features:
-                self.restore(topic, began)
+                restore.after_deletion(deleted_at, time.time())
+                restore.delete()
 
     def write(self, topic: Topic) -> None:
         record = self.run.ledger.add(topic, 0, b"key-%d" % self.rng.randrange(10), 100)
@@ -53,22 +52,3 @@ class Lifecycle(Workload):
         except FAILURES:
             time.sleep(0.1)
         time.sleep(0.12)
-
-    def restore(self, topic: Topic, began: float) -> None:
-        """`strom topic restore NAME` brings back every acknowledged record. Faults may make the command fail."""
-        run, deleted_at = self.run, time.time()
-        configs = [f"--config={key}={value}" for key, value in UNCHANGING.items()]
-        try:
-            source = strom(run, "topic", "restore", NAME, "--no-wait", "-b", run.nodes.bootstrap, *configs)["source"]
-        except CommandFailed as failure:
-            has_expired = time.time() > topic.exists.end + run.seconds("strom.backup.retention.ms")
-            had_faults = any(period.end > topic.exists.end - 5 for period in run.fault_periods)
-            if not has_expired and not had_faults:
-                run.violation("restore.deleted-topic", str(failure))
-        else:
-            shown = source.partition("@")[2]
-            taken_at = run.ledger.true_time(milliseconds(shown) / 1000)
-            point = RestorePoint(Backup(run), shown, taken_at, set(), [])
-            for kind, text in check_restored_topic(run, topic, NAME, point, began, deleted_at):
-                run.violation("restore.deleted-topic", f"{point}: {kind}: {text}")
-        delete_topic(run, NAME)

@@ -39,10 +39,6 @@ def random_record(
     return run.ledger.add(topic, partition, key, rng.choice([20, 100, 400]), producer, transaction)
 
 
-def shared_partitions(run: Run) -> list[tuple[Topic, int]]:
-    return [(topic, partition) for topic in run.ledger.shared_topics() for partition in range(topic.partitions)]
-
-
 def flush(run: Run, producer: Producer) -> None:
     deadline = time.monotonic() + DEADLINE_S
     while (left := producer.flush(1)) and not run.nodes.is_destroyed:
@@ -54,7 +50,7 @@ class Producers(Workload):
     is_idempotent = False
 
     def start(self) -> None:
-        if shared_partitions(self.run):
+        if self.run.ledger.shared_partitions():
             self.run.spawn(self.name, self.produce, self.run.stopping)
 
     def recovered(self) -> None:
@@ -63,7 +59,7 @@ class Producers(Workload):
         wait_for("all records are acknowledged", lambda: all(record.acked_at < NEVER for record in waiting), DEADLINE_S)
 
     def produce(self) -> None:
-        run, places = self.run, shared_partitions(self.run)
+        run, places = self.run, self.run.ledger.shared_partitions()
         producer = Producer(run.client_config() | {
             "enable.idempotence": self.is_idempotent, "acks": "all", "linger.ms": 5, "message.timeout.ms": 0,
         })

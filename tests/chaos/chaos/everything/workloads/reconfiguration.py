@@ -3,9 +3,16 @@
 import time
 
 from chaos.everything.client import TOPIC
-from chaos.everything.ledger import Period, Topic
+from chaos.everything.ledger import Change, Period, Topic
 from chaos.everything.run import Workload
 from chaos.everything.workloads.topics import TIERED
+
+POLICY = "cleanup.policy"
+NO_LOCAL_RETENTION = {"local.retention.ms": "-2"}
+
+
+def is_tiered(topic: Topic) -> bool:
+    return topic.config.get("remote.storage.enable") == "true"
 
 
 class Reconfiguration(Workload):
@@ -21,6 +28,9 @@ class Reconfiguration(Workload):
 
     def change(self) -> None:
         raise NotImplementedError
+
+    def at_most_one(self, topics: list[Topic]) -> list[Topic]:
+        return self.rng.sample(topics, min(len(topics), 1))
 
     def set(self, topic: Topic, config: dict[str, str]) -> None:
         self.run.log(f"{topic.name} gets {config}")
@@ -49,21 +59,48 @@ class ChangePolicy(Reconfiguration):
     name = "change-policy"
 
     def prepare(self) -> None:
-        self.topic = self.run.create(Topic("changing", 1, {"cleanup.policy": "delete"}, may_be_compacted=True))
+        self.topic = self.run.create(Topic("changing", 1, {POLICY: "delete"}, may_be_compacted=True))
 
     def change(self) -> None:
-        policies = sorted({"delete", "compact", "compact,delete"} - {self.topic.config["cleanup.policy"]})
-        self.set(self.topic, {"cleanup.policy": self.rng.choice(policies)})
+        with self.run.reconfiguring:
+            policies = sorted({"delete", "compact", "compact,delete"} - {self.topic.config[POLICY]})
+            if not is_tiered(self.topic):
+                self.set(self.topic, {POLICY: self.rng.choice(policies)})
 
 
 class TierLater(Reconfiguration):
+    """Enables tiering, also for topics that were compacted until then."""
+
     name, needs = "tier-later", ("tiering",)
 
     def change(self) -> None:
-        # The local retention must not exceed the retention, and only topics without compaction can be tiered.
-        topics = [
-            topic for topic in self.run.ledger.shared_topics()
-            if not topic.may_be_compacted and not topic.config.keys() & {"remote.storage.enable", "retention.bytes"}
-        ]
-        if topics:
-            self.set(self.rng.choice(topics), TIERED)
+        topics = [topic for topic in self.run.ledger.shared_topics() if "retention.bytes" not in topic.config]
+        with self.run.reconfiguring:
+            for topic in self.at_most_one([topic for topic in topics if not is_tiered(topic)]):
+                if topic.config.get(POLICY, "delete") != "delete":
+                    self.set(topic, {POLICY: "delete"})
+                self.set(topic, TIERED | self.rng.choice([{}, NO_LOCAL_RETENTION]))
+
+
+class StopTiering(Reconfiguration):
+    """Disables tiering. That gives up the records that have left the leader's disk, and no others."""
+
+    name, needs, probability = "stop-tiering", ("tier-later",), 0.6
+
+    def change(self) -> None:
+        run = self.run
+        with run.reconfiguring:
+            for topic in self.at_most_one([topic for topic in run.ledger.shared_topics() if is_tiered(topic)]):
+                self.set(topic, NO_LOCAL_RETENTION)
+                run.calm.wait(2 * run.seconds("log.retention.check.interval.ms"))
+                deletions = [Change(start) for start in self.local_starts(topic)]
+                for partition, deletion in enumerate(deletions):
+                    topic.deletions[partition].append(deletion)
+                self.set(topic, {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
+                # Another replica may have become the leader before the change.
+                for deletion, start in zip(deletions, self.local_starts(topic)):
+                    deletion.offset = max(deletion.offset, start)
+
+    def local_starts(self, topic: Topic) -> list[int]:
+        run = self.run
+        return [run.retry("read a local start", lambda: run.client.local_start(topic.name, n)) for n in range(topic.partitions)]

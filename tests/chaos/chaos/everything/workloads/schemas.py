@@ -5,7 +5,7 @@ import itertools
 import random
 import struct
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 
 from chaos.everything import schema_checker as checker
 from chaos.everything.client import FAILURES, INVALID_RECORD, TOPIC, Client, Log, Refused
@@ -24,7 +24,6 @@ from chaos.everything.registry_client import (
 )
 from chaos.everything.run import Run, Workload
 from chaos.everything.schema_checker import Deletion, Read, Registration, Request, SchemaHistory, Version, context_of
-from chaos.everything.workloads.backups import DAY_MS
 from harness import wire
 from harness.nodes import Node
 
@@ -181,10 +180,8 @@ class Schemas(Workload):
         self.first = run.retry("register a schema", lambda: self.clients.register(self.gateways[0], VALUE_SUBJECT, schemas[0]))
         self.foreign = run.retry("register a schema", lambda: self.clients.register(self.gateways[0], "foreign", schemas[1]))
         config = {"segment.ms": str(self.rng.choice([400, 800]))}
-        # A gateway must reload the topic if it may have missed a tombstone. It cannot know that a broker's clock is wrong.
-        if "clocks" in run.features:
-            config["delete.retention.ms"] = str(100 * DAY_MS)
-        elif self.rng.random() < 0.5:
+        # A gateway must reload the topic if it may have missed a tombstone.
+        if self.rng.random() < 0.5:
             config["delete.retention.ms"] = "3000"
         run.retry(f"reconfigure {SCHEMAS}", lambda: run.client.configure(TOPIC, SCHEMAS, dict(config)))
         run.ledger.internal_topics.append(Topic(SCHEMAS, 1, config, exists=Period(), may_be_compacted=True))
@@ -231,23 +228,19 @@ class Schemas(Workload):
             version = run.retry(f"register through {name}", lambda: self.clients.register(node, VALUE_SUBJECT, schema))
             run.retry(f"write a validated record through {name}", lambda: self.produce(node, version))
 
-    def report(self, prefix: str, anomalies: Iterable[Anomaly], where: str = "") -> None:
-        for kind, text in anomalies:
-            self.run.violation(f"{prefix}.{kind}", where + text)
-
     def check(self) -> None:
         run, history = self.run, self.history
         for node in self.gateways:
-            self.report("safety", lasting(lambda: self.version_anomalies(node), STALE_S), f"in {node[0]}-{node[1]}: ")
+            run.report("safety", lasting(lambda: self.version_anomalies(node), STALE_S), f"in {node[0]}-{node[1]}: ")
             for version in history.acknowledged():
                 run.retry("read a schema", lambda: self.clients.read(node, version))
-        self.report("safety", checker.check_answers(history))
-        self.report("safety", checker.check_ids(history, self.listed))
-        self.report("safety", checker.check_records(run.read(run.nodes, VALIDATED, 1)[0], self.valid, None))
+        run.report("safety", checker.check_answers(history))
+        run.report("safety", checker.check_ids(history, self.listed))
+        run.report("safety", checker.check_records(run.read(run.nodes, VALIDATED, 1)[0], self.valid, None))
         # Compaction skips the segments that the write-ahead log covers, and those with timestamps in the future.
-        if run.nodes.settings["strom.log.wal.bytes"] == 0 and "clocks" not in run.features:
-            self.report("cost", lasting(lambda: list(checker.check_compaction(self.schema_log())), DEADLINE_S))
-        self.report("cost", checker.check_growth(history, log := self.schema_log()))
+        if run.nodes.settings["strom.log.wal.bytes"] == 0 and run.features.isdisjoint({"clocks", "late-compaction"}):
+            run.report("cost", lasting(lambda: list(checker.check_compaction(self.schema_log())), DEADLINE_S))
+        run.report("cost", checker.check_growth(history, log := self.schema_log()))
         run.figures["schemas"], run.figures["schema_records_compacted"] = len(history.acknowledged()), log.end - len(log.entries)
         run.figures["schema_deletions"] = sum(each.acked_at < time.time() for each in history.deletions)
 

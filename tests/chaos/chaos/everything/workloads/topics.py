@@ -1,7 +1,10 @@
 """Features that add a kind of topic or of cluster. The producers and groups of other features use these topics."""
 
 from chaos.everything.ledger import Topic
+from chaos.everything.nodes import BROKERS
 from chaos.everything.run import Workload
+from chaos.everything.settings_checker import CLUSTER_SETTINGS
+from harness.nodes import Node
 
 
 class PlainTopic(Workload):
@@ -37,16 +40,49 @@ class Retention(Workload):
 
 
 class Compaction(Workload):
-    """Most keys of a table never change. The producers add keys that change and are deleted."""
+    """Most keys of a table never change, and a few of its oldest ones are deleted later. The producers add keys that change
+    and are deleted."""
 
     name = "compaction"
 
     def prepare(self) -> None:
-        table = self.run.create(Topic("table", 2, {"cleanup.policy": "compact"}, may_be_compacted=True))
+        self.table = self.run.create(Topic("table", 3, {"cleanup.policy": "compact"}, may_be_compacted=True))
         for number in range(12):
-            record = self.run.ledger.add(table, number % 2, b"constant-%d" % number, 40_000)
-            request = (table.name, record.partition, record.id, record.key, record.value)
-            record.acknowledge(self.run.retry("fill the table", lambda: self.run.client.produce(*request)))
+            self.run.write(self.table, number % 3, b"constant-%d" % number, 40_000)
+
+    def start(self) -> None:
+        self.run.spawn(self.name, self.delete_oldest_keys, self.run.calm)
+
+    def delete_oldest_keys(self) -> None:
+        # By then, the tombstones go to another segment.
+        self.run.calm.wait(2)
+        for number in range(3):
+            self.run.write(self.table, number, b"constant-%d" % number, None)
+
+
+class LateCompaction(Workload):
+    """One broker hardly ever compacts, so the replicas of a partition differ."""
+
+    name, needs, probability = "late-compaction", ("compaction",), 0.4
+
+    def configure(self) -> None:
+        late = self.rng.choice(BROKERS)
+        self.run.nodes.own_settings.append(lambda node: {"log.cleaner.backoff.ms": 600_000} if node == late else {})
+
+
+class RoleSettings(Workload):
+    """Only the brokers' files have the settings for retention, and only those of some roles have the minimum ISR."""
+
+    name, probability = "role-settings", 0.4
+
+    def configure(self) -> None:
+        roles = self.rng.choice([{"broker"}, {"broker", "gateway"}, {"controller"}, {"controller", "broker"}])
+        self.run.log(f"these roles have min.insync.replicas: {', '.join(sorted(roles))}")
+        self.holders = {key: {"broker"} for key in CLUSTER_SETTINGS} | {"min.insync.replicas": roles}
+        self.run.nodes.own_settings.append(self.missing_keys)
+
+    def missing_keys(self, node: Node) -> dict[str, object]:
+        return {key: None for key, roles in self.holders.items() if roles.isdisjoint(self.run.nodes.roles(node))}
 
 
 TIERED = {"remote.storage.enable": "true", "local.retention.ms": "1000"}
@@ -60,4 +96,4 @@ class Tiering(Workload):
 
     def prepare(self) -> None:
         retention = self.rng.choice([{}, {}, {"retention.ms": "8000"}])
-        self.run.create(Topic("tiered", 2, TIERED | retention))
+        self.run.create(Topic("tiered", 3, TIERED | retention))

@@ -11,7 +11,7 @@ from chaos.everything.blocking_calls import call_or_abandon
 from chaos.everything.ledger import Change, Transaction
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Run, Workload
-from chaos.everything.workloads.producers import random_record, send, shared_partitions
+from chaos.everything.workloads.producers import random_record, send
 
 WRITERS = 2
 # A writer uses its transactional ids in turn. So an EndTxn request that comes late finds no newer transaction.
@@ -24,7 +24,7 @@ class Transactions(Workload):
     name, probability = "transactions", 0.7
 
     def start(self) -> None:
-        for writer in range(WRITERS if shared_partitions(self.run) else 0):
+        for writer in range(WRITERS if self.run.ledger.shared_partitions() else 0):
             rng = self.run.random(f"writer-{writer}")
             clients = [TransactionalClient(self.run, f"writer-{writer}-{n}", rng) for n in range(IDS_PER_WRITER)]
             self.run.spawn(self.name, lambda clients=clients: self.write(clients), self.run.stopping)
@@ -79,7 +79,7 @@ class TransactionalClient:
 
     def write(self, producer: Producer, transaction: Transaction) -> None:
         run, rng = self.run, self.rng
-        places = rng.choices(shared_partitions(run), k=rng.choice([1, 3, 5, 8]))
+        places = rng.choices(run.ledger.shared_partitions(), k=rng.choice([1, 3, 5, 8]))
         producer.begin_transaction()
         for _ in range(rng.choice([1, 2, 2])):
             for place in places:

@@ -1,0 +1,52 @@
+"""One node whose file differs from those of the others."""
+
+import signal
+import time
+
+from chaos.everything.faults.processes import leave_alone
+from chaos.everything.nodes import BROKERS
+from chaos.everything.run import BUCKET, Fault
+from harness.nodes import Node
+
+WRONG_VALUES: dict[str, list[object]] = {
+    "strom.object.store.url": [f"s3://{BUCKET}/typo"],
+    "strom.backup.retention.ms": [500],
+    "log.retention.ms": [500],
+    "min.insync.replicas": [1, 1, 3],
+}
+
+
+class WrongSettings(Fault):
+    """A node restarts with wrong values, takes over from the other nodes of its role, and then gets the right values."""
+
+    name, probability = "wrong-settings", 0.4
+
+    def configure(self) -> None:
+        self.wrong: dict[Node, dict[str, object]] = {}
+        self.run.nodes.own_settings.append(lambda node: self.wrong.get(node, {}))
+
+    def inject(self) -> None:
+        run, nodes = self.run, self.run.nodes
+        # If no other file has a key, that of the only controller decides.
+        may_decide = len(nodes.controllers) == 1 and "role-settings" in run.features
+        node = self.rng.choice(BROKERS if may_decide else [*BROKERS, self.rng.choice(nodes.controllers)])
+        keys = self.rng.sample([key for key in WRONG_VALUES if key in nodes.settings], self.rng.randint(1, 2))
+        self.wrong[node] = {key: self.rng.choice(WRONG_VALUES[key]) for key in keys}
+        run.log(f"{node[0]}-{node[1]} restarts with {self.wrong[node]}")
+        self.restart(node)
+        for other in nodes.controllers if node[0] == "controller" else []:
+            if other != node:
+                self.restart(other)
+        leave_alone(run, node if node in BROKERS else self.rng.choice(BROKERS))
+        run.let_catch_up()
+        time.sleep(3)
+        del self.wrong[node]
+        nodes.restart(node)
+        nodes.wait_until_ready(*nodes.all)
+
+    def restart(self, node: Node) -> None:
+        """A node with a wrong file need not become ready."""
+        self.run.nodes.stop(node, sign=signal.SIGTERM)
+        self.run.nodes.launch(node)
+        self.run.let_catch_up()
+        time.sleep(1)
