@@ -23,6 +23,8 @@ from harness.network import Network
 T = TypeVar("T")
 W = TypeVar("W", bound="Workload")
 BUCKET = "live"
+# A wrong address of the object store has this suffix.
+TYPO = "-typo"
 # The topic configs that topics inherit, and their keys in the nodes' files.
 INHERITED = {"retention.ms": "log.retention.ms", "min.insync.replicas": "min.insync.replicas"}
 

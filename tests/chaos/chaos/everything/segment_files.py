@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import os
 import pathlib
 import random
 import struct
@@ -45,6 +46,13 @@ def read(file: pathlib.Path) -> bytes:
         return file.read_bytes()
     except FileNotFoundError:
         return b""
+
+
+def log_files(cluster_dir: pathlib.Path) -> Iterator[pathlib.Path]:
+    """The files of the logs of all brokers, also in logs that are set aside, and those in a shared folder."""
+    for folder, _, names in os.walk(cluster_dir):
+        if "partition.metadata" in names or folder.endswith("/segments"):
+            yield from (pathlib.Path(folder, name) for name in names)
 
 
 def log_folders(data_dir: pathlib.Path) -> dict[tuple[str, int], pathlib.Path]:

@@ -82,7 +82,7 @@ class DamagedDisks(Fault):
 
         def is_repaired() -> bool:
             nonlocal complete_at
-            contents = [segment_files.read(file) for file in run.nodes.dir.glob("broker-?/broker/*/*.log")]
+            contents = [segment_files.read(file) for file in segment_files.log_files(run.nodes.dir)]
             contents += [stored.read() for stored in run.store.objects(BUCKET).values()]
             if not (missing := list(check_copies((batch for topic, batch in intact if keeps_all_records(topic)), contents))):
                 complete_at = time.monotonic()
@@ -138,7 +138,7 @@ class DamagedManifests(Fault):
     """A broker crashes, and the newest manifests of the partitions that it led are damaged. Some seconds later, an operator
     brings back their intact versions, or deletes them."""
 
-    name, needs, probability = "damaged-manifests", ("tiering",), 0.4
+    name, needs, gives_way_to, probability = "damaged-manifests", ("tiering",), ("shared-folder",), 0.4
 
     def inject(self) -> None:
         run, nodes, node = self.run, self.run.nodes, self.rng.choice(BROKERS)

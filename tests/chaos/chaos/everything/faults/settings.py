@@ -5,15 +5,10 @@ import time
 
 from chaos.everything.faults.processes import leave_alone
 from chaos.everything.nodes import BROKERS
-from chaos.everything.run import BUCKET, Fault
+from chaos.everything.run import TYPO, Fault
 from harness.nodes import Node
 
-WRONG_VALUES: dict[str, list[object]] = {
-    "strom.object.store.url": [f"s3://{BUCKET}/typo"],
-    "strom.backup.retention.ms": [500],
-    "log.retention.ms": [500],
-    "min.insync.replicas": [1, 1, 3],
-}
+URL = "strom.object.store.url"
 
 
 class WrongSettings(Fault):
@@ -30,8 +25,12 @@ class WrongSettings(Fault):
         # If no other file has a key, that of the only controller decides.
         may_decide = len(nodes.controllers) == 1 and "role-settings" in run.features
         node = self.rng.choice(BROKERS if may_decide else [*BROKERS, self.rng.choice(nodes.controllers)])
-        keys = self.rng.sample([key for key in WRONG_VALUES if key in nodes.settings], self.rng.randint(1, 2))
-        self.wrong[node] = {key: self.rng.choice(WRONG_VALUES[key]) for key in keys}
+        values: dict[str, list[object]] = {
+            URL: [f"{nodes.settings[URL]}{TYPO}"], "strom.backup.retention.ms": [500], "log.retention.ms": [500],
+            "min.insync.replicas": [1, 1, 3],
+        }
+        keys = self.rng.sample([key for key in values if key in nodes.settings], self.rng.randint(1, 2))
+        self.wrong[node] = {key: self.rng.choice(values[key]) for key in keys}
         run.log(f"{node[0]}-{node[1]} restarts with {self.wrong[node]}")
         self.restart(node)
         for other in nodes.controllers if node[0] == "controller" else []:

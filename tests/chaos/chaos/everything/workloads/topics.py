@@ -2,7 +2,7 @@
 
 from chaos.everything.ledger import Topic
 from chaos.everything.nodes import BROKERS
-from chaos.everything.run import Workload
+from chaos.everything.run import TYPO, Workload
 from chaos.everything.settings_checker import CLUSTER_SETTINGS
 from harness.nodes import Node
 
@@ -97,3 +97,15 @@ class Tiering(Workload):
     def prepare(self) -> None:
         retention = self.rng.choice([{}, {}, {"retention.ms": "8000"}])
         self.run.create(Topic("tiered", 3, TIERED | retention))
+
+
+class SharedFolder(Workload):
+    """The object store is a folder. The checks of backups need copies of one moment, which only the S3 server can make."""
+
+    name, needs, gives_way_to, probability = "shared-folder", ("tiering",), ("backups",), 0.8
+
+    def configure(self) -> None:
+        (folder := self.run.nodes.dir / "store").mkdir()
+        # It is empty, like a mount point without its volume.
+        folder.with_name(f"store{TYPO}").mkdir()
+        self.run.nodes.settings |= {"strom.object.store.url": f"file://{folder}", "strom.object.store.options": None}
