@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use strom_types::{BrokerId, MetadataOffset, TopicIdPartition, WallMs};
+use strom_types::{BrokerId, MetadataOffset, MetadataPosition, TopicIdPartition, WallMs};
 use thiserror::Error;
 
 use crate::names::RestorePointId;
@@ -28,6 +28,7 @@ pub enum CompositionError {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RestorePointHead {
     pub id: RestorePointId,
+    pub position: Option<MetadataPosition>,
     pub metadata: MetadataOffset,
     pub interval: Duration,
     /// `strom.backup.retention.ms`.
@@ -90,6 +91,7 @@ impl RestorePoint {
         );
         Ok(RestorePoint {
             id: head.id,
+            position: head.position,
             metadata: head.metadata,
             interval: head.interval,
             kept_increments: kept_increments(head, previous, &lost),
@@ -156,6 +158,7 @@ mod tests {
 
     fn head(index: u64) -> RestorePointHead {
         RestorePointHead {
+            position: None,
             id: RestorePointId {
                 index: MetadataOffset(index),
                 time: WallMs(1_000),

@@ -178,6 +178,7 @@ mod tests {
 
     fn newest() -> RestorePoint {
         RestorePoint {
+            position: None,
             id: RestorePointId {
                 index: MetadataOffset(8),
                 time: WallMs(1),

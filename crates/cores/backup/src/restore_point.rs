@@ -7,7 +7,7 @@ use bytes::Bytes;
 use strom_proto::convert::{topic_id_bytes, topic_id_partition};
 use strom_proto::v1;
 use strom_remote_log::{Format, FormatError};
-use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
+use strom_types::{LeaderEpoch, MetadataOffset, MetadataPosition, Offset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use crate::names::{FullLogUploadId, RestorePointId};
@@ -22,6 +22,8 @@ const RESTORE_POINT: Format = Format {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RestorePoint {
     pub id: RestorePointId,
+    /// Shows which run of the cluster has written it. `None` below feature level 10.
+    pub position: Option<MetadataPosition>,
     /// The object with the metadata.
     pub metadata: MetadataOffset,
     /// `strom.backup.interval.ms`.
@@ -123,6 +125,7 @@ impl RestorePoint {
         RESTORE_POINT.encode(&v1::RestorePoint {
             index: self.id.index.get(),
             time_ms: self.id.time.0,
+            position: self.position.map(Into::into),
             metadata_index: self.metadata.get(),
             previous_until_ms: self.id.previous_until.map_or(0, |time| time.0),
             interval_ms: i64::try_from(self.interval.as_millis()).unwrap_or(i64::MAX),
@@ -158,6 +161,7 @@ impl RestorePoint {
                 time: WallMs(message.time_ms),
                 previous_until: (previous_until > 0).then_some(WallMs(previous_until)),
             },
+            position: message.position.map(Into::into),
             metadata: MetadataOffset(message.metadata_index),
             interval: Duration::from_millis(u64::try_from(message.interval_ms).unwrap_or(0)),
             partitions,
@@ -286,6 +290,10 @@ mod tests {
                 time: WallMs(1_797_861_790_000),
                 previous_until: Some(WallMs(1_797_861_780_000)),
             },
+            position: Some(MetadataPosition {
+                leadership: 3,
+                index: MetadataOffset(17),
+            }),
             metadata: MetadataOffset(12),
             interval: Duration::from_secs(10),
             partitions: partitions.collect(),

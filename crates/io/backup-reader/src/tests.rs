@@ -177,6 +177,7 @@ impl TestBackup {
             ..PartitionEnd::empty(0)
         };
         let point = RestorePoint {
+            position: None,
             id: RestorePointId {
                 index: POINT,
                 time: WallMs(1_000),

@@ -3,6 +3,7 @@
 use tokio::sync::watch;
 
 use crate::error::Error;
+use crate::request::RequestKind;
 use crate::store::ObjectStore;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -11,6 +12,8 @@ pub enum Access {
     Granted,
     /// Requests wait.
     Undecided,
+    /// Writes and deletions fail, and are not sent.
+    ReadOnly(Error),
     /// Requests fail, and are not sent.
     Refused(Error),
 }
@@ -20,11 +23,14 @@ pub enum Access {
 pub(crate) struct AccessGate(watch::Sender<Access>);
 
 impl AccessGate {
-    pub(crate) async fn pass(&self) -> Result<(), Error> {
+    pub(crate) async fn pass(&self, kind: RequestKind) -> Result<(), Error> {
         let mut access = self.0.subscribe();
         let decided = access.wait_for(|access| *access != Access::Undecided).await;
         match decided.as_deref() {
             Ok(Access::Refused(error)) => Err(error.clone()),
+            Ok(Access::ReadOnly(error)) if matches!(kind, RequestKind::Put | RequestKind::Delete) => {
+                Err(error.clone())
+            }
             // The sender is alive, so waiting cannot fail.
             _ => Ok(()),
         }
@@ -66,8 +72,10 @@ mod tests {
         assert!((&mut deletion).now_or_never().is_none());
         store.set_access(Access::Refused(refusal.clone()));
         assert_eq!(deletion.await, Err(refusal.clone()));
-        assert_eq!(store.list_all("").await, Err(refusal));
-        store.set_access(Access::Granted);
+        assert_eq!(store.list_all("").await, Err(refusal.clone()));
+        store.set_access(Access::ReadOnly(refusal.clone()));
+        assert_eq!(store.put("kept", "x".into()).await, Err(refusal.clone()));
+        assert_eq!(store.delete(vec!["kept".into()]).await, Err(refusal));
         assert_eq!(store.size("kept").await, Ok(0));
     }
 }

@@ -31,6 +31,9 @@ pub enum Error {
         "this is not the cluster's object store: {cause}. Check strom.object.store.url, and the mount of a folder"
     )]
     OtherStore { cause: String },
+    /// The request was not sent.
+    #[error("the cluster does not write to its object store: {cause}")]
+    ReadOnly { cause: String },
     #[error("the object store is full or over its quota: {cause}")]
     Full { cause: String },
     /// No connection, no answer in time, throttling, or an error inside the service.
@@ -109,7 +112,7 @@ impl Error {
     pub const fn kind(&self) -> ErrorKind {
         match self {
             Error::NotFound { .. } => ErrorKind::NotFound,
-            Error::Denied { .. } => ErrorKind::Denied,
+            Error::Denied { .. } | Error::ReadOnly { .. } => ErrorKind::Denied,
             Error::NoBucket { .. }
             | Error::NoFolder { .. }
             | Error::FolderReplaced { .. }

@@ -106,7 +106,7 @@ impl Requests {
     {
         self.metrics.count_request(request.kind);
         let answer = async {
-            self.access.pass().await?;
+            self.access.pass(request.kind).await?;
             let store = self.backend.connect().await?;
             #[cfg(feature = "fault-store")]
             let answer = match &self.faults {

@@ -1,7 +1,9 @@
 //! A broker's part in backups: it uploads restore points, and restores partitions from them. See `OVERVIEW.md`.
 
 mod backup;
+mod newest_points;
 mod restore;
 
 pub use backup::{Backup, BackupStore};
+pub use newest_points::newest_points;
 pub use restore::{BackupTopics, Restores};

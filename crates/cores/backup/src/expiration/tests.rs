@@ -59,6 +59,7 @@ fn point(index: u64, first: [u64; 2], copy: Option<FullLogUploadId>) -> RestoreP
         (key(number), end)
     };
     RestorePoint {
+        position: None,
         id: id(index, index - 10),
         metadata: MetadataOffset(index - 1),
         interval: Duration::from_secs(1),

@@ -440,6 +440,7 @@ impl World {
         } = *attempt;
         let previous = self.brokers[writer].previous.take();
         let head = RestorePointHead {
+            position: None,
             id,
             metadata,
             interval: INTERVAL,

@@ -34,6 +34,9 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
 fn safe_mode(safe_mode: v1::SafeMode) -> Finding {
     let began = match safe_mode.cause() {
         Cause::LostMetadata => return lost_metadata(safe_mode),
+        Cause::NewerBackup => {
+            "The backup is newer than the cluster's disks, so they come from snapshots, or another cluster has used this id."
+        }
         Cause::Operator => "An operator has switched it on.",
         Cause::Recovery => {
             "The controllers were recovered, and may have lost changes of topics and their configs."

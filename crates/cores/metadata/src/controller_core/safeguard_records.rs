@@ -5,6 +5,7 @@ mod store_votes;
 
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
+use strom_proto::v1::safe_mode::Cause;
 use strom_types::{MetadataPosition, Mono, WallMs};
 
 use super::CoreConfig;
@@ -19,6 +20,8 @@ pub(super) struct SafeguardRecords {
     pub(super) clock: ClusterClock,
     pub(super) directories: DirectoryReports,
     stores: StoreVotes,
+    /// The last restore point of another run that a broker has found in the cluster's store.
+    other_run: Option<v1::FoundRestorePoint>,
     is_in_flight: bool,
 }
 
@@ -29,6 +32,7 @@ impl SafeguardRecords {
             clock: ClusterClock::new(config.node_id, config.session_timeout),
             directories: DirectoryReports::default(),
             stores: StoreVotes::default(),
+            other_run: None,
             is_in_flight: false,
         }
     }
@@ -39,6 +43,7 @@ impl SafeguardRecords {
         self.clock.restart(image, now);
         self.directories = DirectoryReports::default();
         self.stores = StoreVotes::default();
+        self.other_run = None;
         self.is_in_flight = false;
     }
 
@@ -61,6 +66,13 @@ impl SafeguardRecords {
         self.directories
             .report(image, broker, &heartbeat.directory_positions);
         self.stores.report(broker, &heartbeat.store_id);
+        if image
+            .safeguards
+            .store_id
+            .is_some_and(|id| id.as_bytes()[..] == heartbeat.store_id)
+        {
+            self.other_run = heartbeat.other_run.or(self.other_run);
+        }
     }
 
     /// A record to commit alone, before any other.
@@ -75,12 +87,37 @@ impl SafeguardRecords {
         } else if let Some(time) = self.clock.due_record(image, now) {
             Record::ClusterTime(time)
         } else if let Some(store_id) = self.stores.take_due(image, now) {
-            Safeguards::object_store_record(store_id)
+            self.other_run = None;
+            Safeguards::object_store_record(store_id, None)
+        } else if let Some(record) = self.other_run_record(image) {
+            record
         } else {
             self.directories.take_due(image, now)?
         };
         self.is_in_flight = true;
         Some(record)
+    }
+
+    /// Begins safe mode, and then closes the store. If only the controllers are old, the brokers have kept the newer run
+    /// and serve nothing, so a recovery can continue it.
+    fn other_run_record(&mut self, image: &Image) -> Option<Record> {
+        let (safeguards, found) = (&image.safeguards, self.other_run.take()?);
+        let cause = safeguards.safe_mode.map(|safe_mode| safe_mode.cause());
+        if safeguards.other_run.is_some()
+            || cause == Some(Cause::LostMetadata)
+            || !image.lacks_restore_point(&found)
+        {
+            return None;
+        }
+        if cause == Some(Cause::NewerBackup) {
+            return Some(Safeguards::object_store_record(safeguards.store_id?, found.id));
+        }
+        self.other_run = Some(found);
+        let safe_mode = Some(v1::SafeMode {
+            cause: Cause::NewerBackup.into(),
+            ..Default::default()
+        });
+        Some(Record::SafeMode(v1::SafeModeRecord { safe_mode }))
     }
 
     /// Call this after each commit. Returns whether the entry had one of these records.

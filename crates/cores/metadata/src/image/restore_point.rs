@@ -35,6 +35,20 @@ impl Image {
         self.restore_point
     }
 
+    /// Whether another run of this cluster has written a restore point, before the cluster returned to older disks. The
+    /// image must be at least as new as the listing. A recovery of the controllers gives up such restore points.
+    pub fn lacks_restore_point(&self, found: &v1::FoundRestorePoint) -> bool {
+        let index = MetadataOffset(found.id.unwrap_or_default().index);
+        // A restore point is written only after its record is committed.
+        let is_ahead = self.restore_point.is_none_or(|last| last.index < index);
+        let is_given_up = index.timeline() < self.index.timeline();
+        let lineage = &self.safeguards.lineage;
+        is_ahead && !is_given_up
+            || found
+                .position
+                .is_some_and(|position| lineage.contradicts(position.into()))
+    }
+
     /// What the writer reports of the restore point at this image's index. `outdated` are its outdated partitions, in order.
     pub fn stored_report(&self, outdated: impl Iterator<Item = TopicIdPartition>) -> v1::RestorePointStored {
         let has_leader =

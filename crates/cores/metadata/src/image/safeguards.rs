@@ -21,6 +21,9 @@ pub struct Safeguards {
     pub safe_mode: Option<v1::SafeMode>,
     /// Brokers use their object store only if it has the marker with this id.
     pub store_id: Option<Uuid>,
+    /// A restore point in that store which the cluster wrote before it returned to older disks. It has used the same leader
+    /// epochs for other records since, so it never writes to that store again.
+    pub other_run: Option<v1::StoredRestorePoint>,
 }
 
 /// By the id of the directory.
@@ -56,13 +59,15 @@ impl Safeguards {
         &mut self,
         record: &v1::ObjectStoreRecord,
     ) -> Result<(), MalformedField> {
+        self.other_run = record.other_run;
         self.store_id = Some(uuid(&record.store_id)?);
         Ok(())
     }
 
-    pub(crate) fn object_store_record(id: Uuid) -> Record {
+    pub(crate) fn object_store_record(id: Uuid, other_run: Option<v1::StoredRestorePoint>) -> Record {
         Record::ObjectStore(v1::ObjectStoreRecord {
             store_id: uuid_bytes(&id),
+            other_run,
         })
     }
 
@@ -73,7 +78,8 @@ impl Safeguards {
             (!directories.0.is_empty()).then(|| directories.to_record()),
             self.cluster_time.map(Record::ClusterTime),
             safe_mode.map(|_| Record::SafeMode(v1::SafeModeRecord { safe_mode })),
-            self.store_id.map(Self::object_store_record),
+            self.store_id
+                .map(|id| Self::object_store_record(id, self.other_run)),
         ];
         records.into_iter().flatten()
     }

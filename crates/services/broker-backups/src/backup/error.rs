@@ -13,6 +13,8 @@ pub enum BackupError {
     NoStore,
     #[error("it has strom.backup.enable=false")]
     Disabled,
+    #[error("it has not checked its object store yet")]
+    StoreUnchecked,
     #[error("{0}")]
     FirstPoint(String),
     #[error(transparent)]

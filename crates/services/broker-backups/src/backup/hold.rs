@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strom_metadata::restore_point_hold_max;
+use strom_object_store::Access;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_tasks::join;
@@ -51,7 +52,14 @@ impl Backup {
         hold: u64,
         begin: v1::BeginHold,
     ) -> Result<v1::HighWatermarksHeld, BackupError> {
-        self.check_first_point(self.store()?)?;
+        let store = self.store()?;
+        self.check_first_point(store)?;
+        // The record of another restore point would hide that the store has later ones than the metadata.
+        match store.storage.store.access() {
+            Access::Granted => {}
+            Access::Undecided => return Err(BackupError::StoreUnchecked),
+            Access::ReadOnly(error) | Access::Refused(error) => return Err(error.into()),
+        }
         self.begin_hold(&begin);
         let index = MetadataOffset(begin.metadata_index);
         let mut applied = self.inner.broker.applied().subscribe();

@@ -60,6 +60,7 @@ impl Backup {
                 .backup_needs()
                 .read()
                 .first_increment(),
+            position: image.position(),
             allows_postponing: taken.allows_postponing,
         };
         let existing = image

@@ -323,6 +323,7 @@ mod tests {
             ..PartitionEnd::empty(9)
         };
         RestorePoint {
+            position: None,
             id: RestorePointId {
                 index: MetadataOffset(index.into()),
                 time: WallMs(i64::from(index) * 1_000),

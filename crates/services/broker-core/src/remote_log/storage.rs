@@ -7,6 +7,7 @@ use std::time::Duration;
 use strom_config::RemoteLimits;
 use strom_locks::Mutex;
 use strom_object_store::{Access, Error, ErrorKind, ObjectStore};
+use strom_proto::v1;
 use strom_tasks::Clock;
 use strom_types::{LeaderEpoch, Mono, TopicIdPartition};
 use tokio::sync::watch;
@@ -27,6 +28,8 @@ pub struct RemoteStorage {
     pub limits: RemoteLimits,
     /// The id of the marker that this broker has found in the store.
     pub store_id: watch::Sender<Option<Uuid>>,
+    /// A restore point in the store that this broker's metadata lacks.
+    pub other_run: watch::Sender<Option<v1::FoundRestorePoint>>,
     failure: Mutex<Failure>,
     /// Why uncleanly elected leaders do not serve yet.
     waiting_leaders: Mutex<BTreeMap<(TopicIdPartition, LeaderEpoch), String>>,
@@ -47,6 +50,7 @@ impl RemoteStorage {
             cluster_id: cluster_id.into(),
             limits,
             store_id: watch::Sender::default(),
+            other_run: watch::Sender::default(),
             failure: Mutex::default(),
             waiting_leaders: Mutex::default(),
             uploads: Throttle::default(),
@@ -80,7 +84,9 @@ impl RemoteStorage {
     /// Why the store does not work, for operators.
     pub fn failure(&self) -> Option<String> {
         match self.store.access() {
-            Access::Refused(error @ Error::OtherStore { .. }) => Some(error.to_string()),
+            Access::Refused(error @ Error::OtherStore { .. }) | Access::ReadOnly(error) => {
+                Some(error.to_string())
+            }
             _ => self.failure.lock().cause.clone(),
         }
     }

@@ -260,6 +260,7 @@ impl Heartbeat {
             directory_positions: directory_positions(self.broker.dirs()),
             wall_ms: Some(self.broker.clock().wall().0),
             store_id: store_id.map_or_else(Vec::new, Vec::from).into(),
+            other_run: storage.and_then(|storage| *storage.other_run.borrow()),
         }
     }
 

@@ -3,17 +3,24 @@
 //!
 //! A marker is the empty object `<cluster id>/store/<store id>`. While the cluster can still choose its store, each broker
 //! reports the first marker in its own, and creates one if there is none. The controller commits the id of the majority.
+//!
+//! A cluster with backups also looks for restore points that its metadata lacks, before it writes anything. After a
+//! rollback of all disks, it would use the same indexes, offsets and leader epochs again, and restores would mix both runs.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use strom_backup_reader::BackupError;
+use strom_broker_backups::newest_points;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::remote_log::RemoteStorage;
 use strom_metadata::SAFE_MODE_LEVEL;
 use strom_object_store::{Access, Error, ObjectStore};
+use strom_proto::v1;
 use strom_tasks::Shutdown;
+use strom_types::datetime::rfc3339;
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -29,7 +36,12 @@ enum Expected {
     Unknown,
     /// The feature level has no store ids.
     Nothing,
-    Marker(Option<Uuid>),
+    Marker {
+        id: Option<Uuid>,
+        has_backups: bool,
+        /// The controllers have confirmed a restore point of another run.
+        other_run: Option<v1::StoredRestorePoint>,
+    },
 }
 
 struct StoreIdentity {
@@ -64,13 +76,28 @@ pub(crate) async fn verify_store(broker: Broker, stop: Shutdown) {
     }
 }
 
+fn read_only(point: v1::StoredRestorePoint) -> Access {
+    let cause = format!(
+        "it has a restore point of {}, which the metadata lacks. So the disks are older than the backup, or another cluster \
+         has used this id. Bring back the newest disks, restore a new cluster from the backup, or change the prefix in \
+         strom.object.store.url",
+        rfc3339(point.time_ms)
+    );
+    Access::ReadOnly(Error::ReadOnly { cause })
+}
+
 impl StoreIdentity {
     fn expected(&self) -> Expected {
         let image = self.broker.metadata().peek();
         match image.feature_level() {
             _ if !self.broker.epoch().is_registered_by(image.index) => Expected::Unknown,
             ..SAFE_MODE_LEVEL => Expected::Nothing,
-            _ => Expected::Marker(image.safeguards().store_id),
+            _ => Expected::Marker {
+                id: image.safeguards().store_id,
+                has_backups: image.restore_point().is_some()
+                    || self.broker.partitions().backup_use(&image).is_enabled,
+                other_run: image.safeguards().other_run,
+            },
         }
     }
 
@@ -78,18 +105,33 @@ impl StoreIdentity {
         let guarded = &self.storage.store;
         guarded.set_access(match expected {
             Expected::Nothing => Access::Granted,
-            Expected::Marker(id @ Some(_)) if id == *self.storage.store_id.borrow() => Access::Granted,
+            Expected::Marker {
+                id: id @ Some(_),
+                has_backups: false,
+                other_run: None,
+            } if id == *self.storage.store_id.borrow() => Access::Granted,
             _ => Access::Undecided,
         });
-        let Expected::Marker(id) = expected else {
+        self.storage.other_run.send_replace(None);
+        let Expected::Marker {
+            id,
+            has_backups,
+            other_run,
+        } = expected
+        else {
             return std::future::pending().await;
         };
         let mut pause = FIRST_PAUSE;
         loop {
-            let access = match self.check(id, pause == PAUSE_MAX).await {
+            let (is_overdue, was_granted) = (pause == PAUSE_MAX, guarded.access() == Access::Granted);
+            let access = match (self.check(id, is_overdue).await, other_run) {
+                (Ok(Access::Granted), Some(point)) => read_only(point),
+                (Ok(Access::Granted), None) if has_backups && !was_granted => {
+                    self.check_run(is_overdue).await
+                }
                 // An outage says nothing about a store that was right before.
-                Err(_) if guarded.access() == Access::Granted => Access::Granted,
-                checked => checked.unwrap_or_else(Access::Refused),
+                (Err(_), _) if was_granted => Access::Granted,
+                (checked, _) => checked.unwrap_or_else(Access::Refused),
             };
             let is_granted = access == Access::Granted;
             guarded.set_access(access);
@@ -130,6 +172,34 @@ impl StoreIdentity {
                 }
             }
         })
+    }
+
+    async fn check_run(&self, is_overdue: bool) -> Access {
+        let recorded = self
+            .broker
+            .metadata()
+            .peek()
+            .restore_point()
+            .and_then(|last| last.stored);
+        let found = match newest_points(&self.store, &self.storage.cluster_id, recorded.map(Into::into)).await
+        {
+            Ok(found) => found,
+            Err(BackupError::Store(error)) => return Access::Refused(error),
+            Err(error) => {
+                return Access::Refused(Error::Unavailable {
+                    cause: error.to_string(),
+                });
+            }
+        };
+        let image = self.broker.metadata().image();
+        let lacking = found.into_iter().find(|point| image.lacks_restore_point(point));
+        self.storage.other_run.send_replace(lacking);
+        match lacking {
+            None => Access::Granted,
+            Some(point) if is_overdue => read_only(point.id.unwrap_or_default()),
+            // This broker's metadata may only lag behind.
+            Some(_) => Access::Undecided,
+        }
     }
 
     /// Brokers that start together may each create a marker. They agree once they have listed them all.

@@ -86,6 +86,7 @@ impl BrokerProcess {
             directory_positions: Vec::new(),
             wall_ms: Some(ctx.wall(own).0),
             store_id: Default::default(),
+            other_run: None,
         };
         let call = ctx.number();
         let request = ControllerRequest::Heartbeat(request);

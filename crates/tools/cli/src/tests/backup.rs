@@ -73,6 +73,7 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
         };
         let key = TopicIdPartition::new(TOPIC, 0);
         let point = RestorePoint {
+            position: None,
             id: RestorePointId {
                 index: MetadataOffset(index),
                 time: WallMs(second * SECOND),

@@ -170,3 +170,73 @@ fn a_cluster_with_tiered_topics_never_leaves_its_object_store() {
     assert_eq!(vote(&mut node, &[(1, 7), (2, 7)]), Some(7));
     assert_eq!(vote(&mut node, &[(1, 8), (2, 8)]), Some(7));
 }
+
+/// A cluster whose last restore point is the one that is returned.
+fn backed_up_cluster() -> (Node, v1::FoundRestorePoint) {
+    let mut node = cluster();
+    vote(&mut node, &[(1, 7), (2, 7)]);
+    let record = Some(v1::metadata_record::Record::RestorePoint(Default::default()));
+    let batch = v1::MetadataBatch {
+        records: vec![v1::MetadataRecord { record }],
+        ..Default::default()
+    };
+    node.commit(&batch, 0);
+    let point = found(node.image.index.get(), node.image.position());
+    (node, point)
+}
+
+fn found(index: u64, position: Option<MetadataPosition>) -> v1::FoundRestorePoint {
+    v1::FoundRestorePoint {
+        id: Some(v1::StoredRestorePoint {
+            index,
+            ..Default::default()
+        }),
+        position: position.map(Into::into),
+    }
+}
+
+fn report_point(node: &mut Node, point: v1::FoundRestorePoint) {
+    node.heartbeat(1, 0, |request| {
+        (request.store_id, request.other_run) = (uuid_bytes(7), Some(point))
+    });
+    node.commit_all(0);
+}
+
+#[test]
+fn a_backup_that_is_ahead_of_the_metadata_begins_safe_mode_and_is_closed_for_good() {
+    let (node, own) = backed_up_cluster();
+    let mut node = started(&node.image, 200);
+    report_point(&mut node, own);
+    assert_eq!(cause(&node), None, "the broker's metadata was behind");
+    let later = found(own.id.unwrap().index + 1, None);
+    report_point(&mut node, later);
+    assert_eq!(
+        (cause(&node), node.image.safeguards.other_run),
+        (Some(Cause::NewerBackup), later.id)
+    );
+    let snapshot = Image::from_records(node.image.index, node.image.to_records());
+    assert_eq!(snapshot.unwrap(), node.image);
+    submit(
+        &mut node,
+        Command::AlterSafeMode(v1::AlterSafeModeRequest { is_on: false }),
+    )
+    .unwrap();
+    report_point(&mut node, later);
+    assert_eq!((cause(&node), node.image.safeguards.other_run), (None, later.id));
+    assert_eq!(vote(&mut node, &[(1, 8), (2, 8)]), Some(8));
+    assert_eq!(node.image.safeguards.other_run, None);
+}
+
+#[test]
+fn a_restore_point_with_a_used_index_is_recognized_by_its_position() {
+    let (mut node, own) = backed_up_cluster();
+    let index = node.image.index;
+    assert!(!node.image.lacks_restore_point(&own));
+    let other = found(index.get(), Some(MetadataPosition { leadership: 5, index }));
+    assert!(node.image.lacks_restore_point(&other));
+    node.image.index = index.in_next_timeline();
+    node.image.safeguards.lineage.begin(9, node.image.index, false);
+    for given_up in [other, found(index.get() + 50, None)] {
+        assert!(!node.image.lacks_restore_point(&given_up));
+    }
+}

@@ -48,6 +48,7 @@ async fn the_oldest_restore_point_advances_as_far_as_the_lock_allows() {
         };
         for id in (2..=10).map(id) {
             let point = RestorePoint {
+                position: None,
                 id,
                 metadata: MetadataOffset(1),
                 interval: Duration::from_secs(1),

@@ -90,6 +90,7 @@ mod tests {
             ..PartitionEnd::empty(9)
         };
         RestorePoint {
+            position: None,
             id: RestorePointId {
                 index: MetadataOffset(minute.into()),
                 time: WallMs(i64::from(minute) * 60_000),

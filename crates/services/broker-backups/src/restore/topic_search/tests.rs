@@ -187,6 +187,7 @@ fn an_unfinished_copy_with_new_records_is_not_skipped_silently() {
 #[test]
 fn a_copy_has_grown_if_a_partition_ends_later_than_its_source() {
     let with_ends = |id: TopicId, ends: &[i64]| RestorePoint {
+        position: None,
         id: point(1),
         metadata: MetadataOffset(1),
         interval: Duration::from_secs(10),

@@ -249,6 +249,7 @@ impl BackupParticipant<'_> {
             interval: Duration::from_secs(1),
             retention: RETENTION,
             first_needed: backup.needs.first_increment(),
+            position: image.position(),
             allows_postponing: upload.taken.allows_postponing,
         };
         let existing = image
