@@ -60,6 +60,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("TransactionCoordinator/ListTransactions", &[Gateway]),
     // Between brokers. The hello message names the follower, which must be the caller.
     ("Replication/Replicate", &[Broker]),
+    ("Replication/ReadRange", &[Broker]),
     ("BrokerControl/CollectRestorePoint", &[Broker]),
     ("BrokerControl/AwaitRelease", &[Broker]),
     // Brokers and gateways test their links. The node at the end of a tunnel checks the caller itself.

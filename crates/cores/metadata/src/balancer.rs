@@ -115,7 +115,9 @@ impl Balancer {
             Vec::new()
         } else {
             self.next_plan.get_or_insert(now + config.interval);
-            self.moves.start(image, config.mode, now)
+            let mut moves = self.moves.cancel_blocked(image, &self.reports);
+            moves.extend(self.moves.start(image, config.mode, now));
+            moves
         };
         self.status = self.moves.describe(image, &self.reports, &config, now);
         let obstacles = self.obstacles.iter().map(Obstacle::to_proto);

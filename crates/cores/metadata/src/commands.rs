@@ -37,7 +37,7 @@ use strom_config::ConfigMap;
 use strom_proto::convert::service_error;
 use strom_proto::v1;
 use strom_types::{
-    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, MetadataPosition, Mono, NodeId, TopicId,
+    BrokerEpoch, BrokerId, ErrorCode, MetadataOffset, MetadataPosition, Mono, NodeId, TopicId,
     TopicIdPartition, WallMs,
 };
 use uuid::Uuid;
@@ -52,6 +52,7 @@ pub use producer_ids::PRODUCER_ID_BLOCK;
 use crate::balancer::BalancerMove;
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::{BulkChange, Event};
+use crate::damaged_replica::DamagedReplica;
 use crate::features::{FeatureRange, SECURITY_LEVEL, STROM_VERSION};
 use crate::image::{Image, ImageError};
 use crate::sessions::BrokerSessions;
@@ -81,8 +82,7 @@ pub enum Command {
     DropDamaged {
         broker: BrokerId,
         epoch: BrokerEpoch,
-        /// Damaged replicas, and the last leader epoch in which each was used.
-        replicas: Vec<(TopicIdPartition, LeaderEpoch)>,
+        replicas: Vec<DamagedReplica>,
     },
     RegisterGateway(v1::RegisterGatewayRequest),
     RemoveGateway(Uuid),

@@ -6,6 +6,7 @@ mod batch_builder;
 mod bulk_change;
 mod commands;
 mod controller_core;
+mod damaged_replica;
 mod depositions;
 mod directory_placement;
 mod election;
@@ -32,6 +33,7 @@ pub use controller_core::{
     NextBatch, QUOTA_REPORT_INTERVAL, RequestId, RestorePointRules, RestorePointStatus,
     restore_point_hold_max, unconfirmed_heartbeat,
 };
+pub use damaged_replica::{DamageAction, DamagedReplica, LogReplacement};
 pub use depositions::Depositions;
 pub use election::{Candidates, ElectedLeader, ElectionKind, elect};
 pub use features::{

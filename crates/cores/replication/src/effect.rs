@@ -56,6 +56,8 @@ pub enum Alarm {
     CopyPaused,
     #[error("the log can no longer be written")]
     LogFailed,
+    #[error("the log is damaged, and must be copied again")]
+    LogDamaged,
 }
 
 /// A leader's request to the controller: one partition of an AlterPartition request (KIP-497).
@@ -138,7 +140,8 @@ pub enum Effect {
     StopFetching,
 
     /// Take the replica out of service until the broker restarts, and keep its files. If its log is damaged, also
-    /// report it to the controller. The broker may then replace it with an empty replica before a restart.
+    /// report it to the controller. The broker may then replace it with an empty replica, or
+    /// [resume](Event::Resumed) it.
     Quarantine { alarm: Alarm },
     /// Log and count the alarm. The replica keeps running.
     Raise { alarm: Alarm },

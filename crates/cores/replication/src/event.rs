@@ -110,6 +110,11 @@ pub enum Event {
     LogMutated,
     /// A write or fsync failed. The log directory is offline until the broker restarts.
     LogFailed,
+    /// The log has damage that only a new copy can repair. Its other records are usable.
+    LogDamaged,
+    /// Ends the quarantine after [`Event::LogDamaged`], because no other replica can take over. A new leader epoch must have
+    /// begun since.
+    Resumed,
     /// [`crate::Effect::Recover`] is done for this epoch.
     RecoveryDone { epoch: LeaderEpoch },
 

@@ -79,6 +79,8 @@ impl Replica {
             Event::LogMutated => self.finish_mutation(&cx, effects),
             Event::EpochStartPersisted { epoch } => self.finish_epoch_start(&cx, epoch, effects),
             Event::LogFailed => self.quarantine(Alarm::LogFailed, effects),
+            Event::LogDamaged => self.quarantine(Alarm::LogDamaged, effects),
+            Event::Resumed => self.resume(&cx, effects),
             Event::Shutdown => self.shut_down(effects),
             other => self.step_in_role(&cx, &other, effects),
         }
@@ -171,6 +173,13 @@ impl Replica {
         self.leave_role(effects);
         self.role = Role::Stopped(StopReason::Quarantined);
         effects.push(Effect::Quarantine { alarm });
+    }
+
+    fn resume(&mut self, cx: &StepContext<'_>, effects: &mut Vec<Effect>) {
+        if matches!(self.role, Role::Stopped(StopReason::Quarantined)) {
+            self.role = Role::Idle;
+            self.assume_role(cx, effects);
+        }
     }
 
     fn remove(&mut self, removal: Removal, effects: &mut Vec<Effect>) {

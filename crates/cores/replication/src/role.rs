@@ -11,7 +11,7 @@ pub(crate) enum Role {
     Idle,
     Leader(Leader),
     Follower(Follower),
-    /// Final: this replica never takes another role.
+    /// Final, unless a quarantined replica is [resumed](crate::Event::Resumed).
     Stopped(StopReason),
 }
 

@@ -1,6 +1,7 @@
 //! A data directory: its lock and identity, the logs in it, and the threads that write, flush and do housekeeping.
 
 mod closing;
+mod damaged_logs;
 mod flusher;
 mod future_logs;
 mod housekeeping;
@@ -33,12 +34,14 @@ use crate::log::Log;
 use crate::log::shared::DirShared;
 use crate::partition_dirs::{self, Partitions};
 use crate::storage::{StorageLock, read_file, replace_file};
+use damaged_logs::DamageState;
 use flusher::Flusher;
 use future_logs::FutureLogs;
 use housekeeping::Housekeeper;
 use meta::{KnownDirectory, MetaProperties};
 use writer::Writer;
 
+pub use damaged_logs::{DamagedLogFiles, SetAsideLog};
 pub use scrubber::{ScrubStep, Scrubber};
 
 /// Number of locks that keep a log from being opened twice at once.
@@ -54,6 +57,7 @@ pub struct LogDir {
     clean_epoch: Option<BrokerEpoch>,
     opening: [Mutex<()>; OPENING_STRIPES],
     futures: FutureLogs,
+    damage: DamageState,
     /// Released when the directory is closed or dropped.
     lock: Mutex<Option<StorageLock>>,
 }

@@ -111,6 +111,10 @@ impl ActiveIndex {
             .map(|entry| self.entry(*entry))
     }
 
+    pub(crate) fn entries(&self) -> impl Iterator<Item = OffsetEntry> {
+        self.offsets.iter().map(|entry| self.entry(*entry))
+    }
+
     pub(crate) fn last(&self) -> Option<OffsetEntry> {
         self.offsets.last().map(|entry| self.entry(*entry))
     }

@@ -38,12 +38,12 @@ pub use config::{
     AppendInfo, FollowerAppend, LeaderAppend, LogConfig, LogDirConfig, ReadChunk, SyncMode, TailChunk,
     disk_reserve,
 };
-pub use dir::{LogDir, ScrubStep, Scrubber};
+pub use dir::{DamagedLogFiles, LogDir, ScrubStep, Scrubber, SetAsideLog};
 pub use dirs::{LogDirs, MissingDir};
 pub use error::{AppendError, LogError, ReadError};
 pub use log::{
-    CompleteSegment, CompletedMutation, LendingLog, LentChunk, Log, LogExtent, LogLayout, LogListener,
-    LogSegments, Mutation, RecordHold, TieredLog, snapshot_stable_offset,
+    CompleteSegment, CompletedMutation, DamagedRange, LendingLog, LentChunk, Log, LogExtent, LogLayout,
+    LogListener, LogRepair, LogSegments, Mutation, RecordHold, TieredLog, snapshot_stable_offset,
 };
 pub use producers::{AbortedTransaction, NewTransaction, ProducerError, ProducerState};
 pub use retention::Retention;

@@ -1,6 +1,6 @@
 //! The partition directories in a data directory, and the file in each that names its topic.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,6 +13,8 @@ use crate::storage::{Storage, read_file, write_all_at};
 pub(crate) const TRASH_SUFFIX: &str = ".deleted";
 /// Kafka's suffix for logs that belong to no replica of the broker.
 pub(crate) const STRAY_SUFFIX: &str = "-stray";
+pub(crate) const DAMAGED_SUFFIX: &str = "-damaged";
+pub(crate) const DAMAGE_MARK_SUFFIX: &str = ".replace";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 const PARTITION_METADATA_BYTES_MAX: u64 = 4 << 10;
 
@@ -26,6 +28,9 @@ pub(crate) struct DataDirContents {
     pub(crate) trash: Vec<PathBuf>,
     /// Logs that were set aside as strays.
     pub(crate) strays: Vec<PathBuf>,
+    /// Damaged logs that were set aside, and those that are about to be.
+    pub(crate) damaged: Vec<PathBuf>,
+    pub(crate) damage_marks: BTreeSet<TopicIdPartition>,
 }
 
 pub(crate) fn list_partitions(storage: &dyn Storage, path: &Path) -> Result<DataDirContents, LogError> {
@@ -35,9 +40,13 @@ pub(crate) fn list_partitions(storage: &dyn Storage, path: &Path) -> Result<Data
         .map_err(|error| LogError::io("list", path, error))?
     {
         if !entry.is_dir {
-            continue;
-        }
-        if entry.name.ends_with(TRASH_SUFFIX) {
+            let marked = entry.name.strip_suffix(DAMAGE_MARK_SUFFIX);
+            contents
+                .damage_marks
+                .extend(marked.and_then(|id| id.parse::<TopicIdPartition>().ok()));
+        } else if entry.name.ends_with(DAMAGED_SUFFIX) {
+            contents.damaged.push(path.join(entry.name));
+        } else if entry.name.ends_with(TRASH_SUFFIX) {
             contents.trash.push(path.join(entry.name));
         } else if entry.name.ends_with(STRAY_SUFFIX) {
             contents.strays.push(path.join(entry.name));

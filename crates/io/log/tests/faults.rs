@@ -253,7 +253,7 @@ fn damaged_files_never_give_wrong_bytes() {
                 let what = format!("{} {kind}, clean {clean}", path.display());
                 let disk = intact.after_kill();
                 put(&disk, &path, bytes);
-                let (dir, _) = on(&disk, manual());
+                let (dir, ear) = on(&disk, manual());
                 let log = dir.log(id(0), "t", small()).unwrap();
                 seen += 1;
                 let is_log = path.extension().is_some_and(|suffix| suffix == "log");
@@ -279,8 +279,9 @@ fn damaged_files_never_give_wrong_bytes() {
                     from = chunk.next_offset;
                 }
                 if is_log {
-                    // The log must not be shorter without being quarantined.
-                    let whole = from == 60 || log.quarantined().is_some();
+                    // The log must not be shorter without being quarantined or reported.
+                    let is_reported = ear.0.lock().damaged == [(id(0), from)];
+                    let whole = from == 60 || log.quarantined().is_some() || is_reported;
                     assert!(whole, "{what}: read to {from}, {:?}", log.read(from, 1, 60, true));
                     continue;
                 }

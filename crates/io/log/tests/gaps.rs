@@ -167,5 +167,5 @@ fn a_batch_that_claims_offsets_of_the_next_segment_is_damage() {
     // Damages its base offset, which no CRC covers.
     disk.rot(&path, 6, 0x01);
     assert!(log.read(2, 1, END, true).is_err());
-    assert!(log.quarantined().is_some());
+    assert_eq!(log.repair().find_damage(2).unwrap()[0].bytes.start, 0);
 }

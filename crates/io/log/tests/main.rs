@@ -21,6 +21,7 @@ mod mutations;
 mod policies;
 mod producer_snapshots;
 mod removal;
+mod repair;
 mod replica;
 mod retention;
 mod scrub;

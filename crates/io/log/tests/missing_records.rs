@@ -113,7 +113,7 @@ fn reads_stop_at_a_missing_segment_without_seals() {
             }
         };
         assert_eq!(next, hole, "{stopped}");
-        assert!(log.quarantined().is_some());
+        assert!(log.repair().find_damage(hole).unwrap()[0].offsets.contains(&hole));
     }
 }
 

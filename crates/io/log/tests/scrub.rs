@@ -85,7 +85,7 @@ fn bit_rot_in_any_byte_of_a_complete_segment_is_found() {
             }
             assert!(
                 logs.iter().all(|log| log.quarantined().is_none()),
-                "the caller decides about that"
+                "the logs stay in service"
             );
             (usize::try_from(bytes).unwrap() == total, damaged)
         };
@@ -99,8 +99,11 @@ fn bit_rot_in_any_byte_of_a_complete_segment_is_found() {
                 assert_eq!(damaged.len(), 1, "byte {at} of {}", path.display());
                 let (log, error) = &damaged[0];
                 assert!(path.starts_with(root().join(log.id().to_string())), "{error}");
-                log.quarantine_damaged(error.clone());
-                assert!(log.quarantined().is_some() && append(log, 1, 1).is_err());
+                let LogError::Corrupt { offset, .. } = error else {
+                    panic!("{error}")
+                };
+                let found = log.repair().find_damage(*offset).unwrap();
+                assert!(found[0].bytes.contains(&(at as u64)), "byte {at}: {found:?}");
             }
         }
     }

@@ -23,6 +23,7 @@ pub(crate) struct ReportedEvents {
     pub syncs: usize,
     pub stalled: Vec<TopicIdPartition>,
     pub mutated: Vec<CompletedMutation>,
+    pub damaged: Vec<(TopicIdPartition, Offset)>,
     pub failures: Vec<String>,
 }
 
@@ -48,6 +49,10 @@ impl LogListener for TestListener {
 
     fn mutated(&self, done: &[CompletedMutation]) {
         self.0.lock().mutated.extend_from_slice(done);
+    }
+
+    fn damaged(&self, log: TopicIdPartition, offset: Offset) {
+        self.0.lock().damaged.push((log, offset));
     }
 
     fn failed(&self, error: &LogError) {

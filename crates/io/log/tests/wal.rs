@@ -302,7 +302,7 @@ fn the_next_entry_does_not_make_a_recovered_tail_durable() {
 }
 
 #[test]
-fn a_quarantined_log_gets_its_bytes_from_the_write_ahead_log() {
+fn a_damaged_log_gets_its_bytes_from_the_write_ahead_log() {
     let disk = FaultStorage::default();
     let config = LogDirConfig {
         tail_cache_bytes_max: 0,
@@ -319,7 +319,6 @@ fn a_quarantined_log_gets_its_bytes_from_the_write_ahead_log() {
     let path = root().join(id(0).to_string()).join("00000000000000000000.log");
     disk.rot(&path, 16, 0x7f);
     log.read(0, 100, 10, true).unwrap_err();
-    assert!(log.quarantined().is_some());
     dir.housekeep().unwrap();
     drop(dir);
     disk.rot(&path, 16, 0x7f);

@@ -1,24 +1,43 @@
-//! Tracks this broker's damaged logs: heartbeats report them, and the metadata task re-creates them.
+//! What this broker knows of damage in its logs. Readers add suspicions, which `replication/repair.rs` checks. Heartbeats
+//! report the logs that must be replaced, and the metadata task replaces them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::path::PathBuf;
 
 use strom_locks::Mutex;
+use strom_metadata::DamagedReplica;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
-use strom_types::{LeaderEpoch, TopicIdPartition};
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tokio::sync::watch;
 
-/// The logs of this broker that are out of service because their contents are damaged.
+/// The damaged offsets of each partition that no other replica has supplied.
+pub type UnrepairedRanges = BTreeMap<TopicIdPartition, Vec<Range<Offset>>>;
+
 #[derive(Default)]
 pub struct DamagedLogs {
-    /// With the last leader epoch in which each replica was in service.
-    replicas: Mutex<BTreeMap<TopicIdPartition, LeaderEpoch>>,
+    /// The replicas that are out of service until their logs are replaced.
+    replicas: Mutex<BTreeMap<TopicIdPartition, DamagedReplica>>,
     found: watch::Sender<()>,
+    suspects: Mutex<BTreeSet<(TopicIdPartition, Offset)>>,
+    unrepaired: Mutex<UnrepairedRanges>,
+    /// Logs that are set aside until an operator removes them.
+    uncertain: Mutex<Vec<PathBuf>>,
 }
 
 impl DamagedLogs {
+    /// Adds a replica whose log cannot be used at all.
     pub fn add(&self, key: TopicIdPartition, last_epoch: LeaderEpoch) {
-        if self.replicas.lock().insert(key, last_epoch).is_none() {
+        self.insert(DamagedReplica {
+            key,
+            last_epoch,
+            is_usable: false,
+        });
+    }
+
+    pub(crate) fn insert(&self, replica: DamagedReplica) {
+        if self.replicas.lock().insert(replica.key, replica).is_none() {
             self.found.send_replace(());
         }
     }
@@ -28,26 +47,22 @@ impl DamagedLogs {
         self.found.send_replace(());
     }
 
-    /// Notified when another damaged log is found.
+    /// Notified when another log must be replaced.
     pub fn found(&self) -> watch::Receiver<()> {
         self.found.subscribe()
     }
 
     pub fn report(&self) -> Vec<v1::DamagedReplica> {
-        let report = |(key, last_epoch): (&TopicIdPartition, &LeaderEpoch)| v1::DamagedReplica {
-            topic_id: topic_id_bytes(key.topic_id),
-            partition: key.partition,
-            leader_epoch: last_epoch.get(),
+        let report = |replica: &DamagedReplica| v1::DamagedReplica {
+            topic_id: topic_id_bytes(replica.key.topic_id),
+            partition: replica.key.partition,
+            leader_epoch: replica.last_epoch.get(),
         };
-        self.replicas.lock().iter().map(report).collect()
+        self.replicas.lock().values().map(report).collect()
     }
 
-    pub fn all(&self) -> Vec<(TopicIdPartition, LeaderEpoch)> {
-        let replicas = self.replicas.lock();
-        replicas
-            .iter()
-            .map(|(key, last_epoch)| (*key, *last_epoch))
-            .collect()
+    pub fn all(&self) -> Vec<DamagedReplica> {
+        self.replicas.lock().values().copied().collect()
     }
 
     pub fn contains(&self, key: TopicIdPartition) -> bool {
@@ -56,5 +71,31 @@ impl DamagedLogs {
 
     pub fn forget(&self, key: TopicIdPartition) {
         self.replicas.lock().remove(&key);
+    }
+
+    /// Requests a check of the segment with this offset.
+    pub(crate) fn suspect(&self, key: TopicIdPartition, offset: Offset) {
+        self.suspects.lock().insert((key, offset));
+    }
+
+    pub(crate) fn take_suspects(&self) -> BTreeSet<(TopicIdPartition, Offset)> {
+        std::mem::take(&mut self.suspects.lock())
+    }
+
+    pub fn unrepaired(&self) -> UnrepairedRanges {
+        self.unrepaired.lock().clone()
+    }
+
+    pub(crate) fn set_unrepaired(&self, ranges: UnrepairedRanges) {
+        *self.unrepaired.lock() = ranges;
+    }
+
+    /// See [`strom_metadata::LogReplacement::Uncertain`].
+    pub fn uncertain(&self) -> Vec<PathBuf> {
+        self.uncertain.lock().clone()
+    }
+
+    pub(crate) fn set_uncertain(&self, logs: Vec<PathBuf>) {
+        *self.uncertain.lock() = logs;
     }
 }

@@ -134,6 +134,12 @@ impl LogListener for DirEvents {
         }
     }
 
+    fn damaged(&self, log: TopicIdPartition, offset: Offset) {
+        if let Some(partitions) = &*self.events.partitions.read() {
+            partitions.suspect_damage(log, offset);
+        }
+    }
+
     fn failed(&self, error: &LogError) {
         let dir = self.dir.display();
         if self.end() {

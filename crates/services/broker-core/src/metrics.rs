@@ -208,7 +208,7 @@ impl Metrics {
         self.inner.scrubbed_bytes.inc_by(bytes);
     }
 
-    pub fn scrub_damage(&self) {
+    pub(crate) fn damaged_segment(&self) {
         self.inner.scrub_damage.inc();
     }
 
@@ -293,7 +293,7 @@ impl Inner {
         );
         registry.register(
             "strom_broker_scrub_damage",
-            "Damaged segments that the scrub has found",
+            "Damaged segments that the scrub, the cleaner or a read has found",
             self.scrub_damage.clone(),
         );
         registry.register(

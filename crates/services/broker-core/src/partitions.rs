@@ -252,6 +252,8 @@ impl Partitions {
             partition.step(log_failed(&partition, &error));
         } else if self.context.damaged_logs().contains(key) {
             partition.step(Event::LogFailed);
+        } else if dir.damaged().is_marked(key) {
+            partition.step(Event::LogDamaged);
         }
         partition.step(event);
     }

@@ -3,11 +3,13 @@
 //!
 //! The follower opens the stream and sends its positions (`follower`). The leader passes them to its replicas
 //! (`leader`) and pushes records as soon as they are appended (`sender`). All decisions are made in
-//! `strom_replication`.
+//! `strom_replication`. Replicas also supply the ranges with which others repair their logs (`repair`, `range_reads`).
 
 mod follower;
 pub mod follower_partition;
 mod leader;
+mod range_reads;
+mod repair;
 mod sender;
 mod streams;
 pub mod throttle;
@@ -92,10 +94,18 @@ impl Replication {
         (self.parts.images)()
     }
 
-    /// Follows leaders until shutdown, then also ends the streams to followers.
+    /// Follows leaders and repairs logs until shutdown, then also ends the streams to followers.
     pub async fn run(self, stop: Shutdown) {
         // Also when this future is dropped.
         let _ended = self.ended.token().drop_guard();
+        tokio::select! {
+            () = self.follow_leaders(&stop) => {}
+            () = repair::repair_logs(&self.parts) => {}
+            () = repair::release_set_aside(&self.parts) => {}
+        }
+    }
+
+    async fn follow_leaders(&self, stop: &Shutdown) {
         let mut fetchers = JoinSet::new();
         let mut known = HashSet::new();
         loop {
@@ -122,6 +132,12 @@ impl SplicedMethods for Replication {
     const NAME: &'static str = SERVICE;
 
     fn call(&self, method: &str, request: Request<Body>) -> Option<Response<Body>> {
+        if method == range_reads::METHOD {
+            let requests = splice::accept(request, FOLLOWER_MESSAGE_BYTES_MAX);
+            let (replies, body) = splice::channel(FOLLOWER_QUEUE_BYTES);
+            tokio::spawn(range_reads::serve(self.parts.clone(), requests, replies));
+            return Some(splice::respond(body));
+        }
         if method != METHOD {
             return None;
         }

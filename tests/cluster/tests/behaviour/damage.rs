@@ -1,5 +1,4 @@
-//! Corruption of flushed data: the damaged replica is taken out of service and copied from the leader without losing
-//! records.
+//! Corruption of flushed data: the damaged replica is repaired or copied again without losing records.
 
 use std::path::PathBuf;
 
@@ -29,7 +28,8 @@ async fn cluster_with_records() -> Cluster {
         .allow_log("replica is out of service")
         .allow_log("cannot read the log")
         .allow_log("cannot read for a follower")
-        .allow_log("moved a stray log aside")
+        .allow_log("a segment is damaged")
+        .allow_log("repaired damaged records")
         .allow_log("a replica with a damaged log is fetched again")
         .start()
         .await;
@@ -52,7 +52,7 @@ fn directories(cluster: &Cluster, id: i32) -> (Vec<PathBuf>, Vec<PathBuf>) {
     let dir = cluster.data_dir(broker(id)).join("broker");
     let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let partitions = entries.filter(|path| segment(path).exists());
-    partitions.partition(|path| !path.to_string_lossy().ends_with("-stray"))
+    partitions.partition(|path| !path.to_string_lossy().ends_with("-damaged"))
 }
 
 fn segment(partition: &std::path::Path) -> PathBuf {
@@ -102,22 +102,23 @@ async fn a_replica_found_damaged_by_recovery_is_copied_again() {
     cluster.kill(broker(follower)).await;
     corrupt(&cluster, follower, |bytes| bytes.len() / 2);
     cluster.restart(broker(follower)).await;
-    until("the damaged log is set aside", || async {
-        (directories(&cluster, follower).1.len() == 1).then_some(())
+    let leader = wait_in_sync(&cluster, TOPIC, 3).await;
+    until("the damaged log is replaced, and deleted", || async {
+        let (logs, set_aside) = directories(&cluster, follower);
+        let copy = logs.first().and_then(|log| std::fs::read(segment(log)).ok());
+        (set_aside.is_empty() && copy == Some(stored(&cluster, leader))).then_some(())
     })
     .await;
-    let leader = wait_in_sync(&cluster, TOPIC, 3).await;
-    assert_eq!(stored(&cluster, follower), stored(&cluster, leader));
     check_all_read(&cluster).await;
     // The checkpoint of the old log was deleted, so the new log is not considered damaged.
     cluster.kill(broker(follower)).await;
     cluster.restart(broker(follower)).await;
     wait_in_sync(&cluster, TOPIC, 3).await;
-    assert_eq!(directories(&cluster, follower).1.len(), 1);
+    assert_eq!(directories(&cluster, follower).1.len(), 0);
 }
 
 #[tokio::test]
-async fn a_leader_found_damaged_by_a_read_resigns_and_is_copied_again() {
+async fn a_leader_found_damaged_by_a_read_is_repaired_in_place() {
     let mut cluster = cluster_with_records().await;
     let preferred = wait_in_sync(&cluster, TOPIC, 3).await;
     // After a clean shutdown the log is not validated before it is read.
@@ -131,15 +132,13 @@ async fn a_leader_found_damaged_by_a_read_resigns_and_is_copied_again() {
         (wait_in_sync(&cluster, TOPIC, 3).await == preferred).then_some(())
     })
     .await;
-    // A follower's read may find the damage before the client's, so the client's error can be that of an election.
-    until("a read finds the damage, and another leads", || async {
+    let follower = (preferred + 1) % 3;
+    until("a read finds the damage, and it is repaired", || async {
         let mut raw = RawClient::connect(&bootstrap).await;
         fetch(&mut raw, TOPIC, 0, 10).await;
-        let leader = describe_topic(&mut raw, TOPIC, false).await.partitions[0].leader_id;
-        (leader >= 0 && leader != preferred).then_some(())
+        (stored(&cluster, preferred) == stored(&cluster, follower)).then_some(())
     })
     .await;
     check_all_read(&cluster).await;
-    let leader = wait_in_sync(&cluster, TOPIC, 3).await;
-    assert_eq!(stored(&cluster, preferred), stored(&cluster, leader));
+    assert_eq!(wait_in_sync(&cluster, TOPIC, 3).await, preferred);
 }

@@ -140,6 +140,31 @@ impl Moves {
         arrival.is_some_and(|(_, rule)| *rule == BalancerRule::FreeSpace)
     }
 
+    /// Returns the moves that undo those of the balancer's own whose copies cannot be completed. No more such moves start.
+    pub(super) fn cancel_blocked(&mut self, image: &Image, reports: &Reports) -> Vec<BalancerMove> {
+        let blocked = |key| {
+            image
+                .partition(key)
+                .filter(|state| reports.cannot_copy(key, state))
+        };
+        self.waiting
+            .retain(|next| next.new_replicas().next().is_none() || blocked(next.key).is_none());
+        let undo = |own: &BalancerMove| {
+            let state = blocked(own.key).filter(|state| copies(state).next().is_some())?;
+            Some(BalancerMove {
+                partition_epoch: state.partition_epoch,
+                from: own.to.clone(),
+                to: state.settled_replicas().collect(),
+                bytes: 0,
+                ..own.clone()
+            })
+        };
+        let cancelled: Vec<BalancerMove> = self.started.values().filter_map(undo).collect();
+        self.started
+            .extend(cancelled.iter().map(|own| (own.key, own.clone())));
+        cancelled
+    }
+
     /// Takes the next moves whose brokers can copy another replica. Drops those that are outdated.
     pub(super) fn start(&mut self, image: &Image, mode: BalancerMode, now: Mono) -> Vec<BalancerMove> {
         let mut busy: BTreeMap<(BrokerId, bool), usize> = BTreeMap::new();

@@ -29,6 +29,7 @@ struct Report {
     disks: BTreeMap<DirectoryIndex, Disk>,
     sizes: BTreeMap<TopicIdPartition, u64>,
     catching_up: BTreeSet<TopicIdPartition>,
+    damaged: BTreeSet<TopicIdPartition>,
 }
 
 /// The file system of a log directory.
@@ -82,6 +83,7 @@ impl Reports {
             disks: BTreeMap::new(),
             sizes: BTreeMap::new(),
             catching_up: BTreeSet::new(),
+            damaged: BTreeSet::new(),
         };
         for directory in &request.directories {
             let (None, Ok(index)) = (report.fault, u16::try_from(directory.index).map(DirectoryIndex)) else {
@@ -100,6 +102,7 @@ impl Reports {
                 if let Ok(key) = topic_id_partition(&replica.topic_id, replica.partition) {
                     report.sizes.insert(key, replica.bytes);
                     report.catching_up.extend(replica.is_catching_up.then_some(key));
+                    report.damaged.extend(replica.is_damaged.then_some(key));
                 }
             }
         }
@@ -142,6 +145,12 @@ impl Reports {
 
     pub(super) fn replica_size(&self, id: BrokerId, key: TopicIdPartition) -> Option<u64> {
         self.0.get(&id)?.sizes.get(&key).copied()
+    }
+
+    /// Whether a new replica would stop at damage in the leader's log.
+    pub(super) fn cannot_copy(&self, key: TopicIdPartition, state: &PartitionState) -> bool {
+        let report = state.leader.and_then(|leader| self.0.get(&leader));
+        report.is_some_and(|report| report.damaged.contains(&key))
     }
 
     /// The bytes that a replica has copied since its report, or has yet to copy. Replicas in sync can differ in size

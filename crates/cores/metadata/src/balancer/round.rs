@@ -119,7 +119,8 @@ impl Round<'_> {
 
     pub(super) fn set_mobility(&self, survey: &mut Survey<'_>, rule: BalancerRule) {
         survey.prepare(|key, state, partition| {
-            partition.mobility = if state.is_reassigning() || self.image.is_pinned(key.topic_id) {
+            let must_stay = self.image.is_pinned(key.topic_id) || self.reports.cannot_copy(key, state);
+            partition.mobility = if state.is_reassigning() || must_stay {
                 Mobility::Pinned
             } else if rule == BalancerRule::Balance && self.moves.is_recent(key) {
                 Mobility::LeaderOnly

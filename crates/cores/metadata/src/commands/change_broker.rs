@@ -1,18 +1,16 @@
 //! Changes of a registered broker's state: fencing, unfencing, controlled shutdown, offline directories and full disks.
 
-use std::sync::Arc;
-
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
-use strom_types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicIdPartition};
+use strom_types::{BrokerEpoch, BrokerId};
 use uuid::Uuid;
 
 use super::{CommandError, Context, Reply, broken, check_broker_epoch};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::{BrokerExit, Event};
+use crate::damaged_replica::DamagedReplica;
 use crate::features::FeatureRange;
 use crate::image::{BrokerImage, ImageError, LogDirectory};
-use crate::partition_change::PartitionChange;
 
 /// The new state of a broker. Within a broker epoch, a controlled shutdown cannot be cancelled and an offline directory
 /// stays offline.
@@ -106,29 +104,21 @@ fn write(
     Ok(())
 }
 
-/// Takes damaged replicas out of the ISRs and ELRs. A new leader epoch invalidates the positions that leaders know of
-/// them, and ISR changes in flight that are based on these.
+/// Takes damaged replicas out of the ISRs and ELRs, except the last usable replica of a partition.
 pub(super) fn drop_damaged(
     builder: &mut MetadataBatchBuilder,
     broker: BrokerId,
     epoch: BrokerEpoch,
-    replicas: &[(TopicIdPartition, LeaderEpoch)],
+    replicas: &[DamagedReplica],
 ) -> Result<Reply, CommandError> {
     let id = check_broker_epoch(&builder.image, broker.get(), epoch.get())?;
-    for (key, acted) in replicas {
-        let Some(state) = builder.image.partition(*key).map(Arc::clone) else {
-            continue;
-        };
-        if !state.counts_on(id, *acted) {
-            continue;
+    for replica in replicas {
+        let state = builder.image.partition(replica.key);
+        if let Some(change) = state.and_then(|state| replica.change(state, id)) {
+            builder
+                .change(replica.key, &change)
+                .map_err(|error| broken(&error))?;
         }
-        let change = PartitionChange {
-            isr: Some(state.isr_without(id)),
-            unclean: vec![id],
-            new_leader_epoch: true,
-            ..Default::default()
-        };
-        builder.change(*key, &change).map_err(|error| broken(&error))?;
     }
     Ok(Reply::Change(v1::ChangeReply::default()))
 }

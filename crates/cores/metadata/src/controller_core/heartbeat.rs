@@ -2,13 +2,12 @@
 
 use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
-use strom_types::{
-    BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, MetadataPosition, Mono, TopicIdPartition,
-};
+use strom_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, MetadataPosition, Mono};
 use uuid::Uuid;
 
 use super::ControllerCore;
 use crate::commands::{BrokerChange, Command};
+use crate::damaged_replica::DamagedReplica;
 use crate::features::FeatureRange;
 use crate::image::{BrokerImage, LogDirectory};
 
@@ -56,7 +55,7 @@ impl ControllerCore {
         self.safeguards.report(&self.image, &broker, request, now);
         reply.cluster_time = self.safeguards.clock.time(now);
         reply.is_time_agreed = self.safeguards.clock.is_agreed();
-        let damaged = self.still_eligible_damaged(&broker, &request.damaged);
+        let damaged = self.new_damage(&broker, &request.damaged);
         if !damaged.is_empty() {
             if !self.changing.contains(&broker.id) {
                 self.push(
@@ -126,22 +125,18 @@ impl ControllerCore {
         Ok(broker.as_ref().clone())
     }
 
-    /// The reported damaged replicas that could still be elected.
-    fn still_eligible_damaged(
-        &self,
-        broker: &BrokerImage,
-        damaged: &[v1::DamagedReplica],
-    ) -> Vec<(TopicIdPartition, LeaderEpoch)> {
-        let named = damaged.iter().filter_map(|replica| {
-            let key = topic_id_partition(&replica.topic_id, replica.partition).ok()?;
-            Some((key, LeaderEpoch(replica.leader_epoch)))
-        });
-        named
-            .filter(|(key, acted)| {
-                let state = self.image.partition(*key);
-                state.is_some_and(|state| state.counts_on(broker.id, *acted))
-            })
-            .collect()
+    /// The reported damaged replicas for which the metadata has yet to change.
+    fn new_damage(&self, broker: &BrokerImage, damaged: &[v1::DamagedReplica]) -> Vec<DamagedReplica> {
+        let read = |reported: &v1::DamagedReplica| {
+            let replica = DamagedReplica {
+                key: topic_id_partition(&reported.topic_id, reported.partition).ok()?,
+                last_epoch: LeaderEpoch(reported.leader_epoch),
+                is_usable: false,
+            };
+            let change = replica.change(self.image.partition(replica.key)?, broker.id);
+            change.map(|_| replica)
+        };
+        damaged.iter().filter_map(read).collect()
     }
 
     /// Whether a broker may exit. It must be fenced, or all other brokers in service must have applied the loss of its

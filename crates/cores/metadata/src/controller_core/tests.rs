@@ -426,8 +426,7 @@ fn heartbeats_report_offline_directories_and_damage() {
     let damaged = |request: &mut v1::BrokerHeartbeatRequest| {
         request.damaged = vec![v1::DamagedReplica {
             topic_id: uuid_bytes(1),
-            partition: 0,
-            leader_epoch: 0,
+            ..Default::default()
         }];
     };
     node.heartbeat(1, 1, damaged);

@@ -116,18 +116,6 @@ impl PartitionState {
         self.isr.contains(&id) || self.elr.contains(&id)
     }
 
-    /// Whether a damaged replica still counts: it is in the ISR or ELR, or a position that it sent in an epoch up to
-    /// `acted` may bring it back there.
-    pub fn counts_on(&self, id: BrokerId, acted: LeaderEpoch) -> bool {
-        self.may_lead(id) || self.leader_epoch <= acted
-    }
-
-    /// Whether a damaged replica, which was last used in the epoch `acted`, may restart empty. It must no longer count,
-    /// and another replica must lead. Without a leader it may be the only copy.
-    pub fn may_restart_empty(&self, id: BrokerId, acted: LeaderEpoch) -> bool {
-        !self.counts_on(id, acted) && self.leader.is_some_and(|leader| leader != id)
-    }
-
     /// Reads a record and checks it.
     pub fn from_record(key: TopicIdPartition, record: &v1::PartitionRecord) -> Result<Self, ImageError> {
         let state = PartitionState {

@@ -305,3 +305,18 @@ fn a_recovering_leader_aborts_transactions_and_then_proposes_recovered() {
         "proposed when the record is applied"
     );
 }
+
+#[test]
+fn a_damaged_replica_takes_no_role_until_it_is_resumed() {
+    let mut bench = Bench::new(ToyLog::default());
+    bench.lead(1, &[ME]);
+    assert!(quarantined(&bench.step(Event::LogDamaged)));
+    assert_eq!(bench.apply(|p| p.leader_epoch = LeaderEpoch(2)), []);
+    let (epoch, offset) = (LeaderEpoch(2), 0);
+    assert_eq!(
+        bench.step(Event::Resumed),
+        [Effect::AssignEpochStart { epoch, offset }]
+    );
+    bench.step(Event::Shutdown);
+    assert_eq!(bench.step(Event::Resumed), []);
+}

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use strom_locks::{Mutex, RwLock};
 use strom_types::TopicIdPartition;
 
+use super::damaged_logs::DamageState;
 use super::flusher::Flusher;
 use super::future_logs::FutureLogs;
 use super::housekeeping::Housekeeper;
@@ -21,7 +22,7 @@ use crate::format::log_checkpoint::read_checkpoint;
 use crate::log::shared::epoch_journal::EpochJournal;
 use crate::log::shared::{DirShared, StoredDirState};
 use crate::log::{Loans, Log, LogListener, Mutation};
-use crate::partition_dirs::{DataDirContents, list_partitions};
+use crate::partition_dirs::list_partitions;
 use crate::storage::{DiskStorage, Storage, StorageLock};
 use crate::wal;
 
@@ -51,11 +52,8 @@ impl LogDir {
         let meta = MetaProperties::open(&*storage, path, config.cluster_id.as_deref(), node)?;
         let marker = meta::take_clean_marker(&*storage, path)?;
         let position = super::metadata_position::read(&*storage, path)?;
-        let DataDirContents {
-            partitions: on_disk,
-            trash,
-            strays,
-        } = list_partitions(&*storage, path)?;
+        let contents = list_partitions(&*storage, path)?;
+        let on_disk = contents.partitions;
         let futures = FutureLogs::read(&*storage, path)?;
         let journal = EpochJournal::read(&*storage, path)?;
         let (checkpoint, lost) = read_checkpoint(&*storage, path, !on_disk.is_empty())?;
@@ -81,7 +79,7 @@ impl LogDir {
         let inner = Arc::new(Inner {
             writer: Writer::new(shared.clone()),
             flusher: Flusher::new(shared.clone()),
-            housekeeper: Housekeeper::new(shared.clone(), trash, strays),
+            housekeeper: Housekeeper::new(shared.clone(), contents.trash, contents.strays),
             logs: RwLock::default(),
             checkpoint: Mutex::new(checkpoint),
             removed: Mutex::default(),
@@ -101,6 +99,7 @@ impl LogDir {
             clean_epoch,
             opening: [const { Mutex::new(()) }; OPENING_STRIPES],
             futures,
+            damage: DamageState::new(contents.damage_marks, contents.damaged),
             lock: Mutex::new(Some(lock)),
         };
         if dir.shared.config.lends_ranges {

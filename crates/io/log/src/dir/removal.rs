@@ -40,11 +40,6 @@ impl LogDir {
         let keeps = self.keeps_strays();
         let mut moves = Vec::new();
         for id in ids {
-            if let Some(log) = self.get(*id)
-                && let Err(error) = log.write_wal_backlog(&log.lock_io())
-            {
-                tracing::warn!(partition = %id, %error, "cannot write the end of a stray log");
-            }
             let topic = partition_dirs::read_topic(&*self.shared.storage, &self.shared.path, *id);
             let unique = format!("{id}.{}{STRAY_SUFFIX}", Uuid::new_v4().simple());
             let aside = self.shared.path.join(unique);
@@ -59,15 +54,27 @@ impl LogDir {
             );
             moves.push((*id, aside));
         }
-        let (moved, outcome) = self.move_out(&moves)?;
-        let any = !moved.is_empty();
+        let (moved, outcome) = self.move_aside(&moves)?;
         if !keeps {
             self.inner.housekeeper.delete_strays_after(delay, moved);
         }
-        if any {
-            self.inner.remove_from_checkpoint(&self.shared)?;
-        }
         outcome
+    }
+
+    /// Like [`move_out`](Self::move_out), for logs that may be read again. They get all their records first, and the
+    /// renames are durable.
+    pub(super) fn move_aside(&self, moves: &[(TopicIdPartition, PathBuf)]) -> Result<MoveOutcome, LogError> {
+        for log in moves.iter().filter_map(|(id, _)| self.get(*id)) {
+            if let Err(error) = log.write_wal_backlog(&log.lock_io()) {
+                tracing::warn!(partition = %log.id(), %error, "cannot write the end of a log that is set aside");
+            }
+        }
+        let (moved, outcome) = self.move_out(moves)?;
+        let stored = match moved.is_empty() {
+            true => Ok(()),
+            false => self.inner.remove_from_checkpoint(&self.shared),
+        };
+        Ok((moved, stored.and(outcome)))
     }
 
     /// Whether the controllers have lost metadata, so that a log without a partition may be the only copy of its
@@ -130,6 +137,7 @@ impl LogDir {
                 }
             }
         }
+        gone.iter().for_each(|id| self.damaged().unmark(*id));
         Ok((moved, outcome.and(self.forget_futures(&gone))))
     }
 }

@@ -44,7 +44,7 @@ pub struct Scrubber {
 #[derive(Debug, Default)]
 pub struct ScrubStep {
     pub bytes: u64,
-    /// A damaged log. It is unchanged: the caller decides whether to [quarantine](Log::quarantine_damaged) it.
+    /// A damaged log. It stays in service, and the caller [repairs](Log::repair) it.
     pub damage: Option<(Arc<Log>, LogError)>,
     /// How long to wait before the next step.
     pub pause: Duration,

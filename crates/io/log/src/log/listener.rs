@@ -22,6 +22,9 @@ pub trait LogListener: Send + Sync {
     fn stalled(&self, logs: &[TopicIdPartition]);
     /// Mutations that [`crate::Log::begin`] requested are done.
     fn mutated(&self, done: &[CompletedMutation]);
+    /// A read from this offset has failed, because the segment is damaged. The log stays in service. Called on the
+    /// reader's thread.
+    fn damaged(&self, _log: TopicIdPartition, _offset: Offset) {}
     /// The directory has failed and stays out of service until the process restarts. Appends are refused, reads
     /// continue. Called once.
     fn failed(&self, error: &LogError);

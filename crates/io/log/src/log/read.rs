@@ -23,7 +23,8 @@ impl Log {
     /// `bound`, and all together have at most `max_bytes`. If `min_one` is set, at least one batch is returned if
     /// `bound` allows it, however large. The result may end early at a segment's end.
     ///
-    /// If `from` is the log's end, the chunk is empty. An offset outside the log is an error.
+    /// If `from` is the log's end, the chunk is empty. An offset outside the log is an error. Damage fails only
+    /// this read, and is [reported](crate::LogListener::damaged).
     pub fn read(
         &self,
         from: Offset,
@@ -83,8 +84,9 @@ impl Log {
                 ReadOutcome::Nothing => return Ok(nothing),
                 ReadOutcome::BadIndex => use_index = false,
                 ReadOutcome::Damaged(what) => {
-                    let error = self.files.corrupt(from, what);
-                    return Err(self.files.quarantine(&mut state, error).into());
+                    drop(state);
+                    self.files.dir.listener.damaged(self.files.id, from);
+                    return Err(self.files.corrupt(from, what).into());
                 }
                 ReadOutcome::Chunk(records, selection, end) => {
                     state.hint(selection.next_offset, plan.segment_base, end);

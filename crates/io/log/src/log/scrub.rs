@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use rustix::io::Errno;
+use strom_records::BatchHeader;
 use strom_types::{LeaderEpoch, Offset};
 
 use super::index_check::IndexCheck;
@@ -51,13 +52,19 @@ pub(crate) enum ScrubOutcome {
     Gone,
 }
 
-impl Log {
-    /// Quarantines the log because of damage that was not found by its own reads. Its files are kept.
-    pub fn quarantine_damaged(&self, error: LogError) {
-        let mut state = self.state.lock();
-        if matches!(state.phase, Phase::Open | Phase::Closed(_)) {
-            self.files.quarantine(&mut state, error);
+/// Reads and checks the next batch. `None` at the end of the file. The inner error describes damage.
+pub(super) fn read_header(
+    batches: &mut BatchReader,
+    file: &dyn UncachedFile,
+) -> io::Result<Result<Option<BatchHeader>, String>> {
+    match batches.next(|position, len| file.read_at(position, len)) {
+        Ok(batch) => Ok(Ok(batch.map(|batch| batch.header))),
+        Err(ReadFault::Damaged(what)) => Ok(Err(what)),
+        // The disk can no longer read this sector.
+        Err(ReadFault::Unreadable(error)) if error.raw_os_error() == Some(Errno::IO.raw_os_error()) => {
+            Ok(Err(error.to_string()))
         }
+        Err(ReadFault::Unreadable(error)) => Err(error),
     }
 }
 
@@ -211,9 +218,8 @@ impl SegmentScrub {
             Ok(Err(what)) => {
                 let (base, position) = (self.segment.base_offset, self.batches.position());
                 let what = format!("segment {base}, byte {position}: {what}");
-                Ok(ScrubOutcome::Damaged(
-                    self.log.files.corrupt(self.order.next_offset, what),
-                ))
+                let offset = self.order.next_offset.min(self.segment.end_offset - 1);
+                Ok(ScrubOutcome::Damaged(self.log.files.corrupt(offset, what)))
             }
             Err(error) => Err(self.log.files.io_error("read", self.segment.base_offset, error)),
         }
@@ -221,20 +227,12 @@ impl SegmentScrub {
 
     /// Reads up to the first batch that begins at `to` or later. The inner error describes damage.
     fn read_piece(&mut self, to: u64) -> io::Result<Result<(), String>> {
-        let file = self.file.clone();
         while self.batches.position() < to {
             let position = self.batches.position();
-            let header = match self.batches.next(|position, len| file.read_at(position, len)) {
-                Ok(Some(batch)) => batch.header,
+            let header = match read_header(&mut self.batches, &*self.file)? {
+                Ok(Some(header)) => header,
                 Ok(None) => break,
-                Err(ReadFault::Damaged(what)) => return Ok(Err(what)),
-                // The disk can no longer read this sector.
-                Err(ReadFault::Unreadable(error))
-                    if error.raw_os_error() == Some(Errno::IO.raw_os_error()) =>
-                {
-                    return Ok(Err(error.to_string()));
-                }
-                Err(ReadFault::Unreadable(error)) => return Err(error),
+                Err(what) => return Ok(Err(what)),
             };
             if header.next_offset() > self.segment.end_offset {
                 return Ok(Err(format!("a batch reaches {}", header.next_offset())));

@@ -45,8 +45,7 @@ impl Log {
             let mut state = self.state.lock();
             state.lacks_file_handle = false;
             let segment_writes = match state.phase {
-                // The files of a quarantined log are kept, and must have everything that was acknowledged.
-                Phase::Open | Phase::Quarantined(_) if !state.is_cut_pending => state.unwritten(bytes_max),
+                Phase::Open if !state.is_cut_pending => state.unwritten(bytes_max),
                 _ => Vec::new(),
             };
             let durable = state.config.durable;

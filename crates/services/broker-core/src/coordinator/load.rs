@@ -134,9 +134,13 @@ async fn replay_to<C: Core>(partition: &Partition, end: Offset, core: C) -> Resu
         skipped: 0,
     };
     while loading.next < end {
-        let log = partition.log();
+        let (log, from) = (partition.log(), loading.next);
         // Each read returns to the async task, so that a lost leadership can cancel the load in between.
-        loading = spawn_blocking(move || loading.read_some(&log, end)).await??;
+        let read = spawn_blocking(move || loading.read_some(&log, end)).await?;
+        if let Err(LoadError::Crc(_)) = read {
+            partition.suspect_damage(from);
+        }
+        loading = read?;
     }
     Ok(loading)
 }

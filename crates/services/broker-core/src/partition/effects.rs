@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use strom_locks::MutexGuard;
 use strom_log::{CompletedMutation, LogError, Mutation};
+use strom_metadata::DamagedReplica;
 use strom_replication::{Alarm, Effect, Event, step_and_carry_out};
 use strom_types::{ErrorCode, Offset};
 use tracing::{error, info, warn};
@@ -119,10 +120,13 @@ impl Partition {
             Effect::AdvanceLogStart { to } => self.mutate_log(inner, &Mutation::AdvanceStart(*to)),
             Effect::Quarantine { alarm } => {
                 self.raise(alarm, "a replica is out of service; its files are kept");
-                if self.log.local().quarantined().is_some() {
-                    self.context
-                        .damaged_logs()
-                        .add(self.key, inner.replica.leader().1);
+                let is_usable = self.log.local().quarantined().is_none();
+                if !is_usable || *alarm == Alarm::LogDamaged {
+                    self.context.damaged_logs().insert(DamagedReplica {
+                        key: self.key,
+                        last_epoch: inner.replica.leader().1,
+                        is_usable,
+                    });
                 }
                 None
             }

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use strom_log::{Log, LogError};
-use strom_replication::{FetchBounds, LogUnreadable, PrefixCheck, RoleKind};
+use strom_replication::{FetchBounds, LogUnreadable, PrefixCheck};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
-use tracing::error;
 
 use super::log_view::ConsumerLogView;
 use super::remote_records::{RemoteOutcome, RemoteRecords};
@@ -163,7 +162,7 @@ impl Partition {
         }
     }
 
-    /// Takes the replica out of service if a read has found that its log is damaged.
+    /// Takes the replica out of service if its log is too damaged to be opened.
     pub fn stop_if_damaged(&self) {
         if let Some(error) = self.log.local().quarantined() {
             let event = self.log_failed("read", &error);
@@ -171,22 +170,18 @@ impl Partition {
         }
     }
 
-    /// Handles damage that the scrub found in the log. If another replica has the data, this one goes out of service
-    /// and is fetched again from there. A sole copy keeps serving the intact records.
+    /// Requests a repair of damage that the scrub or the cleaner has found in the log. Reads request theirs by themselves.
     pub fn handle_damage(&self, log: &Arc<Log>, error: &LogError) {
-        let has_others = {
-            let inner = self.inner.lock();
-            let leads = matches!(inner.replica.role(), RoleKind::Leader | RoleKind::LeaderPreparing);
-            Arc::ptr_eq(&self.log.local(), log)
-                && inner.replica.leader().0.is_some()
-                && (!leads || inner.replica.isr().len() > 1)
-        };
-        if has_others {
-            log.quarantine_damaged(error.clone());
-            self.stop_if_damaged();
-        } else {
-            error!(topic = %self.topic, partition = self.key.partition, %error, "a log is damaged, and no other replica has a copy");
+        if let LogError::Corrupt { offset, .. } = error
+            && Arc::ptr_eq(&self.log.local(), log)
+        {
+            self.suspect_damage(*offset);
         }
+    }
+
+    /// Requests a check of the segment with this offset, and a repair if it is damaged.
+    pub(crate) fn suspect_damage(&self, offset: Offset) {
+        self.context.damaged_logs().suspect(self.key, offset);
     }
 
     fn check_position(&self, epoch: LeaderEpoch, offset: Offset) -> Result<PrefixCheck, ErrorCode> {

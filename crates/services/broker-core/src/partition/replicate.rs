@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use strom_locks::MutexGuard;
-use strom_log::{AppendError, FollowerAppend, LogError, Mutation, ReadError};
+use strom_log::{AppendError, FollowerAppend, LogError, Mutation, ReadChunk, ReadError};
 use strom_records::BatchIter;
 use strom_replication::{
     Event, FetchAnswer, FetchPosition, FetchReply, FollowerFetch, FollowerRead, Replica, ReplyBody, RoleKind,
@@ -14,6 +14,7 @@ use strom_replication::{
 use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use tracing::warn;
 
+use super::fetched_records::check_records;
 use super::{Inner, Partition};
 
 /// Records for a follower, in one or more buffers.
@@ -128,7 +129,7 @@ impl Partition {
         }
     }
 
-    /// The same from the page cache or the disk. Blocks.
+    /// The same from the page cache or the disk. Checks the CRCs, and blocks.
     pub fn read_for_follower_from_disk(
         &self,
         epoch: LeaderEpoch,
@@ -137,6 +138,20 @@ impl Partition {
     ) -> FollowerRead<FollowerRecords> {
         let end = self.inner.lock().replica.log_position().end;
         let read = self.log.local().read(from, bytes_max, end, true);
+        // The follower would reject them again and again, and only this replica can have them repaired.
+        let is_damaged =
+            |chunk: &ReadChunk| !chunk.records.is_empty() && check_records(&chunk.records).is_none();
+        let read = match read {
+            Ok(chunk) if is_damaged(&chunk) => {
+                self.suspect_damage(from);
+                Err(ReadError::Log(LogError::Corrupt {
+                    partition: self.key,
+                    offset: from,
+                    what: "a batch from here on has a wrong CRC, offset or epoch".to_owned(),
+                }))
+            }
+            read => read,
+        };
         // If this replica still leads in the same epoch, it has led without an interruption.
         let inner = self.inner.lock();
         let Some((_, watermarks)) = inner.replica.bounds_for_followers(epoch) else {

@@ -76,11 +76,13 @@ fn load_of(broker: &Broker, dir: &LogDir) -> Option<v1::DirectoryLoad> {
     };
     let mut hosted = broker.partitions().all();
     hosted.retain(|partition| partition.log().data_dir() == dir.path());
+    let unrepaired = broker.context().damaged_logs().unrepaired();
     let replicas = hosted.iter().map(|partition| v1::ReplicaSize {
         topic_id: topic_id_bytes(partition.key().topic_id),
         partition: partition.key().partition,
         bytes: partition.log().size_bytes(),
         is_catching_up: !is_in_sync(partition.key()),
+        is_damaged: unrepaired.contains_key(&partition.key()),
     });
     Some(v1::DirectoryLoad {
         index: dir.index().get().into(),

@@ -42,11 +42,10 @@ async fn scrub_dir(broker: &Broker, dir: Arc<LogDir>, stop: &Shutdown) {
             ..ScrubStep::default()
         });
         broker.metrics().scrubbed(step.bytes);
-        if let Some((log, error)) = &step.damage {
-            broker.metrics().scrub_damage();
-            if let Some(partition) = broker.partitions().get(log.id()) {
-                partition.handle_damage(log, error);
-            }
+        if let Some((log, error)) = &step.damage
+            && let Some(partition) = broker.partitions().get(log.id())
+        {
+            partition.handle_damage(log, error);
         }
         tokio::select! {
             () = stop.cancelled() => return,

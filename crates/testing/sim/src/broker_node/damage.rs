@@ -3,6 +3,7 @@
 
 use strom_broker_core::damaged_logs::DamagedLogs;
 use strom_grpc_client::MetadataChange;
+use strom_metadata::DamageAction;
 use strom_replication::{Event, Removal};
 use strom_types::{BrokerId, TopicIdPartition};
 
@@ -55,17 +56,17 @@ impl BrokerNode {
         }
         let Some(process) = &self.process else { return };
         let image = process.image.clone();
-        for (key, acted) in process.damaged.all() {
-            let state = image.partition(key);
-            let ours = state.filter(|state| state.replicas.contains(&self.id()));
-            match ours {
-                None => self.forget_damage(key),
-                Some(state) if state.may_restart_empty(self.id(), acted) => {
+        for replica in process.damaged.all() {
+            let key = replica.key;
+            match (replica.action(&image, self.id()), image.partition(key)) {
+                (DamageAction::Forget, _) => self.forget_damage(key),
+                (DamageAction::RestartEmpty, Some(state)) => {
                     self.remove(ctx, key, Removal::Unassigned);
                     self.forget_damage(key);
                     self.assign(ctx, &image, key, state);
                 }
-                Some(_) => {}
+                // Damage makes a simulated log unusable, so none is resumed.
+                _ => {}
             }
         }
     }

@@ -32,6 +32,7 @@ impl BrokerNode {
                 .image
                 .partition(*key)
                 .is_none_or(|state| !state.isr.contains(&self.id())),
+            is_damaged: false,
         });
         let replicas: Vec<v1::ReplicaSize> = replicas.collect();
         let turn = usize::try_from(ctx.now / (2 * SECOND) % 8).unwrap_or(0);

@@ -176,3 +176,24 @@ fn partitions_regain_their_racks_after_a_repair() {
     cluster.run(60);
     assert_eq!(cluster.count(|state| cluster.racks(state) == 3), 40);
 }
+
+#[test]
+fn a_move_is_cancelled_while_the_leader_cannot_be_copied() {
+    let mut cluster = Cluster::new("full", "  ");
+    cluster.create("t", 2, |_| (vec![0], 100 * GIB));
+    cluster.run(15);
+    assert_eq!(cluster.count(PartitionState::is_reassigning), 1);
+    cluster.tamper = |report, _| {
+        let replicas = report.directories.iter_mut().flat_map(|dir| &mut dir.replicas);
+        replicas.for_each(|replica| replica.is_damaged = true);
+        true
+    };
+    cluster.run(2);
+    assert_eq!(cluster.count(|state| state.replicas == [BrokerId(0)]), 2);
+    cluster.skip_a_day();
+    cluster.run(60);
+    assert_eq!(cluster.started.len(), 2, "the move and its cancellation");
+    cluster.tamper = |_, _| true;
+    cluster.run(60);
+    assert_eq!((cluster.replicas_on(0), cluster.replicas_on(1)), (1, 1));
+}

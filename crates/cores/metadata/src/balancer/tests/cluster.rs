@@ -202,6 +202,7 @@ impl Cluster {
                 partition: key.partition,
                 bytes: *bytes,
                 is_catching_up: !self.world.image.partition(*key).unwrap().isr.contains(&broker.id),
+                is_damaged: false,
             });
             let used_bytes = self.used(broker.id.get());
             let mut report = v1::ReportLoadRequest {

@@ -310,6 +310,14 @@ fn an_offline_directory_takes_the_replicas_with_it() {
     );
 }
 
+fn damaged(key: TopicIdPartition, last_epoch: LeaderEpoch) -> crate::DamagedReplica {
+    crate::DamagedReplica {
+        key,
+        last_epoch,
+        is_usable: false,
+    }
+}
+
 #[test]
 fn a_damaged_replica_does_not_lead() {
     let mut world = World::with_active(&[1, 2]);
@@ -319,8 +327,8 @@ fn a_damaged_replica_does_not_lead() {
         broker: BrokerId(1),
         epoch: world.epoch(1),
         replicas: vec![
-            (TopicIdPartition::new(t, 0), acted),
-            (TopicIdPartition::new(t, 9), acted),
+            damaged(TopicIdPartition::new(t, 0), acted),
+            damaged(TopicIdPartition::new(t, 9), acted),
         ],
     };
     world.run(drop).expect("drops");
@@ -337,7 +345,7 @@ fn earlier_reports_of_a_damaged_replica_are_invalid_even_if_it_was_not_in_sync()
     let drop = |world: &World| Command::DropDamaged {
         broker: BrokerId(3),
         epoch: world.epoch(3),
-        replicas: vec![(key, LeaderEpoch(1))],
+        replicas: vec![damaged(key, LeaderEpoch(1))],
     };
     for epoch in [1, 2] {
         world.run(drop(&world)).expect("drops");

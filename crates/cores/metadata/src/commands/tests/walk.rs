@@ -264,7 +264,11 @@ fn command(random: &mut Random, world: &World, step: u64) -> Option<Command> {
             Some(Command::DropDamaged {
                 broker: broker.id,
                 epoch: broker.epoch,
-                replicas: vec![(key, world.image.partition(key)?.leader_epoch)],
+                replicas: vec![crate::DamagedReplica {
+                    key,
+                    last_epoch: world.image.partition(key)?.leader_epoch,
+                    is_usable: key.partition % 2 == 1,
+                }],
             })
         }),
         86..89 => Some(security_command(random)),

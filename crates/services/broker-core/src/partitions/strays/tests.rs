@@ -381,7 +381,12 @@ fn a_replica_that_the_recovered_metadata_wrongly_lists_as_in_sync_is_reported_an
         life.apply_image(led_by_one(10, &isr, &replicas));
         life.apply_image(led_by_one(RECOVERED + 1, &[1, 2], &[1, 2]));
         let reported = life.partitions.context.damaged_logs().all();
-        assert_eq!(reported, [(key(KEPT), LeaderEpoch(5))]);
+        let reported = Vec::from_iter(
+            reported
+                .iter()
+                .map(|one| (one.key, one.last_epoch, one.is_usable)),
+        );
+        assert_eq!(reported, [(key(KEPT), LeaderEpoch(5), false)]);
         let partition = life.partitions.get(key(KEPT)).unwrap();
         assert_eq!(partition.role(), RoleKind::Quarantined);
     }

@@ -1,11 +1,10 @@
-//! Disk corruption that only the scrub or the cleaner finds. The replica is fetched again if there is another one,
-//! and a sole replica continues to serve.
+//! Disk corruption. It is repaired from any replica that has the records, and the last replica continues to serve.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_log::{Scrubber, Storage};
+use strom_log::{Mutation, Scrubber, Storage};
 use strom_metadata::COMPACTION_LEVEL;
 use strom_replication::{Acks, RoleKind};
 use strom_tasks::Shutdown;
@@ -32,36 +31,133 @@ async fn five_segments() -> (Cluster, Writer) {
     (cluster, writer)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_corrupted_replica_goes_out_of_service_unless_it_is_the_only_one() {
-    for (is_alone, role) in [(false, RoleKind::Quarantined), (true, RoleKind::Leader)] {
-        let (cluster, writer) = five_segments().await;
-        let leader = cluster.partition(1, 0);
-        if is_alone {
-            (2..=3).for_each(|id| drop(cluster.kill(id, None)));
-            writer.write(&leader, Acks::Leader, b"x").unwrap();
-            let isr = || leader.with_replica(|replica| replica.isr().len());
-            eventually(|| format!("alone, not one of {}", isr()), || isr() == 1).await;
-        }
-        let node = cluster.node(1);
-        let path = PathBuf::from("/data").join(key(0).to_string());
-        node.disk.rot(&path.join("00000000000000000000.log"), 1_000, 1);
-        let mut scrubber = Scrubber::new(node.dir.clone(), WallMs(0));
-        let found = async {
-            loop {
-                if let Some(found) = scrubber.step(Duration::from_millis(1), WallMs(1)).damage {
-                    return found;
-                }
-                sleep(Duration::from_millis(2)).await;
+/// Changes a bit of the record at this offset. Its segment has no other.
+fn rot(cluster: &Cluster, id: i32, offset: i64) {
+    let path = PathBuf::from("/data").join(key(0).to_string());
+    cluster
+        .node(id)
+        .disk
+        .rot(&path.join(format!("{offset:020}.log")), 1_000, 1);
+}
+
+async fn scrub_until_damage(cluster: &Cluster, id: i32) {
+    let mut scrubber = Scrubber::new(cluster.node(id).dir.clone(), WallMs(0));
+    let found = async {
+        loop {
+            if let Some(found) = scrubber.step(Duration::from_millis(1), WallMs(1)).damage {
+                return found;
             }
-        };
-        let (log, error) = timeout(PATIENCE, found)
-            .await
-            .expect("the scrub finds the corruption");
-        leader.handle_damage(&log, &error);
-        assert_eq!(leader.role(), role);
-        assert_eq!(log.quarantined().is_some(), role == RoleKind::Quarantined);
+            sleep(Duration::from_millis(2)).await;
+        }
+    };
+    let (log, error) = timeout(PATIENCE, found)
+        .await
+        .expect("the scrub finds the corruption");
+    cluster.partition(id, 0).handle_damage(&log, &error);
+}
+
+async fn await_repair(cluster: &Cluster, id: i32, offset: i64) {
+    let found = || {
+        cluster
+            .partition(id, 0)
+            .log()
+            .repair()
+            .find_damage(offset)
+            .unwrap()
+    };
+    eventually(|| format!("repaired: {:?}", found()), || found().is_empty()).await;
+}
+
+fn set_aside_count(cluster: &Cluster, id: i32) -> usize {
+    cluster.node(id).dir.damaged().set_aside_logs().len()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_is_repaired_from_the_replica_that_has_the_range() {
+    let (cluster, _) = five_segments().await;
+    (1..=2).for_each(|id| rot(&cluster, id, 0));
+    scrub_until_damage(&cluster, 1).await;
+    await_repair(&cluster, 1, 0).await;
+    assert_eq!(cluster.partition(1, 0).role(), RoleKind::Leader);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_that_no_replica_can_repair_is_reported_and_takes_none_out_of_service() {
+    let (cluster, _) = five_segments().await;
+    // Reads must come from the files.
+    for id in 2..=3 {
+        rot(&cluster, id, 1);
+        let disk = cluster.kill(id, None);
+        cluster.restart(id, disk);
     }
+    rot(&cluster, 1, 1);
+    scrub_until_damage(&cluster, 1).await;
+    let unrepaired = || cluster.node(1).context.damaged_logs().unrepaired();
+    eventually(|| "reported".to_owned(), || !unrepaired().is_empty()).await;
+    assert_eq!(unrepaired()[&key(0)].first(), Some(&(1..2)));
+    assert_eq!(cluster.partition(1, 0).role(), RoleKind::Leader);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_is_set_aside_supplies_the_last_copy_of_a_record() {
+    let (cluster, _) = five_segments().await;
+    drop(cluster.kill(2, None));
+    cluster.fence(2);
+    let disk = cluster.kill(3, None);
+    let path = PathBuf::from("/data").join(key(0).to_string());
+    disk.remove_file(&path.join("00000000000000000003.log")).unwrap();
+    rot(&cluster, 1, 1);
+    let is_in_memory = || {
+        cluster
+            .partition(1, 0)
+            .log()
+            .read_tail(1, 1, 2, true)
+            .unwrap()
+            .is_some()
+    };
+    eventually(
+        || "the leader reads from its files".to_owned(),
+        || !is_in_memory(),
+    )
+    .await;
+    cluster.restart(3, disk);
+    await_repair(&cluster, 1, 1).await;
+    cluster.converge().await;
+    eventually(
+        || "the old log is deleted".to_owned(),
+        || set_aside_count(&cluster, 3) == 0,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_without_the_same_batches_elsewhere_is_given_up_and_resumed_if_it_is_the_last() {
+    let (cluster, writer) = five_segments().await;
+    // As on a replica of a tiered topic, which deletes its segments at its own time.
+    for id in 2..=3 {
+        cluster
+            .partition(id, 0)
+            .log()
+            .mutate(Mutation::AdvanceStart(1))
+            .unwrap();
+    }
+    rot(&cluster, 1, 0);
+    scrub_until_damage(&cluster, 1).await;
+    let (leader, node) = (cluster.partition(1, 0), cluster.node(1));
+    let report = || node.context.damaged_logs().report();
+    eventually(|| "given up".to_owned(), || !report().is_empty()).await;
+    assert!(node.dir.damaged().is_marked(key(0)));
+    assert_eq!(leader.role(), RoleKind::Quarantined);
+
+    (2..=3).for_each(|id| drop(cluster.kill(id, None)));
+    cluster.elect(1, &[1]);
+    eventually(
+        || format!("leads, not {:?}", leader.role()),
+        || leader.role() == RoleKind::Leader,
+    )
+    .await;
+    assert!(report().is_empty() && !node.dir.damaged().is_marked(key(0)));
+    writer.write(&leader, Acks::Leader, b"x").unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -76,12 +172,10 @@ async fn a_replica_with_a_missing_segment_is_fetched_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn corruption_that_the_cleaner_finds_takes_the_replica_out_of_service() {
+async fn corruption_that_the_cleaner_finds_is_repaired() {
     let (cluster, _) = five_segments().await;
-    let leader = cluster.partition(1, 0);
     let node = cluster.node(1);
-    let path = PathBuf::from("/data").join(key(0).to_string());
-    node.disk.rot(&path.join("00000000000000000000.log"), 1_000, 1);
+    rot(&cluster, 1, 0);
     cluster.finalize_features(COMPACTION_LEVEL);
     cluster.configure(None, "log.cleaner.backoff.ms", "20");
     cluster.configure(Some("t"), "cleanup.policy", "compact");
@@ -93,11 +187,7 @@ async fn corruption_that_the_cleaner_finds_takes_the_replica_out_of_service() {
     };
     let stop = Shutdown::new();
     let compacting = tokio::spawn(compact(cleaner, stop.clone()));
-    eventually(
-        || format!("out of service, not {:?}", leader.role()),
-        || leader.role() == RoleKind::Quarantined,
-    )
-    .await;
+    await_repair(&cluster, 1, 0).await;
     stop.trigger("the test is over");
     compacting.await.unwrap();
 }

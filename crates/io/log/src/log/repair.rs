@@ -1,0 +1,269 @@
+//! Finds the damaged ranges of a segment, and overwrites them with the same batches from another replica.
+//!
+//! A repair changes no position and no intact byte. So indexes stay valid, readers need not wait, and a crash in the
+//! middle leaves a range that is no more damaged than before.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use strom_records::{BatchHeader, BatchIter, HEADER_LEN};
+use strom_types::{LeaderEpoch, Offset};
+
+use super::scrub::read_header;
+use super::{Log, LogState, Phase};
+use crate::batch_reader::{BatchOrder, BatchReader};
+use crate::epoch_cache::EpochCache;
+use crate::error::LogError;
+use crate::index::{ActiveIndex, INDEX_BYTES_MAX, OffsetEntry};
+use crate::segment::SegmentFile;
+use crate::storage::{UncachedFile, read_file, write_all_at};
+
+const PIECE_BYTES: usize = 1 << 20;
+/// The last range of a segment with more damage reaches to its end.
+const RANGES_MAX: usize = 64;
+
+/// The bytes between two intact batches of a segment. It can include intact batches up to the next index entry.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DamagedRange {
+    pub offsets: Range<Offset>,
+    pub bytes: Range<u64>,
+    /// The offsets of the segment, as far as it was written.
+    pub segment: Range<Offset>,
+    /// What is wrong with the first batch.
+    pub what: String,
+    layout: (u64, u64),
+}
+
+impl DamagedRange {
+    /// Whether `records` are the batches that the range had. Two batches with the same offset and epoch were the same when
+    /// they were written. If compaction has changed only one replica since, their sizes differ.
+    fn matches(&self, records: &Bytes, epochs: &EpochCache, log_start: Offset) -> bool {
+        let mut order = order_from(self.offsets.start);
+        let mut batches = BatchIter::new(records.clone());
+        let are_own = batches.all(|batch| {
+            batch.is_ok_and(|batch| {
+                let (last, epoch) = (batch.header.last_offset(), batch.header.partition_leader_epoch);
+                batch.verify_crc().is_ok()
+                    && order.follow(&batch.header).is_ok()
+                    && (last < log_start || epochs.epoch_at(last) == epoch)
+            })
+        });
+        let ends_right = match self.offsets.end == self.segment.end {
+            true => order.next_offset == self.offsets.end,
+            false => order.next_offset <= self.offsets.end,
+        };
+        let has_size = records.len() as u64 == self.bytes.end - self.bytes.start;
+        are_own && ends_right && has_size && batches.tail().is_empty()
+    }
+
+    fn is_in(&self, state: &LogState) -> bool {
+        matches!(state.phase, Phase::Open)
+            && state.layout() == self.layout
+            && self.offsets.end > state.offsets.start
+    }
+}
+
+fn order_from(next_offset: Offset) -> BatchOrder {
+    BatchOrder {
+        next_offset,
+        epoch: LeaderEpoch::NONE,
+    }
+}
+
+/// The operations of a log that find and repair damage. They wait for the disk.
+pub struct LogRepair<'a> {
+    log: &'a Log,
+}
+
+impl Log {
+    pub fn repair(&self) -> LogRepair<'_> {
+        LogRepair { log: self }
+    }
+}
+
+impl LogRepair<'_> {
+    /// Reads the whole segment with this offset from the disk. Ranges below the log start are left out.
+    pub fn find_damage(&self, offset: Offset) -> Result<Vec<DamagedRange>, LogError> {
+        while let Some(scan) = self.begin_scan(offset)? {
+            let found = scan.ranges();
+            let mut found =
+                found.map_err(|error| self.log.files.io_error("read", scan.offsets.start, error))?;
+            let state = self.log.state.lock();
+            if state.layout() == scan.layout {
+                found.retain(|range| range.is_in(&state));
+                return Ok(found);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Whether the range is as it was found: no retention, truncation or compaction has come between. Does not wait.
+    pub fn has(&self, range: &DamagedRange) -> bool {
+        range.is_in(&self.log.state.lock())
+    }
+
+    /// Writes another replica's batches to the range, durably. `records` must be all that it has at these offsets. Returns
+    /// `false`, and changes nothing, unless they are the batches that the range had.
+    pub fn overwrite(&self, range: &DamagedRange, records: &Bytes) -> Result<bool, LogError> {
+        let (files, base) = (&self.log.files, range.segment.start);
+        let io = self.log.lock_io();
+        files.dir.check_alive()?;
+        let (file, epochs, log_start) = {
+            let mut state = self.log.state.lock();
+            let (epochs, log_start) = (state.epochs.clone(), state.offsets.start);
+            let at = state.segment_at(base).filter(|_| range.is_in(&state));
+            let Some(segment) = at.and_then(|at| state.segments.get_mut(at)) else {
+                return Ok(false);
+            };
+            (files.segment_file(segment)?, epochs, log_start)
+        };
+        if !range.matches(records, &epochs, log_start) {
+            return Ok(false);
+        }
+        write_all_at(&*file, records, range.bytes.start)
+            .map_err(|error| files.io_error("write", base, error))?;
+        drop(io);
+        let synced = file.sync_data();
+        synced.map_err(|error| files.dir.fail_with(files.io_error("sync", base, error)))?;
+        Ok(true)
+    }
+
+    /// `None` if no written segment has the offset.
+    fn begin_scan(&self, offset: Offset) -> Result<Option<SegmentScan>, LogError> {
+        let files = &self.log.files;
+        let mut state = self.log.opened()?;
+        let (written, layout) = (state.offsets.written, state.layout());
+        let Some(at) = state.segment_at(offset).filter(|_| offset < written.offset) else {
+            return Ok(None);
+        };
+        let next = state.segments.get(at + 1).map(|next| next.base_offset);
+        let Some(segment) = state.segments.get_mut(at) else {
+            return Ok(None);
+        };
+        let base = segment.base_offset;
+        let end = OffsetEntry {
+            offset: next.unwrap_or(written.offset).min(written.offset),
+            position: match base == written.segment_base {
+                true => written.position,
+                false => segment.size,
+            },
+        };
+        let (cached, index) = (files.segment_file(segment)?, segment.index.clone());
+        drop(state);
+        // Readers must get the bytes that this scan checks.
+        cached.drop_from_page_cache(0..end.position);
+        let index = index.map(|index| *index).unwrap_or_else(|| {
+            let path = SegmentFile::OffsetIndex.path(&files.path, base);
+            let bytes = read_file(&*files.dir.storage, &path, INDEX_BYTES_MAX);
+            ActiveIndex::load(base, &bytes.ok().flatten().unwrap_or_default(), &[], end)
+        });
+        let file = files
+            .dir
+            .storage
+            .open_uncached(&SegmentFile::Log.path(&files.path, base));
+        Ok(Some(SegmentScan {
+            file: file.map_err(|error| files.io_error("open", base, error))?,
+            offsets: base..end.offset,
+            size: end.position,
+            index,
+            layout,
+        }))
+    }
+}
+
+struct SegmentScan {
+    file: Arc<dyn UncachedFile>,
+    offsets: Range<Offset>,
+    size: u64,
+    index: ActiveIndex,
+    layout: (u64, u64),
+}
+
+/// A position at which a batch begins or the segment ends. Earlier batches have lower offsets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Boundary {
+    offset: Offset,
+    position: u64,
+}
+
+struct BadBatch {
+    /// Where the damage may begin.
+    from: Boundary,
+    position: u64,
+    what: String,
+}
+
+impl SegmentScan {
+    fn ranges(&self) -> io::Result<Vec<DamagedRange>> {
+        let end = Boundary {
+            offset: self.offsets.end,
+            position: self.size,
+        };
+        let mut next = Boundary {
+            offset: self.offsets.start,
+            position: 0,
+        };
+        let mut ranges = Vec::new();
+        while next != end
+            && let Some(bad) = self.first_bad_batch(next)?
+        {
+            let intact = self.intact_batch_after(&bad)?;
+            next = intact.filter(|_| ranges.len() + 1 < RANGES_MAX).unwrap_or(end);
+            ranges.push(DamagedRange {
+                offsets: bad.from.offset..next.offset,
+                bytes: bad.from.position..next.position,
+                segment: self.offsets.clone(),
+                what: bad.what,
+                layout: self.layout,
+            });
+        }
+        Ok(ranges)
+    }
+
+    fn first_bad_batch(&self, from: Boundary) -> io::Result<Option<BadBatch>> {
+        let mut batches = BatchReader::new(from.position..self.size, PIECE_BYTES);
+        let mut order = order_from(from.offset);
+        let (mut previous, mut current) = (from, from);
+        // No CRC covers offsets and epochs. If they are out of order, the previous batch may be the wrong one.
+        let (from, what) = loop {
+            let checked = match read_header(&mut batches, &*self.file)? {
+                Err(what) => break (current, what),
+                Ok(None) if order.next_offset == self.offsets.end => return Ok(None),
+                Ok(None) => Err(format!("the segment ends at offset {}", order.next_offset)),
+                Ok(Some(header)) if header.next_offset() > self.offsets.end => {
+                    break (current, format!("a batch reaches {}", header.next_offset()));
+                }
+                Ok(Some(header)) => order.follow(&header),
+            };
+            if let Err(what) = checked {
+                break (previous, what);
+            }
+            previous = current;
+            (current.offset, current.position) = (order.next_offset, batches.position());
+        };
+        let position = current.position;
+        Ok(Some(BadBatch { from, position, what }))
+    }
+
+    /// Uses the index, since a search for a header could find one inside a record.
+    fn intact_batch_after(&self, bad: &BadBatch) -> io::Result<Option<Boundary>> {
+        let later = bad.position + 1..self.size;
+        for OffsetEntry { offset, position } in self.index.entries().filter(|at| later.contains(&at.position))
+        {
+            let mut batches = BatchReader::new(position..self.size, HEADER_LEN);
+            let is_indexed =
+                |header: &BatchHeader| header.last_offset() == offset && header.base_offset > bad.from.offset;
+            if let Some(header) = read_header(&mut batches, &*self.file)?
+                .ok()
+                .flatten()
+                .filter(is_indexed)
+            {
+                let offset = header.base_offset;
+                return Ok(Some(Boundary { offset, position }));
+            }
+        }
+        Ok(None)
+    }
+}

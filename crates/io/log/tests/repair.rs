@@ -1,0 +1,183 @@
+//! Damaged ranges are found and overwritten with the same batches, and logs that are set aside stay readable.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use strom_log::*;
+use strom_types::{LeaderEpoch, Offset};
+
+use crate::support::*;
+
+const END: Offset = 20;
+
+struct Replica {
+    disk: FaultStorage,
+    dir: LogDir,
+    ear: Arc<TestListener>,
+    log: Arc<Log>,
+}
+
+impl Replica {
+    fn on(disk: FaultStorage) -> Self {
+        let config = LogDirConfig {
+            tail_cache_bytes_max: 0,
+            ..manual()
+        };
+        let (dir, ear) = on(&disk, config);
+        let log = dir.log(id(0), "t", small()).unwrap();
+        Replica { disk, dir, ear, log }
+    }
+
+    /// Two complete segments and an active one. Each batch has one record.
+    fn filled(epoch: i32, value_bytes: usize) -> Self {
+        let replica = Replica::on(FaultStorage::default());
+        for fill in 0..u8::try_from(END).unwrap() {
+            let batch = batch(1, value_bytes, 1_000, fill);
+            replica.log.append_as_leader(batch, lead(epoch)).unwrap();
+            write_and_flush(&replica.dir);
+        }
+        replica.dir.housekeep().unwrap();
+        replica
+    }
+
+    fn records(&self, offsets: &Range<Offset>) -> Bytes {
+        let all = read_all(&self.log, END, 1).into_iter();
+        let wanted = all.filter(|(base, ..)| offsets.contains(base));
+        Vec::from_iter(wanted.flat_map(|(.., bytes)| bytes)).into()
+    }
+
+    /// The base offset, path and size of each segment.
+    fn segments(&self) -> Vec<(Offset, PathBuf, usize)> {
+        let segment = |base| {
+            let path = root().join(id(0).to_string()).join(format!("{base:020}.log"));
+            let size = self.disk.open(&path, false).ok()?.size().unwrap();
+            Some((base, path, usize::try_from(size).unwrap()))
+        };
+        (0..END).filter_map(segment).collect()
+    }
+}
+
+#[test]
+fn any_changed_byte_of_any_segment_is_repaired_durably() {
+    let (replica, intact) = (Replica::filled(3, 50), Replica::filled(3, 50));
+    let segments = replica.segments();
+    assert_eq!(segments.len(), 3);
+    for (base, path, size) in segments {
+        // A changed epoch is noticed only if it breaks their order.
+        let is_epoch = |at: &usize| (12..16).contains(&(at % intact.records(&(0..1)).len()));
+        for at in (0..size).step_by(7).filter(|at| !is_epoch(at)) {
+            replica.disk.rot(&path, at, 0x04);
+            let found = replica.log.repair().find_damage(base).unwrap();
+            assert_eq!(found.len(), 1, "byte {at} of segment {base}: {found:?}");
+            let records = intact.records(&found[0].offsets);
+            assert!(
+                replica.log.repair().overwrite(&found[0], &records).unwrap(),
+                "byte {at}: {found:?}"
+            );
+            assert_eq!(replica.log.repair().find_damage(base).unwrap(), []);
+        }
+    }
+    let restarted = Replica::on(replica.disk.after_power_loss(1));
+    assert_eq!(restarted.records(&(0..END)), intact.records(&(0..END)));
+}
+
+#[test]
+fn damage_fails_only_its_own_reads() {
+    let replica = Replica::filled(0, 50);
+    let (_, path, size) = replica.segments().swap_remove(0);
+    // The magic byte of the first batch, and the last byte of the segment.
+    replica.disk.rot(&path, 16, 0xff);
+    replica.disk.rot(&path, size - 1, 0xff);
+    assert!(replica.log.read(0, 1, END, true).is_err());
+    assert_eq!(replica.ear.0.lock().damaged, [(id(0), 0)]);
+    let found = replica.log.repair().find_damage(0).unwrap();
+    let offsets = Vec::from_iter(found.iter().map(|range| range.offsets.clone()));
+    assert_eq!(offsets, [0..2, 7..8]);
+    assert_eq!(replica.log.read(2, 1, END, true).unwrap().next_offset, 3);
+    assert_eq!(append(&replica.log, 1, 1).unwrap().base_offset, END);
+    replica.log.set_log_start_offset(2).unwrap();
+    assert!(!replica.log.repair().has(&found[0]) && replica.log.repair().has(&found[1]));
+}
+
+#[test]
+fn other_batches_are_never_written() {
+    let (replica, intact) = (Replica::filled(3, 50), Replica::filled(3, 50));
+    replica.disk.rot(&replica.segments()[0].1, 100, 1);
+    let range = replica.log.repair().find_damage(0).unwrap().swap_remove(0);
+    let right = intact.records(&range.offsets);
+    let mut flipped = right.to_vec();
+    flipped[100] ^= 2;
+    let Range { start, end } = range.offsets;
+    for (what, records) in [
+        ("another epoch", Replica::filled(2, 50).records(&range.offsets)),
+        ("another size", Replica::filled(3, 49).records(&range.offsets)),
+        ("other offsets", intact.records(&(start + 1..end + 1))),
+        ("a batch is missing", intact.records(&(start + 1..end))),
+        ("damaged", flipped.into()),
+        ("nothing", Bytes::new()),
+    ] {
+        assert!(
+            !replica.log.repair().overwrite(&range, &records).unwrap(),
+            "{what}"
+        );
+    }
+    assert_eq!(replica.log.repair().find_damage(0).unwrap().first(), Some(&range));
+    replica.log.truncate_to(END - 1).unwrap();
+    assert!(
+        !replica.log.repair().overwrite(&range, &right).unwrap(),
+        "the log has changed"
+    );
+}
+
+#[test]
+fn a_log_that_is_set_aside_stays_across_restarts_and_serves_its_intact_batches() {
+    let (replica, intact) = (Replica::filled(0, 50), Replica::filled(0, 50));
+    replica.disk.rot(&replica.segments()[0].1, 100, 1);
+    replica.dir.damaged().mark(id(0)).unwrap();
+    let replica = Replica::on(replica.disk.after_power_loss(1));
+    assert!(replica.dir.damaged().is_marked(id(0)));
+    replica.dir.damaged().set_aside(id(0), LeaderEpoch(7)).unwrap();
+
+    let replica = Replica::on(replica.disk.after_kill());
+    replica.dir.set_aside(&[], Duration::ZERO).unwrap();
+    replica.dir.housekeep().unwrap();
+    let files = replica.dir.damaged();
+    assert_eq!((replica.log.log_end_offset(), files.is_marked(id(0))), (0, false));
+    let old = files.set_aside_logs().swap_remove(0);
+    assert_eq!((old.id, old.epoch), (id(0), LeaderEpoch(7)));
+    assert!(files.read(&old, 0..2).is_err() && files.read(&old, END..END + 1).is_err());
+    for offsets in [3..5, 9..12, 17..END] {
+        assert_eq!(
+            files.read(&old, offsets.clone()).unwrap(),
+            intact.records(&offsets)
+        );
+    }
+    files.delete(&old);
+    replica.dir.housekeep().unwrap();
+    assert_eq!(
+        Replica::on(replica.disk.after_kill())
+            .dir
+            .damaged()
+            .set_aside_logs(),
+        []
+    );
+}
+
+#[test]
+fn a_log_that_is_set_aside_loses_only_copied_segments_and_only_for_space() {
+    let replica = Replica::filled(0, 50);
+    let files = replica.dir.damaged();
+    files.set_aside(id(0), LeaderEpoch(1)).unwrap();
+    let old = files.set_aside_logs().swap_remove(0);
+    let first_readable = |capacity, copied| {
+        replica.disk.set_capacity(capacity);
+        files.make_room(&old, copied).unwrap();
+        (0..END).find(|offset| files.read(&old, *offset..END).is_ok())
+    };
+    assert_eq!(first_readable(replica.disk.used_bytes() * 2, END), Some(0));
+    assert_eq!(first_readable(replica.disk.used_bytes(), 7), Some(0));
+    assert_eq!(first_readable(replica.disk.used_bytes(), 15), Some(8));
+}
