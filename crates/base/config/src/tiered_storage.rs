@@ -98,6 +98,8 @@ pub struct TieredStorageConfig {
     pub read_bytes_per_second: u64,
     /// `remote.log.manager.task.interval.ms`.
     pub task_interval: Duration,
+    /// `strom.remote.lost.before.ms`.
+    pub lost_before_ms: i64,
 }
 
 impl TieredStorageConfig {
@@ -113,6 +115,7 @@ impl TieredStorageConfig {
             reads_max: count("remote.log.reader.threads"),
             read_bytes_per_second: from.positive("remote.log.manager.fetch.max.bytes.per.second"),
             task_interval: from.millis("remote.log.manager.task.interval.ms"),
+            lost_before_ms: from.int("strom.remote.lost.before.ms"),
         }
     }
 }

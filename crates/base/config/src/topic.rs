@@ -1,5 +1,7 @@
 //! The effective configuration of a topic as a typed value, for the log and the broker.
 
+use strom_types::TopicHistory;
+
 use crate::backup::TopicBackup;
 use crate::effective::Effective;
 use crate::layers::{BrokerLayers, ConfigMap};
@@ -99,6 +101,8 @@ pub struct TopicConfig {
     pub follower_throttled_replicas: ThrottledReplicas,
     pub remote_log: RemoteLogMode,
     pub backup: TopicBackup,
+    /// Not a setting: brokers take it from the same metadata as the settings.
+    pub history: TopicHistory,
     pub durability: Durability,
     /// `errors.deadletterqueue.group.enable`.
     pub accepts_dead_letters: bool,
@@ -144,6 +148,7 @@ impl TopicConfig {
             follower_throttled_replicas: throttled_replicas(&from, "follower.replication.throttled.replicas"),
             remote_log: RemoteLogMode::resolve(&from, layers, cleanup_policy.compact),
             backup: TopicBackup::resolve(&from, layers),
+            history: TopicHistory::default(),
             durability: durability(&from),
             accepts_dead_letters: from.bool("errors.deadletterqueue.group.enable"),
             is_schema_registry: from.bool(SCHEMA_REGISTRY),

@@ -234,6 +234,7 @@ fn broker_settings_are_typed() {
     assert_eq!(
         defaults,
         TieredStorageConfig {
+            lost_before_ms: 0,
             enabled: false,
             fetch_wait_max: Duration::from_millis(500),
             list_offsets_timeout: Duration::from_secs(30),

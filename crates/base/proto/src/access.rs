@@ -73,6 +73,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/AllocateProducerIds", &[Broker]),
     ("Controller/AssignReplicasToDirs", &[Broker]),
     ("Controller/ForgetRemovedTopics", &[Broker]),
+    ("Controller/RecordManifests", &[Broker]),
     ("Controller/RestoreCluster", &[Broker]),
     ("Controller/CompleteRestore", &[Broker]),
     ("Controller/RestorePoints", &[Broker]),

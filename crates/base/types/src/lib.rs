@@ -17,6 +17,7 @@ mod plural;
 mod producer_order;
 mod rules;
 mod time;
+mod topic_history;
 mod topic_name;
 mod topic_partition;
 
@@ -39,6 +40,7 @@ pub use ids::{
 pub use plural::quantity;
 pub use producer_order::{AdmittedBatch, FailedBatch, ProducerBatch, ProducerOrder, leaves_gap};
 pub use time::{Mono, WallMs};
+pub use topic_history::TopicHistory;
 pub use topic_name::{TopicNameError, collision_key, validate_topic_name};
 pub use topic_partition::TopicPartition;
 

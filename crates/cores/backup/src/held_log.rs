@@ -42,4 +42,8 @@ pub trait LogDetails {
     fn gaps_end(&self) -> Offset;
     /// See [`LocalLog::compacted_end`](strom_remote_log::LocalLog::compacted_end).
     fn compacted_end(&self) -> Offset;
+    /// The same for any replica, including the one that this log was copied from.
+    fn replicas_compacted_end(&self) -> Offset {
+        self.compacted_end()
+    }
 }

@@ -31,6 +31,8 @@ impl MetadataCopy {
                 Some(
                     Record::RestorePoint(_)
                         | Record::PendingDeletion(_)
+                        | Record::Manifests(_)
+                        | Record::TopicHistory(_)
                         | Record::Lineage(_)
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)

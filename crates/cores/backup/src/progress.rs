@@ -70,12 +70,15 @@ impl PartitionProgress {
     /// Whether the restore point `at` could join records from before a compaction with records from after it. The former
     /// may be values and aborted records whose tombstones and markers the latter lack.
     fn spans_compaction(&self, at: MetadataOffset, log: &LogAtPoint<'_>, details: &impl LogDetails) -> bool {
-        let whole_end = match self.reached {
-            Some(_) => self.stored.end,
+        let (compacted_end, whole_end) = match self.reached {
+            Some(_) => (details.compacted_end(), self.stored.end),
             // This leader's segments will come before the increments of the former one.
-            None => self.stored.end.min(details.segments_reach(log.log_start, at)),
+            None => (
+                details.replicas_compacted_end(),
+                self.stored.end.min(details.segments_reach(log.log_start, at)),
+            ),
         };
-        details.compacted_end() > whole_end.max(log.log_start)
+        compacted_end > whole_end.max(log.log_start)
     }
 
     /// Whether segments may never have some records of the restore point `at`, which this is the progress of.

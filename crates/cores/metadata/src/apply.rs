@@ -6,7 +6,7 @@ use strom_types::{MetadataOffset, TopicIdPartition};
 
 use crate::bulk_change::{BulkChange, BulkOutcome};
 use crate::features::BULK_PARTITION_CHANGES;
-use crate::image::{ChangedKeys, Delta, DirectoryPositions, Image, ImageError, Lineage};
+use crate::image::{ChangedKeys, ConfigResource, Delta, DirectoryPositions, Image, ImageError, Lineage};
 
 impl Image {
     /// Applies one entry of the metadata log and returns what it changed. After an error the image is unchanged.
@@ -88,6 +88,11 @@ impl Image {
             Record::Mirror(record) => self.apply_mirror(record)?,
             Record::RemoveMirror(record) => self.remove_mirror(record)?,
             Record::MirrorTopic(record) => self.apply_mirror_topic(record)?,
+            Record::Manifests(record) => self.apply_manifests(record)?,
+            Record::TopicHistory(record) => {
+                let topic = self.apply_topic_history(record)?;
+                touched.configs.push(ConfigResource::Topic(topic));
+            }
             Record::Leadership(record) => {
                 let is_new = self.brokers().next().is_none();
                 self.safeguards.lineage.begin(record.id, self.index, is_new);

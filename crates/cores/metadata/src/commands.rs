@@ -20,6 +20,7 @@ mod forget_removed_topics;
 mod gateways;
 mod mirrors;
 mod producer_ids;
+mod record_manifests;
 mod register_broker;
 mod restore_cluster;
 mod restore_topic;
@@ -93,6 +94,7 @@ pub enum Command {
     AllocateProducerIds(v1::AllocateProducerIdsRequest),
     AssignReplicasToDirs(v1::AssignReplicasToDirsRequest),
     ForgetRemovedTopics(v1::ForgetRemovedTopicsRequest),
+    RecordManifests(v1::RecordManifestsRequest),
     AlterMirror(v1::AlterMirrorRequest),
     FollowMirror(v1::FollowMirrorRequest),
     ReportMirrorPartitions(v1::ReportMirrorPartitionsRequest),
@@ -337,6 +339,7 @@ fn dispatch(
         Command::ForgetRemovedTopics(request) => {
             forget_removed_topics::forget_removed_topics(builder, &request)
         }
+        Command::RecordManifests(request) => record_manifests::record_manifests(builder, request),
         Command::AlterMirror(request) => mirrors::alter(builder, context, &request),
         Command::FollowMirror(request) => mirrors::follow(builder, context, &request),
         Command::ReportMirrorPartitions(request) => mirrors::report(builder, &request),

@@ -293,7 +293,7 @@ impl ControllerCore {
     fn next_entry(&mut self, wall: WallMs) -> Option<v1::MetadataBatch> {
         let records = self.in_flight.as_mut()?.next_entry()?;
         Some(v1::MetadataBatch {
-            records,
+            records: self.safeguards.begin_entry(records),
             timestamp_ms: wall.0,
             previous: self.image.position().map(Into::into),
         })

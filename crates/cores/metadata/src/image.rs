@@ -21,6 +21,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod witnesses;
 
 use std::sync::Arc;
 
@@ -44,6 +45,7 @@ pub use safeguards::Safeguards;
 pub use security::UserCredentials;
 pub(crate) use security::scram_mechanism;
 pub use topic::TopicImage;
+pub use witnesses::Witnesses;
 
 use crate::features::{FIRST_LEVEL, STROM_VERSION};
 use security::SecurityImage;
@@ -57,6 +59,7 @@ pub(crate) use restore::topic_restore_record;
 pub(crate) use safeguards::DirectoryPositions;
 pub(crate) use security::{acl_record, coded, quota_entity, quota_record, token_record};
 pub(crate) use snapshot::config_record;
+pub(crate) use witnesses::topic_history_record;
 
 /// The keys and values of one dynamic config resource.
 pub type DynamicConfigs = OrdMap<String, String>;

@@ -47,7 +47,7 @@ pub use image::{
     GatewayImage, GatewayListener, Image, ImageError, LeaderChange, Lineage, LogDirectory, MirrorImage,
     MirrorPartitionState, MirrorTopicImage, Mirrors, PartitionState, RemovedTopic, RemovedTopicImage,
     RestoreOrigin, RestorePointImage, RestoredCluster, Safeguards, TopicImage, TopicRestore,
-    UnknownConfigResource, UserCredentials,
+    UnknownConfigResource, UserCredentials, Witnesses,
 };
 pub use liveness::{replica_is_online, restoring_broker};
 pub use log_levels::log_directives_of;

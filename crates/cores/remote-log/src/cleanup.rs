@@ -1,5 +1,8 @@
 //! Deletes objects that are no longer needed: removed segments, old manifests, and what failed uploads have left.
 
+use strom_types::Offset;
+
+use crate::config::RemoteMode;
 use crate::deletions::Deletion;
 use crate::effect::Effect;
 use crate::event::{LeaderTime, ListedObject};
@@ -62,6 +65,19 @@ impl RemoteLog {
         let is_uploading = self.upload.in_flight().is_some_and(|upload| upload.id == id);
         let write = self.manifests.request.in_flight();
         let is_named = write.is_some_and(|write| write.removed.iter().any(|segment| segment.id == id));
-        is_uploading || is_named || self.part.names(id)
+        is_uploading || is_named || self.part.names(id) || id.base_offset < self.unlisted_end()
+    }
+
+    /// Segments that begin below this offset may be needed, although the manifest does not name them. That ends when
+    /// the log and all restore points begin later.
+    fn unlisted_end(&self) -> Offset {
+        let (manifest, needed) = (self.part.manifest(), self.config.needed);
+        let end = manifest.provenance.unlisted_end;
+        let is_in_log = manifest.log_start < end && self.config.mode != RemoteMode::Disabled;
+        let is_in_backup = needed.end > 0 && !(end..Offset::MAX).contains(&needed.oldest_start);
+        match (is_in_log || is_in_backup) && self.rules.keep_unlisted_segments {
+            true => end,
+            false => 0,
+        }
     }
 }

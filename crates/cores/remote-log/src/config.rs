@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_types::{MetadataOffset, Offset};
+use strom_types::{MetadataOffset, Offset, TopicHistory, WallMs};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
@@ -22,6 +22,11 @@ pub struct Config {
     pub active_segment_interval: Duration,
     /// The leader lists its objects at this interval. Objects that are not needed are deleted at this age.
     pub orphan_interval: Duration,
+    pub history: TopicHistory,
+    /// Whether the metadata records manifests, as it does from feature level 10 on.
+    pub has_witness: bool,
+    /// `strom.remote.lost.before.ms`: the leader does not wait for the objects of manifests that were written earlier.
+    pub lost_before: WallMs,
 }
 
 /// Which segments of a partition the restore points may need.

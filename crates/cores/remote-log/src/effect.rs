@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
-use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs};
 use thiserror::Error;
 
 use crate::manifest::Manifest;
-use crate::names::ObjectId;
+use crate::names::{ManifestId, ObjectId};
 use crate::segment::Upload;
 
 /// The order in which effects are carried out does not matter. Each request to the object store (all but the last two
 /// effects) gets exactly one answer, and there is at most one request of each kind in flight.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Effect {
-    /// List the manifests, read the one with the highest id, and report [`Event::ManifestRead`].
-    ///
-    /// [`Event::ManifestRead`]: crate::Event::ManifestRead
+    /// List the manifests, and read the one with the highest id, or that of the witness if it is higher. If a
+    /// later one than that is unreadable, read that of the witness. Report
+    /// [`Event::ManifestRead`](crate::Event::ManifestRead) or
+    /// [`Event::ManifestUnreadable`](crate::Event::ManifestUnreadable).
     ReadManifest,
     /// Upload the records with a [`SegmentIndexer`](crate::SegmentIndexer), and report its result with
     /// [`Event::Uploaded`](crate::Event::Uploaded).
@@ -66,4 +67,34 @@ pub enum Alarm {
          clients cannot read older ones"
     )]
     Gap { from: Offset, to: Offset },
+    #[error("the metadata records this manifest, but the object store has shown only older ones")]
+    HiddenManifest { manifest: ManifestId },
+    #[error(
+        "the manifest is damaged or missing, and the segments in the object store lack some of its records. Bring \
+         the objects back. If they are lost for good, set strom.remote.lost.before.ms for the cluster to a time after {}",
+        .written_at.0
+    )]
+    MissingSegments {
+        manifest: ManifestId,
+        written_at: WallMs,
+    },
+    #[error("the manifest is damaged or missing, and was rebuilt from the segments")]
+    Rebuilt { manifest: ManifestId },
+    #[error(
+        "the topic was tiered, but the metadata has lost that setting. Its objects stay as they are. Set \
+         remote.storage.enable=true to read their records again"
+    )]
+    TieringLost,
+}
+
+impl Alarm {
+    /// The manifest that the message is about.
+    pub fn manifest(&self) -> Option<ManifestId> {
+        match self {
+            Alarm::HiddenManifest { manifest }
+            | Alarm::MissingSegments { manifest, .. }
+            | Alarm::Rebuilt { manifest } => Some(*manifest),
+            _ => None,
+        }
+    }
 }

@@ -6,7 +6,9 @@ use crate::config::Config;
 use crate::local_log::LocalLog;
 use crate::manifest::Manifest;
 use crate::names::ObjectId;
+use crate::rebuild::ManifestRemains;
 use crate::segment::UploadedSegment;
+use crate::witness::ManifestWitness;
 
 /// The time of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,13 +25,16 @@ pub struct LeaderTime {
     pub led_at: Mono,
     /// The broker has applied the metadata up to this index.
     pub metadata: MetadataOffset,
+    /// The last manifest of the partition that the metadata records.
+    pub witness: Option<ManifestWitness>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
     /// A segment is complete, the last stable offset has passed the end of one, or the log's start has moved.
     LogChanged(LocalLog),
-    /// Report the local log first: if the topic becomes tiered, the records before it stay deleted.
+    /// Report the local log first: if the topic becomes tiered, the records before it stay deleted. If it is no longer
+    /// compacted, no replica has compacted records after it.
     ConfigChanged(Config),
     /// DeleteRecords was called with this offset, which is at most the high watermark.
     RecordsDeleted(Offset),
@@ -38,6 +43,8 @@ pub enum Event {
 
     /// The newest manifest. `None`: the listing contains none.
     ManifestRead(Option<Manifest>),
+    /// The manifest is damaged, or only its witness shows it.
+    ManifestUnreadable(Box<ManifestRemains>),
     Uploaded(UploadedSegment),
     ManifestWritten,
     /// A page of the listing.

@@ -94,6 +94,13 @@ impl SegmentFooter {
         }
     }
 
+    /// The footer at the end of these bytes, and its length. Records may look like one, so the last candidate counts.
+    pub(crate) fn find(tail: &Bytes) -> Option<(SegmentFooter, usize)> {
+        let candidates = tail.windows(FOOTER.magic.len()).enumerate().rev();
+        let mut starts = candidates.filter(|(_, bytes)| *bytes == FOOTER.magic);
+        starts.find_map(|(at, _)| Some((Self::decode(&tail.slice(at..)).ok()?, tail.len() - at)))
+    }
+
     /// The producers at the end of the segment. After an unclean leader election, a segment may end earlier than its
     /// object, and then they are unknown.
     pub fn producers_at(self, end_offset: Offset) -> Option<Bytes> {

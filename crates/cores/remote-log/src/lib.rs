@@ -4,6 +4,7 @@
 //! [`RemoteLog`] is pure: it takes events and the time, and returns effects. See `OVERVIEW.md`.
 
 mod cleanup;
+mod compaction;
 mod config;
 mod deletions;
 mod effect;
@@ -17,6 +18,7 @@ mod manifest;
 mod names;
 mod queries;
 mod reading;
+mod rebuild;
 mod remote_log;
 mod remote_part;
 mod request;
@@ -26,6 +28,7 @@ mod rules;
 mod segment;
 mod storing;
 mod uploading;
+mod witness;
 mod written_manifests;
 
 #[cfg(any(test, feature = "model-store"))]
@@ -42,11 +45,13 @@ pub use footer::{AbortedTransaction, IndexEntry, SegmentFooter};
 pub use frame::{FOOTER_BYTES_MAX, Format, FormatError, MANIFEST_BYTES_MAX};
 pub use indexer::{IndexError, SegmentIndexer, SegmentState};
 pub use local_log::{LocalLog, LocalSegment};
-pub use manifest::{Manifest, SEGMENTS_MAX};
+pub use manifest::{Manifest, Provenance, SEGMENTS_MAX};
 pub use names::{
     ManifestId, OFFSET_DIGITS, ObjectId, PartitionFolder, SegmentId, parse_digits, topic_folder,
 };
 pub use queries::Lag;
+pub use rebuild::{ManifestRemains, SegmentTail};
 pub use remote_log::{Leadership, RemoteLog};
 pub use rules::Rules;
 pub use segment::{RemoteSegment, RetiredSegment, Upload, UploadedSegment};
+pub use witness::ManifestWitness;

@@ -16,7 +16,8 @@ pub struct LocalLog {
     ///
     /// [`RemoteLog::remote_end`]: crate::RemoteLog::remote_end
     pub segments: Vec<LocalSegment>,
-    /// Size of the active segment.
+    /// Where the active segment begins, and its size.
+    pub active_base: Offset,
     pub active_bytes: u64,
     /// Below it, this replica may have dropped tombstones and markers whose records another replica still has.
     pub compacted_end: Offset,
@@ -48,6 +49,8 @@ impl LocalLog {
     pub(crate) fn only_local_bytes(&self, remote_end: Offset) -> u64 {
         let segments = self.not_uploaded(remote_end);
         let whole = segments.filter(|segment| segment.base_offset >= remote_end);
-        whole.map(|segment| segment.size_bytes).sum::<u64>() + self.active_bytes
+        // Backups also upload records of the active segment.
+        let active = (self.active_base >= remote_end).then_some(self.active_bytes);
+        whole.map(|segment| segment.size_bytes).chain(active).sum()
     }
 }

@@ -1,16 +1,17 @@
 //! The manifest: all segments of a partition's remote part. It is written as a whole after each change.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
 use strom_proto::convert::{topic_id_bytes, topic_id_partition};
 use strom_proto::v1;
-use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
+use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicHistory, TopicIdPartition, WallMs};
 
 use crate::epochs;
 use crate::frame::{FormatError, MANIFEST};
-use crate::names::ManifestId;
-use crate::segment::{RemoteSegment, RetiredSegment};
+use crate::names::{ManifestId, SegmentId};
+use crate::segment::{RemoteSegment, RetiredSegment, UploadedSegment};
 
 /// With this many segments in the manifest, including retired ones, uploads wait until some have expired.
 pub const SEGMENTS_MAX: usize = 1_000_000;
@@ -31,9 +32,36 @@ pub struct Manifest {
     pub retired: Vec<RetiredSegment>,
     /// The topic was not tiered. So records that have left the leader's disk are deleted, also above `log_start`.
     pub is_backup_only: bool,
+    pub provenance: Provenance,
+}
+
+/// What a manifest passes on to later ones besides its segments. Older releases write none of it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Provenance {
+    /// [`TopicHistory::tiering_changed_at`] of a tiered topic, and otherwise 0.
+    pub tiered_since: MetadataOffset,
+    /// The manifest may not descend from the one that named the segments which begin below this offset.
+    pub unlisted_end: Offset,
+    /// Replicas may have compacted the records below this offset differently.
+    pub compacted_end: Offset,
+    /// The [`TopicHistory::compaction_ended_at`] that `compacted_end` takes into account.
+    pub compaction_ended_at: MetadataOffset,
 }
 
 impl Manifest {
+    pub(crate) fn empty(partition: TopicIdPartition, id: ManifestId) -> Self {
+        Manifest {
+            partition,
+            id,
+            log_start: 0,
+            leader_epochs: Vec::new(),
+            segments: Vec::new(),
+            retired: Vec::new(),
+            is_backup_only: false,
+            provenance: Provenance::default(),
+        }
+    }
+
     /// The content of the object.
     pub fn encode(&self) -> Vec<u8> {
         MANIFEST.encode(&v1::RemoteManifest {
@@ -46,6 +74,10 @@ impl Manifest {
             segments: self.segments.iter().map(|segment| segment.to_proto()).collect(),
             retired: self.retired.iter().map(RetiredSegment::to_proto).collect(),
             is_backup_only: self.is_backup_only,
+            tiered_since: self.provenance.tiered_since.get(),
+            unlisted_end: self.provenance.unlisted_end,
+            compacted_end: self.provenance.compacted_end,
+            compaction_ended_at: self.provenance.compaction_ended_at.get(),
         })
     }
 
@@ -75,6 +107,12 @@ impl Manifest {
             segments,
             retired,
             is_backup_only: message.is_backup_only,
+            provenance: Provenance {
+                tiered_since: MetadataOffset(message.tiered_since),
+                unlisted_end: message.unlisted_end,
+                compacted_end: message.compacted_end,
+                compaction_ended_at: MetadataOffset(message.compaction_ended_at),
+            },
         })
     }
 
@@ -82,6 +120,22 @@ impl Manifest {
     pub fn end(&self) -> Offset {
         let last = self.segments.last().map_or(0, |segment| segment.end_offset);
         last.max(self.log_start)
+    }
+
+    /// All segments that the manifest names, including retired ones.
+    pub fn segment_ids(&self) -> BTreeSet<SegmentId> {
+        let retired = self.retired.iter().map(|retired| &retired.segment);
+        self.segments.iter().chain(retired).map(|one| one.id).collect()
+    }
+
+    /// Whether the topic was not tiered when the manifest was written, or at some later time.
+    pub fn predates_tiering(&self, history: TopicHistory) -> bool {
+        self.is_backup_only || history.was_untiered_after(self.provenance.tiered_since)
+    }
+
+    /// Whether only the replica that has uploaded the segments can continue them.
+    pub(crate) fn ends_within_compaction(&self) -> bool {
+        self.end() < self.provenance.compacted_end
     }
 
     /// Whether another segment could make the manifest too large to be read.
@@ -100,15 +154,63 @@ impl Manifest {
         }
         ranges
     }
+
+    pub(crate) fn append(&mut self, uploaded: &UploadedSegment) {
+        epochs::extend(&mut self.leader_epochs, &uploaded.leader_epochs);
+        self.segments.push(uploaded.segment);
+    }
+
+    /// Retires the records from `end` on as diverged.
+    pub(crate) fn truncate(&mut self, end: Offset, now: WallMs) {
+        self.log_start = self.log_start.min(end);
+        let kept = self.segments.partition_point(|segment| segment.end_offset <= end);
+        let replaced = self.segments.split_off(kept);
+        let shared = replaced.first().filter(|segment| segment.id.base_offset < end);
+        self.segments.extend(shared.map(|segment| RemoteSegment {
+            end_offset: end,
+            ..*segment
+        }));
+        self.retire(&replaced, now, true);
+        self.leader_epochs.retain(|(_, start)| *start < end);
+    }
+
+    /// Retires the segments that end at or below the new log start.
+    pub(crate) fn set_log_start(&mut self, log_start: Offset, now: WallMs) {
+        self.log_start = log_start;
+        let below = self
+            .segments
+            .partition_point(|segment| segment.end_offset <= log_start);
+        let below: Vec<_> = self.segments.drain(..below).collect();
+        self.retire(&below, now, false);
+        // The epoch before the first segment shows a restore which retired one it continues.
+        let base = self.segments.first().map_or(0, |first| first.id.base_offset);
+        let next = self.leader_epochs.partition_point(|(_, start)| *start < base);
+        self.leader_epochs.drain(..next.saturating_sub(1));
+        if self.segments.is_empty() {
+            self.leader_epochs.clear();
+        }
+    }
+
+    /// Call this for segments that have left the log.
+    pub(crate) fn retire(&mut self, segments: &[RemoteSegment], now: WallMs, is_diverged: bool) {
+        let history = &self.leader_epochs;
+        let retired = segments.iter().map(|segment| RetiredSegment {
+            segment: *segment,
+            removed_at: now,
+            removed_index: None,
+            is_diverged,
+            leader_epochs: epochs::covering(history, &(segment.id.base_offset..segment.end_offset)),
+        });
+        self.retired.extend(retired);
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use strom_types::{TopicId, WallMs};
+    use strom_types::TopicId;
     use uuid::Uuid;
 
     use super::*;
-    use crate::names::SegmentId;
 
     fn manifest(ends: &[(Offset, Offset)]) -> Manifest {
         let segments = ends.iter().map(|(base_offset, end_offset)| RemoteSegment {
@@ -134,6 +236,12 @@ mod tests {
             segments: segments.collect(),
             retired: Vec::new(),
             is_backup_only: true,
+            provenance: Provenance {
+                tiered_since: MetadataOffset(11),
+                unlisted_end: 12,
+                compacted_end: 13,
+                compaction_ended_at: MetadataOffset(14),
+            },
         }
     }
 
@@ -147,7 +255,7 @@ mod tests {
             let mut manifest = manifest(segments);
             let retired = manifest.segments.iter().map(|segment| RetiredSegment {
                 segment: *segment,
-                removed_index: Some(strom_types::MetadataOffset(7)),
+                removed_index: Some(MetadataOffset(7)),
                 is_diverged: true,
                 removed_at: WallMs(1_700_000_000_000),
                 leader_epochs: vec![(LeaderEpoch(2), 0)],

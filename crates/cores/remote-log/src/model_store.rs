@@ -101,7 +101,7 @@ impl Store {
     }
 }
 
-/// Only the newest two manifests remain, and what the newest one names.
+/// Only the newest two manifests remain, what the newest one names, and the segments that it may lack.
 pub fn nothing_is_left_over(store: &Store) -> Result<(), String> {
     let manifests = store
         .objects
@@ -114,14 +114,24 @@ pub fn nothing_is_left_over(store: &Store) -> Result<(), String> {
         .take(2)
         .chain(named.map(|segment| segment.id.into()))
         .collect();
-    let left: Vec<_> = store.objects.keys().filter(|id| !needed.contains(id)).collect();
+    let may_be_unlisted = |id: &ObjectId| match (id, store.newest()) {
+        (ObjectId::Segment(id), Some(manifest)) => {
+            id.base_offset.max(manifest.log_start) < manifest.provenance.unlisted_end
+        }
+        _ => false,
+    };
+    let left = store
+        .objects
+        .keys()
+        .filter(|id| !needed.contains(id) && !may_be_unlisted(id));
+    let left: Vec<_> = left.collect();
     match left.as_slice() {
         [] => Ok(()),
         left => Err(format!("left over: {left:?}")),
     }
 }
 
-fn uploaded(upload: Upload, records: &[Record]) -> UploadedSegment {
+pub(crate) fn uploaded(upload: Upload, records: &[Record]) -> UploadedSegment {
     let records_len = records.len() as u64 * RECORD_BYTES;
     UploadedSegment {
         segment: RemoteSegment {

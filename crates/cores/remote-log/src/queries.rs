@@ -5,6 +5,7 @@ use strom_types::{LeaderEpoch, Offset};
 use crate::epochs;
 use crate::remote_log::RemoteLog;
 use crate::segment::RemoteSegment;
+use crate::witness::ManifestWitness;
 
 /// Segments that wait for an upload or a deletion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -17,6 +18,18 @@ impl RemoteLog {
     /// Whether the newest manifest was read. Until then, it is unknown which records are in the object store.
     pub fn is_ready(&self) -> bool {
         self.is_ready
+    }
+
+    /// Whether the leader leaves the object store alone, until it has read the manifest or an operator has acted.
+    pub fn is_waiting(&self) -> bool {
+        !self.is_ready || self.has_lost_tiering()
+    }
+
+    /// What the metadata must record before anything is deleted because of the newest manifest. Ask after each step.
+    pub fn unrecorded(&self) -> Option<ManifestWitness> {
+        self.manifests
+            .newest_unrecorded()
+            .filter(|_| self.config.has_witness)
     }
 
     /// Whether there is nothing left to do at the moment.

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
 
 use crate::effect::{Alarm, Effect};
 use crate::epochs::first_difference;
 use crate::event::LeaderTime;
 use crate::local_log::LocalLog;
 use crate::manifest::Manifest;
+use crate::names::ManifestId;
+use crate::rebuild::ManifestRemains;
 use crate::remote_log::RemoteLog;
 
 impl Manifest {
@@ -33,38 +35,108 @@ impl RemoteLog {
         if self.is_ready || self.read.in_flight().is_none() {
             return;
         }
-        if let Some(alarm) = manifest.as_ref().and_then(|manifest| self.refusal(manifest)) {
-            self.read.fail(at.now);
-            effects.push(Effect::Raise(alarm));
-            return;
+        let found = manifest
+            .as_ref()
+            .map(|manifest| (manifest.partition, manifest.id));
+        if let Some(alarm) = self.refusal(at, found) {
+            return self.read_again(at, Some(alarm), effects);
         }
         // Unless records were lost, the remote part reaches the local log. So look again before clients learn that older
         // records do not exist.
         let remote_end = manifest.as_ref().map_or(0, Manifest::end);
-        let reached = remote_end.max(self.part.manifest().log_start);
-        if reached < self.local.start && !self.has_read_twice {
-            self.has_read_twice = true;
-            self.read.fail(at.now);
+        let deleted_end = self.part.manifest().log_start.max(self.untiered_start);
+        if remote_end.max(deleted_end) < self.local.start && !self.has_read_twice {
+            return self.read_again(at, None, effects);
+        }
+        // The listings may have hidden a manifest with the records before the local log.
+        let is_doubtful =
+            remote_end < self.local.start && (at.witness.is_none() || self.config.mode.is_tiered());
+        self.become_ready(at, manifest, is_doubtful.then_some(self.local.start), effects);
+    }
+
+    pub(crate) fn on_manifest_unreadable(
+        &mut self,
+        at: LeaderTime,
+        remains: ManifestRemains,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.is_ready || self.read.in_flight().is_none() {
             return;
         }
+        let refusal = self.refusal(at, Some((remains.partition, remains.unreadable)));
+        if refusal.is_some() || !self.has_read_twice {
+            return self.read_again(at, refusal, effects);
+        }
+        let lost_before = match self.rules.check_rebuilt_manifest {
+            true => self.config.lost_before,
+            false => WallMs(i64::MAX),
+        };
+        let mut manifest = match remains.rebuild(at.witness, lost_before, self.local.start, at.wall) {
+            Ok(manifest) => manifest,
+            Err(alarm) => return self.read_again(at, Some(alarm), effects),
+        };
+        effects.push(Effect::Raise(Alarm::Rebuilt {
+            manifest: manifest.id,
+        }));
+        if at.witness.is_none_or(|witness| !witness.describes(&manifest)) {
+            // Uploads continue at the first missing record that this disk still has.
+            let from = self.local.start.max(manifest.log_start);
+            let continued = manifest.ranges().into_iter().find(|range| range.contains(&from));
+            manifest.truncate(continued.map_or(from, |range| range.end), at.wall);
+        }
+        // The previous manifest may be from before the topic became tiered.
+        if self.config.mode.is_tiered() {
+            manifest.provenance.tiered_since = self.config.history.tiering_changed_at;
+        }
+        self.become_ready(at, Some(manifest), Some(self.local.end), effects);
+    }
+
+    /// Why the newest manifest that was found cannot be taken over.
+    fn refusal(&self, at: LeaderTime, found: Option<(TopicIdPartition, ManifestId)>) -> Option<Alarm> {
+        let own = self.leadership.leader_epoch;
+        match found {
+            Some((found, _)) if found != self.leadership.partition => Some(Alarm::OtherPartition { found }),
+            Some((
+                _,
+                ManifestId {
+                    leader_epoch: found, ..
+                },
+            )) if found > own => Some(Alarm::NewerLeader { found, own }),
+            _ => {
+                let witness = at.witness.filter(|_| self.rules.wait_for_witnessed_manifest)?;
+                let is_hidden = found.is_none_or(|(_, id)| id < witness.id);
+                is_hidden.then_some(Alarm::HiddenManifest { manifest: witness.id })
+            }
+        }
+    }
+
+    fn read_again(&mut self, at: LeaderTime, alarm: Option<Alarm>, effects: &mut Vec<Effect>) {
+        self.has_read_twice |= alarm.is_none();
+        self.read.fail(at.now);
+        effects.extend(alarm.map(Effect::Raise));
+    }
+
+    /// `unlisted_end` is given if the manifest may lack segments that begin below it.
+    fn become_ready(
+        &mut self,
+        at: LeaderTime,
+        manifest: Option<Manifest>,
+        unlisted_end: Option<Offset>,
+        effects: &mut Vec<Effect>,
+    ) {
         self.read.succeed();
         self.is_ready = true;
         self.cleanup_at = Some(at.now + self.spread(self.config.orphan_interval));
         self.open_upload_at = at.now + self.spread(self.config.active_segment_interval);
-        if let Some(manifest) = manifest {
-            self.take_over(at, manifest, effects);
+        match manifest {
+            Some(manifest) => self.take_over(at, manifest, effects),
+            None => {
+                self.part.advance_log_start(self.untiered_start, at.wall);
+                self.note_compaction();
+            }
         }
-    }
-
-    /// Why the manifest cannot be taken over. It is read again later.
-    fn refusal(&self, manifest: &Manifest) -> Option<Alarm> {
-        let own = self.leadership.leader_epoch;
-        if manifest.partition != self.leadership.partition {
-            let found = manifest.partition;
-            return Some(Alarm::OtherPartition { found });
-        }
-        let found = manifest.id.leader_epoch;
-        (found > own).then_some(Alarm::NewerLeader { found, own })
+        let provenance = self.part.provenance_mut();
+        provenance.unlisted_end = provenance.unlisted_end.max(unlisted_end.unwrap_or(0));
     }
 
     fn take_over(&mut self, at: LeaderTime, mut manifest: Manifest, effects: &mut Vec<Effect>) {
@@ -80,15 +152,20 @@ impl RemoteLog {
             }));
         }
         self.manifests.take_over(manifest.id);
-        let was_backup_only = manifest.is_backup_only;
+        let was_untiered = manifest.predates_tiering(self.config.history);
+        let is_relied_on =
+            !was_untiered && !manifest.ends_within_compaction() && !manifest.segments.is_empty();
+        // If the manifest says since when the topic was tiered, this leader's first setting may have been a lost one.
+        let deleted_end = match (was_untiered, manifest.provenance.tiered_since) {
+            (true, _) => self.local.start,
+            (false, MetadataOffset(0)) => self.untiered_start,
+            (false, _) => 0,
+        };
         self.take_over_retired(&mut manifest.retired);
         self.part.take_over(manifest, end, &self.local.epochs, at.wall);
-        if was_backup_only {
-            self.part.advance_log_start(self.local.start, at.wall);
-            // The segments may have values and aborted records that only the dropped tombstones and markers would hide.
-            if self.part.manifest().end() < self.local.compacted_end {
-                self.part.remove_all(at.wall);
-            }
+        self.part.advance_log_start(deleted_end, at.wall);
+        if !is_relied_on {
+            self.drop_partial_compaction(at);
         }
         let (reached, start) = (self.part.manifest().end(), self.local.start);
         let is_tiered = self.config.mode.is_tiered();

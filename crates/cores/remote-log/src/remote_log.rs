@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use strom_types::{ExpiryHold, LeaderEpoch, Mono, TopicIdPartition, WallMs};
+use strom_types::{ExpiryHold, LeaderEpoch, Mono, Offset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use crate::config::{Config, RemoteMode};
 use crate::deletions::Deletions;
-use crate::effect::Effect;
+use crate::effect::{Alarm, Effect};
 use crate::event::{Event, LeaderTime, RequestKind};
 use crate::local_log::LocalLog;
 use crate::names::ManifestId;
@@ -44,8 +44,10 @@ pub struct RemoteLog {
     pub(crate) part: RemotePart,
     /// The newest manifest of the former leaders was taken over, or there is none.
     pub(crate) is_ready: bool,
-    /// The manifest ended before the local log, so it was read again.
+    /// The manifest was unreadable or ended before the local log, so it was read again.
     pub(crate) has_read_twice: bool,
+    /// Where the log began if the topic became tiered before the manifest was read.
+    pub(crate) untiered_start: Offset,
     pub(crate) read: Request<()>,
     pub(crate) upload: Request<Upload>,
     /// Number of uploads begun.
@@ -89,6 +91,7 @@ impl RemoteLog {
             part: RemotePart::new(leadership.partition, first),
             is_ready: false,
             has_read_twice: false,
+            untiered_start: 0,
             read: Request::default(),
             upload: Request::default(),
             uploads: 0,
@@ -103,17 +106,14 @@ impl RemoteLog {
 
     /// Handles one event and appends the resulting effects.
     pub fn step(&mut self, at: LeaderTime, event: Event, effects: &mut Vec<Effect>) {
-        let led_at = match self.rules.confirm_leadership {
-            true => at.led_at,
-            false => at.now,
-        };
-        let at = LeaderTime { led_at, ..at };
+        let had_lost_tiering = self.has_lost_tiering();
         match event {
             Event::LogChanged(log) => self.local = log,
             Event::ConfigChanged(config) => self.on_config_changed(at, config),
             Event::RecordsDeleted(offset) => self.part.advance_log_start(offset, at.wall),
             Event::UploadRequested => self.open_upload_at = at.now,
             Event::ManifestRead(manifest) => self.on_manifest_read(at, manifest, effects),
+            Event::ManifestUnreadable(remains) => self.on_manifest_unreadable(at, *remains, effects),
             Event::Uploaded(uploaded) => self.on_uploaded(at, uploaded),
             Event::ManifestWritten => self.on_manifest_written(at),
             Event::Listed { objects, is_last } => self.on_listed(at, &objects, is_last),
@@ -123,7 +123,13 @@ impl RemoteLog {
             Event::Failed(request) => self.on_failed(at, request),
             Event::Tick => {}
         }
-        if self.is_ready {
+        let at = LeaderTime {
+            led_at: self.confirmed_time(at),
+            ..at
+        };
+        if self.has_lost_tiering() {
+            effects.extend((!had_lost_tiering).then_some(Effect::Raise(Alarm::TieringLost)));
+        } else if self.is_ready {
             effects.extend(self.manifests.confirm(at.led_at).map(Effect::RangeStored));
             self.expire(at);
             self.expire_retired(at);
@@ -138,6 +144,23 @@ impl RemoteLog {
             effects.push(Effect::ReadManifest);
         }
         self.next_tick = self.next_deadline(at);
+    }
+
+    /// Every later leader will take over a manifest that is not older than those written until this time.
+    fn confirmed_time(&mut self, at: LeaderTime) -> Mono {
+        let led_at = match self.rules.confirm_leadership {
+            true => at.led_at,
+            false => at.now,
+        };
+        if !self.config.has_witness {
+            self.manifests.skip_recording();
+            return led_at;
+        }
+        let unrecorded_at = self.manifests.record(at.witness.map(|witness| witness.id));
+        let limit = unrecorded_at.filter(|_| self.rules.record_before_deletion);
+        limit.map_or(led_at, |written_at| {
+            led_at.min(Mono(written_at.0.saturating_sub(1)))
+        })
     }
 
     fn on_failed(&mut self, at: LeaderTime, request: RequestKind) {
@@ -190,7 +213,9 @@ impl RemoteLog {
     }
 
     fn next_deadline(&self, at: LeaderTime) -> Option<Mono> {
-        let waits_for_confirmation = self.manifests.are_unconfirmed() || self.deletions.are_unconfirmed(at);
+        let waits_for_confirmation = self.manifests.are_unconfirmed()
+            || self.deletions.are_unconfirmed(at)
+            || self.unrecorded().is_some();
         let deadlines = [
             self.read.retry_at(),
             self.upload.retry_at(),

@@ -1,13 +1,12 @@
 //! The manifest that the leader works on, and what follows from it.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
 use strom_types::{MetadataOffset, Offset, TopicIdPartition, WallMs};
 
 use crate::epochs::{self, EpochEntry};
-use crate::manifest::Manifest;
+use crate::manifest::{Manifest, Provenance};
 use crate::names::{ManifestId, SegmentId};
 use crate::segment::{RemoteSegment, RetiredSegment, UploadedSegment};
 
@@ -26,15 +25,7 @@ pub(crate) struct RemotePart {
 impl RemotePart {
     pub(crate) fn new(partition: TopicIdPartition, id: ManifestId) -> Self {
         RemotePart {
-            manifest: Arc::new(Manifest {
-                partition,
-                id,
-                log_start: 0,
-                leader_epochs: Vec::new(),
-                segments: Vec::new(),
-                retired: Vec::new(),
-                is_backup_only: false,
-            }),
+            manifest: Arc::new(Manifest::empty(partition, id)),
             ranges: Vec::new(),
             records_bytes: 0,
             is_changed: false,
@@ -78,16 +69,7 @@ impl RemotePart {
         let deleted_up_to = self.manifest.log_start;
         self.change(|own, _| {
             *own = manifest;
-            own.log_start = own.log_start.min(end);
-            let kept = own.segments.partition_point(|segment| segment.end_offset <= end);
-            let replaced = own.segments.split_off(kept);
-            let shared = replaced.first().filter(|segment| segment.id.base_offset < end);
-            own.segments.extend(shared.map(|segment| RemoteSegment {
-                end_offset: end,
-                ..*segment
-            }));
-            retire(own, &replaced, now, true);
-            own.leader_epochs.retain(|(_, start)| *start < end);
+            own.truncate(end, now);
             // Without a segment, nothing has shown that the former leader had the same record before `end`.
             let before = epochs::covering(local_epochs, &(end..end));
             if own.segments.is_empty() && !before.is_empty() {
@@ -98,40 +80,26 @@ impl RemotePart {
     }
 
     pub(crate) fn append(&mut self, uploaded: &UploadedSegment) {
-        self.change(|manifest, _| {
-            epochs::extend(&mut manifest.leader_epochs, &uploaded.leader_epochs);
-            manifest.segments.push(uploaded.segment);
-        });
+        self.change(|manifest, _| manifest.append(uploaded));
     }
 
     /// Removes the segments that end at or below the new log start.
     pub(crate) fn advance_log_start(&mut self, log_start: Offset, now: WallMs) {
-        if log_start <= self.manifest.log_start {
-            return;
+        if log_start > self.manifest.log_start {
+            self.change(|manifest, _| manifest.set_log_start(log_start, now));
         }
-        self.change(|manifest, _| {
-            manifest.log_start = log_start;
-            let below = manifest
-                .segments
-                .partition_point(|segment| segment.end_offset <= log_start);
-            let below: Vec<_> = manifest.segments.drain(..below).collect();
-            retire(manifest, &below, now, false);
-            // The epoch before the first segment shows a restore which retired one it continues.
-            let base = manifest.segments.first().map_or(0, |first| first.id.base_offset);
-            let epochs = &mut manifest.leader_epochs;
-            let next = epochs.partition_point(|(_, start)| *start < base);
-            epochs.drain(..next.saturating_sub(1));
-            if manifest.segments.is_empty() {
-                manifest.leader_epochs.clear();
-            }
-        });
+    }
+
+    /// A change is written with the next manifest.
+    pub(crate) fn provenance_mut(&mut self) -> &mut Provenance {
+        &mut Arc::make_mut(&mut self.manifest).provenance
     }
 
     pub(crate) fn remove_all(&mut self, now: WallMs) {
         if !self.manifest.segments.is_empty() {
             self.change(|manifest, _| {
                 let all = std::mem::take(&mut manifest.segments);
-                retire(manifest, &all, now, false);
+                manifest.retire(&all, now, false);
                 manifest.leader_epochs.clear();
             });
         }
@@ -169,13 +137,7 @@ impl RemotePart {
             let due = manifest.retired.extract_if(.., |retired| is_due(retired, &live));
             let due: Vec<_> = due.map(|retired| retired.segment).collect();
             // After an unclean leader election, a part of the segment may still belong to the log.
-            let retired = manifest.retired.iter().map(|retired| &retired.segment);
-            let mut named: BTreeSet<SegmentId> = manifest
-                .segments
-                .iter()
-                .chain(retired)
-                .map(|one| one.id)
-                .collect();
+            let mut named = manifest.segment_ids();
             removed.extend(due.iter().filter(|segment| named.insert(segment.id)));
         });
     }
@@ -210,14 +172,16 @@ impl RemotePart {
             || self.removed.iter().any(|segment| segment.id == id)
     }
 
-    /// Returns the manifest to write, and the segments that it no longer names.
+    /// Returns the manifest to write, and the segments that it no longer names. `tiered_since` is `None` if the topic is
+    /// not tiered.
     pub(crate) fn begin_write(
         &mut self,
         id: ManifestId,
-        is_backup_only: bool,
+        tiered_since: Option<MetadataOffset>,
     ) -> (Arc<Manifest>, Vec<RemoteSegment>) {
         let manifest = Arc::make_mut(&mut self.manifest);
-        (manifest.id, manifest.is_backup_only) = (id, is_backup_only);
+        (manifest.id, manifest.is_backup_only) = (id, tiered_since.is_none());
+        manifest.provenance.tiered_since = tiered_since.unwrap_or_default();
         self.is_changed = false;
         (Arc::clone(&self.manifest), std::mem::take(&mut self.removed))
     }
@@ -237,17 +201,4 @@ impl RemotePart {
     pub(crate) fn take_removed(&mut self) -> Vec<RemoteSegment> {
         std::mem::take(&mut self.removed)
     }
-}
-
-/// Call this for segments that have left the log.
-fn retire(manifest: &mut Manifest, segments: &[RemoteSegment], now: WallMs, is_diverged: bool) {
-    let history = &manifest.leader_epochs;
-    let retired = segments.iter().map(|segment| RetiredSegment {
-        segment: *segment,
-        removed_at: now,
-        removed_index: None,
-        is_diverged,
-        leader_epochs: epochs::covering(history, &(segment.id.base_offset..segment.end_offset)),
-    });
-    manifest.retired.extend(retired);
 }

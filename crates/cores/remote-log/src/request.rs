@@ -54,6 +54,11 @@ impl<T> Request<T> {
         Some(content)
     }
 
+    /// The cause of the failures may be gone.
+    pub(crate) fn end_pause(&mut self) {
+        self.retry_at = None;
+    }
+
     pub(crate) fn retry_at(&self) -> Option<Mono> {
         self.retry_at
     }

@@ -95,6 +95,9 @@ mod tests {
                 needed: crate::NeededSegments::NONE,
                 active_segment_interval: Duration::from_secs(3_600),
                 orphan_interval: Duration::from_secs(24 * 3_600),
+                history: strom_types::TopicHistory::default(),
+                has_witness: false,
+                lost_before: WallMs(0),
             };
             let start = new_log_start(&log, 300 + local_bytes, &config, WallMs(NOW));
             assert_eq!(start, *want, "{what}");

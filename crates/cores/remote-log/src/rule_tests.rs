@@ -2,16 +2,20 @@
 
 mod backups;
 mod cleanup;
+mod history;
 mod indexer;
 mod queries;
 mod reading;
 mod settings;
 mod uploads;
+mod witness;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicId, TopicIdPartition, WallMs};
+use strom_types::{
+    LeaderEpoch, MetadataOffset, Mono, Offset, TopicHistory, TopicId, TopicIdPartition, WallMs,
+};
 use uuid::Uuid;
 
 use crate::*;
@@ -32,6 +36,9 @@ fn config(mode: RemoteMode) -> Config {
         needed: NeededSegments::NONE,
         active_segment_interval: Duration::from_secs(3_600),
         orphan_interval: Duration::from_secs(24 * 3_600),
+        history: TopicHistory::default(),
+        has_witness: false,
+        lost_before: WallMs(0),
     }
 }
 
@@ -49,6 +56,7 @@ fn local(start: Offset, complete_end: Offset) -> LocalLog {
         end: complete_end + 5,
         epochs: vec![(LeaderEpoch(2), start)],
         segments: segments.collect(),
+        active_base: complete_end,
         active_bytes: 50,
         compacted_end: 0,
     }
@@ -88,6 +96,7 @@ fn manifest(ranges: &[(Offset, Offset)]) -> Manifest {
         segments: ranges.map(|base| segment(base, base + 10)).collect(),
         retired: Vec::new(),
         is_backup_only: false,
+        provenance: Provenance::default(),
     }
 }
 
@@ -111,6 +120,7 @@ impl Bench {
                 wall: WallMs(NOW_MS),
                 led_at: Mono(0),
                 metadata: MetadataOffset(50),
+                witness: None,
             },
         }
     }

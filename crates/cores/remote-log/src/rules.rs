@@ -12,4 +12,12 @@ strom_types::switchable_rules! {
     epoch_in_manifest_names,
     /// After an unclean leader election, records that the leader's log contradicts are no longer part of the log.
     follow_local_history,
+    /// Nothing is deleted because of a manifest before the metadata records it or a later one.
+    record_before_deletion,
+    /// A leader takes over no manifest that is older than the witness.
+    wait_for_witnessed_manifest,
+    /// A rebuilt manifest counts only if it matches the witness.
+    check_rebuilt_manifest,
+    /// A segment is no orphan if the manifest may not descend from the one that named it.
+    keep_unlisted_segments,
 }

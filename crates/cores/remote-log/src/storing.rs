@@ -7,24 +7,48 @@ use crate::effect::{Effect, StoredRange};
 use crate::event::LeaderTime;
 use crate::remote_log::RemoteLog;
 use crate::segment::RetiredSegment;
+use crate::witness::ManifestWitness;
 use crate::written_manifests::ManifestWrite;
 
 impl RemoteLog {
     /// A log that is not tiered begins where the local log does. So when the topic becomes tiered, older records stay
     /// deleted. No more may leave the disks until every later leader will find a manifest of the tiered log.
     pub(crate) fn on_config_changed(&mut self, at: LeaderTime, config: Config) {
-        let (was_tiered, is_tiered) = (self.config.mode.is_tiered(), config.mode.is_tiered());
-        self.config = config;
-        if was_tiered == is_tiered {
+        let had_lost_tiering = self.has_lost_tiering();
+        let before = std::mem::replace(&mut self.config, config);
+        let (is_tiered, history) = (self.config.mode.is_tiered(), self.config.history);
+        if before.lost_before != self.config.lost_before {
+            self.read.end_pause();
+        }
+        if (before.mode.is_tiered(), before.history) == (is_tiered, history) {
             return;
         }
         if self.manifests.exist() || self.manifests.request.in_flight().is_some() {
             self.part.mark_changed();
         }
+        let was_untiered =
+            !before.mode.is_tiered() || history.was_untiered_after(before.history.tiering_changed_at);
+        if !was_untiered || had_lost_tiering {
+            return;
+        }
         if is_tiered {
-            self.part.advance_log_start(self.local.start, at.wall);
+            self.untiered_start = self.local.start;
             self.manifests.forget_stored();
         }
+        if self.is_ready {
+            self.part.advance_log_start(self.untiered_start, at.wall);
+            match before.history.compaction_ended_at < history.compaction_ended_at {
+                true => self.drop_partial_compaction(at),
+                false => self.note_compaction(),
+            }
+        }
+    }
+
+    /// Whether the manifest shows a tiered topic, and nobody has disabled tiering since. So the controllers have lost
+    /// the setting, and the segments may have the only copy of their records.
+    pub(crate) fn has_lost_tiering(&self) -> bool {
+        let tiered_since = self.part.manifest().provenance.tiered_since;
+        !self.config.mode.is_tiered() && self.config.history.tiering_changed_at < tiered_since
     }
 
     pub(crate) fn begin_manifest(&mut self, at: LeaderTime, effects: &mut Vec<Effect>) {
@@ -37,13 +61,24 @@ impl RemoteLog {
             return;
         }
         let id = self.manifests.next_id();
-        let (manifest, removed) = self.part.begin_write(id, !self.config.mode.is_tiered());
+        let is_tiered = self.config.mode.is_tiered();
+        let tiered_since = is_tiered.then_some(self.config.history.tiering_changed_at);
+        let (manifest, removed) = self.part.begin_write(id, tiered_since);
         let range = StoredRange {
             log_start: manifest.log_start,
-            remote_end: manifest.end(),
+            // The next leader could not continue these segments, so all replicas must keep their records.
+            remote_end: match is_tiered && manifest.ends_within_compaction() {
+                true => manifest.log_start,
+                false => manifest.end(),
+            },
             has_segments: !manifest.segments.is_empty(),
         };
-        self.manifests.request.begin(ManifestWrite { id, range, removed });
+        let witness = ManifestWitness::of(&manifest, at.wall);
+        self.manifests.request.begin(ManifestWrite {
+            witness,
+            range,
+            removed,
+        });
         effects.push(Effect::WriteManifest(manifest));
     }
 
@@ -82,7 +117,7 @@ impl RemoteLog {
     pub fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset {
         // A restore would prefer such a segment, and join it with records whose tombstones compaction has dropped.
         let may_precede_compaction = |retired: &RetiredSegment| {
-            retired.serves(at) && (from + 1..self.local.compacted_end).contains(&retired.segment.end_offset)
+            retired.serves(at) && (from + 1..self.compacted_end()).contains(&retired.segment.end_offset)
         };
         if self.part.manifest().retired.iter().any(may_precede_compaction) {
             return from;

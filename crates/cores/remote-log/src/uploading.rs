@@ -46,9 +46,14 @@ impl RemoteLog {
         self.part.manifest().end().max(self.local.start)
     }
 
-    /// Backups also need the records of the active segment, since increments are kept until they are uploaded.
+    /// Backups also need the records of the active segment, since increments are kept until they are uploaded. A
+    /// tiered log needs them if none of its older records may leave the disks before.
     pub(crate) fn is_open_upload_due(&self, now: Mono) -> bool {
-        self.config.is_backed_up && self.open_upload_at <= now
+        let manifest = self.part.manifest();
+        let completes_compaction = self.config.mode == RemoteMode::Enabled
+            && manifest.ends_within_compaction()
+            && !manifest.segments.is_empty();
+        completes_compaction || self.config.is_backed_up && self.open_upload_at <= now
     }
 
     /// Whether stable records that end here should be uploaded now, although their segment is not complete. Then report

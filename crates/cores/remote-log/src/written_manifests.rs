@@ -8,11 +8,12 @@ use crate::effect::StoredRange;
 use crate::names::ManifestId;
 use crate::request::Request;
 use crate::segment::RemoteSegment;
+use crate::witness::ManifestWitness;
 
 /// A manifest that is being written.
 #[derive(Debug)]
 pub(crate) struct ManifestWrite {
-    pub(crate) id: ManifestId,
+    pub(crate) witness: ManifestWitness,
     pub(crate) range: StoredRange,
     /// Segments that it no longer names.
     pub(crate) removed: Vec<RemoteSegment>,
@@ -32,6 +33,8 @@ pub(crate) struct WrittenManifests {
     stored: Option<StoredRange>,
     /// Older manifests are never confirmed.
     first_confirmable: ManifestId,
+    /// Own manifests that the metadata does not record yet, and when they were written.
+    unrecorded: VecDeque<(Mono, ManifestWitness)>,
 }
 
 impl WrittenManifests {
@@ -44,6 +47,7 @@ impl WrittenManifests {
             unconfirmed: VecDeque::new(),
             stored: None,
             first_confirmable: first,
+            unrecorded: VecDeque::new(),
         }
     }
 
@@ -65,10 +69,11 @@ impl WrittenManifests {
     /// The manifest in flight is written. Returns it, and an older one that is no longer needed.
     pub(crate) fn succeed(&mut self, now: Mono) -> Option<(ManifestWrite, Option<ManifestId>)> {
         let write = self.request.succeed()?;
-        if write.id >= self.first_confirmable {
+        self.unrecorded.push_back((now, write.witness));
+        if write.witness.id >= self.first_confirmable {
             self.unconfirmed.push_back((now, write.range));
         }
-        let previous = self.newest.replace(write.id);
+        let previous = self.newest.replace(write.witness.id);
         let superseded = std::mem::replace(&mut self.previous, previous);
         Some((write, superseded))
     }
@@ -82,6 +87,23 @@ impl WrittenManifests {
         let (_, range) = self.unconfirmed.drain(..confirmed).next_back()?;
         self.stored = Some(range);
         self.stored
+    }
+
+    /// The metadata records the manifests up to `witness`. Returns when the first later one was written.
+    pub(crate) fn record(&mut self, witness: Option<ManifestId>) -> Option<Mono> {
+        // A later leader may have taken over an older manifest than these.
+        let witness = witness.filter(|id| id.leader_epoch == self.next.leader_epoch);
+        self.unrecorded.retain(|(_, written)| Some(written.id) > witness);
+        self.unrecorded.front().map(|(written_at, _)| *written_at)
+    }
+
+    /// The metadata cannot record manifests. Once it can, the newest one is enough.
+    pub(crate) fn skip_recording(&mut self) {
+        self.unrecorded.drain(..self.unrecorded.len().saturating_sub(1));
+    }
+
+    pub(crate) fn newest_unrecorded(&self) -> Option<ManifestWitness> {
+        self.unrecorded.back().map(|(_, witness)| *witness)
     }
 
     /// Nothing follows any more from the manifests that are written or in flight.

@@ -120,6 +120,18 @@ impl Follower {
         }
     }
 
+    /// Rule F7 after tiering was disabled: only the answer to a position makes this replica copy the whole log.
+    pub(crate) fn on_partition_changed(
+        &mut self,
+        core: &ReplicaCore,
+        cx: &StepContext<'_>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if may_lack_records(core, cx, 0) && core.mutation.is_none() && !self.seeks_start() {
+            self.send_position(core, true, effects);
+        }
+    }
+
     /// Records became durable.
     pub(crate) fn on_log_advanced(&mut self, core: &ReplicaCore, effects: &mut Vec<Effect>) {
         if core.mutation.is_none() && !self.seeks_start() {
@@ -145,6 +157,11 @@ impl Follower {
                 self.damaged_replies = 0;
                 core.raise_high_watermark(reply.high_watermark.min(core.log.end), effects);
                 advance_log_start(core, reply.log_start, effects);
+                // The leader may not have known yet that this replica has left the ISR.
+                if may_lack_records(core, cx, reply.log_start) {
+                    let error = ErrorCode::OffsetMovedToTieredStorage;
+                    effects.push(Effect::RetryFetch { error });
+                }
                 None
             }
             ReplyBody::Records(records) => {
@@ -309,6 +326,11 @@ impl Follower {
             LogMutation::EpochStart { .. } => {}
         }
     }
+}
+
+/// Whether this replica is outside of the ISR, and may have skipped records that the object store no longer has.
+fn may_lack_records(core: &ReplicaCore, cx: &StepContext<'_>, leader_log_start: Offset) -> bool {
+    leader_log_start < core.log.start && !core.may_lead() && cx.log.was_tiered()
 }
 
 /// Rule F6: compaction may have progressed further on one leader than on another. One may still have a value whose

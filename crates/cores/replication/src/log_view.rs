@@ -51,6 +51,11 @@ pub trait LogView {
     fn remote_end(&self) -> RemoteEnd {
         RemoteEnd::NotTiered
     }
+
+    /// Whether tiering was disabled, so that the object store no longer has the records that a replica has skipped.
+    fn was_tiered(&self) -> bool {
+        false
+    }
 }
 
 /// The state of the log in the last step. Queries use this.

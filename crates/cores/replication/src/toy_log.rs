@@ -20,6 +20,7 @@ pub(crate) struct ToyLog {
     pub(crate) unreadable: bool,
     /// `None` = the topic is not tiered.
     pub(crate) remote_end: Option<RemoteEnd>,
+    pub(crate) was_tiered: bool,
 }
 
 fn index(log: &ToyLog, offset: Offset) -> usize {
@@ -132,5 +133,9 @@ impl LogView for ToyLog {
 
     fn remote_end(&self) -> RemoteEnd {
         self.remote_end.unwrap_or(RemoteEnd::NotTiered)
+    }
+
+    fn was_tiered(&self) -> bool {
+        self.was_tiered
     }
 }

@@ -108,6 +108,7 @@ impl TestBackup {
             segments: Vec::new(),
             retired: Vec::new(),
             is_backup_only: false,
+            provenance: Default::default(),
         };
         let mut segments = Vec::new();
         for base_offset in [0, 10] {

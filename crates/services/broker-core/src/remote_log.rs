@@ -83,6 +83,11 @@ impl RemotePartition {
         self.state.lock().is_tiered()
     }
 
+    /// Whether the topic has given up its records in the object store.
+    pub(crate) fn was_tiered(&self) -> bool {
+        self.state.lock().mode == RemoteLogMode::Deleting
+    }
+
     /// Whether leaders upload this log, for tiered storage or for backups.
     pub fn is_uploaded(&self) -> bool {
         let state = self.state.lock();

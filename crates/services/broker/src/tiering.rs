@@ -4,11 +4,14 @@
 mod confirmed_metadata;
 mod local_changes;
 mod local_log;
+mod manifests;
 mod remote_ends;
 mod removed_topics;
 mod requests;
 mod upload;
+mod witnesses;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::Arc;
 
@@ -19,15 +22,17 @@ use strom_broker_core::remote_log::RemoteStorage;
 use strom_broker_core::tick_queue::TickQueue;
 use strom_config::TieredStorageConfig;
 use strom_locks::Mutex;
-use strom_remote_log::{Effect, Event, LeaderTime};
+use strom_object_store::ObjectStore;
+use strom_remote_log::{Alarm, Effect, Event, LeaderTime, ManifestWitness, PartitionFolder};
 use strom_tasks::Shutdown;
 use strom_types::{LeaderEpoch, TopicIdPartition};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::error;
 
 use confirmed_metadata::ConfirmedMetadata;
+use manifests::ManifestReader;
 use remote_ends::RemoteEndSearch;
 use requests::RequestSender;
 use upload::UploadLimits;
@@ -51,6 +56,11 @@ struct Inner {
     /// Searches that have not begun yet.
     searches: Mutex<Vec<RemoteEndSearch>>,
     metadata: Mutex<ConfirmedMetadata>,
+    /// Manifests to record in the metadata.
+    unrecorded: Mutex<BTreeMap<TopicIdPartition, ManifestWitness>>,
+    has_unrecorded: Notify,
+    /// Leaderships that the broker's status shows as waiting.
+    waiting: Mutex<BTreeSet<(TopicIdPartition, LeaderEpoch)>>,
     ticks: TickQueue,
     requests: Semaphore,
     uploads: UploadLimits,
@@ -79,6 +89,9 @@ impl RemoteLogs {
             changed: Mutex::default(),
             searches: Mutex::default(),
             metadata: Mutex::default(),
+            unrecorded: Mutex::default(),
+            has_unrecorded: Notify::new(),
+            waiting: Mutex::default(),
             ticks: TickQueue::default(),
             requests: Semaphore::new(REQUESTS_MAX),
             uploads: UploadLimits::default(),
@@ -117,6 +130,7 @@ impl RemoteLogs {
         // Ends the requests, also if this future is dropped.
         let _stopped = self.inner.stopped.token().drop_guard();
         tokio::spawn(self.clone().delete_removed_topics());
+        tokio::spawn(self.clone().record_manifests());
         let mut every = interval(TICK);
         every.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let compare_every = self.settings().task_interval;
@@ -129,6 +143,7 @@ impl RemoteLogs {
             self.confirm_metadata();
             self.tick();
             self.start_searches();
+            self.forget_ended_waits();
             let changed = take(&mut *self.inner.changed.lock());
             let all = compared.is_none_or(|at| at.elapsed() >= compare_every);
             if all {
@@ -148,6 +163,53 @@ impl RemoteLogs {
             .broker
             .partitions()
             .with_layers(&image, TieredStorageConfig::resolve)
+    }
+
+    fn manifests(&self, store: ObjectStore, partition: TopicIdPartition) -> ManifestReader {
+        let folder = PartitionFolder::new(&self.inner.storage.cluster_id, partition);
+        ManifestReader {
+            store,
+            folder,
+            partition,
+        }
+    }
+
+    /// The alarm with the name of its object.
+    fn describe(&self, key: TopicIdPartition, alarm: &Alarm) -> String {
+        let folder = PartitionFolder::new(&self.inner.storage.cluster_id, key);
+        match alarm.manifest() {
+            Some(id) => format!("{}: {alarm}", folder.name(id.into())),
+            None => alarm.to_string(),
+        }
+    }
+
+    fn is_waiting(&self, key: TopicIdPartition, leader_epoch: LeaderEpoch) -> bool {
+        let partition = self.inner.broker.partitions().get(key);
+        partition
+            .is_some_and(|one| one.remote().change(leader_epoch, |led| led.log.is_waiting()) == Some(true))
+    }
+
+    /// Shows the cause in the broker's status, as long as the remote log waits.
+    fn report_wait(&self, partition: &Partition, leader_epoch: LeaderEpoch, cause: &str) {
+        let (topic, key) = (partition.topic(), partition.key());
+        if self.is_waiting(key, leader_epoch) {
+            let reason = format!(
+                "the leader of {topic}-{} cannot use the object store: {cause}",
+                key.partition
+            );
+            self.inner.storage.leader_waits(key, leader_epoch, reason);
+            self.inner.waiting.lock().insert((key, leader_epoch));
+        }
+    }
+
+    fn forget_ended_waits(&self) {
+        self.inner.waiting.lock().retain(|(key, leader_epoch)| {
+            let is_waiting = self.is_waiting(*key, *leader_epoch);
+            if !is_waiting {
+                self.inner.storage.leader_stops_waiting(*key, *leader_epoch);
+            }
+            is_waiting
+        });
     }
 
     fn confirm_metadata(&self) {
@@ -175,7 +237,8 @@ impl RemoteLogs {
     fn step(&self, partition: &Arc<Partition>, leader_epoch: LeaderEpoch, event: Event) {
         let (wall, led_at) = (partition.expiry_clock().now(), self.inner.metadata.lock().as_of());
         let mut effects = Vec::new();
-        let is_read = matches!(event, Event::ManifestRead(_));
+        let is_read = matches!(event, Event::ManifestRead(_) | Event::ManifestUnreadable(_));
+        let witness = self.witness(partition.key());
         partition.remote().change(leader_epoch, |led| {
             let at = LeaderTime {
                 now: partition.clock().mono(),
@@ -184,8 +247,13 @@ impl RemoteLogs {
                 led_at,
                 // Read under the lock, so that no restore point notes the log start between the index and the step.
                 metadata: *self.inner.broker.applied().borrow(),
+                witness,
             };
             led.log.step(at, event, &mut effects);
+            if let Some(manifest) = led.log.unrecorded() {
+                self.inner.unrecorded.lock().insert(partition.key(), manifest);
+                self.inner.has_unrecorded.notify_one();
+            }
             led.next_tick = led.next_tick.filter(|next| *next > at.now);
             let due = led.log.next_tick();
             if let Some(due) = due.filter(|due| led.next_tick.is_none_or(|next| *due < next)) {
@@ -206,8 +274,9 @@ impl RemoteLogs {
             Effect::RangeStored(_) => remote_log_changed(partition),
             Effect::Raise(alarm) => {
                 self.inner.broker.metrics().alarm();
-                let key = partition.key();
-                error!(topic = %partition.topic(), partition = key.partition, %alarm, "alarm of tiered storage");
+                let (key, alarm) = (partition.key(), self.describe(partition.key(), &alarm));
+                error!(topic = %partition.topic(), partition = key.partition, alarm, "alarm of tiered storage");
+                self.report_wait(partition, leader_epoch, &alarm);
             }
             request => {
                 let sender = RequestSender {

@@ -101,6 +101,8 @@ impl Moment {
                 Some(
                     Record::RestorePoint(_)
                         | Record::PendingDeletion(_)
+                        | Record::Manifests(_)
+                        | Record::TopicHistory(_)
                         | Record::Lineage(_)
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)

@@ -111,6 +111,7 @@ impl Log {
                 .map(|&(epoch, start)| (epoch, start.max(self.start)))
                 .collect(),
             segments,
+            active_base: base_offset,
             active_bytes: bytes(base_offset, self.end),
             compacted_end: self.replicas[0].compacted_end,
         }
@@ -340,6 +341,9 @@ impl World {
                 .segments(partition.key, self.controller.usage()),
             active_segment_interval: Duration::from_secs(8),
             orphan_interval: Duration::from_secs(15),
+            history: Default::default(),
+            has_witness: false,
+            lost_before: strom_types::WallMs(0),
         };
         let leadership = Leadership {
             partition: partition.key,
@@ -367,6 +371,7 @@ impl World {
                 wall,
                 led_at: now,
                 metadata: self.index,
+                witness: None,
             },
             Vec::new(),
         );

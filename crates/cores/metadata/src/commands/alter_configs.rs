@@ -298,6 +298,10 @@ fn write(
         ConfigResource::BrokerDefault => None,
         _ => return Ok(()),
     };
+    if let Some(id) = topic {
+        let configs = context.configs(&builder.image);
+        tiered_storage::record_history(builder, configs.layers(), id, [before, after])?;
+    }
     // The partitions change in the same entry.
     for (key, event) in [
         (MIN_ISR, Event::MinIsrChanged),

@@ -120,6 +120,13 @@ impl SafeguardRecords {
         Some(Record::SafeMode(v1::SafeModeRecord { safe_mode }))
     }
 
+    /// Pass each entry through this. One with nothing but manifests counts as one of these records.
+    pub(super) fn begin_entry(&mut self, records: Vec<v1::MetadataRecord>) -> Vec<v1::MetadataRecord> {
+        let is_manifests = |one: &v1::MetadataRecord| matches!(one.record, Some(Record::Manifests(_)));
+        self.is_in_flight |= records.iter().all(is_manifests);
+        records
+    }
+
     /// Call this after each commit. Returns whether the entry had one of these records.
     pub(super) fn take_in_flight(&mut self) -> bool {
         std::mem::take(&mut self.is_in_flight)

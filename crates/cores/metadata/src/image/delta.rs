@@ -90,6 +90,11 @@ impl Delta {
             }
         }
         touched.configs = old.configs.diff(&new.configs).map(|item| key_of(&item)).collect();
+        let [before, after] = [old, new].map(|image| &image.safeguards.witnesses.histories);
+        let histories = before
+            .diff(after)
+            .map(|item| ConfigResource::Topic(key_of(&item)));
+        touched.configs.extend(histories);
         touched.brokers = old.brokers.diff(&new.brokers).map(|item| key_of(&item)).collect();
         Delta::of_touched(old, new, touched)
     }
@@ -136,10 +141,9 @@ impl Delta {
         }
         sort_unique(&mut touched.topics);
         sort_unique(&mut touched.configs);
-        touched.configs.retain(|resource| {
-            let gone = matches!(resource, ConfigResource::Topic(id) if new.topic(*id).is_none());
-            !gone && old.configs.get(resource) != new.configs.get(resource)
-        });
+        touched
+            .configs
+            .retain(|resource| config_differs(old, new, resource));
         sort_unique(&mut touched.brokers);
         touched
             .brokers
@@ -170,6 +174,16 @@ impl Delta {
         });
         overrated.map(|(key, _)| key).collect()
     }
+}
+
+/// A topic's history counts, because it shows changes that were reverted in between.
+fn config_differs(old: &Image, new: &Image, resource: &ConfigResource) -> bool {
+    let differs = old.configs.get(resource) != new.configs.get(resource);
+    let ConfigResource::Topic(id) = *resource else {
+        return differs;
+    };
+    let [before, after] = [old, new].map(|image| image.safeguards.witnesses.history(id));
+    new.topic(id).is_some() && (differs || before != after)
 }
 
 fn keys_of(topic: &TopicImage) -> impl Iterator<Item = TopicIdPartition> + '_ {

@@ -63,6 +63,7 @@ impl Image {
         self.configs.remove(&ConfigResource::Topic(id));
         self.topic_restores.remove(&id);
         self.pending_deletions.remove(&id);
+        self.safeguards.witnesses.forget(id);
         self.partition_count = self.partition_count.saturating_sub(topic.partitions.len());
         self.forget_mirror_topic(id, topic.partitions.len());
         Ok(id)

@@ -8,13 +8,14 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::MetadataPosition;
 use uuid::Uuid;
 
-use super::Lineage;
 use super::partition::{uuid, uuid_bytes};
+use super::{Lineage, Witnesses};
 
 /// Empty below feature level 10.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Safeguards {
     pub lineage: Lineage,
+    pub witnesses: Witnesses,
     /// What each log directory had stored, some time ago.
     pub(crate) directory_positions: DirectoryPositions,
     pub cluster_time: Option<v1::ClusterTimeRecord>,
@@ -60,7 +61,11 @@ impl Safeguards {
         record: &v1::ObjectStoreRecord,
     ) -> Result<(), MalformedField> {
         self.other_run = record.other_run;
-        self.store_id = Some(uuid(&record.store_id)?);
+        let id = uuid(&record.store_id)?;
+        // Another store does not have the manifests.
+        if self.store_id.replace(id).is_some_and(|former| former != id) {
+            self.witnesses.manifests.clear();
+        }
         Ok(())
     }
 
@@ -81,6 +86,6 @@ impl Safeguards {
             self.store_id
                 .map(|id| Self::object_store_record(id, self.other_run)),
         ];
-        records.into_iter().flatten()
+        records.into_iter().flatten().chain(self.witnesses.to_records())
     }
 }

@@ -101,6 +101,7 @@ impl Broker {
             end,
             epochs: epochs_of(start, &self.records),
             segments,
+            active_base: base_offset,
             active_bytes: bytes(base_offset, end),
             compacted_end: 0,
         }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use strom_types::{Offset, WallMs};
 
 use super::broker::{Broker, SEGMENT_RECORDS_MAX};
-use crate::model_store::{RECORD_BYTES, Record, Store};
-use crate::{Config, RemoteLog};
+use crate::model_store::{Content, RECORD_BYTES, Record, Store};
+use crate::{Config, ObjectId, RemoteLog};
 
 pub(super) type Verdict = Result<(), String>;
 
@@ -80,6 +80,23 @@ pub(super) fn nothing_is_lost(committed: &CommittedRecords, store: &Store, broke
         }
     }
     Ok(())
+}
+
+/// Every committed record is on this broker's disk or in some segment, even if no manifest names that.
+pub(super) fn nothing_is_deleted(committed: &CommittedRecords, store: &Store, broker: &Broker) -> Verdict {
+    let segments = store
+        .objects
+        .iter()
+        .filter_map(|(id, (content, _))| match (id, content) {
+            (ObjectId::Segment(id), Content::Records(records)) => Some((id.base_offset..).zip(records)),
+            _ => None,
+        });
+    let stored: BTreeMap<Offset, &Record> = segments.flatten().collect();
+    let mut remote = committed.records.range(..broker.start);
+    match remote.find(|(offset, record)| stored.get(offset) != Some(record)) {
+        Some((offset, _)) => Err(format!("no object has record {offset} any more")),
+        None => Ok(()),
+    }
 }
 
 /// Everything that the newest manifest names exists.

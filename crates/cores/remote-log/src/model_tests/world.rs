@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use strom_datadriven::Random;
-use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicId, TopicIdPartition, WallMs};
+use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicHistory, WallMs};
 use uuid::Uuid;
 
+use super::PARTITION;
 use super::broker::{Broker, Leading, SEGMENT_RECORDS_MAX};
 use super::checks::{self, CommittedRecords, Verdict};
+use super::reads::Reads;
 use crate::model_store::{Record, Request, Store, nothing_is_left_over};
 use crate::{
-    Config, Effect, Event, LeaderTime, Leadership, NeededSegments, RemoteLog, RemoteMode, RequestKind, Rules,
+    Config, Effect, Event, LeaderTime, Leadership, ManifestWitness, NeededSegments, RemoteLog, RemoteMode,
+    RequestKind, Rules,
 };
 
 const MS: u64 = 1_000_000;
@@ -35,6 +38,16 @@ struct Pending {
     work: Work,
 }
 
+/// How the object store misbehaves, besides late and lost answers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StoreFaults {
+    None,
+    /// Listings lack any objects, and manifests get damaged. The metadata records manifests.
+    Witnessed,
+    /// Listings are empty at a feature level without witnesses. Records may be hidden, but their objects must stay.
+    Unwitnessed,
+}
+
 pub(super) struct World {
     rng: Random,
     now: Mono,
@@ -49,6 +62,9 @@ pub(super) struct World {
     committed: CommittedRecords,
     next_value: u64,
     has_faults: bool,
+    store_faults: StoreFaults,
+    witness: Option<ManifestWitness>,
+    pub(super) reads: Reads,
     pub(super) elections: u64,
     pub(super) uploads: u64,
 }
@@ -56,6 +72,11 @@ pub(super) struct World {
 impl World {
     pub(super) fn new(seed: u64, rules: Rules) -> Self {
         let mut rng = Random(seed);
+        let store_faults = match seed % 6 {
+            0 | 1 => StoreFaults::None,
+            2 => StoreFaults::Unwitnessed,
+            _ => StoreFaults::Witnessed,
+        };
         let config = Config {
             mode: RemoteMode::Enabled,
             retention_ms: rng.chance(30).then_some(5 * 3_600_000),
@@ -65,6 +86,9 @@ impl World {
             needed: NeededSegments::NONE,
             active_segment_interval: Duration::from_secs(3_600),
             orphan_interval: Duration::from_secs(8 * 3_600),
+            history: TopicHistory::default(),
+            has_witness: store_faults == StoreFaults::Witnessed,
+            lost_before: WallMs(0),
         };
         let mut world = World {
             brokers: (0..3)
@@ -82,6 +106,9 @@ impl World {
             committed: CommittedRecords::default(),
             next_value: 0,
             has_faults: true,
+            store_faults,
+            witness: None,
+            reads: Reads::default(),
             elections: 0,
             uploads: 0,
         };
@@ -109,6 +136,11 @@ impl World {
         if self.rng.chance(2) {
             self.change_config();
         }
+        if self.store_faults == StoreFaults::Witnessed && self.rng.chance(5) {
+            self.reads
+                .damaged
+                .extend(self.store.newest().map(|manifest| manifest.id));
+        }
         for broker in 0..self.brokers.len() {
             self.turn_leader(broker);
         }
@@ -129,6 +161,9 @@ impl World {
     fn check(&mut self) -> Verdict {
         self.expire();
         checks::manifest_is_complete(&self.store)?;
+        if self.store_faults == StoreFaults::Unwitnessed {
+            return checks::nothing_is_deleted(&self.committed, &self.store, &self.brokers[self.leader]);
+        }
         for broker in &self.in_sync {
             checks::nothing_is_lost(&self.committed, &self.store, &self.brokers[*broker])
                 .map_err(|error| format!("broker {broker}: {error}"))?;
@@ -157,8 +192,21 @@ impl World {
             self.work();
             self.turn_leader(self.leader);
         }
+        let leading = self.brokers[self.leader].leading.as_ref();
+        if leading.is_some_and(|leading| leading.remote.is_waiting()) {
+            // Only an earlier manifest shows the segments before a gap, and that may be damaged, too.
+            let has_gap = |witness: ManifestWitness| witness.first_offset < witness.gapless_start;
+            if self.witness.is_some_and(has_gap) {
+                return self.check();
+            }
+            return Err("the leader still waits for its manifest".to_owned());
+        }
         self.check()?;
-        nothing_is_left_over(&self.store)
+        match self.store_faults {
+            // A leader that has found no manifest, and has nothing to upload, does not clean up.
+            StoreFaults::Unwitnessed => Ok(()),
+            _ => nothing_is_left_over(&self.store),
+        }
     }
 
     /// Carries out what is due, in the order of time.
@@ -178,7 +226,10 @@ impl World {
                     }
                 }
                 Work::Land { request, is_answered } => {
-                    let event = self.store.apply(request, self.wall());
+                    let event = match request {
+                        Request::Read => self.read(pending.broker),
+                        request => self.store.apply(request, self.wall()),
+                    };
                     if is_answered {
                         let due = Mono(self.now.0 + self.rng.below(200) * MS);
                         let work = Work::Answer(event);
@@ -187,6 +238,23 @@ impl World {
                 }
             }
         }
+    }
+
+    fn read(&mut self, broker: usize) -> Event {
+        let lies = self.has_faults && self.rng.chance(40);
+        let hidden_percent = match self.store_faults {
+            StoreFaults::Witnessed if lies => [10, 50, 100][self.rng.index(3)],
+            // Without a witness, only the start of the local log shows that there was a manifest.
+            StoreFaults::Unwitnessed if lies && self.brokers[broker].start > 0 => 100,
+            _ => 0,
+        };
+        // The leader must not depend on the read by name.
+        let witness = self
+            .witness
+            .filter(|_| hidden_percent < 100 || self.rng.chance(50));
+        let witness = witness.map(|witness| witness.id);
+        self.reads
+            .read(&self.store, witness, hidden_percent, &mut self.rng)
     }
 
     fn feed(&mut self, broker: usize, event: Event) {
@@ -200,6 +268,7 @@ impl World {
             wall,
             led_at: leading.led_at,
             metadata: MetadataOffset(1),
+            witness: self.witness,
         };
         let epoch = leading.epoch;
         let mut effects = Vec::new();
@@ -268,6 +337,9 @@ impl World {
         };
         if is_leader && heartbeat {
             leading.led_at = now;
+        }
+        if is_leader && (self.rng.chance(20) || !self.has_faults) {
+            self.witness = leading.remote.unrecorded().or(self.witness);
         }
         let is_due = leading.remote.next_tick().is_some_and(|due| due <= now);
         if is_due {
@@ -353,7 +425,7 @@ impl World {
         let follows = self.brokers[broker].leading.is_none();
         match self.rng.below(100) {
             0..=3 if is_in_sync => self.elect(broker),
-            4 if !is_in_sync && follows => {
+            4 if !is_in_sync && follows && self.store_faults != StoreFaults::Unwitnessed => {
                 self.expire();
                 let starts = self.brokers.iter().map(|broker| broker.start);
                 let highest_start = starts.max().unwrap();
@@ -383,7 +455,7 @@ impl World {
         }
         self.leader = broker;
         let leadership = Leadership {
-            partition: TopicIdPartition::new(TopicId(Uuid::from_u128(1)), 0),
+            partition: PARTITION,
             leader_epoch: self.epoch,
             random: Uuid::from_u64_pair(self.rng.next_u64(), self.rng.next_u64()),
         };

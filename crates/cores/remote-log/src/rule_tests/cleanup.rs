@@ -72,6 +72,18 @@ fn the_size_limit_includes_the_local_part() {
 }
 
 #[test]
+fn uploaded_records_of_the_active_segment_count_once() {
+    let mut former = manifest(&[(0, 40)]);
+    former.segments.push(segment(40, 45));
+    let (mut bench, _) = Bench::led(local(40, 40), Some(former));
+    bench.step(Event::ConfigChanged(Config {
+        retention_bytes: Some(401),
+        ..config(RemoteMode::Enabled)
+    }));
+    assert_eq!(bench.log.log_start(40), 0);
+}
+
+#[test]
 fn the_cleanup_finds_what_nobody_needs() {
     let mut bench = led(&[(0, 20)], local(20, 20));
     let young = WallMs(bench.at.wall.0 + 3_600_000 - 1_000);

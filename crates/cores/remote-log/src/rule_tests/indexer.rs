@@ -172,3 +172,25 @@ fn a_footer_is_used_only_if_it_is_small_and_describes_the_whole_segment() {
     assert_eq!(footer.clone().producers_at(10), footer.producers);
     assert_eq!(footer.producers_at(8), None);
 }
+
+#[test]
+fn a_segment_is_recovered_from_the_end_of_its_object() {
+    let mut indexer = indexer(10, 14);
+    let batches = [batch(10, 1, &[500, 700], 40_000), batch(12, 3, &[900, 600], 10)];
+    let records = Bytes::from(batches.concat());
+    indexer.push(&records).unwrap();
+    let (footer, mut uploaded) = indexer.finish(SegmentState::default()).unwrap();
+    let object = Bytes::from([records, footer].concat());
+    let parse = |tail: Bytes| SegmentTail::parse(&tail, uploaded.segment.object_len);
+    assert!(parse(object.slice(object.len() - 10..)).is_none());
+    assert!(parse(object.slice(..object.len() - 1)).is_none());
+
+    let tail = parse(object.slice(70_000..)).unwrap();
+    assert_eq!(
+        tail.last_batches(),
+        batches[0].len() as u64..uploaded.segment.records_len
+    );
+    let recovered = tail.into_segment(uploaded.segment.id, batches[1].clone(), WallMs(NOW_MS));
+    uploaded.segment.has_gaps = true;
+    assert_eq!(recovered, Some(uploaded));
+}

@@ -47,6 +47,11 @@ pub(super) fn begins_early_enough(
         return Some(true);
     }
     match cx.log.remote_end() {
+        // It must copy them, unless producers would wait for that.
+        RemoteEnd::NotTiered if cx.log.was_tiered() => {
+            let others = core.partition.isr.iter().filter(|id| **id != follower);
+            Some(others.count() < core.partition.min_isr)
+        }
         // Former leaders have deleted them.
         RemoteEnd::NotTiered => Some(true),
         // Only a replica that started empty may have chosen its start itself. No other waits for the object store.
@@ -93,10 +98,24 @@ impl Leader {
                 .find(|one| !isr.contains(&one.id) && in_time(&one.id) && self.may_join(core, cx, one));
             match joiner {
                 Some(joiner) => members.push(joiner.id),
-                None => return,
+                None => match self.next_to_copy_again(core, cx) {
+                    Some(leaving) => members.retain(|id| *id != leaving),
+                    None => return,
+                },
             }
         }
         self.propose(core, cx, members, effects);
+    }
+
+    /// Rule F7 after tiering was disabled: a member that has skipped records leaves the ISR, and then copies the whole
+    /// log. It does so only while all other replicas are in sync.
+    fn next_to_copy_again(&self, core: &ReplicaCore, cx: &StepContext<'_>) -> Option<BrokerId> {
+        if core.partition.isr.len() < core.partition.replicas.len() || !cx.log.was_tiered() {
+            return None;
+        }
+        let mut followers = self.followers.iter();
+        let late = followers.find(|one| begins_early_enough(core, cx, one.id, one.log_start) == Some(false));
+        late.map(|follower| follower.id)
     }
 
     fn lags(&self, core: &ReplicaCore, id: BrokerId, now: Mono) -> bool {

@@ -112,8 +112,10 @@ impl Replica {
             return;
         }
         self.assume_role(cx, effects);
-        if let Role::Leader(leader) = &mut self.role {
-            leader.on_partition_changed(&mut self.core, cx, effects);
+        match &mut self.role {
+            Role::Leader(leader) => leader.on_partition_changed(&mut self.core, cx, effects),
+            Role::Follower(follower) => follower.on_partition_changed(&self.core, cx, effects),
+            Role::Idle | Role::Stopped(_) => {}
         }
     }
 

@@ -234,3 +234,55 @@ fn a_leader_that_is_elected_again_before_it_has_recovered_asks_again() {
         Some(&Effect::FindRemoteEnd { epoch })
     );
 }
+
+#[test]
+fn f7_a_member_that_has_skipped_records_copies_them_when_tiering_is_disabled() {
+    for (min_isr, leaves) in [(1, true), (2, false)] {
+        let mut bench = leading(RemoteEnd::Known(3));
+        bench.apply(|p| (p.replicas, p.isr, p.min_isr) = (vec![ME, B2], vec![ME, B2], min_isr));
+        assert_eq!(proposed_ids(&bench.step(fetch_from(3, 2))), None);
+        (bench.log.remote_end, bench.log.was_tiered) = (None, true);
+        assert_eq!(proposed_ids(&bench.step(Event::Tick)), leaves.then(|| vec![ME]));
+        assert_eq!(
+            refusal(&bench.step(fetch_from(3, 2))),
+            None,
+            "it may still be elected"
+        );
+        bench.apply(|p| p.isr = vec![ME]);
+        let expected = leaves.then_some(ErrorCode::OffsetMovedToTieredStorage);
+        assert_eq!(refusal(&bench.step(fetch_from(3, 2))), expected);
+    }
+}
+
+#[test]
+fn f7_no_member_copies_the_log_again_while_another_replica_is_out_of_sync() {
+    let mut bench = leading(RemoteEnd::Known(3));
+    bench.apply(|p| (p.isr, p.min_isr) = (vec![ME, B2], 1));
+    (bench.log.remote_end, bench.log.was_tiered) = (None, true);
+    assert_eq!(proposed_ids(&bench.step(fetch_from(3, 2))), None);
+}
+
+#[test]
+fn f7_an_idle_follower_asks_until_the_leader_has_seen_it_leave_the_isr() {
+    let mut log = ToyLog::default();
+    log.restart(7);
+    log.was_tiered = true;
+    let mut bench = Bench::new(log);
+    bench.follow(B2, 5);
+    let effects = bench.apply(|p| p.isr = vec![B2]);
+    assert!(matches!(
+        effects[..],
+        [Effect::SendPosition { restart: true, .. }]
+    ));
+    for (log_start, asks_again) in [(0, true), (7, false)] {
+        let effects = bench.step(Event::FetchReply(FetchReply {
+            leader_epoch: LeaderEpoch(5),
+            fetch_offset: 7,
+            high_watermark: 7,
+            log_start,
+            body: ReplyBody::Empty,
+        }));
+        let is_retry = |effect: &Effect| matches!(effect, Effect::RetryFetch { .. });
+        assert_eq!(effects.iter().any(is_retry), asks_again);
+    }
+}

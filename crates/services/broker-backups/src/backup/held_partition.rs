@@ -3,9 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use strom_backup::{HeldLog, LogDetails};
+use strom_backup::{HeldLog, LogDetails, LogKind};
 use strom_broker_core::partition::{HeldEnd, Partition};
 use strom_log::{LogError, LogSegments};
+use strom_remote_log::RemoteLog;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use super::error::BackupError;
@@ -18,13 +19,18 @@ pub(super) struct HeldPartition {
 impl HeldPartition {
     /// The log at the restore point. A new leader of a tiered partition may have learned its start only afterwards.
     pub(super) fn log(&self) -> Result<HeldLog, BackupError> {
-        let mut log = self.end.log;
+        let (mut log, remote) = (self.end.log, self.partition.remote());
+        let unread = || BackupError::ManifestUnread {
+            topic: self.partition.topic().to_string(),
+            partition: self.partition.key().partition,
+        };
         if self.end.lacks_log_start {
-            let log_start = self.partition.remote().log_start(log.log_start);
-            log.log_start = log_start.map_err(|_| BackupError::ManifestUnread {
-                topic: self.partition.topic().to_string(),
-                partition: self.partition.key().partition,
-            })?;
+            log.log_start = remote.log_start(log.log_start).map_err(|_| unread())?;
+        }
+        // Only the manifest says how far other replicas may have compacted the log.
+        let was_compacted = self.partition.config().history.compaction_ended_at > MetadataOffset(0);
+        if was_compacted && log.kind == LogKind::Segmented {
+            remote.led(|_| ()).ok_or_else(unread)?;
         }
         Ok(log)
     }
@@ -73,6 +79,11 @@ impl LogDetails for HeldPartition {
 
     fn compacted_end(&self) -> Offset {
         self.partition.log().tiered().compacted_end()
+    }
+
+    fn replicas_compacted_end(&self) -> Offset {
+        let noted = self.partition.remote().led(RemoteLog::compacted_end);
+        self.compacted_end().max(noted.unwrap_or(0))
     }
 }
 

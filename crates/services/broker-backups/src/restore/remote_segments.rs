@@ -78,6 +78,7 @@ impl Restores {
             segments: segments.iter().map(|(_, segment)| *segment).collect(),
             retired: Vec::new(),
             is_backup_only: false,
+            provenance: Default::default(),
         };
         let name = folder.name(manifest.id.into());
         store.put(&name, manifest.encode().into()).await?;

@@ -100,4 +100,8 @@ impl LogView for ReplicaLogView<'_> {
         self.remote
             .map_or(RemoteEnd::NotTiered, RemotePartition::remote_end)
     }
+
+    fn was_tiered(&self) -> bool {
+        self.remote.is_some_and(RemotePartition::was_tiered)
+    }
 }

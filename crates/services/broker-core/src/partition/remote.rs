@@ -13,6 +13,8 @@ use crate::remote_log::{LedRemoteLog, RemotePartition};
 
 /// Size of a read for an upload.
 const PIECE_BYTES: usize = 4 << 20;
+/// The snapshot of about 200,000 producers.
+const SENT_PRODUCERS_BYTES_MAX: usize = 32 << 20;
 
 impl Partition {
     pub fn remote(&self) -> &RemotePartition {
@@ -60,9 +62,31 @@ impl Partition {
     pub fn begin_at_remote_end(&self, epoch: LeaderEpoch, end: Option<Offset>, producers: Option<Bytes>) {
         let mut inner = self.inner.lock();
         if inner.replica.leader().1 == epoch {
-            inner.remote_producers = end.zip(producers);
+            inner.remote_producers = end.zip(producers).or(inner.remote_producers.take());
         }
         self.step_locked(&mut inner, Event::RemoteEndFound { epoch, end });
+    }
+
+    /// Leader: the producers for a follower that restarts at `start`, so that it does not depend on the object store.
+    /// Reads a file.
+    pub(crate) fn producers_for_follower(&self, start: Offset) -> Option<Bytes> {
+        let snapshot = self.log.local().tiered().producer_snapshot(start).ok()??;
+        (snapshot.len() <= SENT_PRODUCERS_BYTES_MAX).then(|| snapshot.into())
+    }
+
+    /// Follower: the leader has sent its log start, and perhaps the producers there.
+    pub(crate) fn expect_restart(&self, start: Offset, producers: &Bytes) {
+        self.inner.lock().remote_producers = (!producers.is_empty()).then(|| (start, producers.clone()));
+    }
+
+    /// The topic is no longer tiered.
+    pub(crate) fn end_tiering(&self) {
+        // Without an object store, nothing else ends the wait of an uncleanly elected leader.
+        if self.context.remote_storage().is_none() {
+            self.begin_at_remote_end(self.leader().1, None, None);
+        }
+        // Followers may have to copy the records that they have skipped.
+        self.step(Event::Tick);
     }
 
     /// Call this when the log has restarted at `start`. Without the producers, this replica could append duplicates as
@@ -76,10 +100,10 @@ impl Partition {
         match self.log.local().tiered().adopt_uploaded_producers(&producers) {
             Ok(true) => {}
             Ok(false) => {
-                warn!(%topic, partition = number, "the producers in the object store cannot be read");
+                warn!(%topic, partition = number, "the producers before the log start cannot be read");
             }
             Err(error) => {
-                warn!(%topic, partition = number, %error, "cannot take over the producers in the object store");
+                warn!(%topic, partition = number, %error, "cannot take over the producers before the log start");
             }
         }
     }

@@ -64,9 +64,8 @@ impl Partitions {
                 partition.log().set_config(self.log_config(image, config));
                 let was_tiered = partition.remote().is_tiered();
                 partition.set_config(config.clone());
-                // Without an object store, nothing else ends the wait of an uncleanly elected leader.
-                if was_tiered && !partition.remote().is_tiered() && self.context.remote_storage().is_none() {
-                    partition.begin_at_remote_end(partition.leader().1, None, None);
+                if was_tiered && !partition.remote().is_tiered() {
+                    partition.end_tiering();
                 }
             }
         }
@@ -122,6 +121,7 @@ impl Partitions {
             durability,
             remote_log,
             backup,
+            history: image.safeguards().witnesses.history(topic),
             ..config
         })
     }

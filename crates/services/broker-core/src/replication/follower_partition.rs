@@ -184,13 +184,19 @@ impl StreamQueue {
         state.answers.len()
     }
 
-    pub(super) fn take_answers(&self, max: usize) -> Vec<v1::LeaderPartition> {
+    /// Takes at most `max` answers, and stops once their producers have `bytes_max`.
+    pub(super) fn take_answers(&self, max: usize, bytes_max: usize) -> Vec<v1::LeaderPartition> {
         let mut state = self.state.lock();
-        if state.answers.len() <= max {
-            return std::mem::take(&mut state.answers).into_values().collect();
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        let mut answers = state.answers.extract_if(|_, _| true);
+        while taken.len() < max
+            && bytes < bytes_max
+            && let Some((_, answer)) = answers.next()
+        {
+            bytes += answer.producers.len();
+            taken.push(answer);
         }
-        let keys: Vec<_> = state.answers.keys().take(max).copied().collect();
-        keys.iter().filter_map(|key| state.answers.remove(key)).collect()
+        taken
     }
 
     /// Removes the next partition with records. Records that are appended after this mark it again.

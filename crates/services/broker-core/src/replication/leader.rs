@@ -4,9 +4,11 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
-use strom_proto::convert::service_error;
+use strom_proto::convert::{error_code, service_error};
 use strom_proto::splice::{Payload, SplicedMessage, SplicedSender, SplicedStream};
-use strom_proto::v1::{FollowerHead, FollowerHello, FollowerPosition, LeaderHead, follower_head::Message};
+use strom_proto::v1::{
+    FollowerHead, FollowerHello, FollowerPosition, LeaderHead, LeaderPartition, follower_head::Message,
+};
 use strom_replication::{FetchAnswer, FollowerFetch};
 use strom_tasks::join;
 use strom_transport::Caller;
@@ -204,7 +206,9 @@ impl Reader<'_> {
                     for turn in positions.partitions.chunks(POSITIONS_PER_TURN) {
                         self.preload_logs(turn).await;
                         for position in turn {
-                            self.handle_position(position)?;
+                            if let Some((key, answer)) = self.handle_position(position)? {
+                                self.answer(key, answer).await?;
+                            }
                         }
                         // Yields so that pushing and other tasks can run, however fast positions arrive.
                         if turn.len() == POSITIONS_PER_TURN {
@@ -236,13 +240,33 @@ impl Reader<'_> {
         }
     }
 
-    fn handle_position(&mut self, from: &FollowerPosition) -> Result<(), Refusal> {
+    /// A follower of a tiered topic that must restart its log also gets the producers at the new start.
+    async fn answer(&self, key: TopicIdPartition, mut answer: LeaderPartition) -> Result<(), Refusal> {
+        let parts = &self.replication.parts;
+        if error_code(answer.error) == ErrorCode::OffsetOutOfRange
+            && let Some(partition) = parts.partitions.get(key).filter(|one| one.remote().is_tiered())
+        {
+            let start = answer.log_start_offset;
+            let read = move || partition.producers_for_follower(start);
+            answer.producers = join(parts.threads.spawn_blocking(read)).await.unwrap_or_default();
+        }
+        match self.queue.answer(key, answer) > ANSWERS_MAX {
+            true => Err(MalformedMessage("too many positions that are not served").into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns the answer if the follower is not served.
+    fn handle_position(
+        &mut self,
+        from: &FollowerPosition,
+    ) -> Result<Option<(TopicIdPartition, LeaderPartition)>, Refusal> {
         let key = wire::key(&from.topic_id, from.partition)?;
         if from.stop {
             if let Some(follower) = self.followers.remove(&key) {
                 follower.close();
             }
-            return Ok(());
+            return Ok(None);
         }
         let position = wire::position(from)?;
         let partition = self.replication.parts.partitions.get(key);
@@ -269,15 +293,11 @@ impl Reader<'_> {
                 if let Some(follower) = self.followers.get(&key) {
                     follower.park();
                 }
-                if let Some(part) = wire::answer(key, position.leader_epoch, answer)
-                    && self.queue.answer(key, part) > ANSWERS_MAX
-                {
-                    return Err(MalformedMessage("too many positions that are not served").into());
-                }
+                return Ok(wire::answer(key, position.leader_epoch, answer).map(|answer| (key, answer)));
             }
             (None, _) => {}
         }
-        Ok(())
+        Ok(None)
     }
 
     fn follower(&mut self, key: TopicIdPartition, partition: &Arc<Partition>) -> &Arc<FollowerPartition> {

@@ -148,7 +148,7 @@ impl ReplicationSender {
         builder
             .head
             .partitions
-            .extend(self.queue.take_answers(PARTITIONS_PER_MESSAGE));
+            .extend(self.queue.take_answers(PARTITIONS_PER_MESSAGE, MESSAGE_BYTES));
         while !builder.is_full() && self.window_is_open(&builder) {
             let Some(loaded) = self.loaded.pop_front() else {
                 break;

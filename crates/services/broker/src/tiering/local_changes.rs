@@ -8,61 +8,70 @@ use strom_broker_core::partition::Partition;
 use strom_broker_core::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode};
 use strom_config::TopicConfig;
 use strom_log::LogError;
-use strom_remote_log::{Config, Event, Leadership, NeededSegments, RemoteLog, RemoteMode};
+use strom_metadata::SAFE_MODE_LEVEL;
+use strom_remote_log::{Config, Event, Leadership, RemoteLog, RemoteMode};
 use strom_tasks::{Shutdown, random_id};
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{LeaderEpoch, Offset, WallMs};
 use tracing::{debug, warn};
 
 use super::{PartitionChange, RemoteLogs, local_log};
+
+/// The settings of the cluster that apply to all remote logs.
+#[derive(Clone, Copy)]
+struct RemoteSettings {
+    backups: BackupUse,
+    has_witness: bool,
+    lost_before: WallMs,
+}
 
 impl RemoteLogs {
     /// Compares the changed partitions, or `all`, with what their remote logs know. May read the files of logs.
     pub(super) fn compare(&self, changed: &[PartitionChange], all: bool, stop: &Shutdown) {
         let partitions = self.inner.broker.partitions();
-        let usage = partitions.backup_use(&(self.inner.images)());
+        let image = (self.inner.images)();
+        let settings = RemoteSettings {
+            backups: partitions.backup_use(&image),
+            has_witness: image.feature_level() >= SAFE_MODE_LEVEL,
+            lost_before: WallMs(self.settings().lost_before_ms),
+        };
         for change in changed.iter().take_while(|_| !stop.is_triggered()) {
             let Some(partition) = partitions.get(change.key) else {
                 continue;
             };
-            self.compare_partition(&partition, usage);
+            self.compare_partition(&partition, settings);
             if let (Some(event), Some(leader_epoch)) = (&change.event, partition.remote().leader_epoch()) {
                 self.step(&partition, leader_epoch, event.clone());
                 // The remote log may want the active segment now.
-                self.compare_partition(&partition, usage);
+                self.compare_partition(&partition, settings);
             }
         }
         if all {
             self.inner.uploads.set_uploads_max(self.settings().uploads_max);
             partitions.for_each(|partition| {
                 if !stop.is_triggered() {
-                    self.compare_partition(partition, usage);
+                    self.compare_partition(partition, settings);
                 }
             });
         }
     }
 
-    fn compare_partition(&self, partition: &Arc<Partition>, usage: BackupUse) {
+    fn compare_partition(&self, partition: &Arc<Partition>, settings: RemoteSettings) {
         let topic = partition.config();
-        let needed = self
-            .inner
-            .broker
-            .context()
-            .backup_needs()
-            .read()
-            .segments(partition.key(), usage);
         let Some(mode) = remote_mode(&topic) else {
-            return self.stop_backup(partition, &topic, needed);
+            return self.stop_backup(partition, &topic, settings);
         };
         let Some(leader_epoch) = partition.led_epoch() else {
             return;
         };
         let (config, (local, stable_end)) = (
-            self.remote_config(&topic, mode, needed),
+            self.remote_config(partition, &topic, mode, settings),
             local_log::position(partition),
         );
         let now = partition.clock().mono();
         let known = partition.remote().change(leader_epoch, |led| {
-            let has_new_log = led.local != local || led.log.wants_open_records(now, stable_end);
+            let has_new_log = led.local != local
+                || led.config.history != config.history
+                || led.log.wants_open_records(now, stable_end);
             let new_log_after = has_new_log.then(|| led.log.remote_end().unwrap_or(0));
             (led.config != config, new_log_after)
         });
@@ -99,7 +108,7 @@ impl RemoteLogs {
     }
 
     /// Backups were disabled. The objects stay, so that the cluster can still be restored.
-    fn stop_backup(&self, partition: &Arc<Partition>, topic: &TopicConfig, needed: NeededSegments) {
+    fn stop_backup(&self, partition: &Arc<Partition>, topic: &TopicConfig, settings: RemoteSettings) {
         let Some(leader_epoch) = partition.remote().leader_epoch() else {
             return;
         };
@@ -108,7 +117,7 @@ impl RemoteLogs {
             let config = Config {
                 retention_ms: None,
                 retention_bytes: None,
-                ..self.remote_config(topic, RemoteMode::BackupStopped, needed)
+                ..self.remote_config(partition, topic, RemoteMode::BackupStopped, settings)
             };
             self.configure(partition, leader_epoch, config);
         }
@@ -152,7 +161,15 @@ impl RemoteLogs {
         Ok(())
     }
 
-    fn remote_config(&self, topic: &TopicConfig, mode: RemoteMode, needed: NeededSegments) -> Config {
+    fn remote_config(
+        &self,
+        partition: &Partition,
+        topic: &TopicConfig,
+        mode: RemoteMode,
+        settings: RemoteSettings,
+    ) -> Config {
+        let needs = self.inner.broker.context().backup_needs();
+        let needed = needs.read().segments(partition.key(), settings.backups);
         let limits = self.inner.storage.limits;
         let expires = topic.cleanup_policy.delete;
         let retention_bytes = topic.retention_bytes.filter(|_| expires);
@@ -165,6 +182,9 @@ impl RemoteLogs {
             needed,
             active_segment_interval: limits.active_segment_interval,
             orphan_interval: limits.orphan_interval,
+            history: topic.history,
+            has_witness: settings.has_witness,
+            lost_before: settings.lost_before,
         }
     }
 }

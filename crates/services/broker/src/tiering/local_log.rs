@@ -39,6 +39,7 @@ pub(super) fn read(partition: &Partition, from: Offset) -> Result<LocalLog, LogE
         end: log.log_end,
         segments: segments.collect(),
         epochs: log.leader_epochs,
+        active_base: log.active_base,
         active_bytes: log.active_bytes,
         compacted_end,
     })

@@ -9,15 +9,16 @@ use bytes::Bytes;
 use strom_backup_reader::{BackupError, read_footer};
 use strom_broker_core::partition::Partition;
 use strom_metadata::PartitionState;
-use strom_object_store::{ErrorKind, ObjectStore};
-use strom_remote_log::{PartitionFolder, RemoteSegment};
+use strom_object_store::ErrorKind;
+use strom_remote_log::{Manifest, RemoteSegment};
 use strom_tasks::join;
-use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::requests::{RequestError, newest_manifest};
+use super::manifests::{ManifestReader, NewestManifest};
+use super::requests::RequestError;
 use super::{RemoteLogs, local_log};
 
 /// Without an answer in this time, a follower begins at the leader's log start, and knows no earlier producers.
@@ -101,13 +102,13 @@ impl RemoteLogs {
     ) -> Result<Option<(Offset, Bytes)>, RequestError> {
         let _permit = self.inner.requests.acquire().await;
         let store = self.inner.storage.store.with_deadline(SEARCH_MAX);
-        let folder = PartitionFolder::new(&self.inner.storage.cluster_id, key);
-        match newest_manifest(&store, &folder).await? {
-            Some(manifest) if !manifest.is_backup_only => {
+        let (manifests, witness) = (self.manifests(store, key), self.witness(key));
+        match manifests.newest(witness.map(|witness| witness.id)).await? {
+            NewestManifest::Read(Some(manifest)) if !manifest.is_backup_only => {
                 let segments = manifest.segments.iter().rev();
                 let segments =
                     segments.filter(|segment| start.is_none_or(|start| segment.end_offset == start));
-                first_producers(&store, &folder, key, segments).await
+                first_producers(&manifests, segments).await
             }
             _ => Ok(None),
         }
@@ -149,10 +150,10 @@ impl RemoteLogs {
         epoch: LeaderEpoch,
     ) -> Result<(), RequestError> {
         let _permit = self.inner.requests.acquire().await;
-        let (key, store) = (partition.key(), self.inner.storage.requests());
-        let folder = PartitionFolder::new(&self.inner.storage.cluster_id, key);
+        let key = partition.key();
+        let manifests = self.manifests(self.inner.storage.requests(), key);
         let manifest = match partition.remote().is_tiered() {
-            true => newest_manifest(&store, &folder).await?,
+            true => self.read_or_rebuild(&manifests, partition).await?,
             false => None,
         };
         let mut start = None;
@@ -163,12 +164,34 @@ impl RemoteLogs {
             start = manifest.restart_offset(epoch, &local);
             if let Some(start) = start {
                 // Producers from before the last segments are better than none.
-                producers = first_producers(&store, &folder, key, manifest.segments.iter().rev()).await?;
+                producers = first_producers(&manifests, manifest.segments.iter().rev()).await?;
                 warn!(topic = %partition.topic(), partition = key.partition, start, log_end = local.end, "an uncleanly elected leader continues after the records in the object store");
             }
         }
         partition.begin_at_remote_end(epoch, start, producers.map(|(_, producers)| producers));
         Ok(())
+    }
+
+    /// The newest manifest, unless it is from before the topic was tiered. The remote log writes a rebuilt one later.
+    async fn read_or_rebuild(
+        &self,
+        manifests: &ManifestReader,
+        partition: &Partition,
+    ) -> Result<Option<Manifest>, RequestError> {
+        let (key, witness) = (partition.key(), self.witness(partition.key()));
+        match manifests.newest(witness.map(|witness| witness.id)).await? {
+            NewestManifest::Read(manifest) => {
+                Ok(manifest.filter(|manifest| !manifest.predates_tiering(partition.config().history)))
+            }
+            NewestManifest::Unreadable(id) => {
+                let (remains, now) = (manifests.remains(id).await?, partition.expiry_clock().now());
+                let lost_before = WallMs(self.settings().lost_before_ms);
+                let rebuilt = remains.rebuild(witness, lost_before, Offset::MAX, now);
+                rebuilt
+                    .map(Some)
+                    .map_err(|alarm| RequestError::Rebuild(self.describe(key, &alarm)))
+            }
+        }
     }
 }
 
@@ -178,11 +201,10 @@ fn is_under_min_isr(state: &PartitionState) -> bool {
 
 /// The end of the first of `segments` with a readable producer snapshot, and that snapshot.
 async fn first_producers(
-    store: &ObjectStore,
-    folder: &PartitionFolder,
-    key: TopicIdPartition,
+    manifests: &ManifestReader,
     segments: impl Iterator<Item = &RemoteSegment>,
 ) -> Result<Option<(Offset, Bytes)>, RequestError> {
+    let (store, folder, key) = (&manifests.store, &manifests.folder, manifests.partition);
     for segment in segments.take(SEGMENTS_MAX) {
         let producers = match read_footer(store, &folder.name(segment.id.into()), segment).await {
             Ok(footer) => footer.producers_at(segment.end_offset),

@@ -7,14 +7,14 @@ use strom_broker_core::partition::Partition;
 use strom_log::{LogError, ReadError};
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_remote_log::{
-    Effect, Event, FormatError, IndexError, ListedObject, MANIFEST_BYTES_MAX, Manifest, ManifestId, ObjectId,
-    PartitionFolder, RequestKind,
+    Effect, Event, FormatError, IndexError, ListedObject, Manifest, ObjectId, PartitionFolder, RequestKind,
 };
 use strom_types::LeaderEpoch;
 use thiserror::Error;
 use tracing::{debug, warn};
 
 use super::RemoteLogs;
+use super::manifests::{ManifestError, NewestManifest};
 
 #[derive(Debug, Error)]
 pub(super) enum RequestError {
@@ -22,6 +22,8 @@ pub(super) enum RequestError {
     Store(#[from] StoreError),
     #[error("cannot read {name}: {error}")]
     Manifest { name: String, error: FormatError },
+    #[error("{0}")]
+    Rebuild(String),
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
@@ -32,27 +34,13 @@ pub(super) enum RequestError {
     UnconfirmedLeadership,
 }
 
-/// `None` if there is no manifest.
-pub(super) async fn newest_manifest(
-    store: &ObjectStore,
-    folder: &PartitionFolder,
-) -> Result<Option<Manifest>, RequestError> {
-    let mut newest: Option<ManifestId> = None;
-    let mut manifests = store.list(&folder.manifests());
-    while let Some(page) = manifests.next_page().await? {
-        for object in page {
-            if let Some(ObjectId::Manifest(id)) = folder.parse(&object.name) {
-                newest = newest.max(Some(id));
-            }
+impl From<ManifestError> for RequestError {
+    fn from(error: ManifestError) -> Self {
+        match error {
+            ManifestError::Store(error) => RequestError::Store(error),
+            ManifestError::NewerFormat { name, error } => RequestError::Manifest { name, error },
         }
     }
-    let Some(newest) = newest else {
-        return Ok(None);
-    };
-    let name = folder.name(newest.into());
-    let content = store.get(&name, MANIFEST_BYTES_MAX).await?;
-    let manifest = Manifest::decode(&content).map_err(|error| RequestError::Manifest { name, error })?;
-    Ok(Some(manifest))
 }
 
 /// Sends one request for a partition and reports the answer to its remote log.
@@ -97,8 +85,14 @@ impl RequestSender {
 
     async fn read_manifest(&self) -> Result<Event, RequestError> {
         let _permit = self.logs.inner.requests.acquire().await;
-        let manifest = newest_manifest(&self.store(), &self.folder()).await?;
-        Ok(Event::ManifestRead(manifest))
+        let key = self.partition.key();
+        let (manifests, witness) = (self.logs.manifests(self.store(), key), self.logs.witness(key));
+        Ok(match manifests.newest(witness.map(|witness| witness.id)).await? {
+            NewestManifest::Read(manifest) => Event::ManifestRead(manifest),
+            NewestManifest::Unreadable(id) => {
+                Event::ManifestUnreadable(Box::new(manifests.remains(id).await?))
+            }
+        })
     }
 
     async fn write_manifest(&self, manifest: &Manifest) -> Result<Event, RequestError> {
@@ -162,6 +156,8 @@ impl RequestSender {
             debug!(%topic, partition, ?kind, %error, "a request to the object store has failed");
         } else {
             warn!(%topic, partition, ?kind, %error, "a request to the object store has failed");
+            self.logs
+                .report_wait(&self.partition, self.leader_epoch, &error.to_string());
         }
     }
 }

@@ -107,6 +107,14 @@ impl Controller for Service {
         change!(self, request, AssignReplicasToDirs => Change)
     }
 
+    async fn record_manifests(
+        &self,
+        request: Request<v1::RecordManifestsRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let request = own(request, "RecordManifests", |request| request.broker_id)?;
+        change!(self, request, RecordManifests => Change)
+    }
+
     async fn forget_removed_topics(
         &self,
         request: Request<v1::ForgetRemovedTopicsRequest>,

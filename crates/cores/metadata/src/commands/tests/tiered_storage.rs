@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use strom_proto::convert::topic_id_bytes;
-use strom_types::{BrokerId, ErrorCode, NodeId, TopicId, WallMs};
+use strom_types::{BrokerId, ErrorCode, NodeId, TopicHistory, TopicId, TopicIdPartition, WallMs};
 
 use super::super::{BrokerChange, Command, Reply};
 use super::{code, refusal};
-use crate::features::{SUPPORTED, TIERED_STORAGE_LEVEL};
-use crate::image::Image;
+use crate::features::{SAFE_MODE_LEVEL, SUPPORTED, TIERED_STORAGE_LEVEL};
+use crate::image::{Delta, Image};
 use crate::testing::{World, topic_id};
 use crate::v1;
 use crate::v1::ConfigResourceType as Type;
@@ -329,5 +329,71 @@ fn topics_are_validated_when_they_are_created_and_changed() {
             assert_eq!(code(reply.results[0].error.as_ref()), ErrorCode::InvalidConfig);
         }
         other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn only_newer_manifests_of_the_current_leader_are_recorded() {
+    let mut world = cluster(SAFE_MODE_LEVEL);
+    let id = world.create("t", &[&[1, 2]], &[TIERED]);
+    let epoch = world.partition(id, 0).leader_epoch.get();
+    let mut report = |broker_id, leader_epoch, sequence| {
+        let partitions = vec![v1::ManifestWitness {
+            leader_epoch,
+            sequence,
+            ..Default::default()
+        }];
+        let request = v1::RecordManifestsRequest {
+            broker_id,
+            broker_epoch: world.epoch(broker_id).get(),
+            topics: vec![v1::TopicManifests {
+                topic_id: topic_id_bytes(id),
+                partitions,
+            }],
+        };
+        world.run(Command::RecordManifests(request)).unwrap();
+        let recorded = world
+            .image
+            .safeguards
+            .witnesses
+            .manifest(TopicIdPartition::new(id, 0));
+        recorded.map(|witness| witness.sequence)
+    };
+    assert_eq!([report(2, epoch, 1), report(1, epoch - 1, 1)], [None; 2]);
+    assert_eq!([report(1, epoch, 3), report(1, epoch, 2)], [Some(3); 2]);
+    let image = &world.image;
+    assert_eq!(
+        Image::from_records(image.index, image.to_records()).as_ref(),
+        Ok(image)
+    );
+    delete(&mut world, id);
+    assert_eq!(world.image.safeguards.witnesses, Default::default());
+}
+
+#[test]
+fn a_topic_remembers_when_its_tiering_changed_and_its_compaction_ended() {
+    for level in [SAFE_MODE_LEVEL - 1, SAFE_MODE_LEVEL] {
+        let mut world = cluster(level);
+        let id = world.create("t", &[&[1]], &[("cleanup.policy", "compact")]);
+        let mut change = |configs: &[(&str, &str)]| {
+            assert_eq!(replace(&mut world, Type::Topic, "t", configs).0, ErrorCode::None);
+            world.image.clone()
+        };
+        let (uncompacted, tiered) = (change(&[]), change(&[TIERED]));
+        change(&[DELETE_ON_DISABLE]);
+        let again = change(&[TIERED]);
+        let expected = (level == SAFE_MODE_LEVEL).then_some(TopicHistory {
+            tiering_changed_at: again.index,
+            compaction_ended_at: uncompacted.index,
+        });
+        assert_eq!(
+            again.safeguards.witnesses.history(id),
+            expected.unwrap_or_default()
+        );
+        assert_eq!(
+            Delta::between(&tiered, &again).configs.is_empty(),
+            expected.is_none()
+        );
+        assert_eq!(Image::from_records(again.index, again.to_records()), Ok(again));
     }
 }

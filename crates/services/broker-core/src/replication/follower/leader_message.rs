@@ -76,6 +76,9 @@ impl LeaderMessage {
             let Some(partition) = partition else {
                 continue;
             };
+            if error_code(part.error) == ErrorCode::OffsetOutOfRange {
+                partition.expect_restart(reply.log_start, &part.producers);
+            }
             let span =
                 continued_span!(&part.traceparent, "replicate", otel.kind = "server", partition = %key);
             outcomes.push(Outcome {

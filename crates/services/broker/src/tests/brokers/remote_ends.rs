@@ -4,14 +4,17 @@ use bytes::Bytes;
 use strom_broker_core::partition::Partition;
 use strom_metadata::TIERED_STORAGE_LEVEL;
 use strom_object_store::ObjectStore;
-use strom_proto::v1::RecoveryState;
+use strom_proto::convert::topic_id_bytes;
+use strom_proto::v1::{self, RecoveryState, metadata_record::Record};
 use strom_records::{BatchBuilder, NewRecord};
-use strom_remote_log::{ManifestId, PartitionFolder};
+use strom_remote_log::{ManifestWitness, PartitionFolder};
 use strom_replication::{Acks, RoleKind};
-use strom_types::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use strom_types::{ErrorCode, Offset, ProducerEpoch, ProducerId};
 
-use super::cluster::{CLUSTER, Cluster, Settings, eventually, key};
-use super::tiered_storage::{StoreOutage, elect, start, uploaded, write};
+use super::cluster::{CLUSTER, Cluster, Settings, eventually, key, read_all};
+use super::tiered_storage::{
+    StoreOutage, check_local_retention, elect, objects, remote_records, start, uploaded, write,
+};
 use super::writing::Writer;
 
 /// One record of an idempotent producer.
@@ -141,30 +144,105 @@ async fn an_unclean_leader_without_an_object_store_serves_once_tiering_is_disabl
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unclean_leader_names_a_damaged_manifest_and_serves_once_it_is_deleted() {
-    let store = ObjectStore::in_memory();
-    let cluster = start(&store, &[]);
-    let id = ManifestId {
-        leader_epoch: LeaderEpoch(1_000),
-        sequence: 0,
-    };
-    let name = PartitionFolder::new(CLUSTER, key(0)).name(id.into());
-    let mut manifest = store.upload(&name);
-    manifest.write(Bytes::from_static(b"damaged")).await.unwrap();
-    manifest.finish().await.unwrap();
+async fn a_replica_that_is_filled_during_an_outage_gets_the_producers_from_the_leader() {
+    let outage = StoreOutage::default();
+    let cluster = start(&outage.store(), &[]);
+    let (leader, mut writer) = (cluster.partition(1, 0), Writer::new());
+    assert_eq!(send(&mut writer, &leader, 0).await, Ok(0));
+    write(&cluster, 1, 25).await;
+    uploaded(&leader, 20).await;
+    check_local_retention(&cluster, 1);
+    cluster.converge().await;
+    assert!(leader.log().log_start_offset() > 0);
 
-    elect_uncleanly(&cluster, 3);
+    outage.set(true);
+    cluster.kill(3, None);
+    cluster.restart_empty(3);
+    cluster.converge().await;
+    elect(&cluster, 3).await;
     let new = cluster.partition(3, 0);
-    let storage = cluster.node(3).context.remote_storage().unwrap().clone();
-    let is_named = || {
-        storage
-            .waiting_leader()
-            .is_some_and(|reason| reason.contains(&name))
-    };
-    eventually(|| "the manifest is named".into(), is_named).await;
-    assert_eq!(new.led_epoch(), None);
+    assert_eq!(send(&mut writer, &new, 0).await, Ok(0), "sent again");
+}
 
-    store.delete(vec![name]).await.unwrap();
-    let serves = || new.led_epoch().is_some() && storage.waiting_leader().is_none();
-    eventually(|| "it serves".into(), serves).await;
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_copies_the_records_that_it_has_skipped_when_tiering_is_disabled() {
+    let cluster = start(&ObjectStore::in_memory(), &[]);
+    write(&cluster, 1, 25).await;
+    uploaded(&cluster.partition(1, 0), 20).await;
+    cluster.kill(3, None);
+    cluster.restart_empty(3);
+    let new = cluster.partition(3, 0);
+    let state = || {
+        let in_sync = new.with_replica(|replica| replica.isr().len());
+        (in_sync, new.log().log_start_offset(), new.high_watermark())
+    };
+    eventually(|| format!("{:?}", state()), || state() == (3, 20, 25)).await;
+
+    cluster.configure(Some("t"), "remote.log.delete.on.disable", "true");
+    cluster.configure(Some("t"), "remote.storage.enable", "false");
+    eventually(|| format!("{:?}", state()), || state() == (3, 0, 25)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_manifests_are_rebuilt_after_any_election() {
+    for is_unclean in [false, true] {
+        let store = ObjectStore::in_memory();
+        let cluster = start(&store, &[]);
+        write(&cluster, 1, 25).await;
+        let old = cluster.partition(1, 0);
+        uploaded(&old, 20).await;
+        let records = read_all(&old, 0, 20);
+        check_local_retention(&cluster, 1);
+        uploaded(&old, 25).await;
+        cluster.converge().await;
+        for name in objects(&store, &PartitionFolder::new(CLUSTER, key(0)).manifests()).await {
+            store.put(&name, Bytes::from_static(b"damaged")).await.unwrap();
+        }
+
+        match is_unclean {
+            true => elect_uncleanly(&cluster, 3),
+            false => elect(&cluster, 3).await,
+        }
+        let new = cluster.partition(3, 0);
+        uploaded(&new, 20).await;
+        assert_eq!(new.unified_log().log_start_offset(), Ok(0));
+        assert!(remote_records(&store, &new).await.starts_with(&records));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_names_a_lost_manifest_and_waits_until_its_records_are_given_up() {
+    for is_unclean in [false, true] {
+        let cluster = start(&ObjectStore::in_memory(), &[]);
+        let witness = v1::ManifestWitness {
+            leader_epoch: 1,
+            written_ms: 1_000,
+            end_offset: 10,
+            offset_count: 10,
+            ..Default::default()
+        };
+        let topics = vec![v1::TopicManifests {
+            topic_id: topic_id_bytes(key(0).topic_id),
+            partitions: vec![witness],
+        }];
+        cluster.commit(|_| (vec![Record::Manifests(v1::ManifestsRecord { topics })], ()));
+        match is_unclean {
+            true => elect_uncleanly(&cluster, 3),
+            false => elect(&cluster, 3).await,
+        }
+        let name = PartitionFolder::new(CLUSTER, key(0)).name(ManifestWitness::from(witness).id.into());
+        let storage = cluster.node(3).context.remote_storage().unwrap().clone();
+        let is_named = || {
+            storage
+                .waiting_leader()
+                .is_some_and(|reason| reason.contains(&name))
+        };
+        eventually(|| "the manifest is named".into(), is_named).await;
+        let new = cluster.partition(3, 0);
+        assert!(new.remote().query(|_| ()).is_err());
+
+        cluster.configure(None, "strom.remote.lost.before.ms", "1001");
+        let serves = || new.remote().query(|_| ()).is_ok() && storage.waiting_leader().is_none();
+        eventually(|| "it serves".into(), serves).await;
+    }
 }

@@ -92,7 +92,7 @@ pub(super) fn check_local_retention(cluster: &Cluster, id: i32) {
     check_retention(&LogDirs::from(node.dir.clone()), &node.partitions.all(), now);
 }
 
-async fn objects(store: &ObjectStore, folder: &str) -> Vec<String> {
+pub(super) async fn objects(store: &ObjectStore, folder: &str) -> Vec<String> {
     let (mut listing, mut names) = (store.list(folder), Vec::new());
     while let Some(page) = listing.next_page().await.unwrap() {
         names.extend(page.into_iter().map(|object| object.name));
@@ -119,7 +119,7 @@ async fn segments_left(store: &ObjectStore, count: usize) {
 }
 
 /// All records of the remote part.
-async fn remote_records(store: &ObjectStore, partition: &Partition) -> Vec<u8> {
+pub(super) async fn remote_records(store: &ObjectStore, partition: &Partition) -> Vec<u8> {
     let folder = PartitionFolder::new(CLUSTER, partition.key());
     let segments = partition.remote().query(|log| log.segments().to_vec());
     let mut records = Vec::new();

@@ -120,6 +120,8 @@ fn followers_of_the_first_release_count_what_the_leader_counts() {
             last_fetched_epoch: 3,
             length: 4,
             traceparent: "00-1-2-01".into(),
+            // Only tiered topics have them, which the first release cannot follow.
+            producers: Bytes::new(),
         }],
         refused: Some(ServiceError::default()),
         sent_bytes: 1 << 40,

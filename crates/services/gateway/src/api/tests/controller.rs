@@ -411,6 +411,13 @@ impl Controller for FakeController {
         Err(Status::unimplemented("not for gateways"))
     }
 
+    async fn record_manifests(
+        &self,
+        _: Request<v1::RecordManifestsRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        Err(Status::unimplemented("not for gateways"))
+    }
+
     async fn forget_removed_topics(
         &self,
         _: Request<v1::ForgetRemovedTopicsRequest>,

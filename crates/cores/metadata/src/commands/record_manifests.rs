@@ -1,0 +1,45 @@
+//! RecordManifests: a leader has written manifests, and waits for the metadata before it deletes anything because of them.
+
+use strom_proto::convert::topic_id;
+use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
+use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
+
+use super::{CommandError, Reply, broken, check_broker_epoch, refuse};
+use crate::batch_builder::MetadataBatchBuilder;
+use crate::features::SAFE_MODE_LEVEL;
+use crate::image::Image;
+
+/// Manifests that do not count are ignored. The sender learns from the metadata which were recorded.
+pub(super) fn record_manifests(
+    builder: &mut MetadataBatchBuilder,
+    request: v1::RecordManifestsRequest,
+) -> Result<Reply, CommandError> {
+    let sender = check_broker_epoch(&builder.image, request.broker_id, request.broker_epoch)?;
+    let mut topics = request.topics;
+    for topic in &mut topics {
+        let id = topic_id(&topic.topic_id)
+            .map_err(|error| refuse(ErrorCode::InvalidRequest, error.to_string()))?;
+        let key = |partition| TopicIdPartition::new(id, partition);
+        topic
+            .partitions
+            .retain(|one| counts(&builder.image, sender, key(one.partition), one));
+    }
+    topics.retain(|topic| !topic.partitions.is_empty());
+    if !topics.is_empty() && builder.image.feature_level() >= SAFE_MODE_LEVEL {
+        let record = Record::Manifests(v1::ManifestsRecord { topics });
+        builder.push(record).map_err(|error| broken(&error))?;
+    }
+    Ok(Reply::Change(v1::ChangeReply::default()))
+}
+
+/// A former leader's manifest does not count, because its successor may have taken over an older one.
+fn counts(image: &Image, sender: BrokerId, key: TopicIdPartition, manifest: &v1::ManifestWitness) -> bool {
+    let id = |witness: &v1::ManifestWitness| (witness.leader_epoch, witness.sequence);
+    let known = image.safeguards.witnesses.manifest(key);
+    let leader = image
+        .partition(key)
+        .map(|state| (state.leader, state.leader_epoch.get()));
+    leader == Some((Some(sender), manifest.leader_epoch))
+        && known.is_none_or(|known| id(&known) < id(manifest))
+}
