@@ -23,12 +23,31 @@ pub(crate) enum ProcessError {
     Telemetry(#[from] strom_telemetry::AlreadySet),
     #[error(transparent)]
     Node(#[from] NodeError),
+    #[error("a service must not store data in a temporary folder: {0}")]
+    TemporaryFolder(String),
+    #[error("{error}. {obstacles}")]
+    Sandbox {
+        error: Box<ProcessError>,
+        obstacles: String,
+    },
 }
 
 impl ProcessError {
+    /// Adds what the systemd unit has to do with the error.
+    pub(crate) fn with_obstacles(self, obstacles: &[String]) -> ProcessError {
+        match obstacles {
+            [] => self,
+            _ => ProcessError::Sandbox {
+                error: Box::new(self),
+                obstacles: obstacles.join(". "),
+            },
+        }
+    }
+
     pub(crate) fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self {
-            ProcessError::Load(_) | ProcessError::Config(_) => EXIT_CONFIG,
+            ProcessError::Load(_) | ProcessError::Config(_) | ProcessError::TemporaryFolder(_) => EXIT_CONFIG,
+            ProcessError::Sandbox { error, .. } => return error.exit_code(),
             _ => EXIT_FAILED,
         })
     }

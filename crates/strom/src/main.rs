@@ -14,6 +14,7 @@ mod open_files;
 mod process;
 mod recover;
 mod runtimes;
+mod sandbox;
 mod settings;
 mod startup_message;
 

@@ -11,7 +11,7 @@ use crate::args::Role;
 use crate::error::ProcessError;
 use crate::runtimes::{self, SchedulingPriority};
 use crate::startup_message::StartupMessage;
-use crate::{console, open_files, settings, startup_message};
+use crate::{console, open_files, sandbox, settings, startup_message};
 
 /// Runs the service until a signal stops it.
 pub(crate) fn run(role: Role) -> Result<(), ProcessError> {
@@ -20,18 +20,28 @@ pub(crate) fn run(role: Role) -> Result<(), ProcessError> {
         _ => Some("none".to_owned()),
     };
     let config = settings::node_config(role)?;
+    let paths = sandbox::paths(&config.settings, &settings::environment());
+    let obstacles = sandbox::obstacles(&paths);
+    let mut warnings = sandbox::check_temporary(&paths, sandbox::is_service())?;
+    warnings.extend(obstacles.iter().cloned());
     open_files::raise_limit();
     let precedence = runtimes::raise_priority(&config.settings);
     let runtime = runtimes::runtime()?;
     let control = config.broker.as_ref().map(|_| runtimes::control_runtime());
     let control = control.transpose()?;
     let control_handle = control.as_ref().unwrap_or(&runtime).handle().clone();
-    let outcome = runtime.block_on(serve(config, console.as_deref(), precedence, control_handle));
+    let outcome = runtime.block_on(serve(
+        config,
+        console.as_deref(),
+        precedence,
+        control_handle,
+        &warnings,
+    ));
     // Do not wait for disk reads that are still running.
     for runtime in control.into_iter().chain([runtime]) {
         runtime.shutdown_timeout(Duration::from_millis(200));
     }
-    outcome
+    outcome.map_err(|error| error.with_obstacles(&obstacles))
 }
 
 async fn serve(
@@ -39,11 +49,15 @@ async fn serve(
     console: Option<&str>,
     precedence: SchedulingPriority,
     control: Handle,
+    warnings: &[String],
 ) -> Result<(), ProcessError> {
     let telemetry = TelemetryConfig::from_settings(&config.settings, &settings::environment(), "strom");
     let telemetry = strom_telemetry::init(&telemetry)?;
     config.settings.log();
     precedence.log();
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
     let environment = Environment {
         log_filter: telemetry.log_filter(),
         past_traces: telemetry.past_traces(),

@@ -3,11 +3,11 @@
 use std::ffi::OsString;
 
 use strom_node::NodeConfig;
-use strom_settings::{Sources, load};
+use strom_settings::{Settings, Sources, load};
 
 use crate::args::{BrokerArgs, CommonArgs, ControllerArgs, GatewayArgs, Role, ServerArgs, StandaloneArgs};
 use crate::error::ProcessError;
-use crate::kafka_quorum;
+use crate::{kafka_quorum, sandbox};
 
 /// Variables of the command line tools, which do not configure a node.
 const IGNORED_ENV: &[&str] = &[
@@ -38,13 +38,13 @@ const STANDALONE_SCHEMA_REGISTRY: (&str, &str) =
 /// The configuration of the node that runs this service.
 pub(crate) fn node_config(role: Role) -> Result<NodeConfig, ProcessError> {
     let sources = match role {
-        Role::Standalone(args) => return Ok(NodeConfig::from_settings(load(&standalone(args))?, true)?),
+        Role::Standalone(args) => return configure(load(&standalone(args))?, true),
         Role::Server(args) => return server_config(server(args)),
         Role::Controller(args) => controller(args),
         Role::Broker(args) => broker(args),
         Role::Gateway(args) => gateway(args),
     };
-    Ok(NodeConfig::from_settings(load(&sources)?, false)?)
+    configure(load(&sources)?, false)
 }
 
 /// The configuration of a node that is set up with Kafka's keys. A single node that is its own controller needs no
@@ -52,16 +52,22 @@ pub(crate) fn node_config(role: Role) -> Result<NodeConfig, ProcessError> {
 pub(crate) fn server_config(mut sources: Sources) -> Result<NodeConfig, ProcessError> {
     let settings = load(&sources)?;
     if !settings.list("strom.controller.bootstrap").is_empty() {
-        return Ok(NodeConfig::from_settings(settings, false)?);
+        return configure(settings, false);
     }
     if let Some(cluster) = kafka_quorum::translate(&settings)? {
         sources.presets = cluster.presets;
         let roles = cluster.roles.map(|roles| ("process.roles".to_owned(), roles));
         sources.flags.extend(roles);
-        return Ok(NodeConfig::from_settings(load(&sources)?, false)?);
+        return configure(load(&sources)?, false);
     }
     sources.presets = owned(ALONE_PRESETS);
-    Ok(NodeConfig::from_settings(load(&sources)?, true)?)
+    configure(load(&sources)?, true)
+}
+
+fn configure(settings: Settings, alone: bool) -> Result<NodeConfig, ProcessError> {
+    let obstacles = sandbox::obstacles(&sandbox::paths(&settings, &environment()));
+    NodeConfig::from_settings(settings, alone)
+        .map_err(|error| ProcessError::from(error).with_obstacles(&obstacles))
 }
 
 fn standalone(args: StandaloneArgs) -> Sources {

@@ -11,6 +11,8 @@ use uuid::Uuid;
 
 const MARKER_FILE: &str = "storage.marker";
 const MARKER_HEADER: &str = "strom-raft-storage 1";
+const REPLACE: &str = "Put the original files back. If a majority of the controllers works without this one, you can instead \
+                       move this directory away, start the node, and run `strom quorum replace ID`";
 
 /// A raft member's id: `generation << 32 | node id + 1` (0 is no id in raft-rs). The first voters have generation 0, so
 /// all of them know the first configuration without communicating. A node that joins later, or with a new disk, is a
@@ -105,20 +107,28 @@ pub struct StorageIdentity {
     pub storage: StorageId,
 }
 
-/// Why this node must not use a data directory.
+/// Why this node must not use a data directory. The caller names the directory.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    #[error("the data directory belongs to node {found}, not to node {wanted}")]
+    #[error(
+        "the data belongs to node {found}, not to node {wanted}. Set node.id={found} to keep it, or start node {wanted} with \
+         an empty directory"
+    )]
     OtherNode { found: NodeId, wanted: NodeId },
-    #[error("the data directory belongs to cluster {found}, not to cluster {wanted}")]
+    #[error(
+        "the data belongs to cluster {found}, not to cluster {wanted}. Set strom.cluster.id={found} to keep it, or join \
+         {wanted} with an empty directory"
+    )]
     OtherCluster { found: String, wanted: String },
-    #[error("storage {0} was here but its database is gone: this member must not vote again under its id")]
+    #[error(
+        "storage {0} was here but its database is gone, so this member must not vote again under its id. {REPLACE}"
+    )]
     StorageLost(StorageId),
-    #[error("the marker file names storage {marker}, the database storage {database}")]
+    #[error("the marker file names storage {marker}, the database storage {database}. {REPLACE}")]
     MarkerMismatch { marker: StorageId, database: StorageId },
-    #[error("the directory has no data of a controller")]
+    #[error("the directory has no data of a controller. Check the path, and that its disk is mounted")]
     NoStorage,
-    #[error("{MARKER_FILE} cannot be read as a storage marker")]
+    #[error("{MARKER_FILE} cannot be read as a storage marker. {REPLACE}")]
     BadMarker,
     #[error("storage marker: {0}")]
     Io(#[from] io::Error),

@@ -54,16 +54,24 @@ impl<S: StateMachine> RaftNode<S> {
         machine: S,
         transport: Arc<dyn Transport>,
     ) -> Result<(Self, RaftHandle), OpenError> {
-        let (store, marked) = open_store(config)?;
+        let with_path = |error| match error {
+            OpenError::Identity(source) => OpenError::Directory {
+                path: config.data_dir.clone(),
+                source,
+            },
+            error => error,
+        };
+        let (store, marked) = open_store(config).map_err(with_path)?;
         // Random enough for election timeouts, and to distinguish two runs of one node.
         let (seed, _) = uuid::Uuid::new_v4().as_u64_pair();
         let driver = Driver::open(
             DriverConfig::new(config, StorageId::random(), seed),
             store,
             machine,
-        )?;
+        )
+        .map_err(with_path)?;
         if let (Some(identity), false) = (driver.identity(), marked) {
-            identity::write_marker(&config.data_dir, identity)?;
+            identity::write_marker(&config.data_dir, identity).map_err(|error| with_path(error.into()))?;
         }
         let inbox = Arc::new(Inbox::default());
         let reporter = DeliveryReporter::new(inbox.clone());

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -18,6 +19,8 @@ pub enum OpenError {
     Config(#[from] ConfigError),
     #[error(transparent)]
     Identity(#[from] IdentityError),
+    #[error("cannot use the controller's directory {path}: {source}")]
+    Directory { path: PathBuf, source: IdentityError },
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]

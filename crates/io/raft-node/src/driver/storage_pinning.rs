@@ -225,7 +225,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
             Kind::Refused => {
                 tracing::error!(
                     node = %self.config.node_id, peer = ?from,
-                    "a voter has pinned another storage or other voters for this node: it can join the quorum only as a new member"
+                    "a voter has pinned another storage or other voters for this node: it can join the quorum only as a new member, which `strom quorum add` gives a vote"
                 );
                 self.drop_message(DropReason::RefusedByPeer);
             }
