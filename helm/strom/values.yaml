@@ -20,7 +20,7 @@ podSecurityContext: {}
 # in a Secret.
 clusterId: ""
 
-# Configuration of all nodes, with Kafka's keys.
+# Configuration of all nodes, with Kafka's keys. A key in the config of one tier also reaches the other tiers that read it.
 config:
   default.replication.factor: 3
   min.insync.replicas: 2

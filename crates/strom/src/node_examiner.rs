@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 
 use strom_cli::{CheckedKey, ConfigReport, KeyVerdict, LocalNode, LocalNodeExaminer, NamedFile, Secrets};
+use strom_config::{KeyPlacement, placement};
 use strom_node::NodeConfig;
 use strom_settings::{Assignment, Settings, Sources, Verdict, examine, is_secret};
+use strom_types::Role;
 
 use crate::settings;
 
@@ -41,7 +43,7 @@ impl LocalNodeExaminer for NodeExaminer {
 /// The verdict on each key, and the node's configuration if the files make a valid one.
 fn load(files: &[PathBuf]) -> (ConfigReport, Option<NodeConfig>) {
     let sources = sources(files);
-    let keys: Vec<CheckedKey> = match examine(&sources) {
+    let mut keys: Vec<CheckedKey> = match examine(&sources) {
         Ok(assignments) => assignments.into_iter().map(checked).collect(),
         Err(error) => {
             let report = ConfigReport {
@@ -60,7 +62,27 @@ fn load(files: &[PathBuf]) -> (ConfigReport, Option<NodeConfig>) {
         ),
         Some(Err(error)) => (Some(error.to_string()), None),
     };
+    if let Some(roles) = node.as_ref().map(NodeConfig::running_roles) {
+        let honoured = keys.iter_mut().filter(|key| key.verdict == KeyVerdict::Honoured);
+        honoured.for_each(|key| check_roles(key, &roles));
+    }
     (ConfigReport { keys, problem }, node)
+}
+
+/// Points out if other roles than those of the node read the key.
+fn check_roles(key: &mut CheckedKey, roles: &[Role]) {
+    let plural =
+        |roles: Vec<Role>| Vec::from_iter(roles.iter().map(|role| format!("{}s", role.name()))).join(" and ");
+    let remark = match placement(&key.key, roles) {
+        KeyPlacement::Complete => return,
+        KeyPlacement::AlsoNeededBy(others) => format!("set it on the {} too", plural(others)),
+        KeyPlacement::Vote(others) => format!("below feature level 10, set it on the {} too", plural(others)),
+        KeyPlacement::OnlyReadBy(others) => {
+            key.verdict = KeyVerdict::Ignored;
+            format!("it takes effect only on {}", plural(others))
+        }
+    };
+    key.reason = Some(Vec::from_iter(key.reason.take().into_iter().chain([remark])).join("; "));
 }
 
 fn sources(files: &[PathBuf]) -> Sources {
@@ -133,6 +155,35 @@ mod tests {
     #[test]
     fn the_extension_can_be_in_capitals() {
         assert_eq!(sources(&[PathBuf::from("STROM.TOML")]).toml.len(), 1);
+    }
+
+    #[test]
+    fn a_key_that_only_another_role_reads_is_ignored() {
+        let on_broker = |name: &str| {
+            let mut key = checked(Assignment {
+                key: name.to_owned(),
+                value: "2".to_owned(),
+                place: String::new(),
+                verdict: Verdict::Honoured,
+            });
+            check_roles(&mut key, &[Role::Broker, Role::Gateway]);
+            (key.verdict, key.reason.unwrap_or_default())
+        };
+        for (name, verdict, reason) in [
+            (
+                "default.replication.factor",
+                KeyVerdict::Ignored,
+                "it takes effect only on controllers",
+            ),
+            (
+                "min.insync.replicas",
+                KeyVerdict::Honoured,
+                "below feature level 10, set it on the controllers too",
+            ),
+            ("log.retention.hours", KeyVerdict::Honoured, ""),
+        ] {
+            assert_eq!(on_broker(name), (verdict, reason.to_owned()));
+        }
     }
 
     #[test]

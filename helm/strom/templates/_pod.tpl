@@ -9,8 +9,36 @@
 {{- toJson $config -}}
 {{- end -}}
 
-{{/* Precedence: the tier's config, gateway.config in a broker with a gateway, the config of all nodes, then settings from other values such
-as sasl and backup. */}}
+{{/* All keys as JSON, each with the tiers that read it. The argument is the root. */}}
+{{- define "strom.keys" -}}
+{{- $keys := dict -}}
+{{- range .Files.Get "keys.txt" | trim | splitList "\n" -}}
+{{- $words := splitList " " . -}}
+{{- $_ := set $keys (first $words) (rest $words) -}}
+{{- end -}}
+{{- toJson $keys -}}
+{{- end -}}
+
+{{/* The settings in the config of other tiers that this tier reads, as JSON. Paths, variables and the settings of TLS and SASL stay
+where they are, because they need the files of those pods. A broker with a gateway keeps the settings of its gateway. */}}
+{{- define "strom.config.passed" -}}
+{{- $keys := include "strom.keys" .root | fromJson -}}
+{{- $passed := dict -}}
+{{- range $from := without (list "gateway" "controller" "broker") .tier -}}
+{{- $hasGateway := include "strom.broker.gateway" (dict "root" $.root "tier" $from) -}}
+{{- range $key, $value := (index $.root.Values $from).config -}}
+{{- $words := get $keys $key | default list -}}
+{{- $isBound := without $words "controller" "broker" "gateway" (printf "only-from-%s" $from) -}}
+{{- $isLocal := or (regexMatch "^(/|file:)|[$][{]" (toString $value)) (regexMatch "^(ssl|sasl)[.]" $key) -}}
+{{- $isOfOwnGateway := and $hasGateway (eq (join "" $words) "gateway") -}}
+{{- if and (has $.tier $words) (not (or $isBound $isLocal $isOfOwnGateway)) }}{{ $_ := set $passed $key $value }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $passed -}}
+{{- end -}}
+
+{{/* Precedence: the tier's config, gateway.config in a broker with a gateway, what it reads from the config of other tiers, the config of
+all nodes, then settings from other values such as sasl and backup. */}}
 {{- define "strom.config" -}}
 {{- $others := eq .tier "gateway" | ternary (include "strom.security.config" .root) (include "strom.object.store.config" .) | fromYaml -}}
 {{- if and (eq .tier "gateway") (include "strom.zones" .root) -}}
@@ -21,7 +49,9 @@ as sasl and backup. */}}
 {{- $_ := set $others "strom.balancer.mode" .root.Values.broker.balancer -}}
 {{- end -}}
 {{- $gateway := include "strom.broker.gateway" . | empty | ternary dict .root.Values.gateway.config -}}
-{{- include "strom.properties" (include "strom.config.merge" (list $others .root.Values.config $gateway .values.config) | fromJson) -}}
+{{- $passed := include "strom.config.passed" . | fromJson -}}
+{{- $layers := list $others .root.Values.config $passed $gateway .values.config -}}
+{{- include "strom.properties" (include "strom.config.merge" $layers | fromJson) -}}
 {{- end -}}
 
 {{- define "strom.pod.annotations" -}}

@@ -69,10 +69,10 @@
 {{- if include "strom.broker.gateway" (dict "root" . "tier" "broker") -}}
 {{- include "strom.broker.gateway.guards" . -}}
 {{- end -}}
-{{- $known := .Files.Get "keys.txt" | splitList "\n" -}}
+{{- $known := include "strom.keys" . | fromJson -}}
 {{- range $tier := list "controller" "broker" "gateway" -}}
 {{- range $key, $_ := merge (dict) (index $.Values $tier).config $.Values.config -}}
-{{- if not (or (has $key $known) (hasPrefix "listener.name." $key)) -}}
+{{- if not (or (hasKey $known $key) (hasPrefix "listener.name." $key)) -}}
 {{- fail (printf "config: unknown key %s; docs/reference/configuration.md lists all keys" $key) -}}
 {{- end -}}
 {{- end -}}

@@ -19,6 +19,7 @@ macro_rules! in_both_wirings {
 
 mod balancer;
 mod brokers;
+mod cluster_settings;
 mod connections;
 mod controllers;
 mod crash;

@@ -2,9 +2,12 @@
 
 use std::fmt::Write as _;
 
+use strom_types::Role;
+
 use crate::key::{Effect, Key, Update};
 use crate::kind::Kind;
 use crate::registry::registry;
+use crate::scope::Scope;
 
 /// Markdown tables of all keys, in the order of the registry.
 pub fn reference_tables() -> String {
@@ -13,9 +16,14 @@ pub fn reference_tables() -> String {
     for key in registry().all() {
         if key.area != area {
             area = key.area;
+            let effect = if key.scope == Scope::Broker {
+                "read by"
+            } else {
+                "effect"
+            };
             let _ = write!(
                 text,
-                "\n### {area}\n\n| key | type | default | valid | change | effect | description |\n\
+                "\n### {area}\n\n| key | type | default | valid | change | {effect} | description |\n\
                  |---|---|---|---|---|---|---|\n"
             );
         }
@@ -45,9 +53,10 @@ fn row(text: &mut String, key: &Key) {
         Update::Resource => "any time",
     };
     let effect = match key.effect {
-        Effect::Honoured => "honoured",
-        Effect::NotYet => "not yet",
-        Effect::Ignored => "ignored",
+        Effect::Honoured if key.scope == Scope::Broker => readers(key),
+        Effect::Honoured => "honoured".to_owned(),
+        Effect::NotYet => "not yet".to_owned(),
+        Effect::Ignored => "ignored".to_owned(),
     };
     let _ = writeln!(
         text,
@@ -57,6 +66,19 @@ fn row(text: &mut String, key: &Key) {
         key.valid,
         key.doc
     );
+}
+
+fn readers(key: &Key) -> String {
+    let names = |roles: &[Role]| Vec::from_iter(roles.iter().map(|role| role.name())).join(", ");
+    match &key.cluster_setting {
+        Some(setting) => format!(
+            "{}; [vote](#cluster-settings): {}",
+            names(&key.roles),
+            names(&setting.voters)
+        ),
+        None if key.roles.is_empty() => "each node".to_owned(),
+        None => names(&key.roles),
+    }
 }
 
 fn kind(kind: Kind) -> String {

@@ -81,7 +81,14 @@ impl<'a> Effective<'a> {
             });
         }
         let synonyms = self.broker_names(key, name);
-        for (source, map) in self.layers.in_order() {
+        let broker_key = synonyms
+            .first()
+            .and_then(|(name, _)| registry().get(Scope::Broker, name));
+        let layers = match broker_key.is_some_and(|key| key.cluster_setting.is_some()) {
+            true => self.layers.of_cluster_setting(),
+            false => self.layers,
+        };
+        for (source, map) in layers.in_order() {
             found.extend(synonyms.iter().filter_map(|&(name, factor)| {
                 map.get(name).map(|text| LayerValue {
                     name,

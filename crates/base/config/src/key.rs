@@ -1,5 +1,9 @@
 //! A configuration key with its type, default, bounds and effect.
 
+use std::collections::BTreeSet;
+
+use strom_types::Role;
+
 use crate::error::ConfigError;
 use crate::kind::Kind;
 use crate::scope::Scope;
@@ -54,6 +58,25 @@ pub struct SynonymOf {
     pub factor: i64,
 }
 
+/// Which of several values keeps the most data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Safest {
+    /// A negative number means no limit, so it is the highest.
+    Highest,
+    Lowest,
+    /// The items that all lists contain.
+    Common,
+}
+
+/// A broker key for durability or deletion. The cluster has one value, on which the files of its nodes vote.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClusterSetting {
+    /// The first of the synonyms.
+    pub name: &'static str,
+    pub voters: Vec<Role>,
+    pub(crate) safest: Safest,
+}
+
 /// One row of the key table.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Key {
@@ -73,6 +96,9 @@ pub struct Key {
     /// other units.
     pub synonyms: Vec<SynonymOf>,
     pub effect: Effect,
+    /// The roles that read this broker key. Empty if each process has its own value, or if the key has no effect.
+    pub roles: Vec<Role>,
+    pub cluster_setting: Option<ClusterSetting>,
     /// A description in one sentence.
     pub doc: &'static str,
 }
@@ -117,6 +143,12 @@ impl Key {
             }
             _ => Granularity::Process,
         }
+    }
+
+    /// The roles in whose files the key can have an effect: those that read it, and those that vote on it.
+    pub fn readers_and_voters(&self) -> BTreeSet<Role> {
+        let voters = self.cluster_setting.iter().flat_map(|setting| &setting.voters);
+        self.roles.iter().chain(voters).copied().collect()
     }
 
     pub const fn is_honoured(&self) -> bool {

@@ -43,6 +43,9 @@ pub struct BrokerLayers<'a> {
     pub dynamic_broker: &'a ConfigMap,
     /// Set by IncrementalAlterConfigs for all brokers (empty resource name).
     pub dynamic_default: &'a ConfigMap,
+    /// The values of the cluster settings, on which the nodes have voted. They replace those of `static_broker`, also
+    /// if they are absent. `None` = the cluster has not voted.
+    pub voted: Option<&'a ConfigMap>,
     /// Read when the process started.
     pub static_broker: &'a ConfigMap,
 }
@@ -52,6 +55,7 @@ impl Default for BrokerLayers<'_> {
         BrokerLayers {
             dynamic_broker: &EMPTY,
             dynamic_default: &EMPTY,
+            voted: None,
             static_broker: &EMPTY,
         }
     }
@@ -63,6 +67,14 @@ impl<'a> BrokerLayers<'a> {
         BrokerLayers {
             static_broker,
             ..BrokerLayers::default()
+        }
+    }
+
+    /// The layers that apply to a cluster setting.
+    pub(crate) fn of_cluster_setting(self) -> Self {
+        BrokerLayers {
+            static_broker: self.voted.unwrap_or(self.static_broker),
+            ..self
         }
     }
 

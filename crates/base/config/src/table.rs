@@ -1,8 +1,9 @@
 //! Parses the embedded key tables (`keys/*.tsv`), which have one row per key and tabs between the columns.
 
+use strom_types::Role;
 use thiserror::Error;
 
-use crate::key::{Effect, Importance, Key, RetiredKey, SynonymOf, Update};
+use crate::key::{ClusterSetting, Effect, Importance, Key, RetiredKey, Safest, SynonymOf, Update};
 use crate::kind::Kind;
 use crate::scope::Scope;
 use crate::valid::Valid;
@@ -58,6 +59,9 @@ const TABLES: &[Table] = tables! {
 };
 
 const RETIRED: &str = include_str!("../keys/retired.tsv");
+/// The first row that matches a key applies. A name that ends with `*` is a prefix.
+const ROLES: &str = include_str!("../keys/roles.tsv");
+const CLUSTER_SETTINGS: &str = include_str!("../keys/cluster-settings.tsv");
 
 /// All keys, in table order.
 pub(crate) fn parse_keys() -> Result<Vec<Key>, TableError> {
@@ -68,7 +72,92 @@ pub(crate) fn parse_keys() -> Result<Vec<Key>, TableError> {
             keys.push(key);
         }
     }
+    add_roles(&mut keys)?;
+    add_cluster_settings(&mut keys)?;
     Ok(keys)
+}
+
+fn add_roles(keys: &mut [Key]) -> Result<(), TableError> {
+    let file = "roles";
+    let mut patterns = Vec::new();
+    for (line, row) in rows(file, "name\troles", ROLES)? {
+        let parsed = row
+            .split_once('\t')
+            .and_then(|(name, roles)| Some((name, parse_roles(roles)?)));
+        patterns.push(parsed.ok_or_else(|| invalid_row(file, line, row))?);
+    }
+    // Gateways describe topics and groups, so they read the defaults of these.
+    let others = keys.iter().filter(|key| key.scope != Scope::Broker);
+    let defaults: Vec<&str> = others.flat_map(|key| &key.synonyms).map(|of| of.name).collect();
+    for key in keys
+        .iter_mut()
+        .filter(|key| key.scope == Scope::Broker && key.is_honoured())
+    {
+        let matches = |name: &str| {
+            name.strip_suffix('*')
+                .map_or(name == key.name, |prefix| key.name.starts_with(prefix))
+        };
+        let (_, roles) = patterns
+            .iter()
+            .find(|(name, _)| matches(name))
+            .ok_or_else(|| TableError {
+                file,
+                line: 0,
+                problem: format!("no row matches {}", key.name),
+            })?;
+        key.roles.clone_from(roles);
+        if defaults.contains(&key.name) && !roles.contains(&Role::Gateway) {
+            key.roles.push(Role::Gateway);
+        }
+    }
+    Ok(())
+}
+
+fn add_cluster_settings(keys: &mut [Key]) -> Result<(), TableError> {
+    let file = "cluster-settings";
+    for (line, row) in rows(file, "name\tvoters\tsafest", CLUSTER_SETTINGS)? {
+        let setting = parse_cluster_setting(row).ok_or_else(|| invalid_row(file, line, row))?;
+        let mut of_brokers: Vec<&mut Key> =
+            keys.iter_mut().filter(|key| key.scope == Scope::Broker).collect();
+        let main = of_brokers.iter().find(|key| key.name == setting.name);
+        let synonyms = main.ok_or_else(|| invalid_row(file, line, row))?.synonyms.clone();
+        of_brokers.retain(|key| key.name == setting.name || synonyms.iter().any(|of| of.name == key.name));
+        for key in of_brokers {
+            key.cluster_setting = Some(setting.clone());
+        }
+    }
+    Ok(())
+}
+
+fn parse_cluster_setting(row: &'static str) -> Option<ClusterSetting> {
+    let mut cells = row.split('\t');
+    Some(ClusterSetting {
+        name: cells.next()?,
+        voters: parse_roles(cells.next()?)?,
+        safest: match cells.next()? {
+            "highest" => Safest::Highest,
+            "lowest" => Safest::Lowest,
+            "common" => Safest::Common,
+            _ => return None,
+        },
+    })
+}
+
+/// `controller,broker`, or `own` if each process has its own value.
+fn parse_roles(cell: &str) -> Option<Vec<Role>> {
+    let named = |name| Role::ALL.into_iter().find(|role| role.name() == name);
+    match cell {
+        "own" => Some(Vec::new()),
+        _ => cell.split(',').map(named).collect(),
+    }
+}
+
+fn invalid_row(file: &'static str, line: usize, row: &str) -> TableError {
+    TableError {
+        file,
+        line,
+        problem: format!("{row:?} is not a valid row"),
+    }
 }
 
 pub(crate) fn parse_retired() -> Result<Vec<RetiredKey>, TableError> {
@@ -159,6 +248,8 @@ fn parse_row(scope: Scope, area: &'static str, row: &'static str) -> Result<Key,
             "ignored" => Effect::Ignored,
             other => return Err(wrong("effect", other)),
         },
+        roles: Vec::new(),
+        cluster_setting: None,
         doc: Some(doc)
             .filter(|doc| doc.ends_with('.'))
             .ok_or_else(|| wrong("sentence", doc))?,

@@ -46,7 +46,7 @@ fn higher_layers_take_precedence() {
     let layers = BrokerLayers {
         dynamic_broker: &broker,
         dynamic_default: &default,
-        static_broker: &fixed,
+        ..BrokerLayers::of_static(&fixed)
     };
     let described = describe_topic(&own, layers);
     let entry = find(&described, "retention.ms");

@@ -8,3 +8,4 @@ mod registry;
 mod schemas;
 mod tiered_storage;
 mod values;
+mod votes;

@@ -115,6 +115,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/ChangeQuorum", &[Gateway, Controller]),
     // Between controllers.
     ("Controller/JoinQuorum", &[Controller]),
+    ("Controller/VoteOnSettings", &[Controller]),
     ("Raft/Send", &[Controller]),
     ("Raft/InstallSnapshot", &[Controller]),
 ];

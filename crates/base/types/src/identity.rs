@@ -17,6 +17,19 @@ pub enum Role {
     Gateway,
 }
 
+impl Role {
+    pub const ALL: [Role; 3] = [Role::Controller, Role::Broker, Role::Gateway];
+
+    /// As in `process.roles`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Role::Controller => "controller",
+            Role::Broker => "broker",
+            Role::Gateway => "gateway",
+        }
+    }
+}
+
 /// A role, with the id for brokers. Its text form is also a URI in the subject alternative names of a certificate:
 /// `strom://controller`, `strom://broker/3` or `strom://gateway`. A process with several roles has several identities.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

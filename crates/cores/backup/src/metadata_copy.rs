@@ -36,6 +36,7 @@ impl MetadataCopy {
                         | Record::Lineage(_)
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)
+                        | Record::ClusterSettings(_)
                         | Record::ObjectStore(_)
                 )
             )

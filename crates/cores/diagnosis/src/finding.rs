@@ -44,6 +44,8 @@ pub enum FindingKind {
     ObjectStore,
     SafeMode,
     WrongClock,
+    DisputedSetting,
+    MisplacedKey,
     NoRestorePoints,
     IncompleteBackup,
     ExpiringCertificate,

@@ -13,6 +13,7 @@ mod partitions;
 mod restarts;
 mod safeguards;
 mod services;
+mod settings;
 mod transactions;
 mod witnesses;
 
@@ -33,6 +34,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     partitions::add(facts, &mut findings);
     safeguards::add(facts, &mut findings);
     services::add(facts, &mut findings);
+    settings::add(facts, &mut findings);
     clients::add(facts, &mut findings);
     transactions::add(facts, &mut findings);
     groups::add(facts, &mut findings);
@@ -71,15 +73,16 @@ enum Urgency {
 impl Urgency {
     fn of(finding: &Finding) -> Self {
         use FindingKind::{
-            BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, ExpiringCertificate, IncompleteBackup,
-            NearlyFullDisk, NoRestorePoints, ObjectStore, Restarting, SafeMode,
+            BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, DisputedSetting, ExpiringCertificate,
+            IncompleteBackup, MisplacedKey, NearlyFullDisk, NoRestorePoints, ObjectStore, Restarting,
+            SafeMode,
         };
         match (finding.severity, finding.kind) {
             (Severity::Failure, _) => Urgency::Failure,
             (
                 Severity::Warning,
                 SafeMode | NoRestorePoints | IncompleteBackup | ExpiringCertificate | Balancer
-                | NearlyFullDisk,
+                | NearlyFullDisk | DisputedSetting | MisplacedKey,
             ) => Urgency::StandingRisk,
             (Severity::Warning, kind) if kind <= ObjectStore => Urgency::Infrastructure,
             (Severity::Warning, _) => Urgency::Warning,

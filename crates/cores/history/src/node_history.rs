@@ -18,6 +18,8 @@ const RUNS_KEPT_MS: u64 = 1_800_000;
 const RUNS_MAX: usize = 10;
 const NODES_MAX: usize = 10_000;
 const LINK_PROBLEMS_MAX: usize = 64;
+/// More than the registry has.
+const KEYS_MAX: usize = 512;
 
 /// Stays the same when the node restarts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +56,7 @@ struct NodeRecord {
 impl NodeHistory {
     pub fn record(&mut self, now: Mono, stream: u64, mut status: NodeStatus) {
         limit_links(&mut status);
+        limit_keys(&mut status);
         let name = NodeName::of(&status);
         if !self.0.contains_key(&name) {
             self.forget_old(now);
@@ -90,6 +93,12 @@ impl NodeHistory {
             NodeName::Broker(_) => now.ms_since(node.reported) < BROKER_KEPT_MS,
             NodeName::Gateway { .. } => now.ms_since(node.reported) < GATEWAY_KEPT_MS,
         });
+    }
+}
+
+fn limit_keys(status: &mut NodeStatus) {
+    if let Some(keys) = &mut status.configured_keys {
+        keys.names = keys.names.iter().take(KEYS_MAX).map(|name| cut(name)).collect();
     }
 }
 

@@ -1,5 +1,7 @@
 //! Applies entries of the metadata log and records of snapshots to an image.
 
+use std::sync::Arc;
+
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{MetadataOffset, TopicIdPartition};
@@ -102,6 +104,7 @@ impl Image {
                 self.safeguards.directory_positions = DirectoryPositions::parse(&record.directories)?;
             }
             Record::ClusterTime(record) => self.safeguards.cluster_time = Some(*record),
+            Record::ClusterSettings(record) => self.safeguards.settings = Some(Arc::new(record.clone())),
             Record::SafeMode(record) => self.safeguards.safe_mode = record.safe_mode,
             Record::ObjectStore(record) => self.safeguards.apply_object_store(record)?,
             Record::BulkPartitionChange(record) => {

@@ -28,6 +28,7 @@ mod restored_partitions;
 mod safe_mode;
 mod schema_registry;
 mod scram_credentials;
+mod setting_votes;
 #[cfg(test)]
 mod tests;
 mod tiered_storage;
@@ -49,6 +50,7 @@ pub use delegation_tokens::DelegationTokenChange;
 pub(crate) use delete_topics::needs_restore_point;
 pub use demote_broker::Demotion;
 pub use producer_ids::PRODUCER_ID_BLOCK;
+pub use setting_votes::SettingVote;
 
 use crate::balancer::BalancerMove;
 use crate::batch_builder::MetadataBatchBuilder;
@@ -122,6 +124,7 @@ pub enum Command {
     AlterSafeMode(v1::AlterSafeModeRequest),
     /// Begins safe mode if the metadata lacks an entry that the broker has seen.
     CheckPosition(BrokerId, MetadataPosition),
+    VoteOnSettings(SettingVote),
 }
 
 impl Command {
@@ -193,6 +196,8 @@ impl Reply {
 /// Settings from the controller's configuration.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ControllerSettings {
+    /// The id with which this controller votes on the cluster settings.
+    pub node_id: NodeId,
     /// Static broker configs, which contain the defaults of topics.
     pub static_configs: ConfigMap,
     /// Limit of partitions in the cluster.
@@ -204,6 +209,7 @@ pub struct ControllerSettings {
 impl Default for ControllerSettings {
     fn default() -> Self {
         ControllerSettings {
+            node_id: NodeId(0),
             static_configs: ConfigMap::new(),
             partitions_max: 400_000,
             partitions_per_request_max: 10_000,
@@ -303,7 +309,9 @@ fn dispatch(
         Command::UpdateFeatures { request, controllers } => {
             update_features::update_features(builder, &request, &controllers)
         }
-        Command::ChangeControllers(change) => change_controllers::change_controllers(builder, change),
+        Command::ChangeControllers(change) => {
+            change_controllers::change_controllers(builder, context, change)
+        }
         Command::CreateTopics(request) => create_topics::create_topics(builder, context, &request),
         Command::DeleteTopics(request) => delete_topics::delete_topics(builder, context, &request),
         Command::CompleteDeletions(topics) => delete_topics::complete_deletions(builder, context, &topics),
@@ -353,6 +361,7 @@ fn dispatch(
         Command::CompleteRestore(request) => restored_partitions::complete_restore(builder, &request),
         Command::AlterSafeMode(request) => safe_mode::alter(builder, context, request),
         Command::CheckPosition(broker, seen) => safe_mode::check_position(builder, broker, seen),
+        Command::VoteOnSettings(vote) => setting_votes::vote(builder, context, &vote),
     }
 }
 

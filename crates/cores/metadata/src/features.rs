@@ -100,6 +100,9 @@ pub const SAFE_MODE_LEVEL: i32 = 10;
 /// copy that such a partition waits for.
 pub(crate) const POSTPONED_PARTITIONS_LEVEL: i32 = 10;
 
+/// The nodes' files vote on the settings for durability and deletion. Older processes would follow their own files.
+pub(crate) const CLUSTER_SETTINGS_LEVEL: i32 = 10;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

@@ -1,6 +1,7 @@
 //! The image: the cluster's metadata at one index of the metadata log. It is cheap to clone.
 
 mod broker;
+mod cluster_settings;
 mod config;
 mod controller;
 mod delta;

@@ -26,7 +26,7 @@ pub use balancer::{Balancer, BalancerMove, BalancerRule};
 pub use bulk_change::DemotionCause;
 pub use commands::{
     BrokerChange, Command, Context, ControllerChange, ControllerSettings, DelegationTokenChange, Demotion,
-    Outcome, PRODUCER_ID_BLOCK, Reply, evaluate,
+    Outcome, PRODUCER_ID_BLOCK, Reply, SettingVote, evaluate,
 };
 pub use controller_core::{
     Answer, BrokerCommand, CLOCK_SKEW_MS_MAX, ControllerCore, CoreConfig, CoreEvent, DemotionTimes,

@@ -59,10 +59,11 @@ impl TopicSettings {
     }
 }
 
-/// Defaults of all topics: dynamic cluster defaults over the controllers' static configuration. Configs of single
-/// brokers do not count, because all brokers must use the same settings for a topic.
+/// Defaults of all topics: dynamic cluster defaults, then cluster settings, then the controller's static configuration.
+/// Dynamic configs of single brokers do not count, because all brokers must use the same settings for a topic.
 pub(crate) struct ClusterConfigs<'a> {
     dynamic_default: ConfigMap,
+    voted: Option<ConfigMap>,
     static_configs: &'a ConfigMap,
     of_plain_topic: TopicSettings,
 }
@@ -71,6 +72,7 @@ impl<'a> ClusterConfigs<'a> {
     pub(crate) fn of(image: &Image, static_configs: &'a ConfigMap) -> Self {
         let mut configs = ClusterConfigs {
             dynamic_default: image.config_map(&ConfigResource::BrokerDefault),
+            voted: image.voted_settings().cloned(),
             static_configs,
             of_plain_topic: TopicSettings {
                 min_isr: 1,
@@ -84,6 +86,7 @@ impl<'a> ClusterConfigs<'a> {
     pub(crate) fn layers(&self) -> BrokerLayers<'_> {
         BrokerLayers {
             dynamic_default: &self.dynamic_default,
+            voted: self.voted.as_ref(),
             static_broker: self.static_configs,
             ..BrokerLayers::default()
         }

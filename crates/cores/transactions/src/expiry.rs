@@ -81,6 +81,11 @@ impl Coordinator {
         self.expiry_hold = hold;
     }
 
+    /// Applies to the following steps.
+    pub fn set_id_expiration(&mut self, expiration_ms: i64) {
+        self.config.transactional_id_expiration_ms = expiration_ms;
+    }
+
     pub(crate) fn remove_expired(&mut self, step: &mut Step<'_>) {
         let next_at = step.after(self.config.remove_expired_interval_ms);
         self.timers.schedule(next_at, Timer::RemoveExpired);

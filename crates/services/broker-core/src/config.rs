@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use strom_config::{BrokerLayers, ConfigMap, RemoteLimits, Scope, registry};
+use strom_config::{BrokerLayers, ConfigMap, RemoteLimits, Scope, registry, vote_of};
 use strom_metadata::Image;
 use strom_settings::{Settings, memory_limit};
 use strom_types::datetime::parse;
-use strom_types::{BrokerId, WallMs};
+use strom_types::{BrokerId, Role, WallMs};
 use thiserror::Error;
 
 const MIB: u64 = 1024 * 1024;
@@ -19,6 +19,8 @@ const SHARES_MAX: usize = 4;
 pub struct BrokerConfig {
     /// The static configuration. The cluster's dynamic configs override it.
     pub settings: Settings,
+    /// The part of `settings` with which this broker votes on the cluster settings.
+    pub setting_vote: ConfigMap,
     /// The log filter of the process, which `RUST_LOG` may have set. `None` = that of the settings.
     pub log_filter: Option<String>,
     pub broker_id: BrokerId,
@@ -64,6 +66,7 @@ impl BrokerConfig {
         let shares = data_dirs.len().clamp(1, SHARES_MAX);
         BrokerConfig {
             settings: settings.clone(),
+            setting_vote: vote_of(Role::Broker, settings.static_layer()),
             log_filter: None,
             broker_id,
             cluster_id: settings.text("strom.cluster.id"),
@@ -94,6 +97,11 @@ impl BrokerConfig {
                 // The process gives its broker two thirds of the timeout, which must also suffice to close the logs.
                 .mul_f64(0.2),
         }
+    }
+
+    /// Whether the cluster settings were decided without this broker's current file.
+    pub fn has_to_vote(&self, image: &Image) -> bool {
+        image.lacks_vote(Role::Broker, self.broker_id.get(), &self.setting_vote)
     }
 
     pub fn remote_limits(&self) -> RemoteLimits {

@@ -23,6 +23,8 @@ use strom_types::{
     coordinator_partition,
 };
 
+use crate::expiry_clock::CoordinatorRetention;
+
 pub(crate) use active::earlier;
 pub use active::{ActiveCoordinator, Host, replay_record};
 pub(crate) use registry::{CoordinatorContext, Coordinators};
@@ -114,6 +116,9 @@ pub trait Core: Sized + Send + 'static {
 
     /// Applies to the following ticks.
     fn hold_expiry(&mut self, hold: ExpiryHold);
+
+    /// Replaces the value of the core's configuration.
+    fn set_retention(&mut self, retention: CoordinatorRetention);
 
     fn next_deadline(&self) -> Option<Mono>;
 

@@ -24,6 +24,16 @@ struct ClockState {
     needs_cluster_time: bool,
     is_paused: bool,
     cluster: Option<ClusterTime>,
+    /// The cluster settings may be outdated, because the metadata lacks this broker's vote.
+    lacks_vote: bool,
+    retention: Option<CoordinatorRetention>,
+}
+
+/// How long coordinators keep what is no longer used.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CoordinatorRetention {
+    pub offsets_ms: i64,
+    pub transactional_ids_ms: i64,
 }
 
 #[derive(Clone, Copy)]
@@ -53,6 +63,17 @@ impl ExpiryClock {
             (true, false) => info!("retention, compaction and expiry continue"),
             _ => {}
         }
+    }
+
+    /// Call this after the replicas have got the configs of a metadata change.
+    pub(crate) fn follow_settings(&self, retention: CoordinatorRetention, lacks_vote: bool) {
+        let mut state = self.state.write();
+        (state.retention, state.lacks_vote) = (Some(retention), lacks_vote);
+    }
+
+    /// `None` before the first metadata. Read [`hold`](Self::hold) first.
+    pub(crate) fn coordinator_retention(&self) -> Option<CoordinatorRetention> {
+        self.state.read().retention
     }
 
     /// Takes the time from the reply to a heartbeat.
@@ -92,7 +113,7 @@ impl ExpiryClock {
     pub fn hold(&self) -> ExpiryHold {
         let state = *self.state.read();
         match state.cluster {
-            _ if state.is_paused => ExpiryHold::All,
+            _ if state.is_paused || state.lacks_vote => ExpiryHold::All,
             Some(cluster) => cluster.hold,
             None if state.needs_cluster_time => ExpiryHold::All,
             None => ExpiryHold::None,
@@ -171,5 +192,23 @@ mod tests {
         assert!(!expiry.holds_all());
         expiry.follow_metadata(true, true);
         assert!(expiry.holds_all());
+    }
+
+    #[test]
+    fn nothing_expires_until_the_metadata_has_the_vote_of_this_broker() {
+        let expiry = ExpiryClock::new(Clock::manual(Mono(0), WallMs(TRUE_MS)).0);
+        expiry.follow_metadata(true, false);
+        expiry.follow_cluster(TIME, true);
+        for (offsets_ms, lacks_vote) in [(1, true), (900, false)] {
+            let retention = CoordinatorRetention {
+                offsets_ms,
+                transactional_ids_ms: 1,
+            };
+            expiry.follow_settings(retention, lacks_vote);
+            assert_eq!(
+                (expiry.holds_all(), expiry.coordinator_retention()),
+                (lacks_vote, Some(retention))
+            );
+        }
     }
 }

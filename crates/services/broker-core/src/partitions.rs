@@ -132,6 +132,7 @@ impl Partitions {
         self.recover_logs(image, &delta.partitions);
         // A replica that begins to lead must know whether its topic is tiered.
         self.configs_changed(image, delta);
+        self.follow_settings(image);
         let mut configs: HashMap<TopicId, Arc<TopicConfig>> = HashMap::new();
         for &key in &delta.partitions {
             if let Some(state) = self.assigned(image, key) {

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_metadata::{CoreConfig, RestorePointStatus};
+use strom_config::configured_keys;
+use strom_metadata::{ControllerSettings, CoreConfig, RestorePointStatus};
 use strom_proto::v1::controller_server::ControllerServer;
 use strom_proto::v1::security_server::SecurityServer;
 use strom_raft_node::transport::grpc::{GrpcTransport, service as raft_service};
@@ -67,6 +68,10 @@ pub struct App {
 
 fn core_config(config: &ControllerConfig, raft: &RaftConfig) -> CoreConfig {
     CoreConfig {
+        settings: ControllerSettings {
+            node_id: config.node_id,
+            ..config.core.settings.clone()
+        },
         handover_grace: handover_grace(&config.endpoint, raft),
         node_id: Some(config.node_id),
         random: strom_tasks::random_id().as_u64_pair().0,
@@ -135,6 +140,7 @@ impl App {
             raft: raft.clone(),
             clock,
             configured: configured.clone(),
+            configured_keys: configured_keys(&settings.static_configs),
             tasks: tasks.clone(),
         });
         Ok(App {

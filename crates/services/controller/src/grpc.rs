@@ -23,6 +23,7 @@ mod quorum;
 mod quorum_check;
 mod restore_points;
 mod security;
+mod settings;
 mod watch;
 
 pub use heartbeat::report_no_leader;
@@ -68,6 +69,8 @@ pub(crate) struct Inner {
     pub(crate) clock: Clock,
     /// Endpoints of the controllers from this controller's configuration.
     pub(crate) configured: BTreeMap<NodeId, String>,
+    /// The keys that this controller's configuration changes.
+    pub(crate) configured_keys: Vec<String>,
     /// The tasks behind open streams.
     pub(crate) tasks: TaskGroup,
 }

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use strom_config::configured_keys;
 use strom_grpc_client::StatusReporter;
 use strom_links::GatewayStance;
 use strom_proto::v1;
@@ -23,12 +24,14 @@ pub(crate) async fn report(
         true => format!("[{}]:{}", listener.host, listener.bootstrap_port),
         false => format!("{}:{}", listener.host, listener.bootstrap_port),
     };
+    let names = configured_keys(gateway.config().settings.static_layer());
     let status = || v1::NodeStatus {
         addresses: listeners.iter().map(address).collect(),
         admin_address: admin_address.to_string(),
         client_problems: gateway.client_problems().report(),
         rack: gateway.config().rack.clone().unwrap_or_default(),
         has_stepped_aside: *stance.borrow() == GatewayStance::SteppedAside,
+        configured_keys: Some(v1::ConfiguredKeys { names: names.clone() }),
         ..v1::NodeStatus::default()
     };
     let (controller, metadata) = (gateway.controller().clone(), gateway.metadata().clone());

@@ -14,7 +14,7 @@ use strom_settings::{
     SecurityProtocol, Settings,
 };
 use strom_transport::{Endpoint, EndpointError, InternalTls, TlsError};
-use strom_types::{BrokerId, NodeId};
+use strom_types::{BrokerId, NodeId, Role};
 use thiserror::Error;
 
 pub use per_listener::PerListener;
@@ -185,19 +185,18 @@ impl NodeConfig {
         self.listeners.iter().any(|listener| listener.direct.is_some())
     }
 
+    pub fn running_roles(&self) -> Vec<Role> {
+        let runs = |role: &Role| match role {
+            Role::Controller => self.controller.is_some(),
+            Role::Broker => self.broker.is_some(),
+            Role::Gateway => self.gateway.is_some(),
+        };
+        Role::ALL.into_iter().filter(runs).collect()
+    }
+
     /// The roles' names, comma-separated.
     pub fn roles(&self) -> String {
-        let roles = [
-            ("controller", self.controller.is_some()),
-            ("broker", self.broker.is_some()),
-            ("gateway", self.gateway.is_some()),
-        ];
-        let running: Vec<&str> = roles
-            .iter()
-            .filter(|(_, runs)| *runs)
-            .map(|(name, _)| *name)
-            .collect();
-        running.join(",")
+        Vec::from_iter(self.running_roles().into_iter().map(Role::name)).join(",")
     }
 }
 

@@ -21,6 +21,7 @@
 //! ```
 
 mod config;
+mod controller_vote;
 mod environment;
 mod error;
 mod join_quorum;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_broker::BrokerConfig;
-use strom_controller::ControllerConfig;
+use strom_controller::{ControllerConfig, MetadataLog};
 use strom_gateway::{GatewayConfig, KafkaListener, SchemaRegistryListener};
 use strom_grpc_client::{ControllerClient, LinkMonitor, Peers};
 use strom_metadata::{Image, log_directives_of};
@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use crate::config::{LOCAL_CONTROLLER, NodeConfig};
+use crate::controller_vote::keep_voting;
 use crate::environment::Environment;
 use crate::error::NodeError;
 use crate::join_quorum::{OtherControllers, join_quorum};
@@ -159,6 +160,7 @@ impl RoleStarter {
             let metadata = app.metadata();
             self.follow_log_levels(stage, metadata.changes(), move || Arc::new(metadata.image()));
         }
+        self.vote_on_settings(config.node_id, app.metadata(), stage);
         let admission = app.admission();
         self.on_control_threads(|| {
             stage.spawn("controller", OnFailure::Shutdown, move |stop| app.run(stop));
@@ -174,6 +176,15 @@ impl RoleStarter {
             });
         }
         Ok(())
+    }
+
+    fn vote_on_settings(&self, node: NodeId, metadata: MetadataLog, stage: &TaskGroup) {
+        let file = self.config.settings.static_layer().clone();
+        let controllers = ControllerClient::new(self.peers.clone(), self.config.controllers.clone());
+        stage.spawn("cluster settings", OnFailure::Log, move |stop| async move {
+            keep_voting(node, file, metadata, controllers, stop).await;
+            Ok::<(), Infallible>(())
+        });
     }
 
     /// Runs `start` so that the tasks that it spawns run on the control runtime, where client requests do not delay

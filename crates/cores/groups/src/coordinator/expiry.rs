@@ -33,6 +33,11 @@ impl Coordinator {
         self.groups.config.expiry_hold = hold;
     }
 
+    /// Applies to the following steps.
+    pub fn set_offsets_retention(&mut self, retention_ms: i64) {
+        self.groups.config.offsets_retention_ms = retention_ms;
+    }
+
     pub(crate) fn on_expiry_timer(&mut self, step: &mut Step<'_>) {
         self.groups.transactions.forget_idle();
         let mut cx = self.groups.context(step);

@@ -6,7 +6,7 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, NodeId};
 use uuid::Uuid;
 
-use super::{CommandError, Reply, broken, refuse};
+use super::{CommandError, Context, Reply, broken, refuse, setting_votes};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{CONTROLLER_CHANGES, STROM_VERSION};
 use crate::image::{ControllerId, ControllerImage, Image};
@@ -30,6 +30,7 @@ pub enum ControllerChange {
 
 pub(super) fn change_controllers(
     builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
     change: ControllerChange,
 ) -> Result<Reply, CommandError> {
     let image = &builder.image;
@@ -76,6 +77,7 @@ pub(super) fn change_controllers(
     for record in records {
         builder.push(record).map_err(|error| broken(&error))?;
     }
+    setting_votes::count(builder, context, None).map_err(|error| broken(&error))?;
     Ok(Reply::Change(v1::ChangeReply::default()))
 }
 

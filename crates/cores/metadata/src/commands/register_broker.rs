@@ -7,6 +7,7 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::{BrokerEpoch, DirectoryIndex, ErrorCode, MetadataOffset, PartitionEpoch};
 use uuid::Uuid;
 
+use super::setting_votes::{self, SettingVote};
 use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::{BrokerExit, Event};
@@ -54,6 +55,10 @@ pub(super) fn register_broker(
         }
         _ => Vec::new(),
     };
+    let vote = request
+        .setting_vote
+        .as_ref()
+        .map(|vote| SettingVote::of_broker(new.id, vote));
     builder
         .push(Record::Broker(record))
         .and_then(|()| {
@@ -62,10 +67,10 @@ pub(super) fn register_broker(
             let outdated = outdated.iter().map(|dir| dir.index);
             replaced.into_iter().chain(outdated).try_for_each(lost)?;
             context.bulk_change(builder, Event::BrokerLeft(new.id, broker_exit), None)?;
-            match broker_exit {
-                BrokerExit::DiskLost => move_to_first_directory(builder, &new),
-                _ => Ok(()),
+            if broker_exit == BrokerExit::DiskLost {
+                move_to_first_directory(builder, &new)?;
             }
+            setting_votes::count(builder, context, vote.as_ref())
         })
         .map_err(|error| broken(&error))?;
     Ok(reply(&builder.image, PENDING_EPOCH, &outdated))

@@ -12,6 +12,7 @@ mod reassignments;
 mod restore;
 mod schema_registry;
 mod security;
+mod setting_votes;
 mod tiered_storage;
 mod topics;
 mod walk;

@@ -4,7 +4,7 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{BrokerId, ErrorCode};
 
-use super::{CommandError, Context, Reply, broken, refuse};
+use super::{CommandError, Context, Reply, broken, refuse, setting_votes};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::{BrokerExit, Event};
 use crate::image::{ConfigResource, config_record};
@@ -51,6 +51,7 @@ pub(super) fn unregister_broker(
     }
     context
         .bulk_change(builder, Event::BrokerLeft(id, BrokerExit::DiskKept), None)
+        .and_then(|()| setting_votes::count(builder, context, None))
         .map_err(|error| broken(&error))?;
     Ok(Reply::Change(v1::ChangeReply::default()))
 }

@@ -11,8 +11,8 @@ use super::mirrors::forget_source_clusters;
 use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{
-    FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, PENDING_DELETIONS_LEVEL, SAFE_MODE_LEVEL,
-    STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED,
+    CLUSTER_SETTINGS_LEVEL, FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, PENDING_DELETIONS_LEVEL,
+    SAFE_MODE_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED,
 };
 use crate::image::{ConfigResource, GatewayImage, Image};
 use crate::topic_settings::config_above_level;
@@ -126,6 +126,7 @@ fn check(
     if level < SAFE_MODE_LEVEL && image.safeguards.is_safe_mode() {
         return Err("the cluster is in safe mode. End it first: strom cluster safe-mode off".to_owned());
     }
+    check_settings(image, level)?;
     check_mirrors(image, level)?;
     check_topic_configs(image, level)?;
     let unfit = without_support(image, controllers, level);
@@ -145,6 +146,17 @@ fn check(
          that has stopped is removed after a few seconds.",
     );
     Err(reason)
+}
+
+/// Refuses a level at which each node would follow its own file, while these differ.
+fn check_settings(image: &Image, level: i32) -> Result<(), String> {
+    match image.setting_disputes().first() {
+        Some(dispute) if level < CLUSTER_SETTINGS_LEVEL => Err(format!(
+            "the files of the nodes disagree on {}. Correct them, or set it as a dynamic default of all brokers.",
+            dispute.name
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Refuses a level at which older processes would misunderstand a mirror.

@@ -6,7 +6,7 @@ use strom_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, MetadataOffset,
 use uuid::Uuid;
 
 use super::ControllerCore;
-use crate::commands::{BrokerChange, Command};
+use crate::commands::{BrokerChange, Command, SettingVote};
 use crate::damaged_replica::DamagedReplica;
 use crate::features::FeatureRange;
 use crate::image::{BrokerImage, LogDirectory};
@@ -55,6 +55,9 @@ impl ControllerCore {
         self.safeguards.report(&self.image, &broker, request, now);
         reply.cluster_time = self.safeguards.clock.time(now);
         reply.is_time_agreed = self.safeguards.clock.is_agreed();
+        if let Some(vote) = &request.setting_vote {
+            self.queue_vote(SettingVote::of_broker(broker.id, vote));
+        }
         let damaged = self.new_damage(&broker, &request.damaged);
         if !damaged.is_empty() {
             if !self.changing.contains(&broker.id) {
@@ -79,6 +82,14 @@ impl ControllerCore {
         reply.may_shut_down = request.want_shutdown && self.may_shut_down(&broker);
         reply.metadata_offset = self.image.index.get();
         reply
+    }
+
+    /// A broker repeats its vote until it finds it in the metadata.
+    fn queue_vote(&mut self, vote: SettingVote) {
+        let command = Command::VoteOnSettings(vote);
+        if self.queue.iter().all(|queued| queued.command != command) {
+            self.push(command, None);
+        }
     }
 
     /// A broker registers with these log directories.

@@ -41,7 +41,7 @@ pub struct Delta {
     pub removed_topics: Vec<RemovedTopic>,
     /// Topics that were created or got more partitions.
     pub topics: Vec<TopicId>,
-    /// Resources with changed configs, without deleted topics.
+    /// Resources with changed configs, without deleted topics. The cluster settings count as defaults of all brokers.
     pub configs: Vec<ConfigResource>,
     /// Brokers that were registered, changed or removed.
     pub brokers: Vec<BrokerId>,
@@ -144,6 +144,10 @@ impl Delta {
         touched
             .configs
             .retain(|resource| config_differs(old, new, resource));
+        if old.safeguards.settings != new.safeguards.settings {
+            touched.configs.push(ConfigResource::BrokerDefault);
+            sort_unique(&mut touched.configs);
+        }
         sort_unique(&mut touched.brokers);
         touched
             .brokers

@@ -1,6 +1,8 @@
 //! What keeps one wrong disk, clock or address from deleting data: the lineage, the positions of log directories, the
 //! cluster time, the id of the object store, and safe mode.
 
+use std::sync::Arc;
+
 use imbl::OrdMap;
 use strom_proto::convert::MalformedField;
 use strom_proto::v1;
@@ -19,6 +21,7 @@ pub struct Safeguards {
     /// What each log directory had stored, some time ago.
     pub(crate) directory_positions: DirectoryPositions,
     pub cluster_time: Option<v1::ClusterTimeRecord>,
+    pub(crate) settings: Option<Arc<v1::ClusterSettingsRecord>>,
     pub safe_mode: Option<v1::SafeMode>,
     /// Brokers use their object store only if it has the marker with this id.
     pub store_id: Option<Uuid>,
@@ -82,6 +85,7 @@ impl Safeguards {
             self.lineage.to_record().map(Record::Lineage),
             (!directories.0.is_empty()).then(|| directories.to_record()),
             self.cluster_time.map(Record::ClusterTime),
+            self.settings.as_deref().cloned().map(Record::ClusterSettings),
             safe_mode.map(|_| Record::SafeMode(v1::SafeModeRecord { safe_mode })),
             self.store_id
                 .map(|id| Self::object_store_record(id, self.other_run)),

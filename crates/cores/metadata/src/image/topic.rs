@@ -26,6 +26,16 @@ impl TopicImage {
         self.partitions.values().any(|state| state.restoring)
     }
 
+    /// The lowest minimum ISR of a partition that does not enforce `configured`. Until the cluster votes on its
+    /// settings, partitions keep the value that the controller's file had at their creation.
+    pub fn other_min_isr(&self, configured: i32) -> Option<i32> {
+        let enforced = self.partitions.values().filter_map(|state| {
+            let replicas = i32::try_from(state.settled_replicas().count()).unwrap_or(i32::MAX);
+            Some(state.min_isr_in_force()).filter(|min_isr| *min_isr != configured.min(replicas.max(1)))
+        });
+        enforced.min()
+    }
+
     /// The partitions without a leader. Those that are being restored do not count, since clients have never written to
     /// them.
     pub fn offline_partitions(&self) -> impl Iterator<Item = i32> + '_ {

@@ -10,6 +10,7 @@ use tracing::{error, warn};
 
 use super::writer::Writer;
 use super::{BatchKind, Core, CurrentTime, Effect, Input, KeyValue};
+use crate::expiry_clock::CoordinatorRetention;
 
 /// The environment of a coordinator: the clock, its partition's log, and the callers that wait for replies.
 pub trait Host<C: Core> {
@@ -21,6 +22,11 @@ pub trait Host<C: Core> {
     /// The time by which data expires. A single wrong reading of the wall clock must not affect it.
     fn expiry_time(&self) -> (CurrentTime, ExpiryHold) {
         (self.now(), ExpiryHold::None)
+    }
+
+    /// The cluster's values. `None` = those of the core's configuration apply.
+    fn retention(&self) -> Option<CoordinatorRetention> {
+        None
     }
 
     fn reply(&mut self, caller: Self::Caller, reply: C::Reply);
@@ -98,6 +104,9 @@ impl<C: Core, W> ActiveCoordinator<C, W> {
         let (now, hold) = host.expiry_time();
         if self.core.next_deadline().is_some_and(|due| due <= now.mono) {
             self.core.hold_expiry(hold);
+            if let Some(retention) = host.retention() {
+                self.core.set_retention(retention);
+            }
             self.core.step(now, Input::Tick, &mut self.effects);
         }
         loop {

@@ -17,6 +17,7 @@ use super::active::{ActiveCoordinator, Host};
 use super::command::{Answer, Command};
 use super::load::load;
 use super::{BatchKind, Core, CurrentTime, KeyValue};
+use crate::expiry_clock::CoordinatorRetention;
 use crate::partition::{Ack, AckResult, AckSink, Partition};
 
 /// Number of commands to handle together. Their records share batches.
@@ -218,6 +219,10 @@ impl<C: Core> Host<C> for LedLog {
             false => clock.now(),
         };
         (CurrentTime { wall, ..now }, clock.hold())
+    }
+
+    fn retention(&self) -> Option<CoordinatorRetention> {
+        self.partition.expiry_clock().coordinator_retention()
     }
 
     fn reply(&mut self, caller: Self::Caller, reply: C::Reply) {

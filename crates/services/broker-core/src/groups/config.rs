@@ -14,7 +14,6 @@ pub(super) fn from_settings(settings: &Settings) -> Config {
         group_initial_rebalance_delay_ms: int("group.initial.rebalance.delay.ms"),
         group_max_size: settings.size("group.max.size"),
         offset_metadata_max_bytes: settings.size("offset.metadata.max.bytes"),
-        offsets_retention_ms: settings.int("offsets.retention.minutes").saturating_mul(60_000),
         offsets_retention_check_interval_ms: settings.int("offsets.retention.check.interval.ms"),
         offsets_commit_timeout_ms: settings.int("offsets.commit.timeout.ms"),
         consumer: consumer_config(settings),

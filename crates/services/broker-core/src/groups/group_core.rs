@@ -16,6 +16,7 @@ use tracing::info;
 use super::metrics::GroupMetrics;
 use super::records;
 use crate::coordinator::{BatchKind, Core, CurrentTime, Effect, Input, KeyValue, earlier};
+use crate::expiry_clock::CoordinatorRetention;
 use crate::partition::TxnMarker;
 
 /// Delay before a change appears in the metrics, since counting visits all groups.
@@ -205,6 +206,10 @@ impl Core for GroupCore {
 
     fn hold_expiry(&mut self, hold: ExpiryHold) {
         self.groups.hold_expiry(hold);
+    }
+
+    fn set_retention(&mut self, retention: CoordinatorRetention) {
+        self.groups.set_offsets_retention(retention.offsets_ms);
     }
 
     fn next_deadline(&self) -> Option<Mono> {

@@ -1,5 +1,5 @@
 //! Applies configuration to the hosted partitions. Topic configs override the cluster's dynamic configs, which
-//! override this broker's static configuration.
+//! override the cluster settings and this broker's static configuration.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -15,6 +15,7 @@ use strom_metadata::{BACKUP_LEVEL, ConfigResource, Delta, Image, TopicImage};
 use strom_types::TopicId;
 
 use super::Partitions;
+use crate::expiry_clock::CoordinatorRetention;
 
 impl Partitions {
     pub(super) fn configs_changed(&self, image: &Image, delta: &Delta) {
@@ -69,6 +70,19 @@ impl Partitions {
                 }
             }
         }
+    }
+
+    /// Call this after the replicas have the configs of `image`.
+    pub(super) fn follow_settings(&self, image: &Image) {
+        let retention = self.with_layers(image, |layers| {
+            let from = Effective::broker(layers);
+            CoordinatorRetention {
+                offsets_ms: from.int("offsets.retention.minutes").saturating_mul(60_000),
+                transactional_ids_ms: from.int("transactional.id.expiration.ms"),
+            }
+        });
+        let clock = self.context.expiry_clock();
+        clock.follow_settings(retention, self.config.has_to_vote(image));
     }
 
     pub(super) fn set_replication_quotas(&self, image: &Image) {
@@ -181,6 +195,7 @@ impl Partitions {
         read(BrokerLayers {
             dynamic_broker: &broker,
             dynamic_default: &default,
+            voted: image.voted_settings_of(self.config.broker_id),
             static_broker: self.config.settings.static_layer(),
         })
     }

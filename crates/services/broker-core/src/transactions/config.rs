@@ -7,7 +7,6 @@ pub(super) fn from_settings(settings: &Settings) -> Config {
     Config {
         transaction_max_timeout_ms: i32::try_from(settings.int("transaction.max.timeout.ms"))
             .unwrap_or(i32::MAX),
-        transactional_id_expiration_ms: settings.int("transactional.id.expiration.ms"),
         abort_timed_out_interval_ms: settings
             .int("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
         remove_expired_interval_ms: settings

@@ -14,6 +14,7 @@ use tracing::info;
 use super::metrics::TransactionMetrics;
 use super::records;
 use crate::coordinator::{Core, CurrentTime, Effect, Input, KeyValue, earlier};
+use crate::expiry_clock::CoordinatorRetention;
 
 /// Delay before a change appears in the metrics, since counting visits all transactional ids.
 const COUNT_AFTER: Duration = Duration::from_secs(1);
@@ -141,6 +142,11 @@ impl Core for TransactionCore {
 
     fn hold_expiry(&mut self, hold: ExpiryHold) {
         self.transactions.hold_expiry(hold);
+    }
+
+    fn set_retention(&mut self, retention: CoordinatorRetention) {
+        self.transactions
+            .set_id_expiration(retention.transactional_ids_ms);
     }
 
     fn next_deadline(&self) -> Option<Mono> {

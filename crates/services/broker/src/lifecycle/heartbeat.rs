@@ -22,7 +22,7 @@ use tonic::{Status, Streaming};
 use tracing::{debug, error, info, warn};
 
 use crate::error::BrokerError;
-use crate::lifecycle::registration::{directory, directory_positions};
+use crate::lifecycle::registration::{directory, directory_positions, setting_vote};
 
 /// Interval while this broker waits to be unfenced or for its controlled shutdown.
 const WAITING_INTERVAL: Duration = Duration::from_millis(100);
@@ -235,7 +235,8 @@ impl Heartbeat {
         let links = self.controller.links().report().borrow().clone();
         let storage = self.broker.context().remote_storage();
         let store_id = storage.and_then(|storage| *storage.store_id.borrow());
-        let now = self.broker.clock().mono();
+        let (now, config) = (self.broker.clock().mono(), self.broker.config());
+        let has_to_vote = config.has_to_vote(&self.broker.metadata().peek());
         v1::BrokerHeartbeatRequest {
             broker_id: self.broker.id().get(),
             broker_epoch: self.broker.epoch().get(),
@@ -258,6 +259,7 @@ impl Heartbeat {
             bad_links: links.bad_brokers,
             position: self.broker.metadata().peek().position().map(Into::into),
             directory_positions: directory_positions(self.broker.dirs()),
+            setting_vote: has_to_vote.then(|| setting_vote(config)),
             wall_ms: Some(self.broker.clock().wall().0),
             store_id: store_id.map_or_else(Vec::new, Vec::from).into(),
             other_run: storage.and_then(|storage| *storage.other_run.borrow()),

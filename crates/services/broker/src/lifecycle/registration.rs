@@ -50,6 +50,7 @@ pub(crate) async fn register(
         directory_positions: directory_positions(dirs),
         previous_clean_epoch: dirs.clean_shutdown_epoch().map_or(-1, BrokerEpoch::get),
         features: Some(SUPPORTED_FEATURES.to_proto()),
+        setting_vote: Some(setting_vote(config)),
     };
     let mut logged = None;
     loop {
@@ -91,6 +92,12 @@ pub(crate) async fn register(
                 sleep(RETRY_PAUSE).await;
             }
         }
+    }
+}
+
+pub(super) fn setting_vote(config: &BrokerConfig) -> v1::SettingVote {
+    v1::SettingVote {
+        values: config.setting_vote.clone(),
     }
 }
 

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
+use strom_config::configured_keys;
 use strom_grpc_client::StatusReporter;
 use strom_proto::v1::node_problem::Kind;
-use strom_proto::v1::{NodeProblem, NodeStatus};
+use strom_proto::v1::{ConfiguredKeys, NodeProblem, NodeStatus};
 use strom_tasks::Shutdown;
 use strom_telemetry::CertificateExpiries;
 use strom_types::human_duration;
@@ -25,6 +26,7 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
     let (controller, metadata) = (broker.controller().clone(), broker.metadata().clone());
     let reporter = StatusReporter::new(controller, metadata, certificates, broker.clock().clone());
     let mut syncs = RecentSyncs::default();
+    let names = configured_keys(broker.config().settings.static_layer());
     let status = || {
         let slow = syncs.slow_average(broker.metrics().sync_totals());
         let slow = slow.map(|average| format!("a sync takes {} ms on average", average.as_millis()));
@@ -51,6 +53,7 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
             broker_id: Some(broker.id().get()),
             rack: broker.config().rack.clone().unwrap_or_default(),
             problems: directory_problems(&broker).into_iter().chain(others).collect(),
+            configured_keys: Some(ConfiguredKeys { names: names.clone() }),
             ..NodeStatus::default()
         }
     };

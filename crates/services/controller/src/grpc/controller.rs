@@ -251,6 +251,10 @@ impl Controller for Service {
         self.join(request.into_inner()).await.map(Response::new)
     }
 
+    async fn vote_on_settings(&self, request: Request<v1::VoteOnSettingsRequest>) -> Answer<v1::ChangeReply> {
+        self.vote(request.into_inner()).await.map(Response::new)
+    }
+
     async fn change_quorum(&self, request: Request<v1::ChangeQuorumRequest>) -> Answer<v1::ChangeReply> {
         self.change(request.into_inner()).await.map(Response::new)
     }

@@ -8,8 +8,8 @@ use strom_transport::Caller;
 use strom_types::{BrokerId, Mono};
 use tonic::{Status, Streaming};
 
-use super::Service;
 use super::gateway::{leadership_lost, leading_term};
+use super::{Service, settings};
 
 /// The reports of one term.
 #[derive(Default)]
@@ -101,8 +101,15 @@ impl Service {
         let demoted = image.live_brokers().filter(|broker| broker.demoted);
         let mut nodes = self.nodes.lock();
         let nodes = nodes.of_term(term, now);
+        let mut described = nodes.history.describe(now);
+        let misplaced_keys = settings::misplaced(&image, &self.inner.configured_keys, &described);
+        for status in described.iter_mut().filter_map(|node| node.status.as_mut()) {
+            status.configured_keys = None;
+        }
         Ok(v1::DescribeNodesReply {
-            nodes: nodes.history.describe(now),
+            nodes: described,
+            misplaced_keys,
+            setting_disputes: settings::disputes(&image),
             observed_ms: now.ms_since(nodes.began),
             demoted_brokers: demoted.map(|broker| broker.id.get()).collect(),
             safe_mode: image.safeguards().safe_mode,

@@ -1,15 +1,18 @@
 //! The layers of the configuration on this gateway: dynamic values override static ones.
 
-use strom_config::{BrokerLayers, ConfigMap};
-use strom_metadata::{ConfigResource, Image};
+use strom_config::{BrokerLayers, ConfigMap, Effective, Entry, describe_topic};
+use strom_metadata::{ConfigResource, Image, TopicImage};
 use strom_types::BrokerId;
 
 use super::Call;
+
+const MIN_ISR: &str = "min.insync.replicas";
 
 /// Owns the values that [`BrokerLayers`] borrows.
 pub(super) struct Layers {
     dynamic_broker: ConfigMap,
     dynamic_default: ConfigMap,
+    voted: Option<ConfigMap>,
     static_broker: ConfigMap,
 }
 
@@ -20,6 +23,7 @@ impl Layers {
         Layers {
             dynamic_broker: ConfigMap::new(),
             dynamic_default: image.config_map(&ConfigResource::BrokerDefault),
+            voted: image.voted_settings().cloned(),
             static_broker: call.gateway.config().settings.static_layer().clone(),
         }
     }
@@ -29,6 +33,7 @@ impl Layers {
         Layers {
             dynamic_broker: image.config_map(&ConfigResource::Broker(id)),
             dynamic_default: image.config_map(&ConfigResource::BrokerDefault),
+            voted: image.voted_settings_of(id).cloned(),
             static_broker,
         }
     }
@@ -37,7 +42,25 @@ impl Layers {
         BrokerLayers {
             dynamic_broker: &self.dynamic_broker,
             dynamic_default: &self.dynamic_default,
+            voted: self.voted.as_ref(),
             static_broker: &self.static_broker,
         }
+    }
+
+    /// The configs of a topic. This gateway's file may have another minimum ISR than the one that is enforced.
+    pub(super) fn describe_topic(&self, image: &Image, topic: &TopicImage) -> Vec<Entry> {
+        let own = image.config_map(&ConfigResource::Topic(topic.id));
+        let configured = Effective::topic(&own, self.view()).int(MIN_ISR);
+        let enforced = topic.other_min_isr(i32::try_from(configured).unwrap_or(i32::MAX));
+        let Some(enforced) = enforced.filter(|_| self.voted.is_none()) else {
+            return describe_topic(&own, self.view());
+        };
+        let mut file = self.static_broker.clone();
+        file.insert(MIN_ISR.to_owned(), enforced.to_string());
+        let layers = BrokerLayers {
+            static_broker: &file,
+            ..self.view()
+        };
+        describe_topic(&own, layers)
     }
 }

@@ -7,7 +7,6 @@ use strom_kafka_codec::messages::create_topics_request::CreatableTopic;
 use strom_kafka_codec::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use strom_kafka_codec::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
-use strom_metadata::ConfigResource;
 use strom_proto::v1;
 use strom_security::acl::{Operation, ResourceType};
 use strom_types::{ErrorCode, TopicId};
@@ -184,12 +183,12 @@ fn configs(call: &Call, topic: &v1::NewTopic, id: TopicId) -> Vec<CreatableTopic
         return Vec::new();
     }
     let image = call.gateway.metadata().image();
-    let own = match image.topic(id) {
-        Some(_) => image.config_map(&ConfigResource::Topic(id)),
-        None => topic.configs.clone(),
-    };
     let layers = Layers::of_cluster(call, &image);
-    describe_topic(&own, layers.view())
+    let entries = match image.topic(id) {
+        Some(created) => layers.describe_topic(&image, created),
+        None => describe_topic(&topic.configs, layers.view()),
+    };
+    entries
         .into_iter()
         .map(|entry| CreatableTopicConfigs {
             name: ByteStr::from(entry.name),

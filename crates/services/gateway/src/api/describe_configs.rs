@@ -6,7 +6,7 @@ use std::time::Duration;
 use itertools::Itertools;
 use strom_config::{
     ConfigMap, Entry, Kind, Source, describe_broker, describe_client_metrics, describe_cluster_default,
-    describe_group, describe_loggers, describe_topic,
+    describe_group, describe_loggers,
 };
 use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResource;
 use strom_kafka_codec::messages::describe_configs_response::{
@@ -135,8 +135,7 @@ fn entries(
                     "This server does not host this topic-partition.",
                 )
             })?;
-            let own = image.config_map(&ConfigResource::Topic(topic.id));
-            let mut entries = describe_topic(&own, layers.view());
+            let mut entries = layers.describe_topic(image, topic);
             entries.extend(pending_deletion(image, topic.id).map(deletion_entry));
             Ok(entries)
         }

@@ -85,6 +85,7 @@ impl BrokerProcess {
             position: self.image.position().map(Into::into),
             directory_positions: Vec::new(),
             wall_ms: Some(ctx.wall(own).0),
+            setting_vote: None,
             store_id: Default::default(),
             other_run: None,
         };

@@ -362,6 +362,13 @@ impl Controller for FakeController {
         Err(Status::unimplemented("not for gateways"))
     }
 
+    async fn vote_on_settings(
+        &self,
+        _: Request<v1::VoteOnSettingsRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        Err(Status::unimplemented("not for gateways"))
+    }
+
     async fn register_broker(
         &self,
         _: Request<v1::RegisterBrokerRequest>,

@@ -144,6 +144,7 @@ impl TopicClient {
             .map(|resource| image.config_map(&resource));
         let layers = BrokerLayers {
             dynamic_default: &defaults,
+            voted: image.voted_settings(),
             ..BrokerLayers::of_static(self.settings.static_layer())
         };
         let millis = Effective::topic(&own, layers).int("delete.retention.ms");

@@ -148,7 +148,12 @@ fn check_of(kind: Kind) -> &'static str {
         | Kind::BrokenLink
         | Kind::SlowLink
         | Kind::DemotedBroker => "network",
-        Kind::RestartLoop | Kind::Restarting | Kind::WrongClock | Kind::NotChecked => "nodes",
+        Kind::RestartLoop
+        | Kind::Restarting
+        | Kind::WrongClock
+        | Kind::DisputedSetting
+        | Kind::MisplacedKey
+        | Kind::NotChecked => "nodes",
         Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk => "disks",
         Kind::NoLeader | Kind::ReplicasOutOfSync => "partitions",
         Kind::Balancer => "balance",

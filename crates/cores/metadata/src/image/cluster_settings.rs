@@ -1,0 +1,65 @@
+//! The votes on the cluster settings, and their result.
+
+use strom_config::{ConfigMap, Dispute, Vote, disputes};
+use strom_proto::v1;
+use strom_types::{BrokerId, Role};
+
+use super::{ConfigResource, Image};
+use crate::features::CLUSTER_SETTINGS_LEVEL;
+
+impl Image {
+    /// The layer of the cluster settings. `None` until the first vote.
+    pub fn voted_settings(&self) -> Option<&ConfigMap> {
+        Some(&self.safeguards.settings.as_ref()?.values)
+    }
+
+    /// The layer for a broker. Right after an upgrade, a broker keeps its own values until it has voted.
+    pub fn voted_settings_of(&self, broker: BrokerId) -> Option<&ConfigMap> {
+        self.vote_of(Role::Broker, broker.get())
+            .and(self.voted_settings())
+    }
+
+    /// Whether a node with these values still has to vote.
+    pub fn lacks_vote(&self, role: Role, node_id: i32, values: &ConfigMap) -> bool {
+        self.feature_level() >= CLUSTER_SETTINGS_LEVEL && self.vote_of(role, node_id) != Some(values)
+    }
+
+    fn vote_of(&self, role: Role, node_id: i32) -> Option<&ConfigMap> {
+        let record = self.safeguards.settings.as_ref()?;
+        let votes = match role {
+            Role::Controller => &record.controller_votes,
+            Role::Broker => &record.broker_votes,
+            Role::Gateway => return None,
+        };
+        Some(&votes.get(&node_id)?.values)
+    }
+
+    /// The settings on which the votes differ, unless a dynamic default overrides them.
+    pub fn setting_disputes(&self) -> Vec<Dispute> {
+        let Some(record) = &self.safeguards.settings else {
+            return Vec::new();
+        };
+        let mut all = disputes(&record.values, &self.votes(record));
+        all.retain(|dispute| !self.has_dynamic_default(dispute.name));
+        all
+    }
+
+    pub fn has_dynamic_default(&self, name: &str) -> bool {
+        let dynamic = self.config(&ConfigResource::BrokerDefault);
+        dynamic.is_some_and(|dynamic| dynamic.contains_key(name))
+    }
+
+    /// Stopped brokers keep their votes. Otherwise, the first one that starts after an outage would decide alone.
+    pub(crate) fn votes<'a>(&self, record: &'a v1::ClusterSettingsRecord) -> Vec<Vote<'a>> {
+        let vote = |role, node_id, vote: Option<&'a v1::SettingVote>| Vote {
+            role,
+            node_id,
+            values: vote.map(|vote| &vote.values),
+        };
+        let controllers = record.controller_votes.iter();
+        let controllers = controllers.map(|(id, cast)| vote(Role::Controller, *id, Some(cast)));
+        let brokers = self.brokers().map(|broker| broker.id.get());
+        let brokers = brokers.map(|id| vote(Role::Broker, id, record.broker_votes.get(&id)));
+        controllers.chain(brokers).collect()
+    }
+}
