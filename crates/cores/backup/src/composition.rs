@@ -95,6 +95,9 @@ impl RestorePoint {
             metadata: head.metadata,
             interval: head.interval,
             kept_increments: kept_increments(head, previous, &lost),
+            incomplete_times: previous
+                .map(|previous| previous.incomplete_times.clone())
+                .unwrap_or_default(),
             partitions,
         })
     }

@@ -5,6 +5,7 @@ mod assembly;
 mod composition;
 mod expiration;
 mod held_log;
+mod incomplete_times;
 mod increments;
 mod log_copies;
 mod metadata_copy;
@@ -27,6 +28,7 @@ pub use assembly::{
 pub use composition::{CompositionError, RestorePointHead};
 pub use expiration::{Expiry, ExpiryTerms, NeededObjects, PIN_INTERVAL};
 pub use held_log::{HeldLog, LogDetails, LogKind};
+pub use incomplete_times::IncompleteTimes;
 pub use increments::{INDEX_TAIL_BYTES, IncrementSection, IncrementsIndex};
 pub use log_copies::CopyJob;
 pub use metadata_copy::MetadataCopy;

@@ -188,6 +188,7 @@ mod tests {
             interval: Duration::ZERO,
             partitions: [(TopicIdPartition::new(TOPICS[0], 0), PartitionEnd::empty(50))].into(),
             kept_increments: Vec::new(),
+            incomplete_times: crate::IncompleteTimes::default(),
         }
     }
 

@@ -10,6 +10,7 @@ use strom_remote_log::{Format, FormatError};
 use strom_types::{LeaderEpoch, MetadataOffset, MetadataPosition, Offset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
+use crate::incomplete_times::IncompleteTimes;
 use crate::names::{FullLogUploadId, RestorePointId};
 
 const RESTORE_POINT: Format = Format {
@@ -30,6 +31,7 @@ pub struct RestorePoint {
     pub interval: Duration,
     pub partitions: BTreeMap<TopicIdPartition, PartitionEnd>,
     pub kept_increments: Vec<KeptIncrements>,
+    pub incomplete_times: IncompleteTimes,
 }
 
 /// The log of a partition at a restore point.
@@ -131,6 +133,7 @@ impl RestorePoint {
             interval_ms: i64::try_from(self.interval.as_millis()).unwrap_or(i64::MAX),
             topic_ids,
             partitions,
+            incomplete_times: self.incomplete_times.0.clone(),
             kept_increments: kept.collect(),
         })
     }
@@ -166,6 +169,7 @@ impl RestorePoint {
             interval: Duration::from_millis(u64::try_from(message.interval_ms).unwrap_or(0)),
             partitions,
             kept_increments: kept.collect(),
+            incomplete_times: IncompleteTimes(message.incomplete_times.clone()),
         })
     }
 }
@@ -297,6 +301,7 @@ mod tests {
             metadata: MetadataOffset(12),
             interval: Duration::from_secs(10),
             partitions: partitions.collect(),
+            incomplete_times: IncompleteTimes::default().followed_by(WallMs(5), false),
             kept_increments: vec![KeptIncrements {
                 first: MetadataOffset(3),
                 last: MetadataOffset(5),

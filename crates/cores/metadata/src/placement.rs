@@ -1,9 +1,11 @@
 //! Placement of new partitions: evenly over brokers and racks. The same image always gives the same result.
 
+mod by_size;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_types::BrokerId;
+use strom_types::{BrokerId, human_bytes};
 use thiserror::Error;
 
 use crate::image::{BrokerImage, ConfigResource, Image};
@@ -26,6 +28,11 @@ pub enum PlacementError {
         "Unable to replicate the partition {wanted} time(s): All brokers are currently fenced or in controlled shutdown."
     )]
     NoneActive { wanted: usize },
+    #[error(
+        "The disks are too small: all replicas need {}, the largest one {}, and the brokers have room for {}.",
+        human_bytes(*needed), human_bytes(*largest), human_bytes(*room)
+    )]
+    NoRoom { needed: u64, largest: u64, room: u64 },
 }
 
 fn besides(cordoned: usize) -> String {

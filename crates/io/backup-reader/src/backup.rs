@@ -1,7 +1,6 @@
 //! The backup of one cluster.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use strom_backup::{BackupFolder, BackupObjectId, MetadataCopy, RestorePoint, RestorePointId};
 use strom_metadata::Image;
@@ -39,8 +38,11 @@ impl Backup {
     pub async fn timeline(&self) -> Result<Timeline, BackupError> {
         let points = self.restore_points().await?;
         let points: Vec<RestorePointId> = points.into_iter().map(|(id, _)| id).collect();
-        let interval = self.interval(&points).await?;
-        Ok(Timeline::new(points, interval))
+        let newest = self.newest_readable(&points).await?;
+        let (interval, incomplete) = newest
+            .map(|point| (point.interval, point.incomplete_times))
+            .unwrap_or_default();
+        Ok(Timeline::new(points, interval, incomplete))
     }
 
     /// The ids of all restore points in ascending order, each with its modification time by the store's clock.
@@ -55,11 +57,11 @@ impl Backup {
         Ok(points)
     }
 
-    /// The interval at the newest restore point that can be read. A damaged one must not hide all others.
-    async fn interval(&self, points: &[RestorePointId]) -> Result<Duration, BackupError> {
-        let mut outcome = Ok(Duration::ZERO);
+    /// A damaged restore point must not hide all others.
+    async fn newest_readable(&self, points: &[RestorePointId]) -> Result<Option<RestorePoint>, BackupError> {
+        let mut outcome = Ok(None);
         for id in points.iter().rev() {
-            outcome = self.restore_point(*id).await.map(|point| point.interval);
+            outcome = self.restore_point(*id).await.map(Some);
             if !outcome.as_ref().is_err_and(BackupError::is_damage) {
                 break;
             }
@@ -121,6 +123,8 @@ impl Backup {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use bytes::Bytes;
     use strom_object_store::{Fault, RequestKind};
     use tokio::time::Instant;

@@ -18,7 +18,7 @@ mod tests;
 mod timeline;
 
 pub use backup::Backup;
-pub use completeness::{outdated_in_cluster, outdated_in_topic, unfinished_copies};
+pub use completeness::{outdated_in_cluster, outdated_in_topic, topic_losses, unfinished_copies};
 pub use error::BackupError;
 pub use footer::read_footer;
 pub use partition_log::PartitionLog;

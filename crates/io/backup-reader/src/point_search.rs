@@ -3,10 +3,11 @@
 use futures::future::join_all;
 use strom_backup::{BackupObjectId, RestorePoint, RestorePointId};
 use strom_object_store::{Listing, ObjectInfo};
+use strom_types::datetime::rfc3339;
 use strom_types::{MetadataOffset, TopicId, TopicIdPartition, WallMs};
 
 use crate::backup::Backup;
-use crate::completeness::{outdated, outdated_in_cluster, outdated_in_topic};
+use crate::completeness::{outdated_in_cluster, outdated_in_topic};
 use crate::error::BackupError;
 
 /// A restore point in which all partitions had a leader is preferred if it is at most this much older.
@@ -65,13 +66,38 @@ impl Backup {
         Ok(newest)
     }
 
+    /// The restore point for a whole cluster. Without a `time`, an earlier one without outdated partitions is preferred,
+    /// unless those are allowed. Also returns why the restore point may lack changes that the operator expects.
+    pub async fn choose_point(
+        &self,
+        time: Option<WallMs>,
+        allows_outdated: bool,
+    ) -> Result<(RestorePoint, Option<String>), BackupError> {
+        let timeline = self.timeline().await?;
+        let last = self.restore_point(timeline.find(time)?).await?;
+        let newest = last.id;
+        if time.is_some() || allows_outdated {
+            let shortfall = time.filter(|time| timeline.is_after_end(*time)).map(|time| {
+                let [end, time] = [newest.time.0, time.0].map(rfc3339);
+                format!("the backup ends at {end}, so any changes between then and {time} are missing")
+            });
+            return Ok((last, shortfall));
+        }
+        let point = self.prefer_complete(last, None).await?;
+        let shortfall = (point.id != newest).then(|| {
+        let [used, newest] = [point.id.time.0, newest.time.0].map(rfc3339);
+        format!("the changes between {used} and {newest} are missing, because the later restore points are incomplete")
+    });
+        Ok((point, shortfall))
+    }
+
     /// Whether the restore point has all records of the topic, or of the cluster.
     async fn is_complete(&self, point: &RestorePoint, topic: Option<TopicId>) -> Result<bool, BackupError> {
         if let Some(topic) = topic {
             let has_topic = point.partitions.contains_key(&TopicIdPartition::new(topic, 0));
             return Ok(has_topic && outdated_in_topic(point, topic).is_none());
         }
-        if outdated(point).next().is_none() {
+        if point.outdated().next().is_none() {
             return Ok(true);
         }
         match self.metadata(point.metadata).await {

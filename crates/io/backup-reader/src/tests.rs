@@ -188,6 +188,7 @@ impl TestBackup {
             interval: Duration::from_secs(10),
             partitions: BTreeMap::from([(key(), end)]),
             kept_increments: Vec::new(),
+            incomplete_times: strom_backup::IncompleteTimes::default(),
         };
         let folder = &self.backup.folder;
         let store = &self.backup.store;

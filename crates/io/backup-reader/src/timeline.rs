@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use strom_backup::RestorePointId;
+use strom_backup::{IncompleteTimes, RestorePointId};
+use strom_proto::v1;
 use strom_types::WallMs;
 use strom_types::datetime::rfc3339;
 use thiserror::Error;
@@ -11,6 +12,8 @@ use thiserror::Error;
 /// A cluster without changes writes a restore point each hour. So the newest one holds for at most this time, and a little
 /// longer.
 const NEWEST_MAX: Duration = Duration::from_secs(3_600 + 300);
+/// A longer time without a restore point is a gap.
+const INTERVALS_MAX: u32 = 3;
 
 /// All restore points of a backup.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -18,6 +21,7 @@ pub struct Timeline {
     /// By time.
     points: Vec<RestorePointId>,
     interval: Duration,
+    incomplete: IncompleteTimes,
 }
 
 /// No restore point holds at the time.
@@ -46,9 +50,17 @@ impl std::fmt::Display for NoRestorePoint {
 }
 
 impl Timeline {
-    pub(crate) fn new(mut points: Vec<RestorePointId>, interval: Duration) -> Self {
+    pub(crate) fn new(
+        mut points: Vec<RestorePointId>,
+        interval: Duration,
+        incomplete: IncompleteTimes,
+    ) -> Self {
         points.sort_unstable_by_key(|id| (id.time, id.index));
-        Timeline { points, interval }
+        Timeline {
+            points,
+            interval,
+            incomplete,
+        }
     }
 
     /// By time.
@@ -67,6 +79,12 @@ impl Timeline {
         pairs.filter_map(|(previous, id)| self.gap(previous, id))
     }
 
+    /// The times whose restore points have outdated partitions.
+    pub fn incomplete_times(&self) -> impl Iterator<Item = v1::IncompleteSpan> + '_ {
+        self.incomplete
+            .since(self.points.first().map_or(WallMs(0), |id| id.time))
+    }
+
     fn gap(&self, previous: &RestorePointId, id: &RestorePointId) -> Option<Range<WallMs>> {
         // The cluster may have given the previous one up, and it was stored nevertheless.
         let previous_until = id.previous_until.map(|until| until.max(previous.time));
@@ -75,6 +93,32 @@ impl Timeline {
             ..*id
         };
         id.gap_before(self.interval)
+    }
+
+    /// As [`find`](Self::find), for a cluster that still runs. `lag` is how long ago its active controller last saw that
+    /// the newest restore point has everything. Unless that was recent, a gap may have begun at that restore point.
+    pub fn find_running(
+        &self,
+        time: WallMs,
+        lag: Option<Duration>,
+    ) -> Result<RestorePointId, NoRestorePoint> {
+        let found = self.find(Some(time))?;
+        let is_current = lag.is_some_and(|lag| lag <= self.interval * INTERVALS_MAX);
+        match is_current || time == found.time || self.points.last() != Some(&found) {
+            true => Ok(found),
+            false => Err(NoRestorePoint {
+                time: Some(time),
+                nearest: vec![found.time],
+            }),
+        }
+    }
+
+    /// Whether a time is so long after the last restore point that the backup cannot show whether the cluster was idle,
+    /// or had no restore points.
+    pub fn is_after_end(&self, time: WallMs) -> bool {
+        self.points
+            .last()
+            .is_some_and(|last| age(last, time) > self.interval * INTERVALS_MAX)
     }
 
     /// The restore point that holds at this time. `None` = the newest one.
@@ -97,16 +141,17 @@ impl Timeline {
         let holds = |before: &RestorePointId| match after {
             // The restore point still held at the start of the gap.
             Some(after) => self.gap(before, after).is_none_or(|gap| time <= gap.start),
-            None => {
-                let age = u64::try_from(time.0.saturating_sub(before.time.0)).unwrap_or(0);
-                Duration::from_millis(age) <= NEWEST_MAX + self.interval * 3
-            }
+            None => age(before, time) <= NEWEST_MAX + self.interval * INTERVALS_MAX,
         };
         before.filter(holds).ok_or_else(|| NoRestorePoint {
             time: Some(time),
             nearest: before.iter().chain(after).map(|id| id.time).collect(),
         })
     }
+}
+
+fn age(point: &RestorePointId, time: WallMs) -> Duration {
+    Duration::from_millis(u64::try_from(time.0.saturating_sub(point.time.0)).unwrap_or(0))
 }
 
 #[cfg(test)]
@@ -124,7 +169,11 @@ mod tests {
             time: WallMs(time * SECOND),
             previous_until: (*until > 0).then_some(WallMs(until * SECOND)),
         });
-        Timeline::new(points.collect(), Duration::from_secs(10))
+        Timeline::new(
+            points.collect(),
+            Duration::from_secs(10),
+            IncompleteTimes::default(),
+        )
     }
 
     #[test]
@@ -160,6 +209,23 @@ mod tests {
             assert_eq!(named, nearest, "{second}");
         }
         assert_eq!(timeline.find(None).map(|id| id.index), Ok(MetadataOffset(6)));
+    }
+
+    #[test]
+    fn a_time_in_the_current_gap_is_refused() {
+        let timeline = timeline(&[(100, 0), (110, 100)]);
+        for (second, lag, is_found) in [
+            (500, Some(10), true),
+            (500, Some(31), false),
+            (111, None, false),
+            (110, None, true),
+            (105, None, true),
+        ] {
+            let found = timeline.find_running(WallMs(second * SECOND), lag.map(Duration::from_secs));
+            assert_eq!(found.is_ok(), is_found, "{second} {lag:?}");
+        }
+        let is_after_end = |second: i64| timeline.is_after_end(WallMs(second * SECOND));
+        assert_eq!([100, 140, 141].map(is_after_end), [false, false, true]);
     }
 
     #[test]

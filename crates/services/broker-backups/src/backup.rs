@@ -80,6 +80,11 @@ struct State {
 }
 
 impl Backup {
+    /// The connections to other brokers.
+    pub fn peers(&self) -> &Peers {
+        &self.inner.peers
+    }
+
     pub fn new(broker: Broker, images: Images, peers: Peers, store: Option<BackupStore>) -> Self {
         let limits = broker.config().remote_limits();
         let participant = Participant::new(BackupLimits {

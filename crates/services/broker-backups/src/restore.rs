@@ -9,9 +9,11 @@ mod cluster;
 mod filling;
 mod gaps;
 mod job;
+mod losses;
 mod older_copies;
 mod open_transactions;
 mod partitions;
+mod placement;
 mod remote_segments;
 mod sources;
 mod topic_search;
@@ -21,6 +23,7 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::restore_progress::RestoreProgress;
+use strom_grpc_client::Peers;
 use strom_metadata::{Image, TopicRestore};
 use strom_tasks::Shutdown;
 use strom_types::TopicIdPartition;
@@ -37,13 +40,18 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Clone)]
 pub struct Restores {
     broker: Broker,
+    peers: Peers,
     sources: Arc<BackupSources>,
 }
 
 impl Restores {
-    pub fn new(broker: Broker) -> Self {
+    pub fn new(broker: Broker, peers: Peers) -> Self {
         let sources = Arc::new(BackupSources::new(&broker));
-        Restores { broker, sources }
+        Restores {
+            broker,
+            peers,
+            sources,
+        }
     }
 
     pub async fn run(self, stop: Shutdown) {

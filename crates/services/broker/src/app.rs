@@ -207,6 +207,8 @@ impl App {
         // Each loop is a separate task, so that heartbeats do not wait for the disk operations of another one.
         let failure = Shutdown::new();
         let tasks = TaskGroup::detached(COMPONENT, failure.clone());
+        let restores = Restores::new(broker.clone(), peers.clone());
+        spawn(&tasks, "restores", |stop| restores.run(stop));
         spawn_metadata(&control, &tasks, &broker, peers, watcher, changes);
         spawn_on(&control, &tasks, "partition events", |stop| {
             sort_partition_events(partition_events, isr_changes, leaderships, stop)
@@ -322,7 +324,6 @@ fn spawn_coordinators(
 /// Periodic work that no request waits for.
 fn spawn_upkeep(tasks: &TaskGroup, broker: &Broker, mirrors: BrokerMirrors, group_sampler: GroupSampler) {
     spawn(tasks, "progress of groups", |stop| group_sampler.run(stop));
-    spawn(tasks, "restores", |stop| Restores::new(broker.clone()).run(stop));
     spawn(tasks, "mirrors", |stop| mirrors.run(stop));
     spawn(tasks, "checkpoints", |stop| checkpoint(broker.clone(), stop));
     spawn(tasks, "load reports", |stop| report_load(broker.clone(), stop));

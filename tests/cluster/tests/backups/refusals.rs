@@ -23,6 +23,7 @@ use super::{
 
 const POLICY_VIOLATION: i16 = 44;
 const INVALID_CONFIG: i16 = 40;
+const INCOMPLETE: &str = "a restore is incomplete";
 
 /// The error code and message for a topic that is created from the backup.
 async fn refusal(raw: &mut RawClient, name: &str, source: &str) -> (i16, String) {
@@ -54,7 +55,7 @@ async fn wrong_topics_times_and_lost_objects_are_explained() {
     let cluster = single(&store)
         // That is for the restore of a cluster.
         .setting("strom.restore.allow.missing", "true")
-        .allow_log("aborted a transaction whose marker")
+        .allow_log(INCOMPLETE)
         .allow_log(BROKEN)
         .start()
         .await;
@@ -101,7 +102,9 @@ async fn wrong_topics_times_and_lost_objects_are_explained() {
     create_topic(&mut raw, "partial", 1, &missing).await;
     let offset = produce_values(&mut raw, "partial", 0, &["c"]).await;
     assert_eq!(offset, 2, "offsets are not used twice");
+    logged(&cluster, "the offsets 0 to 1 are missing").await;
     a_missing_abort_marker_commits_nothing(&cluster.bootstrap(), &store).await;
+    logged(&cluster, "the transaction that begins at offset 0 is aborted").await;
 }
 
 /// The backup lacks the marker of an aborted transaction, and the same producer commits its next one.
@@ -162,6 +165,8 @@ async fn an_open_transaction_is_not_aborted_without_the_states_of_its_coordinato
     let store = TempDir::new().unwrap();
     let cluster = single(&store)
         .allow_log("cannot restore a partition yet")
+        .allow_log(INCOMPLETE)
+        .allow_log(BROKEN)
         .start()
         .await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
@@ -174,6 +179,10 @@ async fn an_open_transaction_is_not_aborted_without_the_states_of_its_coordinato
     );
     open_transaction(&producer, "orders", "undecided").await;
     let source = format!("orders@{}", restore_point_with(&store, "orders", 1).await);
+    // The records of compacted topics, such as the states.
+    for file in [files(&store, "compacted"), files(&store, "copies")].concat() {
+        std::fs::remove_file(file).unwrap();
+    }
     let id = try_create_topic(&mut raw, "copy", -1, &[("strom.restore.topic", &source)]).await;
     assert!(id.is_ok(), "{id:?}");
     logged(&cluster, "the outcome of an open transaction is unknown").await;

@@ -65,6 +65,7 @@ fn point(index: u64, first: [u64; 2], copy: Option<FullLogUploadId>) -> RestoreP
         interval: Duration::from_secs(1),
         partitions: (0..).zip(first).map(partition).collect(),
         kept_increments: Vec::new(),
+        incomplete_times: crate::IncompleteTimes::default(),
     }
 }
 

@@ -111,14 +111,26 @@ fn combined(topic: &v1::NewTopic, source: &v1::BackupTopic) -> Result<v1::NewTop
     }
     configs.extend(topic.configs.clone());
     configs.remove(RESTORE_TOPIC);
+    let placed = (0..)
+        .zip(&source.placement)
+        .map(|(partition, replicas)| v1::ReplicaAssignment {
+            partition,
+            brokers: replicas.brokers.clone(),
+        });
+    let assignments = match is_assigned {
+        true => topic.assignments.clone(),
+        false => placed.collect(),
+    };
     let (partitions, replication_factor) = match (is_assigned, topic.replication_factor) {
         (true, given) => (topic.partitions, given),
+        (false, _) if !assignments.is_empty() => (-1, -1),
         (false, -1) => (partitions, source.replication_factor),
         (false, given) => (partitions, given),
     };
     Ok(v1::NewTopic {
         partitions,
         replication_factor,
+        assignments,
         configs,
         ..topic.clone()
     })

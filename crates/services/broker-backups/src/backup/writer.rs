@@ -10,6 +10,7 @@ use strom_backup::{
     BackupObjectId, CompositionError, IncrementsId, MetadataCopy, PartReport, RestorePoint, RestorePointHead,
     RestorePointId,
 };
+use strom_backup_reader::outdated_in_cluster;
 use strom_config::Effective;
 use strom_metadata::Image;
 use strom_object_store::{Error as StoreError, ObjectStore};
@@ -66,13 +67,16 @@ impl Backup {
         let existing = image
             .partitions()
             .map(|(key, state)| (key, state.leader.is_some()));
-        let point = Arc::new(RestorePoint::compose(
+        let mut point = RestorePoint::compose(
             &head,
             existing,
             |key| image.is_backup_disabled(key.topic_id),
             parts,
             previous.as_deref(),
-        )?);
+        )?;
+        let is_complete = outdated_in_cluster(&point, &image).is_empty();
+        point.incomplete_times = point.incomplete_times.followed_by(id.time, is_complete);
+        let point = Arc::new(point);
         let (requests, folder) = (store.storage.requests(), store.folder());
         if previous.is_none_or(|previous| previous.metadata != head.metadata) {
             let name = folder.name(BackupObjectId::Metadata(head.metadata));

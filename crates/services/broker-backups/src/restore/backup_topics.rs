@@ -1,34 +1,30 @@
 //! Looks up topics and times in the cluster's own backup, for gateways and their clients.
 
 mod leaders;
+mod sizes;
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
 use strom_backup::{RestorePoint, RestorePointId};
-use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs, Timeline};
+use strom_backup_reader::{Backup, BackupError, Timeline};
 use strom_broker_core::broker::Broker;
+use strom_grpc_client::Peers;
 use strom_metadata::{BACKUP_DISABLE, ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
 use strom_proto::convert::{service_error, topic_id_bytes};
 use strom_proto::v1;
 use strom_types::datetime::rfc3339;
-use strom_types::{ErrorCode, TopicId, TopicIdPartition, WallMs};
+use strom_types::{ErrorCode, TopicId, WallMs};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use self::leaders::{check_leaders, default_point};
-use super::sources::ranges;
+use self::sizes::log_sizes;
 use super::topic_search::{LastPoint, NamedTopics, TopicSearch, UnreadPoint, has_grown};
 
 /// How long the description of the backup is kept. A large backup has many objects to list.
 const DESCRIBED_FOR: Duration = Duration::from_secs(30);
-/// How long to look for missing records before a topic is created. Later, its partitions wait for them instead.
-const CHECK_MAX: Duration = Duration::from_secs(10);
-/// Partitions that are checked at the same time.
-const PARTITIONS_AT_ONCE: usize = 16;
 /// The clock of a client may be ahead by this much.
 const CLOCK_LEAD_MAX_MS: i64 = 60_000;
 /// Limit of gaps in a reply.
@@ -46,6 +42,7 @@ pub struct BackupTopics {
     /// `None` without an object store.
     backup: Option<Backup>,
     broker: Broker,
+    peers: Peers,
     described: Arc<Mutex<Option<(Instant, v1::DescribeBackupReply)>>>,
 }
 
@@ -60,11 +57,12 @@ fn unreadable(error: &BackupError) -> v1::ServiceError {
 }
 
 impl BackupTopics {
-    pub fn of(broker: &Broker) -> Self {
+    pub fn of(broker: &Broker, peers: Peers) -> Self {
         let storage = broker.context().remote_storage();
         BackupTopics {
             backup: storage.map(|storage| Backup::new(storage.store.clone(), &storage.cluster_id)),
             broker: broker.clone(),
+            peers,
             described: Arc::default(),
         }
     }
@@ -79,40 +77,37 @@ impl BackupTopics {
     pub async fn find(&self, request: &v1::FindBackupTopicRequest) -> Reply<v1::BackupTopic> {
         let backup = self.backup()?;
         let allows_missing = request.allow_missing;
+        let allows_outdated = request.allow_outdated || allows_missing;
         let (name, wanted_time) = (request.topic.as_str(), request.time_ms.map(WallMs));
         let point = match (wanted_time, self.topic_deleted_at(name, wanted_time)) {
-            (Some(time), None) => self.point_at(time).await?,
-            (_, deleted) => self.last_point(name, deleted, allows_missing).await?,
+            (Some(time), None) => {
+                self.point_at(time, Duration::from_millis(request.lag_ms.unwrap_or(0)))
+                    .await?
+            }
+            (_, deleted) => self.last_point(request, deleted).await?,
         };
         let (_, metadata) = backup
             .metadata(point.metadata)
             .await
             .map_err(|error| unreadable(&error))?;
-        let time = rfc3339(point.id.time.0);
         let topic = metadata
             .topic_by_name(name)
             .ok_or_else(|| self.no_such_topic(name, Some(point.id.time)))?;
-        if topic.internal {
-            return Err(refuse(format!(
-                "'{}' is an internal topic, which only a whole cluster can restore.",
-                topic.name
-            )));
-        }
-        if metadata.is_backup_disabled(topic.id) {
-            return Err(refuse(format!(
-                "'{}' had {BACKUP_DISABLE}=true at {time}, so its records are not in the backup.",
-                topic.name
-            )));
-        }
-        if !allows_missing {
+        check_restorable(&metadata, topic, point.id.time)?;
+        if !allows_outdated {
             check_leaders(backup, &point, topic.id, name).await?;
-            let checked = timeout(CHECK_MAX, check_records(backup, point.clone(), topic)).await;
-            checked.unwrap_or(Ok(()))?;
         }
+        let sizes = log_sizes(backup, &point, topic, allows_missing).await?;
         let replicas = topic
             .partitions
             .values()
             .map(|state| state.target_replicas().count());
+        let replication_factor = i32::try_from(replicas.max().unwrap_or(1)).unwrap_or(i32::MAX);
+        let placement = match request.replication_factor {
+            None => Vec::new(),
+            Some(-1) => self.place(&sizes, replication_factor).await?,
+            Some(wanted) => self.place(&sizes, wanted).await?,
+        };
         let origin = RestoreOrigin {
             cluster_id: backup.cluster_id().into(),
             index: point.id.index,
@@ -122,13 +117,14 @@ impl BackupTopics {
             origin: Some(origin.to_record()),
             topic_id: topic_id_bytes(topic.id),
             name: topic.name.to_string(),
-            replication_factor: i32::try_from(replicas.max().unwrap_or(1)).unwrap_or(i32::MAX),
+            replication_factor,
             leader_epochs: topic
                 .partitions
                 .values()
                 .map(|state| state.leader_epoch.get())
                 .collect(),
             configs: metadata.config_map(&ConfigResource::Topic(topic.id)),
+            placement,
         })
     }
 
@@ -142,10 +138,10 @@ impl BackupTopics {
     /// The last restore point with a topic of this name, or with the `wanted` one of them.
     async fn last_point(
         &self,
-        name: &str,
+        request: &v1::FindBackupTopicRequest,
         wanted: Option<TopicId>,
-        allows_missing: bool,
     ) -> Reply<RestorePoint> {
+        let (name, allows_missing) = (request.topic.as_str(), request.allow_missing);
         let backup = self.backup()?;
         let found = search(backup, name, wanted)
             .await
@@ -178,7 +174,14 @@ impl BackupTopics {
             .await
             .map_err(|error| unreadable(&error))?;
         let image = self.broker.metadata().image();
-        let point = default_point(backup, last, topic, &image, allows_missing).await;
+        let point = default_point(
+            backup,
+            last,
+            topic,
+            &image,
+            allows_missing || request.allow_outdated,
+        )
+        .await;
         point.map_err(|error| unreadable(&error))
     }
 
@@ -208,21 +211,35 @@ impl BackupTopics {
     }
 
     /// A time in the future usually has the wrong time zone. It would restore the mistake that is to be undone.
-    async fn point_at(&self, time: WallMs) -> Reply<RestorePoint> {
-        let point = self
-            .backup()?
-            .last_until(Some(time))
-            .await
-            .map_err(|error| unreadable(&error))?;
+    async fn point_at(&self, time: WallMs, lag: Duration) -> Reply<RestorePoint> {
+        let backup = self.backup()?;
+        // The lag says nothing about a listing that lacks a stored restore point.
+        let stored = self
+            .broker
+            .metadata()
+            .image()
+            .restore_point()
+            .and_then(|point| point.stored);
+        let timeline = backup.timeline().await.map_err(|error| unreadable(&error))?;
+        let found = timeline
+            .find(Some(time))
+            .map_err(|error| unreadable(&error.into()))?;
         let now = self.broker.clock().wall();
-        if time.0 > now.max(point.id.time).0.saturating_add(CLOCK_LEAD_MAX_MS) {
+        if time.0 > now.max(found.time).0.saturating_add(CLOCK_LEAD_MAX_MS) {
             return Err(refuse(format!(
                 "{} is in the future: it is {} now. Check the time zone.",
                 rfc3339(time.0),
                 rfc3339(now.0)
             )));
         }
-        Ok(point)
+        let lag = Some(lag).filter(|_| stored.is_none_or(|stored| stored.index <= found.index.get()));
+        let found = timeline
+            .find_running(time, lag)
+            .map_err(|error| unreadable(&error.into()))?;
+        backup
+            .restore_point(found)
+            .await
+            .map_err(|error| unreadable(&error))
     }
 
     /// The times and the deleted topics that can be restored.
@@ -258,6 +275,24 @@ impl BackupTopics {
         *described = Some((Instant::now(), reply.clone()));
         Ok(reply)
     }
+}
+
+/// Fails if a topic's records cannot be restored on their own.
+fn check_restorable(metadata: &Image, topic: &TopicImage, time: WallMs) -> Reply<()> {
+    if topic.internal {
+        return Err(refuse(format!(
+            "'{}' is an internal topic, which only a whole cluster can restore.",
+            topic.name
+        )));
+    }
+    if metadata.is_backup_disabled(topic.id) {
+        return Err(refuse(format!(
+            "'{}' had {BACKUP_DISABLE}=true at {}, so its records are not in the backup.",
+            topic.name,
+            rfc3339(time.0)
+        )));
+    }
+    Ok(())
 }
 
 /// The deletion at exactly this time. A time in whole seconds also means the last deletion within that second.
@@ -342,37 +377,6 @@ async fn copy_has_grown(
     Ok(has_grown(point, copy, source))
 }
 
-/// Fails if objects with records of the topic are missing. It reads no records, so it does not find all damage.
-async fn check_records(backup: &Backup, point: RestorePoint, topic: &TopicImage) -> Reply<()> {
-    let keys = topic
-        .partitions
-        .keys()
-        .map(|number| TopicIdPartition::new(topic.id, *number));
-    let mut keys: BTreeSet<TopicIdPartition> = keys.collect();
-    let logs = PartitionLogs::open(backup.clone(), point, keys.clone()).await;
-    let logs = logs.map_err(|error| unreadable(&error))?;
-    keys.retain(|key| logs.covers(*key));
-    let mut found = stream::iter(keys)
-        .map(|key| logs.partition(key))
-        .buffered(PARTITIONS_AT_ONCE);
-    while let Some(log) = found.next().await {
-        let PartitionLog {
-            partition, missing, ..
-        } = log.map_err(|error| unreadable(&error))?;
-        if !missing.is_empty() {
-            return Err(refuse(format!(
-                "Cannot restore the topic: records are missing in the backup, such as the offsets {} of {}-{}. Try an \
-                 earlier time, or restore the other records with --allow-missing (the topic config \
-                 strom.restore.allow.missing=true).",
-                ranges(&missing),
-                topic.name,
-                partition.partition
-            )));
-        }
-    }
-    Ok(())
-}
-
 fn description(timeline: &Timeline) -> v1::DescribeBackupReply {
     let gaps = timeline.gaps().map(|gap| v1::BackupGap {
         from_ms: gap.start.0,
@@ -386,6 +390,7 @@ fn description(timeline: &Timeline) -> v1::DescribeBackupReply {
         last_ms: points.last().map_or(0, |id| id.time.0),
         interval_ms: i64::try_from(timeline.interval().as_millis()).unwrap_or(i64::MAX),
         gaps,
+        incomplete_times: timeline.incomplete_times().collect(),
         restore_points: i64::try_from(points.len()).unwrap_or(i64::MAX),
         ..Default::default()
     }

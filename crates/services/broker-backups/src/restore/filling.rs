@@ -16,9 +16,10 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::gaps::{Gaps, batches_from};
+use super::losses::LossReporter;
 use super::open_transactions::open_transactions;
 use super::remote_segments::RemoteEnd;
-use super::sources::RestoreError;
+use super::sources::{RestoreError, ranges};
 
 /// Pause before an append is repeated that the disk has refused.
 const APPEND_PAUSE: Duration = Duration::from_millis(20);
@@ -34,6 +35,7 @@ pub(super) struct LogFilling {
     pub(super) epoch: LeaderEpoch,
     pub(super) clock: Clock,
     pub(super) backpressure: AppendBackpressure,
+    pub(super) losses: LossReporter,
     /// Leaves out damaged records.
     pub(super) skips_damage: bool,
     /// The original topic may still exist, with the same producers.
@@ -76,6 +78,7 @@ impl LogFilling {
         begin: Option<RemoteEnd>,
         on_bytes: impl Fn(u64),
     ) -> Result<Offset, RestoreError> {
+        self.report_absent(source);
         let extent = self.log.extent();
         let from = match begin {
             _ if extent.end > extent.start => self.resume_at(extent.end).await?,
@@ -86,6 +89,7 @@ impl LogFilling {
         let mut complete_from = source.missing.last().map_or(0, |offsets| offsets.end);
         let mut gaps = Gaps::new(&source.missing);
         let (mut parts, mut bytes) = (Vec::new(), 0_usize);
+        let mut next_offset = from.max(self.log_start);
         loop {
             let read = match records.next_records().await {
                 Ok(Some(read)) => read,
@@ -93,6 +97,12 @@ impl LogFilling {
                 Err(error) if error.is_unreadable() && self.skips_damage => {
                     warn!(partition = %self.log.id(), %error, "damaged records of the backup are left out");
                     let end = records.skip_piece();
+                    let detail = format!(
+                        "the offsets {next_offset} to {} are missing, because they are damaged",
+                        end - 1
+                    );
+                    self.losses.report(&detail);
+                    next_offset = end;
                     gaps.skipped(end);
                     complete_from = complete_from.max(end);
                     continue;
@@ -101,8 +111,9 @@ impl LogFilling {
             };
             if let Some(gap) = gaps.take_before(read.base_offset) {
                 self.append_parts(&mut parts).await?;
-                self.abort_transactions_before(gap).await?;
+                self.abort_transactions_before(gap, read.base_offset).await?;
             }
+            next_offset = read.next_offset;
             bytes += read.records.len();
             parts.push(read);
             if bytes >= APPEND_BYTES_MIN {
@@ -114,6 +125,21 @@ impl LogFilling {
         on_bytes(bytes as u64);
         self.extend_to(continues_at(&source.end)).await?;
         Ok(complete_from)
+    }
+
+    /// Reports the records that the backup does not have.
+    fn report_absent(&self, source: &PartitionLog) {
+        if !source.missing.is_empty() {
+            let detail = format!("the offsets {} are missing", ranges(&source.missing));
+            self.losses.report(&detail);
+        }
+        if source.end.is_outdated {
+            let detail = format!(
+                "records from offset {} on may be missing, because it had no leader or was not backed up yet",
+                source.end.end
+            );
+            self.losses.report(&detail);
+        }
     }
 
     /// Where to read on. The earlier attempt may have stopped between the markers for a gap. To find that gap again,
@@ -141,7 +167,8 @@ impl LogFilling {
         self.append(read).await
     }
 
-    async fn abort_transactions_before(&self, gap: Offset) -> Result<(), RestoreError> {
+    /// The records after the gap begin at `next_offset`.
+    async fn abort_transactions_before(&self, gap: Offset, next_offset: Offset) -> Result<(), RestoreError> {
         let mut open = open_transactions(self.log.clone()).await?;
         open.retain(|producer| producer.txn_start_offset < gap);
         for producer in open {
@@ -149,11 +176,14 @@ impl LogFilling {
                 kind: MarkerKind::Abort,
                 coordinator_epoch: producer.coordinator_epoch.max(0),
             };
+            self.losses.report_aborted(&producer);
+            let offset = self.log.log_end_offset();
+            if offset >= next_offset {
+                let detail =
+                    format!("the batch with offset {offset} is missing, because an abort marker replaces it");
+                self.losses.report(&detail);
+            }
             self.append_marker(&producer, marker).await?;
-            warn!(
-                partition = %self.log.id(), producer = %producer.producer_id,
-                "aborted a transaction whose marker may be among the missing records"
-            );
         }
         Ok(())
     }

@@ -24,6 +24,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use super::filling::LogFilling;
+use super::losses::LossReporter;
 use super::open_transactions::{BackupTransactions, RestoredLog, open_transactions};
 use super::sources::RestoreError;
 use super::{CALL_TIMEOUT, RETRY_PAUSE, Restores};
@@ -218,6 +219,10 @@ impl RestoreJob {
             epoch,
             clock: restores.broker.clock().clone(),
             backpressure: self.backpressure(),
+            losses: LossReporter {
+                broker: restores.broker.clone(),
+                key,
+            },
             skips_damage: may_miss,
             is_other_topic,
             log_start: source.end.log_start,
@@ -261,7 +266,7 @@ impl RestoreJob {
             may_miss: filling.skips_damage,
         };
         for producer in open {
-            let marker = transactions.marker(log, &producer, complete_from)?;
+            let marker = transactions.marker(log, &producer, complete_from, &filling.losses)?;
             filling.append_marker(&producer, marker).await?;
             info!(
                 partition = %self.restores.name_of(pending.key), producer = %producer.producer_id, kind = ?marker.kind,

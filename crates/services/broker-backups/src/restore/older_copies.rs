@@ -16,6 +16,7 @@ use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
 use super::Restores;
+use super::losses::LossReporter;
 use super::open_transactions::{BackupTransactions, RestoredLog, open_transactions};
 use super::sources::RestoreError;
 
@@ -124,8 +125,12 @@ impl Restores {
             is_copy: true,
             may_miss: self.may_miss(partition.key(), restore),
         };
+        let losses = LossReporter {
+            broker: self.broker.clone(),
+            key: partition.key(),
+        };
         for producer in open {
-            let marker = decisions.marker(log, &producer, 0)?;
+            let marker = decisions.marker(log, &producer, 0, &losses)?;
             self.write_marker(partition, epoch, &producer, marker).await?;
         }
         Ok(())

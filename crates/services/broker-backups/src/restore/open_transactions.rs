@@ -20,6 +20,7 @@ use strom_transactions::{
 use strom_types::{Offset, TRANSACTION_STATE_TOPIC, TopicIdPartition};
 use tokio::task::spawn_blocking;
 
+use super::losses::LossReporter;
 use super::partition_name;
 use super::sources::{BackupSources, RestoreError};
 
@@ -121,6 +122,7 @@ impl BackupTransactions {
         log: RestoredLog,
         producer: &ProducerState,
         complete_from: Offset,
+        losses: &LossReporter,
     ) -> Result<ControlMarker, RestoreError> {
         let original = original_producer_id(producer.producer_id).filter(|_| log.is_copy);
         let topic = self.metadata.topic(log.source.topic_id);
@@ -142,9 +144,15 @@ impl BackupTransactions {
         };
         let kind = match self.coordinators.outcome(&open) {
             RestoredOutcome::Commit => MarkerKind::Commit,
-            RestoredOutcome::Abort => MarkerKind::Abort,
+            RestoredOutcome::Abort if open.is_log_complete => MarkerKind::Abort,
+            // Its commit marker may be among the records that the log lacks.
+            RestoredOutcome::Abort => {
+                losses.report_aborted(producer);
+                MarkerKind::Abort
+            }
             RestoredOutcome::Unknown => {
                 self.check_may_abort(log)?;
+                losses.report_aborted(producer);
                 MarkerKind::Abort
             }
         };

@@ -33,8 +33,9 @@ pub(super) enum RestoreError {
     )]
     Missing(Vec<std::ops::Range<Offset>>),
     #[error(
-        "the restore point of {time} is incomplete: {partitions} had no leader, such as {example}, so the last records \
-         may be missing. Choose another time with strom.restore.time, or set strom.restore.allow.missing=true"
+        "the restore point of {time} is incomplete: {partitions} had no leader or were not backed up yet, such as {example}, \
+         so the last records may be missing. Choose another time with strom.restore.time, or set \
+         strom.restore.allow.missing=true"
     )]
     Outdated {
         time: String,
@@ -50,6 +51,8 @@ pub(super) enum RestoreError {
     Store(#[from] strom_object_store::Error),
     #[error(transparent)]
     Time(#[from] InvalidRestoreTime),
+    #[error("{0} Add brokers, or enlarge their disks")]
+    Placement(#[from] strom_metadata::PlacementError),
     #[error("an internal error occurred, which the log shows")]
     Panicked,
     #[error("{0}")]
@@ -64,10 +67,14 @@ pub(super) enum RestoreError {
 
 /// Names ranges of offsets, such as `0 to 4, 10 to 19`.
 pub(super) fn ranges(missing: &[std::ops::Range<Offset>]) -> String {
-    let ranges = missing
-        .iter()
-        .map(|offsets| format!("{} to {}", offsets.start, offsets.end - 1));
-    ranges.collect::<Vec<_>>().join(", ")
+    const NAMED_MAX: usize = 10;
+    let named = missing.iter().take(NAMED_MAX);
+    let named = named.map(|offsets| format!("{} to {}", offsets.start, offsets.end - 1));
+    let named = named.collect::<Vec<_>>().join(", ");
+    match missing.last().filter(|_| missing.len() > NAMED_MAX) {
+        Some(last) => format!("{named}, and others up to {}", last.end - 1),
+        None => named,
+    }
 }
 
 pub(super) struct BackupSources {

@@ -45,7 +45,7 @@ type Reply<T> = Result<Response<T>, Status>;
 impl Control {
     pub(crate) fn new(broker: Broker, backup: Backup, mirrors: BrokerMirrors) -> Self {
         Control {
-            backup_topics: BackupTopics::of(&broker),
+            backup_topics: BackupTopics::of(&broker, backup.peers().clone()),
             broker,
             backup,
             mirrors,

@@ -1,6 +1,6 @@
 //! DescribeBackup (key 20002, only in Strom): the times and the deleted topics that the cluster's backup can restore.
 
-use strom_kafka_codec::messages::describe_backup_response::{BackupGap, DeletedTopic};
+use strom_kafka_codec::messages::describe_backup_response::{BackupGap, DeletedTopic, IncompleteSpan};
 use strom_kafka_codec::messages::{DescribeBackupRequest, DescribeBackupResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
 use strom_proto::v1;
@@ -38,6 +38,10 @@ fn response(
         from_ms: gap.from_ms,
         until_ms: gap.until_ms,
     });
+    let incomplete = backup.incomplete_times.iter().map(|span| IncompleteSpan {
+        from_ms: span.from_ms,
+        until_ms: span.until_ms.unwrap_or(-1),
+    });
     let is_wanted = |topic: &v1::RemovedTopicRecord| {
         let names = request.topics.as_ref();
         names.is_none_or(|names| names.iter().any(|name| name.as_str() == topic.name))
@@ -56,6 +60,7 @@ fn response(
         last_ms: backup.last_ms,
         interval_ms: backup.interval_ms,
         gaps: gaps.collect(),
+        incomplete_times: incomplete.collect(),
         deleted_topics: deleted.collect(),
         ..Default::default()
     }

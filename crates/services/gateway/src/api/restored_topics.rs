@@ -1,5 +1,7 @@
 //! CreateTopics with `strom.restore.topic`: creates a topic that gets the records of a topic in the backup.
 
+use std::time::Duration;
+
 use strom_grpc_client::RetrySafety;
 use strom_proto::v1;
 use strom_security::acl::Operation;
@@ -12,6 +14,8 @@ use super::admin::{ApiError, CommittedChange, Deadline, change};
 /// The topic in the backup: `NAME` for the last restore point with such a topic, or `NAME@TIME`.
 const RESTORE_TOPIC: &str = "strom.restore.topic";
 const ALLOW_MISSING: &str = "strom.restore.allow.missing";
+const ALLOW_OUTDATED: &str = "strom.restore.allow.outdated";
+const CONTROLLER_ANSWER_MAX: Duration = Duration::from_secs(3);
 
 pub(super) fn is_restored(topic: &v1::NewTopic) -> bool {
     topic.configs.contains_key(RESTORE_TOPIC)
@@ -56,16 +60,17 @@ async fn restore_request(
     };
     let wanted = topic.configs.get(RESTORE_TOPIC).map_or("", String::as_str);
     let wanted = wanted_topic(wanted)?;
-    let allow_missing = match topic.configs.remove(ALLOW_MISSING).as_deref().map(str::trim) {
-        None | Some("false") => false,
-        Some("true") => true,
-        Some(other) => {
-            let message = format!("{ALLOW_MISSING} must be true or false, not '{other}'.");
-            return Err(ApiError::refused(ErrorCode::InvalidConfig, message));
-        }
+    let allow_missing = take_permission(&mut topic, ALLOW_MISSING)?;
+    let allow_outdated = take_permission(&mut topic, ALLOW_OUTDATED)?;
+    let lag_ms = match wanted.time_ms {
+        Some(_) => Some(backup_lag_ms(call).await.unwrap_or(u64::MAX)),
+        None => None,
     };
     let wanted = v1::FindBackupTopicRequest {
+        lag_ms,
         allow_missing,
+        allow_outdated,
+        replication_factor: topic.assignments.is_empty().then_some(topic.replication_factor),
         ..wanted
     };
     let source = find(call, deadline, wanted).await?;
@@ -80,6 +85,29 @@ async fn restore_request(
         validate_only: request.validate_only,
         allow_missing,
     })
+}
+
+/// Only the active controller knows whether the cluster has been idle since the newest restore point, or has a gap.
+async fn backup_lag_ms(call: &Call) -> Option<u64> {
+    let reply = call.gateway.controller().call(
+        CONTROLLER_ANSWER_MAX,
+        RetrySafety::Idempotent,
+        v1::DescribeNodesRequest {},
+        |mut stub, request| async move { stub.describe_nodes(request).await },
+    );
+    reply.await.ok()?.restore_point_age_ms
+}
+
+/// Removes a config that only concerns the restore, and returns its value.
+fn take_permission(topic: &mut v1::NewTopic, key: &str) -> Result<bool, ApiError> {
+    match topic.configs.remove(key).as_deref().map(str::trim) {
+        None | Some("false") => Ok(false),
+        Some("true") => Ok(true),
+        Some(other) => {
+            let message = format!("{key} must be true or false, not '{other}'.");
+            Err(ApiError::refused(ErrorCode::InvalidConfig, message))
+        }
+    }
 }
 
 fn wanted_topic(value: &str) -> Result<v1::FindBackupTopicRequest, ApiError> {
@@ -97,7 +125,7 @@ fn wanted_topic(value: &str) -> Result<v1::FindBackupTopicRequest, ApiError> {
     Ok(v1::FindBackupTopicRequest {
         topic: topic.to_owned(),
         time_ms: time_ms.flatten(),
-        allow_missing: false,
+        ..Default::default()
     })
 }
 
@@ -136,7 +164,7 @@ mod tests {
         let wanted = |topic: &str, time_ms| v1::FindBackupTopicRequest {
             topic: topic.to_owned(),
             time_ms,
-            allow_missing: false,
+            ..Default::default()
         };
         assert_eq!(wanted_topic("orders"), Ok(wanted("orders", None)));
         let at = wanted_topic(" orders@1970-01-01T00:00:02Z ");

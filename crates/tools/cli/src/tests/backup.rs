@@ -83,6 +83,7 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
             interval: Duration::from_secs(10),
             partitions: BTreeMap::from([(key, partition)]),
             kept_increments: Vec::new(),
+            incomplete_times: strom_backup::IncompleteTimes::default(),
         };
         write(root.path(), &folder.name(point.id.into()), &point.encode());
     }
@@ -193,4 +194,16 @@ async fn wrong_addresses_are_explained() {
             ran.err
         );
     }
+}
+
+#[tokio::test]
+async fn verification_names_a_time_after_the_end_of_the_backup() {
+    let root = backup(&[(100, 0)], 0);
+    let line = format!("backup verify --from file://{}", root.path().display());
+    let ran = strom(&format!("{line} --time 1970-01-01T00:30:00Z")).await;
+    assert!(
+        ran.out.contains("the backup ends at 1970-01-01T00:01:40.000Z"),
+        "{}",
+        ran.out
+    );
 }

@@ -355,6 +355,7 @@ fn backup_topic() -> v1::BackupTopic {
         configs: [("cleanup.policy", "compact"), ("retention.ms", "1000")]
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into(),
+        ..Default::default()
     }
 }
 

@@ -238,6 +238,7 @@ fn a_restored_topic_belongs_to_the_registry_only_under_its_own_name() {
             replication_factor: 2,
             leader_epochs: vec![7],
             configs: map(&[OWNED, COMPACT]),
+            ..Default::default()
         };
         let request = v1::RestoreTopicRequest {
             topic: Some(new_topic(name, -1, &[])),

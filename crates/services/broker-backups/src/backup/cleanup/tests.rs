@@ -54,6 +54,7 @@ async fn the_oldest_restore_point_advances_as_far_as_the_lock_allows() {
                 interval: Duration::from_secs(1),
                 partitions: BTreeMap::new(),
                 kept_increments: Vec::new(),
+                incomplete_times: strom_backup::IncompleteTimes::default(),
             };
             let name = store.folder().name(BackupObjectId::RestorePoint(id));
             store

@@ -16,9 +16,9 @@ pub(super) async fn default_point(
     last: RestorePoint,
     topic: TopicId,
     image: &Image,
-    allows_missing: bool,
+    allows_outdated: bool,
 ) -> Result<RestorePoint, BackupError> {
-    let Some(live) = image.topic(topic).filter(|_| !allows_missing) else {
+    let Some(live) = image.topic(topic).filter(|_| !allows_outdated) else {
         return Ok(last);
     };
     let newest = last.id;
@@ -53,9 +53,9 @@ pub(super) async fn check_leaders(
         None => "Try an earlier time".to_owned(),
     };
     Err(refuse(format!(
-        "Cannot restore the topic: {name}-{partition} had no leader at {}, so the backup may lack its last records. \
-         {earlier}. Or restore all records that the backup has with --allow-missing (the topic config \
-         strom.restore.allow.missing=true).",
+        "Cannot restore the topic: {name}-{partition} had no leader or was not backed up yet at {}, so the backup may \
+         lack its last records. {earlier}. Or restore all records that the backup has with --allow-outdated (the topic \
+         config strom.restore.allow.outdated=true).",
         rfc3339(point.id.time.0)
     )))
 }
@@ -100,6 +100,7 @@ mod tests {
             interval: Duration::from_secs(60),
             partitions: [(TopicIdPartition::new(TOPIC, 0), end)].into(),
             kept_increments: Vec::new(),
+            incomplete_times: strom_backup::IncompleteTimes::default(),
         }
     }
 
@@ -150,7 +151,7 @@ mod tests {
                 .unwrap_err()
                 .message;
             assert!(
-                message.contains(advice) && message.contains("--allow-missing"),
+                message.contains(advice) && message.contains("--allow-outdated"),
                 "{message}"
             );
         }

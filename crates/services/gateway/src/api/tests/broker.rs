@@ -300,6 +300,7 @@ impl BrokerControl for FakeBroker {
             replication_factor: 1,
             leader_epochs: vec![3, 4],
             configs: [("segment.bytes".to_owned(), "1048576".to_owned())].into(),
+            ..Default::default()
         }))
     }
 
@@ -309,6 +310,7 @@ impl BrokerControl for FakeBroker {
     ) -> Result<Response<v1::DescribeBackupReply>, Status> {
         self.called("describe_backup")?;
         Ok(Response::new(v1::DescribeBackupReply {
+            incomplete_times: Vec::new(),
             first_ms: 1_000,
             last_ms: 90_000,
             interval_ms: 10_000,

@@ -11,7 +11,7 @@ use crate::datetime::rfc3339;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::admin::backup::describe_backup;
-use crate::output::{Block, Output, View, human_duration};
+use crate::output::{Block, Output, View, human_duration, or_dash};
 
 #[derive(Serialize)]
 struct RestorableTimes {
@@ -22,6 +22,8 @@ struct RestorableTimes {
     restore_points: i64,
     /// Times that cannot be restored.
     gaps: Vec<Gap>,
+    /// Times at which partitions were outdated.
+    incomplete: Vec<IncompleteSpan>,
     /// The latest first.
     deleted_topics: Vec<DeletedTopic>,
 }
@@ -31,6 +33,13 @@ struct DeletedTopic {
     name: String,
     partitions: i32,
     deleted: String,
+}
+
+#[derive(Serialize)]
+struct IncompleteSpan {
+    from: String,
+    /// `None` if it includes the newest restore point.
+    until: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -52,6 +61,10 @@ impl RestorableTimes {
             partitions: topic.partitions,
             deleted: rfc3339(topic.deleted_ms),
         });
+        let incomplete = backup.incomplete_times.iter().map(|span| IncompleteSpan {
+            from: rfc3339(span.from_ms),
+            until: (span.until_ms >= 0).then(|| rfc3339(span.until_ms)),
+        });
         RestorableTimes {
             cluster_id: backup.cluster_id.to_string(),
             first: rfc3339(backup.first_ms),
@@ -59,6 +72,7 @@ impl RestorableTimes {
             interval_ms: u64::try_from(backup.interval_ms).unwrap_or(0),
             restore_points: backup.restore_points,
             gaps: gaps.collect(),
+            incomplete: incomplete.collect(),
             deleted_topics: deleted.collect(),
         }
     }
@@ -87,6 +101,15 @@ impl View for RestorableTimes {
         if !self.gaps.is_empty() {
             let gaps = self.gaps.iter().map(gap).collect();
             blocks.push(Block::table(&["FROM", "UNTIL", "DURATION"], gaps));
+        }
+        if !self.incomplete.is_empty() {
+            let row = |span: &IncompleteSpan| vec![span.from.clone(), or_dash(span.until.as_ref())];
+            let heading = "\nAt these times, partitions had no leader or were not backed up yet:";
+            blocks.extend(heading.lines().map(|line| Block::Line(line.to_owned())));
+            blocks.push(Block::table(
+                &["FROM", "UNTIL"],
+                self.incomplete.iter().map(row).collect(),
+            ));
         }
         if !self.deleted_topics.is_empty() {
             let row = |topic: &DeletedTopic| {
@@ -132,6 +155,10 @@ pub(super) async fn of_store(backup: &Backup, output: &mut Output) -> Result<(),
         from_ms: gap.start.0,
         until_ms: gap.end.0,
     });
+    let incomplete = timeline.incomplete_times().map(|span| response::IncompleteSpan {
+        from_ms: span.from_ms,
+        until_ms: span.until_ms.unwrap_or(-1),
+    });
     let described = DescribeBackupResponse {
         cluster_id: backup.cluster_id().to_owned().into(),
         restore_points: i64::try_from(points.len()).unwrap_or(i64::MAX),
@@ -139,6 +166,7 @@ pub(super) async fn of_store(backup: &Backup, output: &mut Output) -> Result<(),
         last_ms: points.last().map_or(0, |id| id.time.0),
         interval_ms: i64::try_from(timeline.interval().as_millis()).unwrap_or(i64::MAX),
         gaps: gaps.collect(),
+        incomplete_times: incomplete.collect(),
         deleted_topics,
         ..Default::default()
     };

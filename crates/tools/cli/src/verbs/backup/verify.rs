@@ -7,9 +7,9 @@ use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use serde::Serialize;
 use strom_backup_reader::{
-    Backup, BackupError, PartitionLog, PartitionLogs, outdated_in_cluster, unfinished_copies,
+    Backup, BackupError, PartitionLog, PartitionLogs, outdated_in_cluster, topic_losses, unfinished_copies,
 };
-use strom_types::{TopicIdPartition, WallMs};
+use strom_types::{TRANSACTION_STATE_TOPIC, TopicIdPartition, WallMs};
 
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
@@ -20,7 +20,7 @@ use crate::progress::Progress;
 const PARTITIONS_AT_ONCE: usize = 16;
 /// Partitions that are looked up at the same time, without `--full`.
 const LISTINGS_AT_ONCE: usize = 64;
-const NEEDS_ALLOW_MISSING: &str = "Partitions had no leader at this restore point. Restoring them needs --allow-missing or \
+const NEEDS_ALLOW_MISSING: &str = "Partitions are outdated at this restore point. Restoring them needs --allow-outdated or \
                                    strom.restore.allow.missing=true.";
 
 /// Check that everything exists that a restore needs; exit code 1 if not
@@ -48,6 +48,8 @@ struct Verification {
     partitions: usize,
     bytes: u64,
     problems: Vec<Problem>,
+    /// What a restore may lack although it needs no permission.
+    warnings: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -81,6 +83,7 @@ impl View for Verification {
             let rows = self.problems.iter().map(row).collect();
             blocks.push(Block::table(&["PARTITION", "PROBLEM"], rows));
         }
+        blocks.extend(self.warnings.iter().cloned().map(Block::Line));
         if self.intact && self.needs_allow_missing {
             blocks.push(Block::Line(NEEDS_ALLOW_MISSING.to_owned()));
         }
@@ -99,7 +102,7 @@ impl Verification {
         };
         self.needs_allow_missing |= is_outdated || !checked.problems.is_empty();
         if is_outdated {
-            let text = "it had no leader, so its last records may be missing";
+            let text = "it had no leader or was not backed up yet, so its last records may be missing";
             self.problems.push(problem(false, text.to_owned()));
         }
         let damage = checked.problems.into_iter().map(|text| problem(true, text));
@@ -133,27 +136,17 @@ struct CheckedPartition {
 }
 
 pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output) -> Result<(), Error> {
-    let mut point = backup.last_until(args.time.map(|time| WallMs(time.0))).await?;
-    if args.time.is_none() {
-        let newest = point.id;
-        point = backup.prefer_complete(point, None).await?;
-        if point.id != newest {
-            output.note(&went_back(newest.time));
-        }
-    }
+    let (point, shortfall) = backup
+        .choose_point(args.time.map(|time| WallMs(time.0)), false)
+        .await?;
     let (_, image) = backup.metadata(point.metadata).await?;
     let mut left: VecDeque<TopicIdPartition> = image.partitions().map(|(key, _)| key).collect();
-    let mut left_out = BTreeSet::new();
-    for topic in unfinished_copies(&image) {
-        output.note(&format!(
-            "a restored cluster does not get the topic {}: it was still being restored",
-            topic.name
-        ));
-        left_out.insert(topic.id);
-    }
+    let left_out: BTreeSet<_> = unfinished_copies(&image).map(|topic| topic.id).collect();
     left.retain(|key| !left_out.contains(&key.topic_id));
     let outdated = outdated_in_cluster(&point, &image);
     left.make_contiguous().sort_unstable();
+    let states = image.topic_by_name(TRANSACTION_STATE_TOPIC);
+    let lacks_states = states.is_some_and(|topic| image.is_backup_disabled(topic.id));
     let mut verification = Verification {
         cluster_id: backup.cluster_id().to_owned(),
         time: rfc3339(point.id.time.0),
@@ -163,8 +156,14 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
         topics: image.topic_count() - left_out.len(),
         partitions: left.len(),
         bytes: 0,
-        problems: Vec::new(),
+        problems: Vec::from_iter(lacks_states.then(states_left_out)),
+        warnings: shortfall
+            .iter()
+            .map(|detail| format!("All topics: {detail}."))
+            .collect(),
     };
+    let losses = topic_losses(&image).map(|(topic, detail)| format!("{}: {detail}.", topic.name));
+    verification.warnings.extend(losses);
     let total = u64::try_from(left.len()).unwrap_or(u64::MAX);
     let mut progress = Progress::new("checked", Some(total), output).of("partitions");
     while !left.is_empty() {
@@ -202,11 +201,14 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
     }
 }
 
-fn went_back(newest: WallMs) -> String {
-    format!(
-        "checking an earlier restore point, because partitions had no leader at the newest one, of {}",
-        rfc3339(newest.0)
-    )
+fn states_left_out() -> Problem {
+    Problem {
+        topic: Some(TRANSACTION_STATE_TOPIC.to_owned()),
+        partition: None,
+        is_damage: true,
+        problem: "it has strom.backup.disable=true, so the outcome of open transactions is unknown"
+            .to_owned(),
+    }
 }
 
 /// Takes the next partitions from `keys`, and finds their logs. Reads no records without `full`.

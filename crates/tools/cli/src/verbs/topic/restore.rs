@@ -25,7 +25,7 @@ const NAMESAKES_MAX: usize = 5;
 const RESTORE_TOPIC: &str = "strom.restore.topic";
 const STALLED: &str = "the brokers keep trying, and `strom cluster doctor --admin HOST:PORT,…` with their admin ports names the \
                        cause; if records are damaged, delete the new topic, and restore another time or with --allow-missing; \
-                       finished partitions already accept writes, so they may have new records that the original topic lacks";
+                       finished partitions already accept writes, so they may have new records";
 const NOT_REPLICATED: &str = "all partitions have their records, but consumers can read them only once min.insync.replicas \
                               replicas have them; `strom topic describe` shows the replicas that are not in sync";
 
@@ -44,9 +44,12 @@ pub(crate) struct RestoreArgs {
     /// Topic config that differs from the backup; may be repeated. By default, the new topic keeps all records
     #[arg(long = "config", short = 'c', value_name = "KEY=VALUE")]
     configs: Vec<KeyValue>,
-    /// Restore the topic although records are missing in the backup
+    /// Restore the topic although records are missing or damaged in the backup; includes --allow-outdated
     #[arg(long)]
     allow_missing: bool,
+    /// Restore the topic although partitions had no leader or were not backed up yet, and may lack their last records
+    #[arg(long)]
+    allow_outdated: bool,
     /// Return before the records are restored
     #[arg(long)]
     no_wait: bool,
@@ -91,6 +94,9 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
     if args.allow_missing {
         configs.push(("strom.restore.allow.missing", "true"));
     }
+    if args.allow_outdated {
+        configs.push(("strom.restore.allow.outdated", "true"));
+    }
     configs.extend(args.configs.iter().map(KeyValue::parts));
     let spec = NewTopic {
         name,
@@ -125,6 +131,9 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         wait(name, partitions, args.stall_timeout.0, client, output).await?;
         "restored"
     };
+    if !args.dry_run && (args.allow_missing || args.allow_outdated) {
+        output.note("the topic may be incomplete; the logs of the brokers name the records that it lacks");
+    }
     output.show(&RestoredTopic {
         name: name.to_owned(),
         source,
