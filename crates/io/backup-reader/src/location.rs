@@ -1,7 +1,9 @@
-//! Finds the backup at an address, with or without the id of its cluster.
+//! Finds the backup of another cluster at an address, with or without its id, and pins a restore point there.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use strom_object_store::ObjectStore;
+use strom_types::MetadataOffset;
+use uuid::Uuid;
 
 use crate::backup::Backup;
 use crate::error::BackupError;
@@ -47,5 +49,18 @@ impl Backup {
                 Err(BackupError::SeveralClusters { url, cluster_ids })
             }
         }
+    }
+
+    /// Keeps a restore point from expiring. Repeat it at [`PIN_INTERVAL`](strom_backup::PIN_INTERVAL), with another
+    /// `random`. The object contains the id of the cluster that needs it, for operators.
+    pub async fn pin(
+        &self,
+        index: MetadataOffset,
+        random: Uuid,
+        cluster_id: &str,
+    ) -> Result<(), BackupError> {
+        let name = self.folder.pin(index, random);
+        self.store.put(&name, cluster_id.to_owned().into()).await?;
+        Ok(())
     }
 }

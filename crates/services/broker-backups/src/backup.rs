@@ -12,6 +12,7 @@ mod held_partition;
 mod hold;
 mod increments;
 mod part;
+mod pins;
 mod verification;
 mod writer;
 

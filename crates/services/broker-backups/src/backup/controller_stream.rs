@@ -63,6 +63,7 @@ impl Backup {
             () = stop.cancelled() => {}
             () = follow => {}
             () = self.follow_frozen_backup() => {}
+            () = self.pin_while_restoring() => {}
         }
     }
 
