@@ -127,6 +127,9 @@ fn check(
         return Err("the cluster is in safe mode. End it first: strom cluster safe-mode off".to_owned());
     }
     check_settings(image, level)?;
+    if level < SAFE_MODE_LEVEL && image.safeguards.other_run.is_some() {
+        return Err("the object store has a newer backup than the cluster, which a lower level would overwrite.".to_owned());
+    }
     check_mirrors(image, level)?;
     check_topic_configs(image, level)?;
     let unfit = without_support(image, controllers, level);
