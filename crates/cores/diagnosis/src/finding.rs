@@ -37,6 +37,7 @@ pub enum FindingKind {
     ControllerDown,
     FullDisk,
     SlowDisk,
+    DamagedLog,
     NoLeader,
     WaitingForBackup,
     GatewayDown,

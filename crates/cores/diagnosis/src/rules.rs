@@ -3,6 +3,7 @@
 mod brokers;
 mod clients;
 mod controllers;
+mod damage;
 mod disks;
 pub(crate) mod gateways;
 mod groups;
@@ -32,6 +33,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     network::add(facts, &mut findings);
     outages::add(facts, &mut findings);
     partitions::add(facts, &mut findings);
+    damage::add(facts, &mut findings);
     safeguards::add(facts, &mut findings);
     services::add(facts, &mut findings);
     settings::add(facts, &mut findings);

@@ -57,6 +57,7 @@ impl DamagedLogs {
             topic_id: topic_id_bytes(replica.key.topic_id),
             partition: replica.key.partition,
             leader_epoch: replica.last_epoch.get(),
+            is_usable: replica.is_usable,
         };
         self.replicas.lock().values().map(report).collect()
     }

@@ -128,7 +128,10 @@ fn check(
     }
     check_settings(image, level)?;
     if level < SAFE_MODE_LEVEL && image.safeguards.other_run.is_some() {
-        return Err("the object store has a newer backup than the cluster, which a lower level would overwrite.".to_owned());
+        return Err(
+            "the object store has a newer backup than the cluster, which a lower level would overwrite."
+                .to_owned(),
+        );
     }
     check_mirrors(image, level)?;
     check_topic_configs(image, level)?;

@@ -142,7 +142,7 @@ impl ControllerCore {
             let replica = DamagedReplica {
                 key: topic_id_partition(&reported.topic_id, reported.partition).ok()?,
                 last_epoch: LeaderEpoch(reported.leader_epoch),
-                is_usable: false,
+                is_usable: reported.is_usable,
             };
             let change = replica.change(self.image.partition(replica.key)?, broker.id);
             change.map(|_| replica)

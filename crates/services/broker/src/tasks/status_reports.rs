@@ -11,7 +11,7 @@ use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::{ConfiguredKeys, NodeProblem, NodeStatus};
 use strom_tasks::Shutdown;
 use strom_telemetry::CertificateExpiries;
-use strom_types::human_duration;
+use strom_types::{human_duration, quantity};
 
 /// The limit of the alert StromFsyncSlow.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
@@ -20,6 +20,8 @@ const SYNCS_MIN: u32 = 5;
 const FEW_SYNCS_MIN: Duration = Duration::from_secs(5);
 /// The time of syncs is averaged over this number of reports.
 const REPORTS_AVERAGED: usize = 6;
+/// Limits the size of a report.
+const DAMAGED_LOGS_MAX: usize = 8;
 const STALL_MIN: Duration = Duration::from_secs(3);
 
 pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpiries, shutdown: Shutdown) {
@@ -49,6 +51,7 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
         ]
         .into_iter();
         let others = others.filter_map(|(kind, detail)| Some(problem(kind, Path::new(""), detail?)));
+        let others = others.chain(damage_problems(&broker));
         NodeStatus {
             broker_id: Some(broker.id().get()),
             rack: broker.config().rack.clone().unwrap_or_default(),
@@ -89,6 +92,30 @@ fn directory_problems(broker: &Broker) -> Vec<NodeProblem> {
         Some(problem(kind, dir.path(), detail))
     });
     missing.chain(opened).collect()
+}
+
+fn damage_problems(broker: &Broker) -> Vec<NodeProblem> {
+    let damaged = broker.context().damaged_logs();
+    let unrepaired = damaged.unrepaired().into_iter().filter_map(|(key, ranges)| {
+        let partition = broker.partitions().get(key)?;
+        let first = ranges.iter().min_by_key(|range| range.start)?;
+        let more = match ranges.len() - 1 {
+            0 => String::new(),
+            more => format!(", and in {}", quantity(more, "later range")),
+        };
+        let (topic, index, from, to) = (partition.topic(), key.partition, first.start, first.end - 1);
+        let detail = format!("partition {topic}-{index} is damaged at offsets {from} to {to}{more}");
+        Some(problem(Kind::DamagedRecords, partition.log().data_dir(), detail))
+    });
+    let set_aside = damaged.uncertain().into_iter().take(DAMAGED_LOGS_MAX);
+    let set_aside = set_aside.map(|path| {
+        problem(
+            Kind::SetAsideLog,
+            &path,
+            format!("the log is in {}", path.display()),
+        )
+    });
+    unrepaired.take(DAMAGED_LOGS_MAX).chain(set_aside).collect()
 }
 
 /// The number and the time of all syncs, at each of the last reports.

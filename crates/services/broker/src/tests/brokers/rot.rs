@@ -146,7 +146,7 @@ async fn a_log_without_the_same_batches_elsewhere_is_given_up_and_resumed_if_it_
     let (leader, node) = (cluster.partition(1, 0), cluster.node(1));
     let report = || node.context.damaged_logs().report();
     eventually(|| "given up".to_owned(), || !report().is_empty()).await;
-    assert!(node.dir.damaged().is_marked(key(0)));
+    assert!(report()[0].is_usable && node.dir.damaged().is_marked(key(0)));
     assert_eq!(leader.role(), RoleKind::Quarantined);
 
     (2..=3).for_each(|id| drop(cluster.kill(id, None)));

@@ -154,7 +154,9 @@ fn check_of(kind: Kind) -> &'static str {
         | Kind::DisputedSetting
         | Kind::MisplacedKey
         | Kind::NotChecked => "nodes",
-        Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk => "disks",
+        Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk | Kind::DamagedLog => {
+            "disks"
+        }
         Kind::NoLeader | Kind::ReplicasOutOfSync => "partitions",
         Kind::Balancer => "balance",
         Kind::WaitingForBackup | Kind::ObjectStore | Kind::NoRestorePoints | Kind::IncompleteBackup => {
