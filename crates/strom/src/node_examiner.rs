@@ -34,6 +34,7 @@ impl LocalNodeExaminer for NodeExaminer {
         if let Some(node) = node {
             local.data_dirs = data_dirs(&node);
             local.disk_reserve_bytes = node.broker.as_ref().map_or(0, |broker| broker.disk_reserve_bytes);
+            local.is_cluster_broker = node.broker.is_some() && !node.alone;
             local.named_files = named_files(&node.settings);
         }
         local

@@ -15,6 +15,8 @@ pub struct Facts {
     /// The bootstrap servers that have answered the tool.
     pub answering_addresses: Vec<String>,
     pub quorum: QuorumFacts,
+    /// The running controllers without a vote, except new disks of voters.
+    pub observers: BTreeSet<i32>,
     /// Including those that only replicas name.
     pub brokers: BTreeMap<i32, BrokerFacts>,
     /// By broker, from the metadata. So they are also known for brokers that have not reported.

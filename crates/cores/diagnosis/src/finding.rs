@@ -63,6 +63,7 @@ pub enum FindingKind {
     HotPartition,
     SlowGroup,
     Mirror,
+    NonVotingController,
     ReplicasOutOfSync,
     Balancer,
     NearlyFullDisk,

@@ -46,6 +46,8 @@ pub struct LocalNode {
     /// Empty if the configuration is invalid.
     pub data_dirs: Vec<PathBuf>,
     pub disk_reserve_bytes: u64,
+    /// It runs a broker, and is not a single node.
+    pub is_cluster_broker: bool,
     pub named_files: Vec<NamedFile>,
     pub secrets: Secrets,
 }

@@ -30,7 +30,7 @@ use self::connections::Connections;
 use self::groups::ConsumerFacts;
 use crate::brokers::active_brokers;
 use crate::groups::offsets::groups_at;
-use crate::health::{ClusterHealth, health_report};
+use crate::health::{ClusterHealth, health_report, running_observers};
 
 /// How long a server may take to answer a request that needs no other server.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -203,6 +203,9 @@ impl Examiner {
             .gaps
             .extend(silent.map(|id| format!("broker {id} did not report the progress of its groups")));
         facts.nodes = report.nodes.unwrap_or_default();
+        // Only Strom describes its nodes. In Kafka, brokers are observers, too.
+        let members = quorum.iter().filter(|_| !facts.nodes.nodes.is_empty());
+        facts.observers = members.flat_map(running_observers).collect();
         facts.has_pings = pings::are_sent(reports, facts).await;
         facts.racks = replicas::racks(&cluster);
         facts.address_faults.extend(faults);

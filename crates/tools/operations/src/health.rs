@@ -15,6 +15,7 @@ use strom_kafka_codec::messages::describe_quorum_response::PartitionData as Quor
 
 pub use self::report::{admin_addresses, health_report};
 pub use self::unhealthy_partitions::{UnhealthyPartitions, is_under_replicated};
+pub(crate) use self::voters::running_observers;
 pub use self::voters::silent_voters;
 use crate::partition_names::{counted, named};
 

@@ -1,9 +1,9 @@
-//! A quorum without a leader, and controllers that are down.
+//! A quorum without a leader, and controllers that are down or have no vote.
 
 use super::restarts::RESTART_MS_MAX;
 use super::witnesses::controller_answers_pings;
 use crate::facts::{Facts, QuorumFacts};
-use crate::finding::FindingKind::{ControllerDown, CutOffNode, NoQuorum, Restarting};
+use crate::finding::FindingKind::{ControllerDown, CutOffNode, NoQuorum, NonVotingController, Restarting};
 use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::text::{duration, sentence};
@@ -35,8 +35,35 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
                 };
                 findings.push(finding.symptom(format!("{spare} more of the {voters} controllers may fail.")));
             }
+            findings.extend(
+                facts
+                    .observers
+                    .iter()
+                    .map(|id| observer(*id, *voters, facts.observers.len())),
+            );
         }
     }
+}
+
+/// It is a warning if the cluster has the controllers to tolerate a failure, but does not.
+fn observer(id: i32, voters: usize, observers: usize) -> Finding {
+    let tolerated = voters.saturating_sub(1) / 2;
+    let severity = if tolerated == 0 && voters + observers >= 3 {
+        Warning
+    } else {
+        Notice
+    };
+    let cause = format!("Controller {id} runs, but has no vote in the quorum");
+    Finding::new(severity, NonVotingController, Subject::Controllers, cause)
+        .evidence(
+            "It is an observer. Listing it in strom.controller.bootstrap does not change an existing quorum.",
+        )
+        .symptom(match voters {
+            1 => "The cluster cannot make changes while its only voter is down.".to_owned(),
+            _ => format!("{tolerated} of the {voters} voters may fail."),
+        })
+        .advice("Make it a voter. If you have removed it from the quorum, stop it.")
+        .command(format!("strom quorum add {id}"))
 }
 
 fn cut_off_voter(id: i32) -> Finding {
@@ -80,4 +107,33 @@ fn silent_voter(id: i32, silent_ms: Option<u64>) -> Finding {
             "Start it, or restart it if it hangs. If it runs, check its network. If its disk was lost, start it with an empty one, and run `strom quorum replace {id}`."
         ))
         .command("strom quorum status")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn observers_are_a_warning_if_their_votes_would_tolerate_a_failure() {
+        for (voters, observers, severity) in [
+            (1, vec![1, 2], Warning),
+            (2, vec![2], Warning),
+            (1, vec![1], Notice),
+            (3, vec![3], Notice),
+        ] {
+            let silent = [].into();
+            let facts = Facts {
+                quorum: QuorumFacts::Active { voters, silent },
+                observers: observers.iter().copied().collect(),
+                ..Facts::default()
+            };
+            let found = crate::diagnose(&facts)
+                .into_iter()
+                .map(|one| (one.severity, one.command));
+            let expected = observers
+                .iter()
+                .map(|id| (severity, Some(format!("strom quorum add {id}"))));
+            assert_eq!(Vec::from_iter(found), Vec::from_iter(expected));
+        }
+    }
 }

@@ -1,5 +1,7 @@
 //! Which voters of the controller quorum are down.
 
+use std::collections::BTreeSet;
+
 use strom_kafka_codec::messages::describe_quorum_response::{PartitionData as QuorumState, ReplicaState};
 
 /// Voters fetch from the leader several times a second.
@@ -16,9 +18,37 @@ pub fn silent_voters(state: &QuorumState) -> Vec<i32> {
     silent.map(|voter| voter.replica_id).collect()
 }
 
+/// The observers that fetch from the leader. The new disk of a voter is left out: it needs that voter's place.
+pub(crate) fn running_observers(state: &QuorumState) -> BTreeSet<i32> {
+    let members = state.current_voters.iter().chain(&state.observers);
+    let now = members
+        .map(|member| member.last_fetch_timestamp)
+        .max()
+        .unwrap_or(0);
+    let runs = |one: &&ReplicaState| one.last_fetch_timestamp >= now.saturating_sub(SILENT_MS).max(0);
+    let is_voter = |id: &i32| state.current_voters.iter().any(|voter| voter.replica_id == *id);
+    let running = state.observers.iter().filter(runs).map(|one| one.replica_id);
+    running.filter(|id| !is_voter(id)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stopped_observers_and_new_disks_of_voters_are_left_out() {
+        let heard = |(replica_id, last_fetch_timestamp)| ReplicaState {
+            replica_id,
+            last_fetch_timestamp,
+            ..Default::default()
+        };
+        let state = QuorumState {
+            current_voters: [(0, 90_000), (1, -1)].map(heard).into(),
+            observers: [(1, 90_000), (2, 89_000), (3, 80_000), (4, -1)].map(heard).into(),
+            ..Default::default()
+        };
+        assert_eq!(running_observers(&state), [2].into());
+    }
 
     #[test]
     fn voters_that_stopped_fetching_are_silent() {

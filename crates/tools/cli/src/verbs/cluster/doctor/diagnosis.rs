@@ -139,7 +139,11 @@ fn check_of(kind: Kind) -> &'static str {
     match kind {
         Kind::Unreachable | Kind::HangingGateway | Kind::GatewayDown => "bootstrap",
         Kind::UnreachableAddress | Kind::BrokerDown | Kind::HangingBroker => "address",
-        Kind::NoQuorum | Kind::ControllerDown | Kind::LostMetadata | Kind::SafeMode => "quorum",
+        Kind::NoQuorum
+        | Kind::ControllerDown
+        | Kind::NonVotingController
+        | Kind::LostMetadata
+        | Kind::SafeMode => "quorum",
         Kind::BadNetwork
         | Kind::BadZone
         | Kind::BadMachine

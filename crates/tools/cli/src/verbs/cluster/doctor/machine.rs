@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{StatVfsMountFlags, statvfs};
 
@@ -27,6 +27,8 @@ const MOUNT: &str =
 const READABLE: &str = "correct the path, or allow the node's user to read the file (chown, chmod)";
 const CLOSE: &str = "only the node's user needs to read it: chmod 600 FILE";
 
+const OWN_DISK: &str = "give the log directory a file system of its own (docs/concepts/durability.md)";
+
 const RESERVE: &str = "strom.disk.reserve.bytes";
 /// Free space, the same threshold as in the alert StromDiskNearlyFull.
 const NEARLY_FULL_PERCENT: u64 = 15;
@@ -43,6 +45,10 @@ impl Findings {
         let user = accounts.service_user(node);
         for dir in &node.data_dirs {
             self.data_dir(dir, node.disk_reserve_bytes, &user);
+            // A single node often runs on a developer's machine.
+            if node.is_cluster_broker {
+                self.shared_file_system(dir, &node.data_dirs);
+            }
         }
         for file in &node.named_files {
             self.named_file(file, &user);
@@ -120,6 +126,26 @@ impl Findings {
         self.free_space(&subject, free, bytes(space.f_blocks), reserve);
     }
 
+    /// `syncfs` reports the write errors of all files on a file system, and waits for all their data.
+    fn shared_file_system(&mut self, dir: &Path, own: &[PathBuf]) {
+        let own: Vec<PathBuf> = own.iter().filter_map(|dir| dir.canonicalize().ok()).collect();
+        let Some(other) = dir
+            .canonicalize()
+            .ok()
+            .and_then(|dir| first_neighbour(&dir, &own))
+        else {
+            return;
+        };
+        let detail = format!(
+            "{} shares its file system with {}: other programs can fill it, and their write errors can take the log \
+             directory offline",
+            dir.display(),
+            other.display()
+        );
+        self.add(Verdict::Warning, "disks", "this machine", detail);
+        self.advise(OWN_DISK);
+    }
+
     /// Reports a disk that is nearly full.
     fn free_space(&mut self, path: &str, free: u64, total: u64, reserve: u64) {
         let subject = "this machine";
@@ -169,6 +195,20 @@ impl Findings {
     }
 }
 
+/// A file or folder on the file system of `dir` that neither is nor contains one of the directories `own`.
+fn first_neighbour(dir: &Path, own: &[PathBuf]) -> Option<PathBuf> {
+    let device = fs::metadata(dir).ok()?.dev();
+    let is_on_device = |path: &Path| fs::symlink_metadata(path).is_ok_and(|about| about.dev() == device);
+    let parents = dir.ancestors().skip(1).take_while(|parent| is_on_device(parent));
+    let entries = parents.flat_map(|parent| fs::read_dir(parent).into_iter().flatten().flatten());
+    entries.map(|entry| entry.path()).find(|path| {
+        let is_own = own
+            .iter()
+            .any(|dir| dir.starts_with(path) || path.starts_with(dir));
+        !is_own && !path.ends_with("lost+found") && is_on_device(path)
+    })
+}
+
 /// The first file in the directory, or one level below, that the user may not write to.
 fn first_unwritable(dir: &Path, user: &User) -> Option<String> {
     let entries = |dir: &Path| {
@@ -183,4 +223,30 @@ fn first_unwritable(dir: &Path, user: &User) -> Option<String> {
     let mut some = all.take(ENTRIES_MAX);
     let found = some.find(|entry| entry.metadata().is_ok_and(|about| !user.may(2, &about)))?;
     Some(found.path().display().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shared_file_system_is_reported_except_on_a_single_node() {
+        let folder = tempfile::tempdir().unwrap();
+        let [first, second, _, other] = ["first", "second", "lost+found", "other"].map(|name| {
+            let dir = folder.path().canonicalize().unwrap().join(name);
+            fs::create_dir(&dir).unwrap();
+            dir
+        });
+        for is_cluster_broker in [false, true] {
+            let mut findings = Findings(Vec::new());
+            findings.machine(Some(&LocalNode {
+                data_dirs: vec![first.clone(), second.clone()],
+                is_cluster_broker,
+                ..LocalNode::default()
+            }));
+            let shared = format!("shares its file system with {}:", other.display());
+            let found = findings.0.iter().filter(|one| one.detail.contains(&shared));
+            assert_eq!(found.count(), if is_cluster_broker { 2 } else { 0 });
+        }
+    }
 }
