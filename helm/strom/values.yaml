@@ -54,7 +54,7 @@ backup:
   # How long restore points are kept.
   retention: 7d
 
-# Creates a new cluster from a backup. Install a new release for that. While `from` is set, no data expires.
+# Creates a new cluster from a backup. Install a new release for that. The cluster begins in safe mode.
 restore:
   # Address of the backup: objectStore.url of the lost cluster, and /CLUSTER_ID if it has several clusters.
   from: ""
@@ -62,6 +62,8 @@ restore:
   time: ""
   # Restore partitions although the backup lacks some of their records.
   allowMissing: false
+  # Only restore partitions that had no leader or were not backed up yet, and may lack their last records.
+  allowOutdated: false
 
 # Connections to clusters that mirrors copy (docs/from-kafka/moving-a-cluster.md), by the name of the mirror. The Secret has the key NAME.properties.
 # Its other keys, such as certificates, are in /etc/strom-mirrors/NAME. Example: { old: { existingSecret: old-kafka } }

@@ -32,5 +32,11 @@ strom.restore.time: {{ . | quote }}
 {{- if $restore.allowMissing }}
 strom.restore.allow.missing: true
 {{- end }}
+{{- if $restore.allowOutdated }}
+strom.restore.allow.outdated: true
+{{- end }}
+{{- if $restore.from }}
+strom.restore.brokers: {{ int .root.Values.broker.replicaCount }}
+{{- end }}
 {{- end }}
 {{- end -}}

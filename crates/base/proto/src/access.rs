@@ -15,7 +15,8 @@ const TABLE: &[(&str, &[Role])] = &[
     ("BrokerControl/ListOffsets", &[Broker, Gateway]),
     ("BrokerControl/OffsetsForLeaderEpoch", &[Gateway]),
     ("BrokerControl/DeleteRecords", &[Gateway]),
-    ("BrokerControl/DescribeLogDirs", &[Gateway]),
+    // Brokers call it before a restore, for the free space of the disks.
+    ("BrokerControl/DescribeLogDirs", &[Broker, Gateway]),
     ("BrokerControl/AlterReplicaLogDirs", &[Gateway]),
     ("BrokerControl/DescribeProducers", &[Gateway]),
     // From transaction coordinators, and from operators that abort a hanging transaction.

@@ -14,6 +14,7 @@ mod needs;
 mod participant;
 mod planner;
 mod progress;
+mod removal;
 mod report;
 mod restore_point;
 mod tombstones;
@@ -36,6 +37,7 @@ pub use names::{BackupFolder, BackupObjectId, CopyFolder, FullLogUploadId, Incre
 pub use needs::{BackupNeeds, BackupUse, FrozenBackup};
 pub use participant::{Participant, PreviousPoint};
 pub use planner::{Backlog, BackupLimits, Increment, PlannedObject, PlannedPart, Planner};
+pub use removal::{RemovalRefusal, RemovalScope, RemovalWitness};
 pub use report::{CollectedParts, PartReport, ReportedPartition};
 pub use restore_point::{FullLogUpload, KeptIncrements, PartitionEnd, RestorePoint, SinceCopy};
 pub use tombstones::TombstoneTimes;

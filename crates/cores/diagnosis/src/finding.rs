@@ -43,6 +43,7 @@ pub enum FindingKind {
     GatewayDown,
     UnreachableAddress,
     ObjectStore,
+    IncompleteRestore,
     SafeMode,
     WrongClock,
     DisputedSetting,

@@ -20,3 +20,4 @@ pub use finding::{Finding, FindingKind, Severity, Subject};
 pub use pace::Pace;
 pub use rules::diagnose;
 pub use rules::gateways::{GatewaySummary, gateways};
+pub use rules::restores::describe_loss;

@@ -12,6 +12,7 @@ mod network;
 mod outages;
 mod partitions;
 mod restarts;
+pub(crate) mod restores;
 mod safeguards;
 mod services;
 mod settings;
@@ -34,6 +35,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     outages::add(facts, &mut findings);
     partitions::add(facts, &mut findings);
     damage::add(facts, &mut findings);
+    restores::add(facts, &mut findings);
     safeguards::add(facts, &mut findings);
     services::add(facts, &mut findings);
     settings::add(facts, &mut findings);

@@ -87,6 +87,7 @@ impl Image {
             Record::RemoveDelegationToken(record) => self.remove_delegation_token(record)?,
             Record::RestoredCluster(record) => self.apply_restored_cluster(record)?,
             Record::TopicRestore(record) => self.apply_topic_restore(record)?,
+            Record::RestoreLoss(record) => self.restore_losses.add(record)?,
             Record::Mirror(record) => self.apply_mirror(record)?,
             Record::RemoveMirror(record) => self.remove_mirror(record)?,
             Record::MirrorTopic(record) => self.apply_mirror_topic(record)?,

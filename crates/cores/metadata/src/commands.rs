@@ -358,7 +358,9 @@ fn dispatch(
         Command::ChangeDelegationToken { change, now } => delegation_tokens::change(builder, &change, now),
         Command::RestoreCluster(request) => restore_cluster::restore_cluster(builder, context, &request),
         Command::RestoreTopic(request) => restore_topic::restore_topic(builder, context, &request),
-        Command::CompleteRestore(request) => restored_partitions::complete_restore(builder, &request),
+        Command::CompleteRestore(request) => {
+            restored_partitions::complete_restore(builder, context, &request)
+        }
         Command::AlterSafeMode(request) => safe_mode::alter(builder, context, request),
         Command::CheckPosition(broker, seen) => safe_mode::check_position(builder, broker, seen),
         Command::VoteOnSettings(vote) => setting_votes::vote(builder, context, &vote),

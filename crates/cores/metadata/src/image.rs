@@ -15,6 +15,7 @@ mod producer_ids;
 mod records;
 mod remote_data;
 mod restore;
+mod restore_losses;
 mod restore_point;
 mod safeguards;
 mod security;
@@ -49,6 +50,7 @@ pub use topic::TopicImage;
 pub use witnesses::Witnesses;
 
 use crate::features::{FIRST_LEVEL, STROM_VERSION};
+use restore_losses::RestoreLosses;
 use security::SecurityImage;
 
 pub(crate) use config::is_true;
@@ -83,6 +85,7 @@ pub struct Image {
     restored_cluster: Option<Arc<RestoredCluster>>,
     /// Topics with partitions that do not have the records of a backup yet.
     topic_restores: OrdMap<TopicId, Arc<TopicRestore>>,
+    pub(crate) restore_losses: RestoreLosses,
     brokers: OrdMap<BrokerId, Arc<BrokerImage>>,
     gateways: OrdMap<Uuid, Arc<GatewayImage>>,
     controllers: OrdMap<ControllerId, Arc<ControllerImage>>,
@@ -118,6 +121,7 @@ impl Image {
             removed_topics: OrdMap::new(),
             restored_cluster: None,
             topic_restores: OrdMap::new(),
+            restore_losses: RestoreLosses::default(),
             brokers: OrdMap::new(),
             gateways: OrdMap::new(),
             controllers: OrdMap::new(),

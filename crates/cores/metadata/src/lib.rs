@@ -52,7 +52,7 @@ pub use image::{
 pub use liveness::{replica_is_online, restoring_broker};
 pub use log_levels::log_directives_of;
 pub use partition_change::{ChangedPartition, PartitionChange, change_partition};
-pub use placement::{Placement, PlacementError};
+pub use placement::{Placement, PlacementError, SizedPartition};
 pub use reassignment::Assignment;
 pub use sessions::BrokerSessions;
 pub use strom_java_regex::NameFilter;

@@ -32,6 +32,8 @@ pub struct PartitionChange {
     pub recovered: bool,
     /// The only replica in the new ISR has all records of the backup.
     pub restored: bool,
+    /// Sets [`PartitionState::awaits_replicas`].
+    pub awaits_replicas: bool,
     /// The new effective `min.insync.replicas`.
     pub min_isr: Option<i32>,
 }
@@ -70,6 +72,8 @@ pub fn change_partition(
         started_empty: &new.started_empty,
         incomplete: if change.allow_incomplete {
             &[]
+        } else if new.awaits_replicas {
+            new.replicas.as_slice()
         } else {
             new.adding.as_slice()
         },
@@ -102,6 +106,7 @@ pub fn change_partition(
         new.last_known_elr.clear();
     }
     new.started_empty.retain(|id| !new.isr.contains(id));
+    new.awaits_replicas &= new.is_below_min_isr() && !unclean;
     if new == *old && !change.new_leader_epoch {
         return None;
     }
@@ -131,6 +136,7 @@ pub(crate) fn before_election(old: &PartitionState, change: &PartitionChange) ->
         new.recovering = false;
     }
     new.restoring &= !change.restored;
+    new.awaits_replicas |= change.awaits_replicas;
     new.min_isr = change.min_isr.unwrap_or(new.min_isr);
     new.started_empty.extend(
         change

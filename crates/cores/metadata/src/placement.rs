@@ -11,6 +11,8 @@ use thiserror::Error;
 use crate::image::{BrokerImage, ConfigResource, Image};
 use crate::topic_settings::CORDONED;
 
+pub use by_size::SizedPartition;
+
 /// The reason why replicas cannot be placed, with Kafka's messages.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum PlacementError {

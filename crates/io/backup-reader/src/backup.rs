@@ -34,6 +34,10 @@ impl Backup {
         &self.cluster_id
     }
 
+    pub fn store(&self) -> &ObjectStore {
+        &self.store
+    }
+
     /// All restore points.
     pub async fn timeline(&self) -> Result<Timeline, BackupError> {
         let points = self.restore_points().await?;

@@ -74,6 +74,11 @@ impl Restores {
         self.broker.config().settings.bool("strom.restore.allow.missing")
     }
 
+    /// Whether the cluster is restored although partitions were outdated at the restore point.
+    fn allows_outdated(&self) -> bool {
+        self.allows_missing() || self.broker.config().settings.bool("strom.restore.allow.outdated")
+    }
+
     fn name_of(&self, key: TopicIdPartition) -> String {
         partition_name(&self.broker.metadata().image(), key)
     }

@@ -147,9 +147,10 @@ pub fn restore_time(settings: &Settings) -> Result<Option<WallMs>, InvalidRestor
     }
 }
 
-/// Whether nothing is deleted automatically. Below feature level 10, only its key protects a restored cluster.
+/// Whether nothing is deleted automatically. Only its key protects a cluster that was restored below feature level 10.
 pub(crate) fn pauses_deletion(settings: &Settings, image: &Image) -> bool {
-    image.safeguards().is_safe_mode() || settings.text("strom.restore.from").is_some()
+    image.safeguards().is_safe_mode()
+        || image.is_paused_by_restore_key() && settings.text("strom.restore.from").is_some()
 }
 
 /// Buffers shrink with the container's memory, but one record must always fit.

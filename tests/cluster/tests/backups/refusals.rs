@@ -175,7 +175,7 @@ async fn an_open_transaction_is_not_aborted_without_the_states_of_its_coordinato
     let states = (TOPIC_RESOURCE, TRANSACTION_STATE_TOPIC);
     assert_eq!(
         alter_config(&mut raw, states, "strom.backup.disable", "true").await,
-        0
+        INVALID_CONFIG
     );
     open_transaction(&producer, "orders", "undecided").await;
     let source = format!("orders@{}", restore_point_with(&store, "orders", 1).await);

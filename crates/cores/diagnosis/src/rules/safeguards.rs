@@ -4,6 +4,7 @@ use strom_proto::v1::node_description::State;
 use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::safe_mode::Cause;
 use strom_proto::v1::{self, ClockJump};
+use strom_types::datetime::rfc3339;
 
 use crate::facts::Facts;
 use crate::finding::FindingKind::{LostMetadata, SafeMode, WrongClock};
@@ -15,7 +16,7 @@ use crate::text::{duration, sentence};
 const USUAL_STOP_MS_MAX: u64 = 7 * 86_400_000;
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
-    findings.extend(facts.nodes.safe_mode.map(safe_mode));
+    findings.extend(facts.nodes.safe_mode.map(|mode| safe_mode(facts, mode)));
     findings.extend(facts.nodes.clock_jump.and_then(|jump| clock_jump(facts, jump)));
     let running = facts
         .statuses()
@@ -31,7 +32,20 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     }));
 }
 
-fn safe_mode(safe_mode: v1::SafeMode) -> Finding {
+/// Names the restore point.
+fn restored_from(facts: &Facts) -> String {
+    let restored = facts.nodes.restored_cluster.as_ref();
+    match restored.and_then(|restored| restored.origin.as_ref()) {
+        Some(origin) => format!(
+            "The cluster was restored from the restore point of {} in the backup of cluster {}.",
+            rfc3339(origin.time_ms),
+            origin.cluster_id
+        ),
+        None => "The cluster was restored from a backup.".to_owned(),
+    }
+}
+
+fn safe_mode(facts: &Facts, safe_mode: v1::SafeMode) -> Finding {
     let began = match safe_mode.cause() {
         Cause::LostMetadata => return lost_metadata(safe_mode),
         Cause::NewerBackup => {
@@ -41,7 +55,7 @@ fn safe_mode(safe_mode: v1::SafeMode) -> Finding {
         Cause::Recovery => {
             "The controllers were recovered, and may have lost changes of topics and their configs."
         }
-        Cause::Restore => "The cluster was restored from a backup.",
+        Cause::Restore => &restored_from(facts),
     };
     Finding::new(Warning, SafeMode, Subject::Cluster, "The cluster is in safe mode")
         .evidence(began)

@@ -9,15 +9,16 @@ use strom_config::{
 use strom_proto::v1;
 use strom_proto::v1::ConfigResourceType;
 use strom_proto::v1::config_op::Kind;
-use strom_types::{BrokerId, ErrorCode};
+use strom_types::{BrokerId, ErrorCode, TRANSACTION_STATE_TOPIC};
 
 use super::{CommandError, Context, Reply, broken, refuse, schema_registry, tiered_storage};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
 use crate::features::{JAVA_PATTERNS_LEVEL, LOG_LEVELS_LEVEL, STROM_VERSION};
-use crate::image::{ConfigResource, Image, ImageError, config_record};
+use crate::image::{ConfigResource, Image, ImageError, config_record, is_true};
 use crate::topic_settings::{
-    BALANCER_PREFIX, ClusterConfigs, DURABILITY, MIN_ISR, RESTORE_TOPIC, UNCLEAN_ELECTION, check_topic_level,
+    BACKUP_DISABLE, BALANCER_PREFIX, ClusterConfigs, DURABILITY, MIN_ISR, RESTORE_TOPIC, UNCLEAN_ELECTION,
+    check_topic_level,
 };
 
 pub(super) fn alter_configs(
@@ -235,6 +236,10 @@ fn check(
         ConfigResource::Topic(_) if changed.contains_key(RESTORE_TOPIC) => invalid(format!(
             "{RESTORE_TOPIC} can only be set when a topic is created."
         )),
+        ConfigResource::Topic(id) => {
+            let name = image.topic(*id).map_or("", |topic| &*topic.name);
+            check_backed_up(name, &changed)
+        }
         ConfigResource::ClientMetrics(_)
             if image.feature_level() < JAVA_PATTERNS_LEVEL
                 && ClientMetricsSubscription::new(after).is_ok_and(|new| new.has_java_syntax()) =>
@@ -267,6 +272,17 @@ fn check(
         },
         _ => Ok(()),
     }
+}
+
+/// Without the states of the coordinators, no restore could end the open transactions of other topics.
+pub(super) fn check_backed_up(topic: &str, configs: &ConfigMap) -> Result<(), CommandError> {
+    if topic == TRANSACTION_STATE_TOPIC && is_true(configs.get(BACKUP_DISABLE)) {
+        let message = format!(
+            "{topic} cannot have {BACKUP_DISABLE}=true, because restores need it to end open transactions."
+        );
+        return Err(refuse(ErrorCode::InvalidConfig, message));
+    }
+    Ok(())
 }
 
 /// Invalid values of broker configs get INVALID_REQUEST, as in Kafka (KAFKA-13609).

@@ -89,6 +89,7 @@ pub(super) fn new_partition(image: &Image, replicas: Vec<BrokerId>, min_isr: i32
         started_empty: Vec::new(),
         recovering: false,
         restoring: false,
+        awaits_replicas: false,
         unclean_epoch: None,
         min_isr,
     };

@@ -196,6 +196,7 @@ fn plan(
         let message = format!("{RESTORE_TOPIC} cannot be used here.");
         return Err(refuse(ErrorCode::InvalidConfig, message));
     }
+    super::alter_configs::check_backed_up(&topic.name, &own)?;
     let unset = ConfigMap::new();
     validate_topic(&unset, &own, configs.layers())
         .and_then(|_| tiered_storage::check_level(image, &unset, &own))

@@ -6,9 +6,10 @@ use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::safe_mode::Cause;
-use strom_types::{ErrorCode, LeaderEpoch, TopicIdPartition};
+use strom_types::{BrokerId, ErrorCode, LeaderEpoch, TopicIdPartition};
 
-use super::assignment::new_partition;
+use super::assignment::{check_replicas, new_partition};
+use super::restored_partitions::record_losses;
 use super::{CommandError, Context, Reply, broken, check_broker_epoch, refuse, safe_mode};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
@@ -75,20 +76,23 @@ pub(super) fn restore_cluster(
         return done;
     }
     check_levels(&builder.image, &request.records)?;
-    if builder.image.feature_level() >= SAFE_MODE_LEVEL {
+    let began_safe_mode = builder.image.feature_level() >= SAFE_MODE_LEVEL;
+    if began_safe_mode {
         safe_mode::begin(builder, Cause::Restore)?;
     }
     let restored = Record::RestoredCluster(v1::RestoredClusterRecord {
         origin: request.origin.clone(),
         complete: request.last,
+        began_safe_mode,
     });
     builder.push(restored).map_err(|error| broken(&error))?;
+    record_losses(builder, context, &request.losses)?;
     for record in request.records.iter().filter_map(|record| record.record.as_ref()) {
         match record {
             Record::Partition(partition) => {
-                restore_partitions(builder, std::slice::from_ref(partition))?;
+                restore_partitions(builder, std::slice::from_ref(partition), request.is_placed)?;
             }
-            Record::Partitions(pack) => restore_partitions(builder, &pack.partitions)?,
+            Record::Partitions(pack) => restore_partitions(builder, &pack.partitions, request.is_placed)?,
             other => restore_record(builder, context, &origin, other).map_err(|error| broken(&error))?,
         }
     }
@@ -150,10 +154,11 @@ fn check_levels(image: &Image, records: &[v1::MetadataRecord]) -> Result<(), Com
     ))
 }
 
-/// Creates partitions without records. They are placed on the brokers of this cluster.
+/// Creates partitions without records. They are placed on the brokers of this cluster, unless the sender has done so.
 fn restore_partitions(
     builder: &mut MetadataBatchBuilder,
     partitions: &[v1::PartitionRecord],
+    is_placed: bool,
 ) -> Result<(), CommandError> {
     let mut states = Vec::with_capacity(partitions.len());
     for record in partitions {
@@ -168,9 +173,16 @@ fn restore_partitions(
     let count = |state: &PartitionState| state.target_replicas().count();
     for alike in states.chunk_by(|(_, a), (_, b)| count(a) == count(b)) {
         let replicas = alike.first().map_or(0, |(_, old)| count(old));
-        let placed = Placement::of(&builder.image).place(alike.len(), replicas);
-        let placed =
-            placed.map_err(|error| refuse(ErrorCode::InvalidReplicationFactor, error.to_string()))?;
+        let placed = if is_placed {
+            let checked = alike.iter().map(|(_, old)| {
+                let brokers: Vec<i32> = old.target_replicas().map(BrokerId::get).collect();
+                check_replicas(&builder.image, &brokers)
+            });
+            checked.collect::<Result<Vec<_>, _>>()?
+        } else {
+            let placed = Placement::of(&builder.image).place(alike.len(), replicas);
+            placed.map_err(|error| refuse(ErrorCode::InvalidReplicationFactor, error.to_string()))?
+        };
         for ((key, old), replicas) in alike.iter().zip(placed) {
             let min_isr = old.min_isr.min(i32::try_from(replicas.len()).unwrap_or(i32::MAX));
             let new = new_partition(&builder.image, replicas, min_isr)
@@ -217,6 +229,7 @@ fn restore_record(
                 topic: id,
                 // The brokers know their setting.
                 allow_missing: false,
+                allow_outdated: false,
             };
             builder.push(topic_restore_record(id, Some(&restore)))
         }

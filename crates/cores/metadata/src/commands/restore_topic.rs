@@ -9,6 +9,7 @@ use strom_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 
 use super::create_topics::create_topics;
 use super::restore_cluster::waiting;
+use super::restored_partitions::record_losses;
 use super::{CommandError, Context, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{BACKUP_LEVEL, STROM_VERSION};
@@ -57,6 +58,7 @@ pub(super) fn restore_topic(
             .ok_or_else(invalid)?,
         topic: topic_id(&source.topic_id).map_err(|_| invalid())?,
         allow_missing: request.allow_missing,
+        allow_outdated: request.allow_outdated,
     };
     let base = builder.image.clone();
     let id = TopicId::from_slice(&topic.topic_id).unwrap_or(TopicId::ZERO);
@@ -75,6 +77,13 @@ pub(super) fn restore_topic(
     if base.topic(id).is_none() && builder.image.topic(id).is_some() {
         let named = topic.configs.get(RESTORE_TOPIC);
         mark_restoring(builder, id, &restore, source, named).map_err(|error| broken(&error))?;
+        let losses = source.losses.iter().map(|detail| v1::RestoreLoss {
+            topic_id: topic.topic_id.clone(),
+            topic: topic.name.clone(),
+            detail: detail.clone(),
+            ..Default::default()
+        });
+        record_losses(builder, context, &losses.collect::<Vec<_>>())?;
     }
     if request.validate_only {
         *builder = MetadataBatchBuilder::on(&base);

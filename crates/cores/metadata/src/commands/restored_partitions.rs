@@ -5,20 +5,40 @@ use std::sync::Arc;
 
 use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
 use strom_types::ErrorCode;
 
-use super::{CommandError, Reply, broken, check_broker_epoch, refuse};
+use super::{CommandError, Context, Reply, broken, check_broker_epoch, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
+use crate::features::SAFE_MODE_LEVEL;
 use crate::image::topic_restore_record;
 use crate::liveness::replica_is_live;
 use crate::partition_change::PartitionChange;
 
+/// Keeps what a restore has left out in the metadata.
+pub(super) fn record_losses(
+    builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
+    losses: &[v1::RestoreLoss],
+) -> Result<(), CommandError> {
+    for loss in losses {
+        if let Some(loss) = builder.image.new_restore_loss(loss) {
+            let reported_ms = context.wall.0;
+            let record = Record::RestoreLoss(v1::RestoreLoss { reported_ms, ..loss });
+            builder.push(record).map_err(|error| broken(&error))?;
+        }
+    }
+    Ok(())
+}
+
 /// Ignores partitions that were deleted or that another broker has filled. The sender learns of this from the metadata.
 pub(super) fn complete_restore(
     builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
     request: &v1::CompleteRestoreRequest,
 ) -> Result<Reply, CommandError> {
     let broker = check_broker_epoch(&builder.image, request.broker_id, request.broker_epoch)?;
+    record_losses(builder, context, &request.losses)?;
     let mut topics = BTreeSet::new();
     for named in &request.partitions {
         let key = topic_id_partition(&named.topic_id, named.partition)
@@ -36,6 +56,7 @@ pub(super) fn complete_restore(
             // They may have a part of the records, if they have tried before.
             started_empty: others.collect(),
             restored: true,
+            awaits_replicas: builder.image.feature_level() >= SAFE_MODE_LEVEL,
             ..Default::default()
         };
         builder.change(key, &change).map_err(|error| broken(&error))?;
@@ -43,7 +64,7 @@ pub(super) fn complete_restore(
     }
     for id in topics {
         let topic = builder.image.topic(id);
-        let is_complete = topic.is_some_and(|topic| !topic.is_restoring());
+        let is_complete = topic.is_some_and(|topic| topic.partitions.values().all(|state| !state.restoring));
         // Older brokers fill a copy without ending its open transactions. Its leaders need the origin to end them.
         let is_other_topic = builder
             .image

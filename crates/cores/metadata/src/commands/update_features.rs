@@ -134,6 +134,7 @@ fn check(
         );
     }
     check_mirrors(image, level)?;
+    check_restores(image, level)?;
     check_topic_configs(image, level)?;
     let unfit = without_support(image, controllers, level);
     if level == now || unfit.is_empty() {
@@ -184,6 +185,18 @@ fn check_mirrors(image: &Image, level: i32) -> Result<(), String> {
         ));
     }
     Ok(())
+}
+
+/// Older processes would elect other leaders for a restored partition that awaits its replicas.
+fn check_restores(image: &Image, level: i32) -> Result<(), String> {
+    let mut topics = image.topics();
+    match topics.find(|topic| topic.partitions.values().any(|state| state.awaits_replicas)) {
+        Some(topic) if level < SAFE_MODE_LEVEL => Err(format!(
+            "the restored topic {} has too few replicas in sync. Try again when they have caught up.",
+            topic.name
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Refuses to go down to a level whose processes would ignore a topic's config.

@@ -35,6 +35,9 @@ pub struct PartitionState {
     /// The first active replica is filling its log from a backup, and then becomes the leader. Until then, the partition
     /// has neither a leader nor an ISR.
     pub restoring: bool,
+    /// One replica was filled from a backup, and the ISR has not reached its minimum since. The other replicas have only
+    /// a part of the records, so none of them is elected automatically.
+    pub awaits_replicas: bool,
     /// The last leader epoch that began with an unclean election.
     pub unclean_epoch: Option<LeaderEpoch>,
     /// The effective `min.insync.replicas`, limited to the number of replicas. See
@@ -136,6 +139,7 @@ impl PartitionState {
             started_empty: brokers(&record.started_empty)?,
             recovering: record.recovery_state() == v1::RecoveryState::Recovering,
             restoring: record.recovery_state() == v1::RecoveryState::Restoring,
+            awaits_replicas: record.awaits_replicas,
             unclean_epoch: record.unclean_leader_epoch.map(LeaderEpoch),
             min_isr: record.min_isr,
         };
@@ -221,6 +225,7 @@ impl PartitionState {
             },
             unclean_leader_epoch: self.unclean_epoch.map(LeaderEpoch::get),
             min_isr: self.min_isr,
+            awaits_replicas: self.awaits_replicas,
         }
     }
 }

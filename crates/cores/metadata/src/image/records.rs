@@ -62,6 +62,7 @@ impl Image {
         self.topic_names.remove(&topic.name);
         self.configs.remove(&ConfigResource::Topic(id));
         self.topic_restores.remove(&id);
+        self.restore_losses.forget(id);
         self.pending_deletions.remove(&id);
         self.safeguards.witnesses.forget(id);
         self.partition_count = self.partition_count.saturating_sub(topic.partitions.len());
@@ -105,6 +106,7 @@ impl Image {
             self.raise_level_in_use(record.level_in_use);
             if record.level < SAFE_MODE_LEVEL {
                 self.safeguards = Safeguards::default();
+                self.restore_losses = super::RestoreLosses::default();
             }
         }
         self.features.insert(record.name.clone(), record.level);

@@ -8,7 +8,7 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::{MetadataOffset, TopicId, WallMs};
 
 use super::{Image, ImageError};
-use crate::features::BACKUP_LEVEL;
+use crate::features::{BACKUP_LEVEL, SAFE_MODE_LEVEL};
 
 /// A restore point in the backup of a cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -26,6 +26,8 @@ pub struct RestoredCluster {
     pub origin: RestoreOrigin,
     /// All topics and settings of the restore point have been created.
     pub is_complete: bool,
+    /// Only from feature level 10 on.
+    pub began_safe_mode: bool,
 }
 
 /// Where the partitions of a topic get their records from. For a copy of a topic, it is kept as long as the copy.
@@ -36,6 +38,18 @@ pub struct TopicRestore {
     pub topic: TopicId,
     /// Records that the object store lacks are left out. Otherwise, their partitions are not restored.
     pub allow_missing: bool,
+    /// Partitions that were outdated at the restore point may lack their last records.
+    pub allow_outdated: bool,
+}
+
+impl RestoredCluster {
+    pub fn to_record(&self) -> v1::RestoredClusterRecord {
+        v1::RestoredClusterRecord {
+            origin: Some(self.origin.to_record()),
+            complete: self.is_complete,
+            began_safe_mode: self.began_safe_mode,
+        }
+    }
 }
 
 impl RestoreOrigin {
@@ -87,6 +101,25 @@ impl Image {
             || originals.next().is_some()
     }
 
+    /// Whether any topic, including copies, does not have the records of a backup on enough replicas yet.
+    pub fn has_unfinished_restores(&self) -> bool {
+        self.is_being_restored() || self.topics().any(|topic| topic.is_restoring())
+    }
+
+    /// Whether the topic refuses writes because it is an unfinished copy. A restored cluster leaves such a copy out, so
+    /// it must have no records of its own.
+    pub fn awaits_whole_copy(&self, id: TopicId) -> bool {
+        self.topic_restore(id).is_some_and(|restore| restore.topic != id)
+            && self.feature_level() >= SAFE_MODE_LEVEL
+            && self.topic(id).is_some_and(|topic| topic.is_restoring())
+    }
+
+    /// Whether `strom.restore.from` pauses deletion. It does so only where safe mode does not protect the restore.
+    pub fn is_paused_by_restore_key(&self) -> bool {
+        let lacks_safe_mode = |restored: &RestoredCluster| !restored.began_safe_mode;
+        self.feature_level() < SAFE_MODE_LEVEL || self.restored_cluster().is_some_and(lacks_safe_mode)
+    }
+
     pub(crate) fn apply_restored_cluster(
         &mut self,
         record: &v1::RestoredClusterRecord,
@@ -94,6 +127,7 @@ impl Image {
         self.restored_cluster = Some(Arc::new(RestoredCluster {
             origin: origin(record.origin.as_ref())?,
             is_complete: record.complete,
+            began_safe_mode: record.began_safe_mode,
         }));
         self.raise_level_in_use(BACKUP_LEVEL);
         Ok(())
@@ -112,6 +146,7 @@ impl Image {
             origin: origin(record.origin.as_ref())?,
             topic: topic_id(&record.source_topic_id)?,
             allow_missing: record.allow_missing,
+            allow_outdated: record.allow_outdated,
         };
         self.topic_restores.insert(id, Arc::new(restore));
         self.raise_level_in_use(BACKUP_LEVEL);
@@ -119,16 +154,14 @@ impl Image {
     }
 
     pub(super) fn restore_records(&self) -> impl Iterator<Item = Record> + '_ {
-        let cluster = self.restored_cluster().map(|restored| {
-            Record::RestoredCluster(v1::RestoredClusterRecord {
-                origin: Some(restored.origin.to_record()),
-                complete: restored.is_complete,
-            })
-        });
+        let cluster = self
+            .restored_cluster()
+            .map(|restored| Record::RestoredCluster(restored.to_record()));
         let topics = self.topic_restores();
         cluster
             .into_iter()
             .chain(topics.map(|(id, restore)| topic_restore_record(id, Some(restore))))
+            .chain(self.restore_losses.iter().cloned().map(Record::RestoreLoss))
     }
 }
 
@@ -141,5 +174,6 @@ pub(crate) fn topic_restore_record(id: TopicId, restore: Option<&TopicRestore>) 
             .map(|restore| topic_id_bytes(restore.topic))
             .unwrap_or_default(),
         allow_missing: restore.is_some_and(|restore| restore.allow_missing),
+        allow_outdated: restore.is_some_and(|restore| restore.allow_outdated),
     })
 }

@@ -21,9 +21,11 @@ pub struct TopicImage {
 }
 
 impl TopicImage {
-    /// Whether any partition is still being restored from a backup.
+    /// Whether any partition is still being restored from a backup, or has its records on too few replicas.
     pub fn is_restoring(&self) -> bool {
-        self.partitions.values().any(|state| state.restoring)
+        self.partitions
+            .values()
+            .any(|state| state.restoring || state.awaits_replicas)
     }
 
     /// The lowest minimum ISR of a partition that does not enforce `configured`. Until the cluster votes on its

@@ -22,6 +22,7 @@ fn state(leader: i32, isr: &[i32], elr: &[i32], known: &[i32]) -> PartitionState
         started_empty: vec![],
         recovering: false,
         restoring: false,
+        awaits_replicas: false,
         unclean_epoch: None,
         min_isr: 2,
     }

@@ -17,12 +17,6 @@ pub struct SizedPartition {
     pub replicas: usize,
 }
 
-impl From<(u64, usize)> for SizedPartition {
-    fn from((bytes, replicas): (u64, usize)) -> Self {
-        SizedPartition { bytes, replicas }
-    }
-}
-
 /// The free space of a broker.
 struct Room {
     left: u64,
@@ -31,6 +25,12 @@ struct Room {
 }
 
 impl Placement {
+    /// Ignores the existing partitions, so that an interrupted restore of a cluster makes the same plan again.
+    #[must_use]
+    pub fn of_empty_cluster(self) -> Placement {
+        Placement { rotation: 0, ..self }
+    }
+
     /// As [`place`](Self::place), as long as no broker uses more than half of its `free` bytes and more than the average.
     /// Otherwise, the replica goes to the broker with the most room. A broker that is not in `free` keeps its replicas,
     /// and gets no others.

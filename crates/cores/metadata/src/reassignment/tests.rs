@@ -22,6 +22,7 @@ fn partition(replicas: &[i32], isr: &[i32]) -> PartitionState {
         started_empty: vec![],
         recovering: false,
         restoring: false,
+        awaits_replicas: false,
         unclean_epoch: None,
         min_isr: if replicas.len() > 1 { 2 } else { 1 },
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_backup::{RestorePoint, RestorePointId};
-use strom_backup_reader::{Backup, BackupError, Timeline};
+use strom_backup_reader::{Backup, BackupError, Timeline, topic_losses};
 use strom_broker_core::broker::Broker;
 use strom_grpc_client::Peers;
 use strom_metadata::{BACKUP_DISABLE, ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
@@ -108,6 +108,8 @@ impl BackupTopics {
             Some(-1) => self.place(&sizes, replication_factor).await?,
             Some(wanted) => self.place(&sizes, wanted).await?,
         };
+        let losses =
+            topic_losses(&metadata).filter(|(other, _)| other.id == topic.id && !other.is_restoring());
         let origin = RestoreOrigin {
             cluster_id: backup.cluster_id().into(),
             index: point.id.index,
@@ -125,6 +127,7 @@ impl BackupTopics {
                 .collect(),
             configs: metadata.config_map(&ConfigResource::Topic(topic.id)),
             placement,
+            losses: losses.map(|(_, detail)| detail.to_owned()).collect(),
         })
     }
 

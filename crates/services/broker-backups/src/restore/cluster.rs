@@ -23,7 +23,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use self::brokers::{ActiveBrokers, WantedBrokers};
-use super::losses::log_loss;
+use super::losses::logged_loss;
 use super::sources::RestoreError;
 use super::{CALL_TIMEOUT, RETRY_PAUSE, Restores, partition_name};
 
@@ -31,6 +31,7 @@ use super::{CALL_TIMEOUT, RETRY_PAUSE, Restores, partition_name};
 pub(super) const CLUSTER: &str = "cluster";
 /// Records in one call. The controllers write them to one entry of the metadata log.
 const PART_BYTES: usize = 512 << 10;
+const PART_LOSSES: usize = 1_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Restores {
@@ -68,28 +69,27 @@ impl Restores {
             None => {
                 self.check_own_folder(backup, &image).await?;
                 backup
-                    .choose_point(restore_time(settings)?, self.allows_missing())
+                    .choose_point(restore_time(settings)?, self.allows_outdated())
                     .await?
             }
         };
         let (copy, metadata) = backup.metadata(point.metadata).await?;
-        if image.restored_cluster().is_none() && !self.allows_missing() {
+        if image.restored_cluster().is_none() && !self.allows_outdated() {
             check_leaders(&point, &metadata)?;
         }
         let left_out: BTreeSet<TopicId> = unfinished_copies(&metadata).map(|topic| topic.id).collect();
-        let wanted = WantedBrokers::new(&metadata, &left_out);
+        let wanted = WantedBrokers::new(&metadata, &left_out, settings.opt_int("strom.restore.brokers"));
         if !self.wait_for_turn(&mut brokers, wanted).await {
             return Ok(());
         }
-        let records = without_topics(copy.records, &left_out);
-        self.check_room(backup, &point, &metadata, &left_out).await?;
-        if let Some(detail) = shortfall {
-            log_loss("", None, &detail);
-        }
+        let mut records = without_topics(copy.records, &left_out);
+        self.place_cluster((backup, &point), &metadata, &left_out, &mut records)
+            .await?;
+        let mut losses = Vec::from_iter(shortfall.map(|detail| logged_loss(TopicId::ZERO, "", None, detail)));
         for (topic, detail) in topic_losses(&metadata) {
-            log_loss(&topic.name, None, detail);
+            losses.push(logged_loss(topic.id, &topic.name, None, detail.to_owned()));
         }
-        self.create_all(backup, &point, records).await
+        self.create_all(backup, &point, records, losses).await
     }
 
     /// An earlier restore may have used this cluster id, even if it never finished. Its objects have the same topic ids
@@ -142,6 +142,7 @@ impl Restores {
         backup: &Backup,
         point: &RestorePoint,
         records: Vec<v1::MetadataRecord>,
+        mut losses: Vec<v1::RestoreLoss>,
     ) -> Result<(), RestoreError> {
         let origin = RestoreOrigin {
             cluster_id: backup.cluster_id().into(),
@@ -154,13 +155,18 @@ impl Restores {
             "creating the topics and settings of a backup"
         );
         let mut parts = parts(records).into_iter().peekable();
-        while let Some(records) = parts.next() {
+        // They go first, because only the broker that chooses the restore point knows all of them.
+        while !losses.is_empty() || parts.peek().is_some() {
+            let losses: Vec<v1::RestoreLoss> = losses.drain(..losses.len().min(PART_LOSSES)).collect();
+            let records = parts.next_if(|_| losses.is_empty()).unwrap_or_default();
             let request = v1::RestoreClusterRequest {
                 broker_id: self.broker.id().get(),
                 broker_epoch: self.broker.epoch().get(),
                 origin: Some(origin.to_record()),
                 records,
                 last: parts.peek().is_none(),
+                is_placed: true,
+                losses,
             };
             let call = self.broker.controller().call(
                 CALL_TIMEOUT,

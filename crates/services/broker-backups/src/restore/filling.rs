@@ -78,7 +78,7 @@ impl LogFilling {
         begin: Option<RemoteEnd>,
         on_bytes: impl Fn(u64),
     ) -> Result<Offset, RestoreError> {
-        self.report_absent(source);
+        self.report_absent(source).await?;
         let extent = self.log.extent();
         let from = match begin {
             _ if extent.end > extent.start => self.resume_at(extent.end).await?,
@@ -101,7 +101,7 @@ impl LogFilling {
                         "the offsets {next_offset} to {} are missing, because they are damaged",
                         end - 1
                     );
-                    self.losses.report(&detail);
+                    self.losses.report(detail).await?;
                     next_offset = end;
                     gaps.skipped(end);
                     complete_from = complete_from.max(end);
@@ -128,18 +128,19 @@ impl LogFilling {
     }
 
     /// Reports the records that the backup does not have.
-    fn report_absent(&self, source: &PartitionLog) {
+    async fn report_absent(&self, source: &PartitionLog) -> Result<(), RestoreError> {
         if !source.missing.is_empty() {
             let detail = format!("the offsets {} are missing", ranges(&source.missing));
-            self.losses.report(&detail);
+            self.losses.report(detail).await?;
         }
         if source.end.is_outdated {
             let detail = format!(
                 "records from offset {} on may be missing, because it had no leader or was not backed up yet",
                 source.end.end
             );
-            self.losses.report(&detail);
+            self.losses.report(detail).await?;
         }
+        Ok(())
     }
 
     /// Where to read on. The earlier attempt may have stopped between the markers for a gap. To find that gap again,
@@ -176,12 +177,12 @@ impl LogFilling {
                 kind: MarkerKind::Abort,
                 coordinator_epoch: producer.coordinator_epoch.max(0),
             };
-            self.losses.report_aborted(&producer);
+            self.losses.report_aborted(&producer).await?;
             let offset = self.log.log_end_offset();
             if offset >= next_offset {
                 let detail =
                     format!("the batch with offset {offset} is missing, because an abort marker replaces it");
-                self.losses.report(&detail);
+                self.losses.report(detail).await?;
             }
             self.append_marker(&producer, marker).await?;
         }

@@ -264,9 +264,12 @@ impl RestoreJob {
             source: pending.source(),
             is_copy: filling.is_other_topic,
             may_miss: filling.skips_damage,
+            may_be_outdated: pending.restore.allow_outdated,
         };
         for producer in open {
-            let marker = transactions.marker(log, &producer, complete_from, &filling.losses)?;
+            let marker = transactions
+                .marker(log, &producer, complete_from, &filling.losses)
+                .await?;
             filling.append_marker(&producer, marker).await?;
             info!(
                 partition = %self.restores.name_of(pending.key), producer = %producer.producer_id, kind = ?marker.kind,
@@ -295,6 +298,7 @@ impl RestoreJob {
             broker_id: broker.id().get(),
             broker_epoch: broker.epoch().get(),
             partitions: logs.iter().map(|log| restored_partition(log.id())).collect(),
+            losses: Vec::new(),
         };
         let partitions = broker.partitions().clone();
         join(spawn_blocking(move || partitions.complete_restored_logs(&logs))).await?;

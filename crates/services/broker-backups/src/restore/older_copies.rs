@@ -124,13 +124,14 @@ impl Restores {
             source: TopicIdPartition::new(restore.topic, partition.key().partition),
             is_copy: true,
             may_miss: self.may_miss(partition.key(), restore),
+            may_be_outdated: restore.allow_outdated,
         };
         let losses = LossReporter {
             broker: self.broker.clone(),
             key: partition.key(),
         };
         for producer in open {
-            let marker = decisions.marker(log, &producer, 0, &losses)?;
+            let marker = decisions.marker(log, &producer, 0, &losses).await?;
             self.write_marker(partition, epoch, &producer, marker).await?;
         }
         Ok(())

@@ -33,6 +33,8 @@ pub(super) struct RestoredLog {
     pub(super) is_copy: bool,
     /// Records that the backup lacks are left out.
     pub(super) may_miss: bool,
+    /// Only the last records of outdated partitions are left out.
+    pub(super) may_be_outdated: bool,
 }
 
 /// The transactions of all coordinators at a restore point.
@@ -117,7 +119,7 @@ impl BackupTransactions {
 
     /// The marker for a producer's open transaction, to be written with the producer's epoch. The log lacks no
     /// records from `complete_from` on, except those that the restore point lacks.
-    pub(super) fn marker(
+    pub(super) async fn marker(
         &self,
         log: RestoredLog,
         producer: &ProducerState,
@@ -147,12 +149,12 @@ impl BackupTransactions {
             RestoredOutcome::Abort if open.is_log_complete => MarkerKind::Abort,
             // Its commit marker may be among the records that the log lacks.
             RestoredOutcome::Abort => {
-                losses.report_aborted(producer);
+                losses.report_aborted(producer).await?;
                 MarkerKind::Abort
             }
             RestoredOutcome::Unknown => {
                 self.check_may_abort(log)?;
-                losses.report_aborted(producer);
+                losses.report_aborted(producer).await?;
                 MarkerKind::Abort
             }
         };
@@ -165,7 +167,10 @@ impl BackupTransactions {
     /// To abort a transaction with an unknown outcome may lose committed records. The restore of a cluster has accepted
     /// partitions without a leader when it began.
     fn check_may_abort(&self, log: RestoredLog) -> Result<(), RestoreError> {
-        match self.damaged.or(self.outdated.filter(|_| log.is_copy)) {
+        match self
+            .damaged
+            .or(self.outdated.filter(|_| log.is_copy && !log.may_be_outdated))
+        {
             Some(key) if !log.may_miss => {
                 Err(RestoreError::UnknownOutcome(partition_name(&self.metadata, key)))
             }

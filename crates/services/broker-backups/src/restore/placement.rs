@@ -1,4 +1,4 @@
-//! Compares the sizes in a backup with the free space of the disks.
+//! Chooses the brokers of restored partitions, by the sizes in the backup and the free space of the disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,9 +7,11 @@ use futures::future::join_all;
 use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, PartitionLog, PartitionLogs};
 use strom_grpc_client::Peers;
-use strom_metadata::{BrokerImage, ConfigResource, Image, Placement};
+use strom_metadata::{BrokerImage, ConfigResource, Image, Placement, SizedPartition};
+use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
+use strom_proto::v1::metadata_record::Record;
 use strom_types::{BrokerId, TopicId, TopicIdPartition};
 use tokio::time::timeout;
 
@@ -41,21 +43,21 @@ async fn free_space_of(peers: &Peers, broker: &BrokerImage) -> Option<(BrokerId,
 }
 
 impl Restores {
-    /// Fails if the partitions of a restore point do not fit on the disks of this cluster.
-    pub(super) async fn check_room(
+    /// Replaces the replicas in the records of a cluster's metadata by brokers of this cluster.
+    pub(super) async fn place_cluster(
         &self,
-        backup: &Backup,
-        point: &RestorePoint,
+        (backup, point): (&Backup, &RestorePoint),
         metadata: &Image,
         left_out: &BTreeSet<TopicId>,
+        records: &mut [v1::MetadataRecord],
     ) -> Result<(), RestoreError> {
         let restored = metadata
             .partitions()
             .filter(|(key, _)| !left_out.contains(&key.topic_id));
-        let mut sizes: BTreeMap<TopicIdPartition, (u64, usize)> = BTreeMap::new();
+        let mut sizes: BTreeMap<TopicIdPartition, SizedPartition> = BTreeMap::new();
         for (key, state) in restored {
             let replicas = state.target_replicas().count();
-            sizes.insert(key, (0, replicas));
+            sizes.insert(key, SizedPartition { bytes: 0, replicas });
         }
         let settings = &self.broker.config().settings;
         let has_tiering = settings.bool("remote.log.storage.system.enable");
@@ -64,14 +66,24 @@ impl Restores {
             if let Ok(log) = log
                 && let Some(size) = sizes.get_mut(&log.partition)
             {
-                size.0 = local_bytes(&log, has_tiering && is_tiered(metadata, log.partition.topic_id));
+                size.bytes = local_bytes(&log, has_tiering && is_tiered(metadata, log.partition.topic_id));
             }
         })
         .await?;
         let image = self.broker.metadata().image();
         let free = free_space(&self.peers, &image).await;
-        let partitions: Vec<_> = sizes.values().map(|&size| size.into()).collect();
-        Placement::of(&image).place_by_size(&partitions, &free)?;
+        if let Some(silent) = image
+            .brokers()
+            .find(|broker| broker.is_active() && !free.contains_key(&broker.id))
+        {
+            let problem = format!("broker {} does not report its free disk space", silent.id);
+            return Err(RestoreError::Waiting(problem));
+        }
+        let partitions: Vec<SizedPartition> = sizes.values().copied().collect();
+        let placed = Placement::of(&image)
+            .of_empty_cluster()
+            .place_by_size(&partitions, &free)?;
+        assign(records, &sizes.into_keys().zip(placed).collect());
         Ok(())
     }
 }
@@ -89,4 +101,31 @@ fn local_bytes(log: &PartitionLog, is_tiered: bool) -> u64 {
         .filter(|_| is_tiered)
         .map(|(_, segment)| segment.object_len);
     log.bytes().saturating_sub(remote.sum())
+}
+
+fn assign(records: &mut [v1::MetadataRecord], placed: &BTreeMap<TopicIdPartition, Vec<BrokerId>>) {
+    for record in records {
+        let partitions = match &mut record.record {
+            Some(Record::Partition(partition)) => std::slice::from_mut(partition),
+            Some(Record::Partitions(pack)) => pack.partitions.as_mut_slice(),
+            _ => continue,
+        };
+        for partition in partitions {
+            let key = topic_id_partition(&partition.topic_id, partition.partition);
+            let Some(replicas) = key.ok().and_then(|key| placed.get(&key)) else {
+                continue;
+            };
+            *partition = v1::PartitionRecord {
+                topic_id: partition.topic_id.clone(),
+                partition: partition.partition,
+                replicas: replicas.iter().map(|id| id.get()).collect(),
+                leader: -1,
+                leader_epoch: partition.leader_epoch,
+                min_isr: partition
+                    .min_isr
+                    .min(i32::try_from(replicas.len()).unwrap_or(i32::MAX)),
+                ..Default::default()
+            };
+        }
+    }
 }

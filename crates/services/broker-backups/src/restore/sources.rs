@@ -35,7 +35,7 @@ pub(super) enum RestoreError {
     #[error(
         "the restore point of {time} is incomplete: {partitions} had no leader or were not backed up yet, such as {example}, \
          so the last records may be missing. Choose another time with strom.restore.time, or set \
-         strom.restore.allow.missing=true"
+         strom.restore.allow.outdated=true"
     )]
     Outdated {
         time: String,

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use strom_history::{NodeHistory, NodeName};
+use strom_metadata::RestoredCluster;
 use strom_proto::v1;
 use strom_transport::Caller;
 use strom_types::{BrokerId, Mono};
@@ -115,6 +116,9 @@ impl Service {
             safe_mode: image.safeguards().safe_mode,
             clock_jump: image.safeguards().cluster_time.and_then(|time| time.jump),
             postponed_partitions: restore_points.postponed,
+            restored_cluster: image.restored_cluster().map(RestoredCluster::to_record),
+            is_restoring: Some(image.has_unfinished_restores()),
+            restore_losses: image.recent_restore_losses(self.inner.clock.wall()),
             restore_point_obstacle: restore_points.obstacle,
             restore_point_age_ms: restore_points.age.and_then(|age| age.as_millis().try_into().ok()),
         })

@@ -68,6 +68,8 @@ async fn nodes(call: &Call) -> Option<v1::DescribeNodesReply> {
     for status in reply.nodes.iter_mut().filter_map(|node| node.status.as_mut()) {
         status.client_problems.retain(is_visible);
     }
+    let sees = |topic: &str| topic.is_empty() || call.may(Operation::Describe, ResourceType::Topic, topic);
+    reply.restore_losses.retain(|loss| sees(&loss.topic));
     Some(reply)
 }
 

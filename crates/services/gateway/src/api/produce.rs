@@ -126,6 +126,10 @@ async fn submit(call: &Call, request: ProduceRequest, converted: &ConvertedSets)
         } else {
             call.topic_by_name(&image, &topic.name, Operation::Write)
         };
+        let found = found.and_then(|topic| match image.awaits_whole_copy(topic.id) {
+            true => Err(ErrorCode::NotLeaderOrFollower),
+            false => Ok(topic),
+        });
         let named = (topic.name.as_str(), topic.topic_id);
         let mut replies = Vec::with_capacity(topic.partition_data.len());
         for (partition_index, data) in topic.partition_data.into_iter().enumerate() {

@@ -84,6 +84,7 @@ async fn restore_request(
         topic: Some(topic),
         validate_only: request.validate_only,
         allow_missing,
+        allow_outdated,
     })
 }
 

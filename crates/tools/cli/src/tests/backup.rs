@@ -207,3 +207,44 @@ async fn verification_names_a_time_after_the_end_of_the_backup() {
         ran.out
     );
 }
+
+#[tokio::test]
+async fn only_the_objects_of_a_cluster_that_has_stopped_are_abandoned() {
+    let root = backup(&[(100, 0)], 0);
+    let (segment, neighbour) = (
+        format!("{CLUSTER}/topics/segment"),
+        format!("{CLUSTER}2/topics/segment"),
+    );
+    write(root.path(), &segment, b"records");
+    write(root.path(), &neighbour, b"records");
+    let line = format!("backup delete --abandon --from file://{}", root.path().display());
+    let ran = strom(&format!("{line} --yes")).await;
+    assert!(ran.err.contains("may still be running"), "{}", ran.err);
+    let own = root.path().join(CLUSTER);
+    let files = || {
+        let folders =
+            ["restore/points", "restore/metadata", "topics"].map(|name| std::fs::read_dir(own.join(name)));
+        Vec::from_iter(
+            folders
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|entry| entry.unwrap().path()),
+        )
+    };
+    for file in files() {
+        let file = std::fs::File::options().write(true).open(file).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH + Duration::from_secs(100))
+            .unwrap();
+    }
+    assert_eq!(
+        strom(&line).await.code,
+        ExitCode::Usage,
+        "it needs a confirmation"
+    );
+    assert_eq!(strom(&format!("{line} --dry-run")).await.code, ExitCode::Ok);
+    assert_eq!(files().len(), 3);
+    let ran = strom(&format!("{line} --yes")).await;
+    assert!(ran.out.contains("deleted (3 objects"), "{} {}", ran.out, ran.err);
+    assert!(files().is_empty() && root.path().join(neighbour).exists());
+}

@@ -1,6 +1,7 @@
-//! `strom backup`: reads backups in an object store. With the address of the store, it needs no running cluster.
+//! `strom backup`: reads and deletes backups in an object store. With the address of the store, it needs no running cluster.
 
 mod address;
+mod delete;
 mod list;
 mod verify;
 
@@ -20,7 +21,7 @@ Examples:
 
 Credentials come from the environment, as for the brokers. docs/operating/backups.md describes how to restore a topic or a cluster.";
 
-/// Show and verify backups in an object store, also if the cluster is lost
+/// Show, verify and delete backups in an object store, also if the cluster is lost
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct BackupArgs {
@@ -40,6 +41,7 @@ enum BackupVerb {
     #[command(visible_alias = "ls")]
     List,
     Verify(verify::VerifyArgs),
+    Delete(delete::DeleteArgs),
 }
 
 pub(crate) async fn run(args: BackupArgs, output: &mut Output) -> Result<(), Error> {
@@ -51,6 +53,7 @@ pub(crate) async fn run(args: BackupArgs, output: &mut Output) -> Result<(), Err
     match &args.verb {
         BackupVerb::List => list::of_store(&backup, output).await,
         BackupVerb::Verify(args) => Box::pin(verify::run(args, &backup, output)).await,
+        BackupVerb::Delete(delete) => Box::pin(delete::run(delete, &backup, &args.connect, output)).await,
     }
 }
 

@@ -1,5 +1,7 @@
 //! Tests of restoring a cluster and a topic from a backup.
 
+mod safeguards;
+
 use strom_proto::convert::topic_id_bytes;
 use strom_types::{BrokerId, ErrorCode, LeaderEpoch, MetadataOffset, TopicId, WallMs};
 
@@ -69,6 +71,7 @@ fn part(world: &World, records: &[v1::MetadataRecord], last: bool) -> Command {
         origin: Some(origin()),
         records: records.to_vec(),
         last,
+        ..Default::default()
     })
 }
 
@@ -86,6 +89,7 @@ fn complete(
         broker_id: broker,
         broker_epoch: world.epoch(broker).get(),
         partitions: partitions.collect(),
+        losses: Vec::new(),
     }))
 }
 
@@ -382,6 +386,7 @@ fn copy(
         source: Some(backup_topic()),
         validate_only,
         allow_missing: true,
+        allow_outdated: false,
     };
     let created = match world.run(Command::RestoreTopic(Box::new(request))) {
         Ok(Reply::CreateTopics(reply)) => code(reply.results[0].error.as_ref()),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, PartitionLogs};
-use strom_metadata::{Placement, PlacementError, TopicImage};
+use strom_metadata::{Placement, PlacementError, SizedPartition, TopicImage};
 use strom_proto::v1;
 use strom_types::TopicIdPartition;
 use tokio::time::timeout;
@@ -68,7 +68,10 @@ impl BackupTopics {
             Placement::of(&image),
             usize::try_from(replication_factor).unwrap_or(0),
         );
-        let partitions: Vec<_> = sizes.iter().map(|&bytes| (bytes, replicas).into()).collect();
+        let partitions: Vec<_> = sizes
+            .iter()
+            .map(|&bytes| SizedPartition { bytes, replicas })
+            .collect();
         match placement.place_by_size(&partitions, &free) {
             Err(error @ PlacementError::NoRoom { .. }) => Err(refuse(format!(
                 "Cannot restore the topic. {error} Free some space, add brokers, or enlarge their disks."

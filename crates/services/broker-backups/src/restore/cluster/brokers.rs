@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// Brokers that are started together register within this time.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
-/// A cluster is meant to be smaller than the original if no broker starts for this long.
+/// Without `strom.restore.brokers`, a cluster is meant to be smaller than the original if no broker starts for this long.
 const SMALLER_AFTER: Duration = Duration::from_secs(30);
 
 /// The brokers in service, in ascending order.
@@ -54,10 +54,12 @@ pub(super) struct WantedBrokers {
     replicas: usize,
     /// The brokers that had replicas in the original cluster.
     original: usize,
+    /// `strom.restore.brokers`.
+    configured: Option<usize>,
 }
 
 impl WantedBrokers {
-    pub(super) fn new(metadata: &Image, left_out: &BTreeSet<TopicId>) -> Self {
+    pub(super) fn new(metadata: &Image, left_out: &BTreeSet<TopicId>, configured: Option<i64>) -> Self {
         let (mut replicas, mut original) = (0, BTreeSet::new());
         for (_, state) in metadata
             .partitions()
@@ -69,17 +71,19 @@ impl WantedBrokers {
         WantedBrokers {
             replicas,
             original: original.len(),
+            configured: configured.and_then(|count| usize::try_from(count).ok()),
         }
     }
 
     /// Why the restore cannot begin with this many brokers.
     pub(super) fn obstacle(self, active: usize, unchanged_for: Duration) -> Option<String> {
-        let reason = if active < self.replicas {
-            format!("the topics have up to {} replicas", self.replicas)
-        } else if active < self.original && unchanged_for < SMALLER_AFTER {
-            format!("the original cluster had {} brokers", self.original)
-        } else {
-            return None;
+        let reason = match self.configured {
+            _ if active < self.replicas => format!("the topics have up to {} replicas", self.replicas),
+            Some(count) if active < count => format!("strom.restore.brokers is {count}"),
+            None if active < self.original && unchanged_for < SMALLER_AFTER => {
+                format!("the original cluster had {} brokers", self.original)
+            }
+            _ => return None,
         };
         Some(format!("{reason}, and only {active} brokers are in service"))
     }
@@ -91,13 +95,22 @@ mod tests {
 
     #[test]
     fn a_restore_waits_for_brokers_that_start_late() {
-        for (active, seconds, waits) in [(5, 3, false), (3, 10, true), (3, 30, false), (1, 900, true)] {
+        for (configured, active, seconds, waits) in [
+            (None, 5, 3, false),
+            (None, 3, 10, true),
+            (None, 3, 30, false),
+            (None, 1, 900, true),
+            (Some(3), 3, 3, false),
+            (Some(6), 5, 900, true),
+            (Some(1), 1, 900, true),
+        ] {
             let wanted = WantedBrokers {
                 replicas: 2,
                 original: 5,
+                configured,
             };
             let obstacle = wanted.obstacle(active, Duration::from_secs(seconds));
-            assert_eq!(obstacle.is_some(), waits, "{active} {seconds}");
+            assert_eq!(obstacle.is_some(), waits, "{configured:?} {active} {seconds}");
         }
     }
 }

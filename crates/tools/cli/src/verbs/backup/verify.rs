@@ -21,7 +21,7 @@ const PARTITIONS_AT_ONCE: usize = 16;
 /// Partitions that are looked up at the same time, without `--full`.
 const LISTINGS_AT_ONCE: usize = 64;
 const NEEDS_ALLOW_MISSING: &str = "Partitions are outdated at this restore point. Restoring them needs --allow-outdated or \
-                                   strom.restore.allow.missing=true.";
+                                   strom.restore.allow.outdated=true.";
 
 /// Check that everything exists that a restore needs; exit code 1 if not
 #[derive(Args, Clone, Debug)]
@@ -201,6 +201,7 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
     }
 }
 
+/// Only earlier releases accept this config.
 fn states_left_out() -> Problem {
     Problem {
         topic: Some(TRANSACTION_STATE_TOPIC.to_owned()),

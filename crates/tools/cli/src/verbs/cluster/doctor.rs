@@ -317,7 +317,9 @@ impl Findings {
         });
         let brokers = BTreeMap::from_iter(join_all(configs).await);
         self.defaults(&brokers);
-        self.restored(&brokers);
+        if !backups::was_restored_in_safe_mode(&client).await {
+            self.restored(&brokers);
+        }
         let client = client.with_own_connections(TRANSACTIONS_TIMEOUT);
         let topics = replication::led_by(topics, reached);
         self.transactions(&client, &topics).await;

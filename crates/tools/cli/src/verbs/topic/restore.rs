@@ -6,7 +6,9 @@ use std::time::Duration;
 use clap::Args;
 use futures::future::join_all;
 use serde::Serialize;
+use strom_diagnosis::describe_loss;
 use strom_kafka_codec::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use strom_operations::health::health_report;
 use strom_types::{ErrorCode, quantity};
 use tokio::time::{Instant, sleep};
 
@@ -14,6 +16,7 @@ use crate::args::{KeyValue, NoConfirmation, TimeSpan};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
 use crate::kafka::admin::backup::describe_backup;
+use crate::kafka::admin::cluster::supports_level;
 use crate::kafka::admin::topic_changes::{NewTopic, create_topic};
 use crate::kafka::{Client, KafkaError, TopicView};
 use crate::output::{Block, Output, View};
@@ -22,10 +25,12 @@ use crate::progress::Progress;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Limit of deleted topics that a note lists.
 const NAMESAKES_MAX: usize = 5;
+/// From this feature level on, the cluster remembers what a restore has left out.
+const LOSSES_LEVEL: i16 = 10;
 const RESTORE_TOPIC: &str = "strom.restore.topic";
 const STALLED: &str = "the brokers keep trying, and `strom cluster doctor --admin HOST:PORT,…` with their admin ports names the \
                        cause; if records are damaged, delete the new topic, and restore another time or with --allow-missing; \
-                       finished partitions already accept writes, so they may have new records";
+                       below feature level 10, finished partitions already accept writes, so they may have new records";
 const NOT_REPLICATED: &str = "all partitions have their records, but consumers can read them only once min.insync.replicas \
                               replicas have them; `strom topic describe` shows the replicas that are not in sync";
 
@@ -70,17 +75,26 @@ struct RestoredTopic {
     source: String,
     partitions: i32,
     result: &'static str,
+    /// What the restore has left out so far.
+    losses: Vec<String>,
 }
 
 impl View for RestoredTopic {
     fn blocks(&self) -> Vec<Block> {
-        vec![Block::Line(format!(
-            "{}: {} from {} ({})",
+        let incomplete = if self.losses.is_empty() {
+            ""
+        } else {
+            ", but it is incomplete:"
+        };
+        let headline = format!(
+            "{}: {} from {} ({}){incomplete}",
             self.name,
             self.result,
             self.source,
             quantity(self.partitions, "partition")
-        ))]
+        );
+        let losses = self.losses.iter().map(|loss| format!("  {loss}"));
+        [headline].into_iter().chain(losses).map(Block::Line).collect()
     }
 }
 
@@ -131,7 +145,12 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         wait(name, partitions, args.stall_timeout.0, client, output).await?;
         "restored"
     };
-    if !args.dry_run && (args.allow_missing || args.allow_outdated) {
+    let losses = if args.dry_run {
+        Some(Vec::new())
+    } else {
+        losses(name, client).await
+    };
+    if losses.is_none() && (args.allow_missing || args.allow_outdated) {
         output.note("the topic may be incomplete; the logs of the brokers name the records that it lacks");
     }
     output.show(&RestoredTopic {
@@ -139,7 +158,21 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         source,
         partitions,
         result,
+        losses: losses.unwrap_or_default(),
     })
+}
+
+/// What the restore of a topic has left out. `None` if the cluster does not report that.
+async fn losses(topic: &str, client: &Client) -> Option<Vec<String>> {
+    if !supports_level(client, LOSSES_LEVEL, "describing the restore")
+        .await
+        .ok()?
+    {
+        return None;
+    }
+    let nodes = health_report(client).await.ok()??.nodes?;
+    let own = nodes.restore_losses.iter().filter(|loss| loss.topic == topic);
+    Some(own.map(describe_loss).collect())
 }
 
 /// Names the deleted topics if several topics have had this name. For example, a producer may have created an empty one

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use strom_operations::health::health_report;
 use strom_operations::partition_names::named;
 
 use super::{Findings, Verdict};
 use crate::admin_port::servers::value;
+use crate::kafka::Client;
 use crate::kafka::admin::configs::ConfigEntry;
 
 const RESTORE_FROM: &str = "strom.restore.from";
@@ -26,6 +28,13 @@ pub(super) fn interval(brokers: &BTreeMap<i32, Vec<ConfigEntry>>) -> Option<Dura
     let mut entries = brokers.values().flatten();
     let entry = entries.find(|entry| entry.key == INTERVAL)?;
     entry.value.as_deref()?.parse().ok().map(Duration::from_millis)
+}
+
+/// Then `strom.restore.from` pauses nothing.
+pub(super) async fn was_restored_in_safe_mode(client: &Client) -> bool {
+    let report = health_report(client).await.ok().flatten();
+    let restored = report.and_then(|report| report.nodes?.restored_cluster);
+    restored.is_some_and(|restored| restored.began_safe_mode)
 }
 
 impl Findings {

@@ -163,9 +163,11 @@ fn check_of(kind: Kind) -> &'static str {
         }
         Kind::NoLeader | Kind::ReplicasOutOfSync => "partitions",
         Kind::Balancer => "balance",
-        Kind::WaitingForBackup | Kind::ObjectStore | Kind::NoRestorePoints | Kind::IncompleteBackup => {
-            "backup"
-        }
+        Kind::WaitingForBackup
+        | Kind::IncompleteRestore
+        | Kind::ObjectStore
+        | Kind::NoRestorePoints
+        | Kind::IncompleteBackup => "backup",
         Kind::ExpiringCertificate => "certificate",
         Kind::FailedLogin
         | Kind::MissingAcl
