@@ -36,7 +36,6 @@ impl MetadataCopy {
                         | Record::Lineage(_)
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)
-                        | Record::ClusterSettings(_)
                         | Record::ObjectStore(_)
                 )
             )

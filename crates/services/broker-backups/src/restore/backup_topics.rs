@@ -10,6 +10,7 @@ use std::time::Duration;
 use strom_backup::{RestorePoint, RestorePointId};
 use strom_backup_reader::{Backup, BackupError, Timeline, topic_losses};
 use strom_broker_core::broker::Broker;
+use strom_config::ConfigMap;
 use strom_grpc_client::Peers;
 use strom_metadata::{BACKUP_DISABLE, ConfigResource, Image, RemovedTopicImage, RestoreOrigin, TopicImage};
 use strom_proto::convert::{service_error, topic_id_bytes};
@@ -125,10 +126,18 @@ impl BackupTopics {
                 .values()
                 .map(|state| state.leader_epoch.get())
                 .collect(),
-            configs: metadata.config_map(&ConfigResource::Topic(topic.id)),
+            configs: self.configs_of(&metadata, topic.id),
             placement,
             losses: losses.map(|(_, detail)| detail.to_owned()).collect(),
         })
+    }
+
+    /// The topic's own configs in the backup, and those whose defaults have changed since.
+    fn configs_of(&self, metadata: &Image, topic: TopicId) -> ConfigMap {
+        let (partitions, image) = (self.broker.partitions(), self.broker.metadata().image());
+        let mut configs = partitions.with_layers(&image, |today| metadata.inherited_configs(topic, today));
+        configs.extend(metadata.config_map(&ConfigResource::Topic(topic)));
+        configs
     }
 
     /// The topic with this name that was deleted at this time. Several topics may have had the name.

@@ -12,6 +12,7 @@ use prost::Message;
 use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, BackupError, outdated_in_cluster, topic_losses, unfinished_copies};
 use strom_broker_core::config::restore_time;
+use strom_config::BrokerLayers;
 use strom_grpc_client::RetrySafety;
 use strom_metadata::{ConfigResource, Image, RestoreOrigin};
 use strom_proto::convert::topic_id;
@@ -82,7 +83,8 @@ impl Restores {
         if !self.wait_for_turn(&mut brokers, wanted).await {
             return Ok(());
         }
-        let mut records = without_topics(copy.records, &left_out);
+        let records = copy.records.into_iter().chain(self.inherited_configs(&metadata));
+        let mut records = without_topics(records.collect(), &left_out);
         self.place_cluster((backup, &point), &metadata, &left_out, &mut records)
             .await?;
         let mut losses = Vec::from_iter(shortfall.map(|detail| logged_loss(TopicId::ZERO, "", None, detail)));
@@ -90,6 +92,33 @@ impl Restores {
             losses.push(logged_loss(topic.id, &topic.name, None, detail.to_owned()));
         }
         self.create_all(backup, &point, records, losses).await
+    }
+
+    /// The configs that topics need of their own, because the files of this cluster have other defaults.
+    fn inherited_configs(&self, metadata: &Image) -> Vec<v1::MetadataRecord> {
+        let image = self.broker.metadata().image();
+        let mut dynamic_default = image.config_map(&ConfigResource::BrokerDefault);
+        dynamic_default.extend(metadata.config_map(&ConfigResource::BrokerDefault));
+        let mut records = Vec::new();
+        self.broker.partitions().with_layers(&image, |layers| {
+            let today = BrokerLayers {
+                dynamic_default: &dynamic_default,
+                ..layers
+            };
+            for topic in metadata.topics() {
+                let resource = ConfigResource::Topic(topic.id);
+                for (key, value) in metadata.inherited_configs(topic.id, today) {
+                    let record = Some(Record::Config(v1::ConfigRecord {
+                        resource_type: resource.resource_type().into(),
+                        resource_name: resource.name(),
+                        key,
+                        value: Some(value),
+                    }));
+                    records.push(v1::MetadataRecord { record });
+                }
+            }
+        });
+        records
     }
 
     /// An earlier restore may have used this cluster id, even if it never finished. Its objects have the same topic ids

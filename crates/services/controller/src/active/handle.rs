@@ -16,7 +16,7 @@ pub(super) type QuotaAnswer = Result<v1::ShareQuotasReply, v1::ServiceError>;
 pub(super) enum Request {
     Command(Box<Command>, oneshot::Sender<Outcome>),
     Heartbeat(
-        v1::BrokerHeartbeatRequest,
+        Box<v1::BrokerHeartbeatRequest>,
         oneshot::Sender<v1::BrokerHeartbeatReply>,
     ),
     GatewayConnected(Uuid),
@@ -59,7 +59,7 @@ impl ActiveControllerHandle {
     ) -> Option<v1::BrokerHeartbeatReply> {
         let (reply, outcome) = oneshot::channel();
         self.requests
-            .send(Request::Heartbeat(request, reply))
+            .send(Request::Heartbeat(Box::new(request), reply))
             .await
             .ok()?;
         outcome.await.ok()

@@ -197,7 +197,7 @@ fn found(index: u64, position: Option<MetadataPosition>) -> v1::FoundRestorePoin
 
 fn report_point(node: &mut Node, point: v1::FoundRestorePoint) {
     node.heartbeat(1, 0, |request| {
-        (request.store_id, request.other_run) = (uuid_bytes(7), Some(point))
+        (request.store_id, request.other_run) = (uuid_bytes(7), Some(point));
     });
     node.commit_all(0);
 }
