@@ -369,15 +369,20 @@ fn dispatch(
 
 /// Checks the feature level: older gateways would not enforce access rules, and older controllers cannot read them.
 fn require_security(image: &Image) -> Result<(), CommandError> {
+    require_level(image, "Access rules, users and quotas need", SECURITY_LEVEL)
+}
+
+/// `needs` begins the sentence of the refusal, up to its verb.
+fn require_level(image: &Image, needs: &str, needed: i32) -> Result<(), CommandError> {
     let level = image.feature_level();
-    if level >= SECURITY_LEVEL {
+    if level >= needed {
         return Ok(());
     }
     Err(refuse(
         ErrorCode::UnsupportedVersion,
         format!(
-            "Access rules, users and quotas need {STROM_VERSION} {SECURITY_LEVEL}, and the cluster runs at {level}. \
-             Once all nodes run a version that supports it, raise it: strom features upgrade"
+            "{needs} {STROM_VERSION} {needed}, and the cluster runs at {level}. Once all nodes run a version that supports \
+             it, raise it: strom features upgrade"
         ),
     ))
 }

@@ -7,7 +7,6 @@ mod controller;
 mod delta;
 mod error;
 mod gateway;
-mod inherited_configs;
 mod lineage;
 mod mirror;
 mod partition;

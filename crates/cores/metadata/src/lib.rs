@@ -12,6 +12,7 @@ mod directory_placement;
 mod election;
 mod features;
 mod image;
+mod inherited_configs;
 mod liveness;
 mod log_levels;
 mod partition_change;

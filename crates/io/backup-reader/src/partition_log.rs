@@ -1,11 +1,13 @@
 //! The log of one partition at a restore point.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
+use futures::{StreamExt, stream};
 use strom_backup::{
-    CopyFolder, FullLogUploadId, LogPiece, PartitionEnd, PieceObject, StoredSection, assemble_existing,
+    CopyFolder, FullLogUploadId, LogPiece, PartitionEnd, PieceObject, RestorePoint, StoredSection,
+    assemble_existing,
 };
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_remote_log::{
@@ -13,8 +15,9 @@ use strom_remote_log::{
 };
 use strom_types::{Offset, TopicIdPartition};
 
+use crate::backup::Backup;
 use crate::error::BackupError;
-use crate::partition_logs::PartitionLogs;
+use crate::partition_logs::{PartitionLogs, REQUESTS_MAX};
 
 /// If the newest manifest is damaged, the one before it is used.
 const MANIFESTS_TRIED: usize = 2;
@@ -46,6 +49,24 @@ pub(crate) struct StoredPiece {
 }
 
 impl PartitionLogs {
+    /// Finds the log of each of these partitions, in their order, without reading records.
+    pub async fn find_each(
+        backup: &Backup,
+        point: &RestorePoint,
+        mut keys: VecDeque<TopicIdPartition>,
+        mut on_log: impl FnMut(Result<PartitionLog, BackupError>),
+    ) -> Result<(), BackupError> {
+        while !keys.is_empty() {
+            let logs = Self::open(backup.clone(), point.clone(), keys.iter().copied().collect()).await?;
+            let found = stream::iter(logs.take_covered(&mut keys)).map(|key| logs.partition(key));
+            let mut found = found.buffered(REQUESTS_MAX);
+            while let Some(log) = found.next().await {
+                on_log(log);
+            }
+        }
+        Ok(())
+    }
+
     /// Finds the records of a partition, usually with one listing and one manifest. A partition that the restore point
     /// does not have is empty.
     pub async fn partition(&self, partition: TopicIdPartition) -> Result<PartitionLog, BackupError> {

@@ -12,10 +12,9 @@ use uuid::Uuid;
 
 use crate::backup::Backup;
 use crate::error::BackupError;
-use crate::partition_log::PartitionLog;
 
 /// Maximum number of requests at the same time.
-const REQUESTS_MAX: usize = 32;
+pub(crate) const REQUESTS_MAX: usize = 32;
 
 /// Maximum number of sections in memory, which takes about 200 MB. Busy compacted partitions have thousands each.
 const SECTIONS_MAX: usize = 1_000_000;
@@ -69,24 +68,6 @@ impl PartitionLogs {
             }
         }
         Ok(logs)
-    }
-
-    /// Finds the log of each of these partitions, in their order, without reading records.
-    pub async fn find_each(
-        backup: &Backup,
-        point: &RestorePoint,
-        mut keys: VecDeque<TopicIdPartition>,
-        mut on_log: impl FnMut(Result<PartitionLog, BackupError>),
-    ) -> Result<(), BackupError> {
-        while !keys.is_empty() {
-            let logs = Self::open(backup.clone(), point.clone(), keys.iter().copied().collect()).await?;
-            let found = stream::iter(logs.take_covered(&mut keys)).map(|key| logs.partition(key));
-            let mut found = found.buffered(REQUESTS_MAX);
-            while let Some(log) = found.next().await {
-                on_log(log);
-            }
-        }
-        Ok(())
     }
 
     /// Whether the logs of this partition can be read. Open the others again.

@@ -13,7 +13,7 @@ use object_store::{GetOptions, ObjectStoreExt};
 use strom_config::ObjectStoreUrl;
 use strom_types::root_cause;
 
-use crate::access::AccessGate;
+use crate::access::{Access, AccessGate};
 use crate::answers::CheckedConnector;
 use crate::backend::Backend;
 use crate::error::Error;
@@ -151,6 +151,22 @@ impl ObjectStore {
             self.requests.backend = Arc::new(marked);
         }
         self
+    }
+
+    /// Applies to all clones, from their next attempt on.
+    pub fn set_access(&self, access: Access) {
+        self.requests.access.set(access);
+    }
+
+    pub fn access(&self) -> Access {
+        self.requests.access.get()
+    }
+
+    /// The same store for the requests that decide about the access.
+    pub fn with_own_access(&self) -> ObjectStore {
+        let mut store = self.clone();
+        store.requests.access = AccessGate::default();
+        store
     }
 
     pub fn metrics(&self) -> &Arc<StoreMetrics> {

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use strom_locks::Mutex;
+use strom_log::LogError;
 use strom_metadata::DamagedReplica;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
@@ -72,6 +73,16 @@ impl DamagedLogs {
 
     pub fn forget(&self, key: TopicIdPartition) {
         self.replicas.lock().remove(&key);
+    }
+
+    /// Requests a repair of damage that the scrub or the cleaner has found. Reads request theirs by themselves.
+    pub fn request_repair(&self, error: &LogError) {
+        if let LogError::Corrupt {
+            partition, offset, ..
+        } = error
+        {
+            self.suspect(*partition, *offset);
+        }
     }
 
     /// Requests a check of the segment with this offset.

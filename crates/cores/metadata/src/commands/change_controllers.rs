@@ -6,9 +6,9 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, NodeId};
 use uuid::Uuid;
 
-use super::{CommandError, Context, Reply, broken, refuse, setting_votes};
+use super::{CommandError, Context, Reply, broken, refuse, require_level, setting_votes};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{CONTROLLER_CHANGES, STROM_VERSION};
+use crate::features::CONTROLLER_CHANGES;
 use crate::image::{ControllerId, ControllerImage, Image};
 
 /// A change of the controllers' records.
@@ -34,16 +34,7 @@ pub(super) fn change_controllers(
     change: ControllerChange,
 ) -> Result<Reply, CommandError> {
     let image = &builder.image;
-    let level = image.feature_level();
-    if level < CONTROLLER_CHANGES {
-        return Err(refuse(
-            ErrorCode::UnsupportedVersion,
-            format!(
-                "Changes of the controllers need {STROM_VERSION} {CONTROLLER_CHANGES}, and the cluster runs at {level}. Once all \
-                 nodes run a version that supports it, raise it: strom features upgrade"
-            ),
-        ));
-    }
+    require_level(image, "Changes of the controllers need", CONTROLLER_CHANGES)?;
     let records = match change {
         ControllerChange::Publish(members) if image.controllers().next().is_none() => {
             members.iter().map(put).collect()

@@ -12,9 +12,9 @@ use strom_proto::v1::alter_mirror_request::Action;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, TopicIdPartition};
 
-use super::{CommandError, Context, Reply, broken, refuse, schema_registry};
+use super::{CommandError, Context, Reply, broken, refuse, require_level, schema_registry};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{JAVA_PATTERNS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION};
+use crate::features::{JAVA_PATTERNS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
 use crate::image::{Image, MirrorImage, MirrorPartitionState, MirrorTopicImage};
 
 pub(super) use follow::{follow, forget_source_clusters};
@@ -69,21 +69,6 @@ fn store(builder: &mut MetadataBatchBuilder, mirror: v1::MirrorRecord) -> Result
         .map_err(|error| broken(&error))
 }
 
-/// `feature` is a noun in the plural.
-fn check_level(image: &Image, feature: &str, needed: i32) -> Result<(), CommandError> {
-    let level = image.feature_level();
-    if level >= needed {
-        return Ok(());
-    }
-    Err(refuse(
-        ErrorCode::UnsupportedVersion,
-        format!(
-            "{feature} need {STROM_VERSION} {needed}, and the cluster runs at {level}. Once all nodes run a version \
-             that supports it, raise it: strom features upgrade"
-        ),
-    ))
-}
-
 fn check_standby(image: &Image, mirror: &v1::MirrorRecord) -> Result<(), CommandError> {
     if !mirror.is_standby {
         return Ok(());
@@ -91,7 +76,7 @@ fn check_standby(image: &Image, mirror: &v1::MirrorRecord) -> Result<(), Command
     if mirror.forwards_writes {
         return Err(invalid("A mirror that forwards writes cannot be a standby."));
     }
-    check_level(image, "Standby mirrors", STANDBY_MIRRORS_LEVEL)
+    require_level(image, "Standby mirrors need", STANDBY_MIRRORS_LEVEL)
 }
 
 /// Only the mirror may add partitions to a topic that it still copies.
@@ -150,7 +135,7 @@ fn create(
     context: &Context<'_>,
     request: &v1::AlterMirrorRequest,
 ) -> Result<(), CommandError> {
-    check_level(&builder.image, "Mirrors", MIRRORS_LEVEL)?;
+    require_level(&builder.image, "Mirrors need", MIRRORS_LEVEL)?;
     check_name(&request.mirror)?;
     let settings = request.settings.clone().unwrap_or_default();
     if settings.topics.is_empty() {
@@ -171,7 +156,7 @@ fn create(
     let groups = NameFilter::new(&settings.groups, &settings.excluded_groups).map_err(invalid)?;
     if topics.has_java_syntax() || groups.has_java_syntax() {
         let feature = "Patterns with look-around or other syntax of Java";
-        check_level(&builder.image, feature, JAVA_PATTERNS_LEVEL)?;
+        require_level(&builder.image, &format!("{feature} need"), JAVA_PATTERNS_LEVEL)?;
     }
     let mut record = v1::MirrorRecord {
         name: request.mirror.clone(),

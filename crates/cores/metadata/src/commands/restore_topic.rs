@@ -10,9 +10,9 @@ use strom_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 use super::create_topics::create_topics;
 use super::restore_cluster::waiting;
 use super::restored_partitions::record_losses;
-use super::{CommandError, Context, Reply, broken, refuse};
+use super::{CommandError, Context, Reply, broken, refuse, require_level};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{BACKUP_LEVEL, STROM_VERSION};
+use crate::features::BACKUP_LEVEL;
 use crate::image::{
     ConfigResource, ImageError, PartitionState, REMOTE_STORAGE, RestoreOrigin, TopicRestore, config_record,
     is_true, topic_restore_record,
@@ -29,16 +29,7 @@ pub(super) fn restore_topic(
     context: &Context<'_>,
     request: &v1::RestoreTopicRequest,
 ) -> Result<Reply, CommandError> {
-    let level = builder.image.feature_level();
-    if level < BACKUP_LEVEL {
-        return Err(refuse(
-            ErrorCode::UnsupportedVersion,
-            format!(
-                "Restoring a topic needs {STROM_VERSION} {BACKUP_LEVEL}, and the cluster runs at {level}. Once all nodes run a \
-                 version that supports it, raise it: strom features upgrade"
-            ),
-        ));
-    }
+    require_level(&builder.image, "Restoring a topic needs", BACKUP_LEVEL)?;
     let invalid = || {
         refuse(
             ErrorCode::InvalidRequest,

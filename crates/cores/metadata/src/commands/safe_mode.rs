@@ -3,28 +3,19 @@
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::safe_mode::Cause;
-use strom_types::{BrokerId, ErrorCode, MetadataPosition};
+use strom_types::{BrokerId, MetadataPosition};
 
-use super::{CommandError, Context, Reply, broken, refuse};
+use super::{CommandError, Context, Reply, broken, require_level};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
-use crate::features::{SAFE_MODE_LEVEL, STROM_VERSION};
+use crate::features::SAFE_MODE_LEVEL;
 
 pub(super) fn alter(
     builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,
     request: v1::AlterSafeModeRequest,
 ) -> Result<Reply, CommandError> {
-    let level = builder.image.feature_level();
-    if level < SAFE_MODE_LEVEL {
-        return Err(refuse(
-            ErrorCode::UnsupportedVersion,
-            format!(
-                "Safe mode needs {STROM_VERSION} {SAFE_MODE_LEVEL}, and the cluster runs at {level}. Once all nodes \
-                 run a version that supports it, raise it: strom features upgrade"
-            ),
-        ));
-    }
+    require_level(&builder.image, "Safe mode needs", SAFE_MODE_LEVEL)?;
     if request.is_on {
         begin(builder, Cause::Operator)?;
     } else if builder.image.safeguards.is_safe_mode() {

@@ -28,8 +28,8 @@ const TOPICS_PER_BATCH: usize = 4_096;
 /// What the active controller knows about pending deletions beside the image. A new one takes another restore point.
 pub(super) struct PendingDeletions {
     /// The index since which each deletion is pending and all partitions of the topic have a leader. Every later
-    /// restore point has all its records, unless it postpones a partition. A topic with an offline partition is missing here. A restore point
-    /// with an open transaction in the topic moves the index, because restoring it would abort that transaction.
+    /// restore point has all its records, unless it postpones a partition. A topic with an offline partition is missing
+    /// here. A restore point with an open transaction in the topic moves the index, because restoring it would abort that transaction.
     led_since: BTreeMap<TopicId, MetadataOffset>,
     /// The time of the last restore point, or of the one that was requested last.
     last_point: Mono,

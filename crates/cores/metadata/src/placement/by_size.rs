@@ -18,7 +18,7 @@ pub struct SizedPartition {
 }
 
 /// The free space of a broker.
-struct Room {
+struct FreeSpace {
     left: u64,
     /// With less than this left, the broker has more than its share.
     fair_left: u64,
@@ -76,7 +76,7 @@ impl Placement {
     }
 
     /// The room of each broker in service, and of all together.
-    fn rooms(&self, free: &BTreeMap<BrokerId, u64>, needed: u64) -> (BTreeMap<BrokerId, Room>, u64) {
+    fn rooms(&self, free: &BTreeMap<BrokerId, u64>, needed: u64) -> (BTreeMap<BrokerId, FreeSpace>, u64) {
         let usable = self.active.iter().filter_map(|(id, _)| {
             let bytes = free.get(id)?;
             Some((*id, bytes - bytes / SPARE_DIVISOR))
@@ -89,7 +89,7 @@ impl Placement {
             let share = u128::from(left) * u128::from(needed) / u128::from(total.max(1));
             let share = u64::try_from(share).unwrap_or(u64::MAX).max(left / 2);
             let fair_left = left.saturating_sub(share);
-            (id, Room { left, fair_left })
+            (id, FreeSpace { left, fair_left })
         });
         (rooms.collect(), total)
     }
@@ -100,9 +100,9 @@ impl Placement {
         bytes: u64,
         planned: BrokerId,
         replicas: &[BrokerId],
-        rooms: &BTreeMap<BrokerId, Room>,
+        rooms: &BTreeMap<BrokerId, FreeSpace>,
     ) -> BrokerId {
-        let is_fair = |room: &Room| room.left >= room.fair_left.saturating_add(bytes);
+        let is_fair = |room: &FreeSpace| room.left >= room.fair_left.saturating_add(bytes);
         if rooms.get(&planned).is_none_or(is_fair) {
             return planned;
         }

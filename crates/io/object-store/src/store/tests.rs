@@ -198,3 +198,20 @@ async fn refused_requests_are_not_repeated() {
     assert_eq!(store.put("a", "b".into()).await.unwrap_err(), refused);
     assert_eq!(store.metrics().errors(RequestKind::Put, ErrorKind::Full), 1);
 }
+
+#[tokio::test]
+async fn requests_wait_for_the_decision_and_refused_ones_have_no_effect() {
+    let store = ObjectStore::in_memory();
+    let (checker, refusal) = (store.with_own_access(), Error::OtherStore { cause: "x".into() });
+    checker.put("kept", Bytes::new()).await.unwrap();
+    store.set_access(Access::Undecided);
+    let mut deletion = Box::pin(store.delete(vec!["kept".into()]));
+    assert!(futures::poll!(&mut deletion).is_pending());
+    store.set_access(Access::Refused(refusal.clone()));
+    assert_eq!(deletion.await, Err(refusal.clone()));
+    assert_eq!(store.list_all("").await, Err(refusal.clone()));
+    store.set_access(Access::ReadOnly(refusal.clone()));
+    assert_eq!(store.put("kept", "x".into()).await, Err(refusal.clone()));
+    assert_eq!(store.delete(vec!["kept".into()]).await, Err(refusal));
+    assert_eq!(store.size("kept").await, Ok(0));
+}

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use strom_log::{Log, LogError};
 use strom_replication::{FetchBounds, LogUnreadable, PrefixCheck};
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 
@@ -167,15 +166,6 @@ impl Partition {
         if let Some(error) = self.log.local().quarantined() {
             let event = self.log_failed("read", &error);
             self.step(event);
-        }
-    }
-
-    /// Requests a repair of damage that the scrub or the cleaner has found in the log. Reads request theirs by themselves.
-    pub fn handle_damage(&self, log: &Arc<Log>, error: &LogError) {
-        if let LogError::Corrupt { offset, .. } = error
-            && Arc::ptr_eq(&self.log.local(), log)
-        {
-            self.suspect_damage(*offset);
         }
     }
 

@@ -13,8 +13,6 @@ use crate::remote_log::{LedRemoteLog, RemotePartition};
 
 /// Size of a read for an upload.
 const PIECE_BYTES: usize = 4 << 20;
-/// The snapshot of about 200,000 producers.
-const SENT_PRODUCERS_BYTES_MAX: usize = 32 << 20;
 
 impl Partition {
     pub fn remote(&self) -> &RemotePartition {
@@ -65,13 +63,6 @@ impl Partition {
             inner.remote_producers = end.zip(producers).or(inner.remote_producers.take());
         }
         self.step_locked(&mut inner, Event::RemoteEndFound { epoch, end });
-    }
-
-    /// Leader: the producers for a follower that restarts at `start`, so that it does not depend on the object store.
-    /// Reads a file.
-    pub(crate) fn producers_for_follower(&self, start: Offset) -> Option<Bytes> {
-        let snapshot = self.log.local().tiered().producer_snapshot(start).ok()??;
-        (snapshot.len() <= SENT_PRODUCERS_BYTES_MAX).then(|| snapshot.into())
     }
 
     /// Follower: the leader has sent its log start, and perhaps the producers there.

@@ -23,6 +23,8 @@ use super::wire::{self, MalformedMessage};
 use super::{ANSWERS_MAX, HELLO_WITHIN, Replication};
 use crate::partition::Partition;
 
+/// The snapshot of about 200,000 producers.
+const PRODUCERS_BYTES_MAX: usize = 32 << 20;
 /// Number of positions to handle before yielding to other tasks.
 const POSITIONS_PER_TURN: usize = 64;
 /// Number of characters to log of another cluster's id.
@@ -247,8 +249,10 @@ impl Reader<'_> {
             && let Some(partition) = parts.partitions.get(key).filter(|one| one.remote().is_tiered())
         {
             let start = answer.log_start_offset;
-            let read = move || partition.producers_for_follower(start);
-            answer.producers = join(parts.threads.spawn_blocking(read)).await.unwrap_or_default();
+            let read = move || partition.log().tiered().producer_snapshot(start).ok().flatten();
+            let snapshot = join(parts.threads.spawn_blocking(read)).await;
+            let snapshot = snapshot.filter(|bytes| bytes.len() <= PRODUCERS_BYTES_MAX);
+            answer.producers = snapshot.unwrap_or_default().into();
         }
         match self.queue.answer(key, answer) > ANSWERS_MAX {
             true => Err(MalformedMessage("too many positions that are not served").into()),

@@ -258,7 +258,7 @@ impl CleanerLogs {
         if let Ok(Err(error)) = outcome
             && let Some(damage) = error.damage()
         {
-            partition.handle_damage(&partition.log(), &damage);
+            context.damaged_logs().request_repair(&damage);
         }
         let until = context.clock().mono() + UNCLEANABLE_FOR;
         self.uncleanable.insert(key, until);

@@ -42,10 +42,8 @@ async fn scrub_dir(broker: &Broker, dir: Arc<LogDir>, stop: &Shutdown) {
             ..ScrubStep::default()
         });
         broker.metrics().scrubbed(step.bytes);
-        if let Some((log, error)) = &step.damage
-            && let Some(partition) = broker.partitions().get(log.id())
-        {
-            partition.handle_damage(log, error);
+        if let Some((_, error)) = &step.damage {
+            broker.context().damaged_logs().request_repair(error);
         }
         tokio::select! {
             () = stop.cancelled() => return,

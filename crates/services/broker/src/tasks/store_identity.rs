@@ -31,7 +31,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What the metadata asks of the store.
 #[derive(Clone, Copy, PartialEq)]
-enum Expected {
+enum StoreRequirement {
     /// The metadata is from before this start.
     Unknown,
     /// The feature level has no store ids.
@@ -87,12 +87,12 @@ fn read_only(point: v1::StoredRestorePoint) -> Access {
 }
 
 impl StoreIdentity {
-    fn expected(&self) -> Expected {
+    fn expected(&self) -> StoreRequirement {
         let image = self.broker.metadata().peek();
         match image.feature_level() {
-            _ if !self.broker.epoch().is_registered_by(image.index) => Expected::Unknown,
-            ..SAFE_MODE_LEVEL => Expected::Nothing,
-            _ => Expected::Marker {
+            _ if !self.broker.epoch().is_registered_by(image.index) => StoreRequirement::Unknown,
+            ..SAFE_MODE_LEVEL => StoreRequirement::Nothing,
+            _ => StoreRequirement::Marker {
                 id: image.safeguards().store_id,
                 has_backups: image.restore_point().is_some()
                     || self.broker.partitions().backup_use(&image).is_enabled,
@@ -101,11 +101,11 @@ impl StoreIdentity {
         }
     }
 
-    async fn verify(&self, expected: Expected) -> Infallible {
+    async fn verify(&self, expected: StoreRequirement) -> Infallible {
         let guarded = &self.storage.store;
         guarded.set_access(match expected {
-            Expected::Nothing => Access::Granted,
-            Expected::Marker {
+            StoreRequirement::Nothing => Access::Granted,
+            StoreRequirement::Marker {
                 id: id @ Some(_),
                 has_backups: false,
                 other_run: None,
@@ -113,7 +113,7 @@ impl StoreIdentity {
             _ => Access::Undecided,
         });
         self.storage.other_run.send_replace(None);
-        let Expected::Marker {
+        let StoreRequirement::Marker {
             id,
             has_backups,
             other_run,

@@ -50,10 +50,10 @@ async fn scrub_until_damage(cluster: &Cluster, id: i32) {
             sleep(Duration::from_millis(2)).await;
         }
     };
-    let (log, error) = timeout(PATIENCE, found)
+    let (_, error) = timeout(PATIENCE, found)
         .await
         .expect("the scrub finds the corruption");
-    cluster.partition(id, 0).handle_damage(&log, &error);
+    cluster.node(id).context.damaged_logs().request_repair(&error);
 }
 
 async fn await_repair(cluster: &Cluster, id: i32, offset: i64) {

@@ -3,7 +3,7 @@
 use strom_config::{BrokerLayers, ConfigMap, Effective, registry, tiered_default_policy};
 use strom_types::TopicId;
 
-use super::{ConfigResource, Image, REMOTE_STORAGE, is_true};
+use crate::image::{ConfigResource, Image, REMOTE_STORAGE, is_true};
 use crate::topic_settings::{CLEANUP_POLICY, DURABILITY};
 
 impl Image {
