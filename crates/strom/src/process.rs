@@ -22,7 +22,8 @@ pub(crate) fn run(role: Role) -> Result<(), ProcessError> {
     let config = settings::node_config(role)?;
     let paths = sandbox::paths(&config.settings, &settings::environment());
     let obstacles = sandbox::obstacles(&paths);
-    let mut warnings = sandbox::check_temporary(&paths, sandbox::is_service())?;
+    let has_data = config.broker.is_some() || config.controller.is_some();
+    let mut warnings = sandbox::check_temporary(&paths, sandbox::is_service() && has_data)?;
     warnings.extend(obstacles.iter().cloned());
     open_files::raise_limit();
     let precedence = runtimes::raise_priority(&config.settings);

@@ -100,6 +100,8 @@ async fn offset_at(cluster: &Cluster, timestamp: i64) -> (i64, i32) {
 fn count_files(folder: &Path) -> usize {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries.map(|entry| match entry.path() {
+        // The markers of the store stay.
+        path if path.ends_with("store") => 0,
         path if path.is_dir() => count_files(&path),
         path if path.to_string_lossy().contains(".strom-folder#") => 0,
         _ => 1,

@@ -28,7 +28,7 @@ pub enum RemovalWitness {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RemovalScope {
-    /// The cluster still needs the segments of its topics, and deletes them itself.
+    /// The cluster may still need the segments of its topics.
     RestorePoints,
     AllObjects,
 }
@@ -82,8 +82,9 @@ impl RemovalWitness {
                 ..
             } => Err(RemovalRefusal::OnlyBackup),
             _ if idle < IDLE_MIN => Err(RemovalRefusal::InUse),
-            Owner { .. } => Ok(RemovalScope::RestorePoints),
-            Successor { .. } | Operator => Ok(RemovalScope::AllObjects),
+            // The original of a restored cluster may still run, and have tiered topics.
+            Owner { .. } | Successor { .. } => Ok(RemovalScope::RestorePoints),
+            Operator => Ok(RemovalScope::AllObjects),
         }
     }
 }
@@ -110,7 +111,7 @@ mod tests {
             (owner(false, false), 64, Err(InUse)),
             (owner(true, false), 900, Err(BackupsEnabled)),
             (owner(false, true), 900, Err(Restoring)),
-            (successor(false, false, true), 65, Ok(AllObjects)),
+            (successor(false, false, true), 65, Ok(RestorePoints)),
             (successor(false, false, true), 64, Err(InUse)),
             (successor(true, false, true), 900, Err(Restoring)),
             (successor(false, true, true), 900, Err(SafeMode)),

@@ -93,7 +93,7 @@ impl LogReplacement {
     pub fn of(image: &Image, key: TopicIdPartition, id: BrokerId, epoch: LeaderEpoch) -> Self {
         match assigned(image, key, id) {
             None => LogReplacement::Finished,
-            Some(state) if state.unclean_epoch > Some(epoch) => LogReplacement::Uncertain,
+            Some(state) if state.unclean_epoch >= Some(epoch) => LogReplacement::Uncertain,
             Some(state) if state.leader_epoch >= epoch && state.isr.contains(&id) => LogReplacement::Finished,
             Some(_) => LogReplacement::Copying,
         }

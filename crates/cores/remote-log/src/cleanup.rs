@@ -1,6 +1,6 @@
 //! Deletes objects that are no longer needed: removed segments, old manifests, and what failed uploads have left.
 
-use strom_types::Offset;
+use strom_types::{MetadataOffset, Offset};
 
 use crate::config::RemoteMode;
 use crate::deletions::Deletion;
@@ -73,8 +73,14 @@ impl RemoteLog {
     fn unlisted_end(&self) -> Offset {
         let (manifest, needed) = (self.part.manifest(), self.config.needed);
         let end = manifest.provenance.unlisted_end;
-        let is_in_log = manifest.log_start < end && self.config.mode != RemoteMode::Disabled;
-        let is_in_backup = needed.end > 0 && !(end..Offset::MAX).contains(&needed.oldest_start);
+        let has_segments = self.config.mode != RemoteMode::Disabled;
+        let is_in_log = manifest.log_start < end && has_segments;
+        let is_in_backup = needed.end > 0
+            && match needed.oldest_start {
+                // The oldest restore point is unknown or needs no segments, but later ones may.
+                Offset::MAX => has_segments || needed.oldest == MetadataOffset(0),
+                start => start < end,
+            };
         match (is_in_log || is_in_backup) && self.rules.keep_unlisted_segments {
             true => end,
             false => 0,

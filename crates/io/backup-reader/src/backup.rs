@@ -78,9 +78,11 @@ impl Backup {
         self.check_no_objects(&self.folder.points()).await
     }
 
-    /// The same if there is any object under the cluster's id, such as a segment.
+    /// The same if there is any object of a backup or a topic. The marker of the store may be the caller's own.
     pub async fn check_empty(&self) -> Result<(), BackupError> {
-        self.check_no_objects(&self.cluster_id).await
+        self.check_no_objects(self.folder.as_str()).await?;
+        self.check_no_objects(&format!("{}/topics", self.cluster_id))
+            .await
     }
 
     async fn check_no_objects(&self, folder: &str) -> Result<(), BackupError> {

@@ -14,6 +14,7 @@ mod witnesses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::Arc;
+use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::{Images, PartitionEvent};
@@ -25,7 +26,7 @@ use strom_locks::Mutex;
 use strom_object_store::ObjectStore;
 use strom_remote_log::{Alarm, Effect, Event, LeaderTime, ManifestWitness, PartitionFolder};
 use strom_tasks::Shutdown;
-use strom_types::{LeaderEpoch, TopicIdPartition};
+use strom_types::{LeaderEpoch, TopicIdPartition, WallMs};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -39,6 +40,7 @@ use upload::UploadLimits;
 
 /// Maximum number of requests to the object store at the same time, without those of uploads.
 const REQUESTS_MAX: usize = 32;
+const LOSS_ACCEPTED_FOR: Duration = Duration::from_secs(24 * 3_600);
 
 /// The remote logs of all partitions that this broker leads. Cheap to clone. All of its work runs on the runtime that
 /// calls [`run`](Self::run).
@@ -163,6 +165,15 @@ impl RemoteLogs {
             .broker
             .partitions()
             .with_layers(&image, TieredStorageConfig::resolve)
+    }
+
+    /// The operator's decision lapses, because an idle partition keeps an old witness, and must notice later losses too.
+    fn lost_before(&self) -> WallMs {
+        let before = WallMs(self.settings().lost_before_ms);
+        match self.inner.broker.clock().wall().since(before) <= LOSS_ACCEPTED_FOR {
+            true => before,
+            false => WallMs(0),
+        }
     }
 
     fn manifests(&self, store: ObjectStore, partition: TopicIdPartition) -> ManifestReader {

@@ -95,7 +95,10 @@ async fn the_writer_notices_damaged_records() {
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     create_topic(&mut raw, "orders", 1, &[]).await;
     produce_values(&mut raw, "orders", 0, &[&"precious".repeat(10_000)]).await;
-    next_restore_point(&cluster, &store).await;
+    // After a restart, the records of the last restore point are uploaded again.
+    for _ in 0..3 {
+        next_restore_point(&cluster, &store).await;
+    }
     // A new process has not used up its share yet.
     cluster.stop_all().await;
     for file in [files(&store, "increments"), files(&store, "segments")].concat() {

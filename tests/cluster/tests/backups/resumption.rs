@@ -97,7 +97,10 @@ async fn write_everywhere(cluster: &Cluster) {
 async fn a_rolling_restart_with_another_address_gives_two_whole_backups() {
     let (old, new) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let builder = backed_up(&old).setting("strom.backup.interval.ms", "200");
-    let mut cluster = builder.start().await;
+    let mut cluster = builder
+        .allow_log("is not the cluster's object store")
+        .start()
+        .await;
     create_topic(
         &mut RawClient::connect(&cluster.bootstrap()).await,
         "orders",
@@ -114,9 +117,9 @@ async fn a_rolling_restart_with_another_address_gives_two_whole_backups() {
         cluster.wait_ready().await;
         write_everywhere(&cluster).await;
         if broker == 0 {
-            let has_tried = || async { (files(&new, "increments").len() >= 3).then_some(()) };
-            until("the broker has uploaded its part several times", has_tried).await;
-            assert!(files(&new, "points").is_empty());
+            let has_voted = || async { files(&new, "store").pop() };
+            until("the broker has marked its store", has_voted).await;
+            assert!(files(&new, "increments").is_empty() && files(&new, "points").is_empty());
         }
     }
     next_restore_point(&cluster, &new).await;

@@ -37,7 +37,7 @@ pub(super) struct ClusterClock {
     session_timeout: Duration,
     votes: BTreeMap<BrokerId, (ClockOffset, Mono)>,
     own_vote: ClockOffset,
-    /// `None` until a majority has agreed for the first time.
+    /// `None` until most nodes have reported for the first time.
     offset: Option<ClockOffset>,
     is_agreed: bool,
     jump: Option<Jump>,
@@ -54,6 +54,13 @@ fn offset_of(wall: WallMs, now: Mono) -> ClockOffset {
 
 fn agree(one: ClockOffset, other: ClockOffset) -> bool {
     one.abs_diff(other) <= CLOCK_SKEW_MS_MAX
+}
+
+/// The median of the sorted votes, if most voters agree with it.
+fn majority(votes: &[ClockOffset], voters: usize) -> Option<ClockOffset> {
+    let median = *votes.get(votes.len().checked_sub(1)? / 2)?;
+    let agreeing = votes.iter().filter(|vote| agree(**vote, median)).count();
+    (agreeing > voters / 2).then_some(median)
 }
 
 impl ClusterClock {
@@ -106,31 +113,29 @@ impl ClusterClock {
         self.next_update = now + UPDATE_INTERVAL;
         self.votes
             .retain(|_, (_, at)| now.since(*at) <= self.session_timeout);
-        let majority = self.majority(image);
+        let (votes, voters) = self.votes(image);
+        let majority = majority(&votes, voters);
         self.is_agreed = majority.is_some();
-        if let Some(offset) = majority {
+        // Nothing expires without a time, and nothing too early by the earliest one.
+        let first = votes
+            .first()
+            .filter(|_| self.offset.is_none() && votes.len() > voters / 2);
+        if let Some(offset) = majority.or(first.copied()) {
             self.follow(offset, now);
         }
         self.jump.take_if(|jump| jump.counts_at <= now);
     }
 
-    /// The latest time that most clocks have reached, if they agree. A single clock counts only without other nodes.
-    fn majority(&self, image: &Image) -> Option<ClockOffset> {
+    /// The votes in ascending order, and the number of nodes. Silent brokers count, so that the clock of one machine never
+    /// decides for others.
+    fn votes(&self, image: &Image) -> (Vec<ClockOffset>, usize) {
         let is_other_node = |id: &BrokerId| self.own_node != Some(NodeId(id.get()));
-        let others = self.votes.iter().filter(|(id, _)| is_other_node(id));
-        let mut votes: Vec<_> = others.map(|(_, (vote, _))| *vote).collect();
-        let is_alone = image
-            .brokers()
-            .map(|broker| is_other_node(&broker.id))
-            .eq([false]);
-        if votes.is_empty() && !is_alone {
-            return None;
-        }
-        votes.push(self.own_vote);
+        let others = Vec::from_iter(image.brokers().map(|broker| broker.id).filter(is_other_node));
+        let heard = others.iter().filter_map(|id| Some(self.votes.get(id)?.0));
+        let own = image.brokers().next().map(|_| self.own_vote);
+        let mut votes = Vec::from_iter(heard.chain(own));
         votes.sort_unstable();
-        let median = *votes.get((votes.len() - 1) / 2)?;
-        let agreeing = votes.iter().filter(|vote| agree(**vote, median)).count();
-        (agreeing > votes.len() / 2).then_some(median)
+        (votes, others.len() + 1)
     }
 
     fn follow(&mut self, offset: ClockOffset, now: Mono) {

@@ -144,3 +144,16 @@ fn the_old_log_stays_if_the_partial_one_is_elected() {
     let replacement = LogReplacement::of(&world.image, key, BrokerId(1), LeaderEpoch(1));
     assert_eq!(replacement, LogReplacement::Uncertain);
 }
+
+#[test]
+fn the_old_log_stays_if_an_unclean_election_has_replaced_its_leader() {
+    let (mut world, key) = partition(&[1, 2], &[("unclean.leader.election.enable", "true")]);
+    set_isr(&mut world, key, &[1]);
+    assert_eq!(
+        report(&mut world, 1, damaged(key, 0, false)),
+        DamageAction::RestartEmpty
+    );
+    let epoch = world.partition(key.topic_id, 0).leader_epoch;
+    let replacement = LogReplacement::of(&world.image, key, BrokerId(1), epoch);
+    assert_eq!(replacement, LogReplacement::Uncertain);
+}

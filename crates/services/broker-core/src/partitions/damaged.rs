@@ -17,7 +17,7 @@ impl Partitions {
     }
 
     /// Begins to replace a log that could still serve its other records. Waits for the disk.
-    pub(crate) fn give_up_log(&self, partition: &Partition) {
+    pub fn give_up_log(&self, partition: &Partition) {
         let (key, log) = (partition.key(), partition.log());
         let dir = self.dirs.by_path(log.data_dir()).filter(|_| log.is_in_service());
         match dir.map(|dir| dir.damaged().mark(key)) {

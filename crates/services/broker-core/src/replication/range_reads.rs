@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use strom_log::{DamagedRange, LogDir, ReadError};
+use strom_log::{DamagedRange, LogDir};
 use strom_metadata::BrokerImage;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::splice::{self, Payload, SplicedMessage, SplicedSender, SplicedStream};
@@ -29,7 +29,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What a replica has at the offsets of a damaged range.
 pub(super) enum RangeCopy {
-    /// All its batches. There are none if it has deleted them, by retention or by compaction.
+    /// All its batches. There are none if compaction has removed them.
     Records(Bytes),
     /// It has more bytes than can be written there, or it runs a release before 0.5, which serves only whole logs.
     Unsuitable,
@@ -175,7 +175,7 @@ fn read_replica(
             partitions.suspect_damage(key, offsets.start);
             Err("its copy is damaged, too".to_owned())
         }
-        Err(ReadError::OffsetOutOfRange { log_start, .. }) if offsets.start < log_start => Ok(Bytes::new()),
+        // A log that begins later is no copy: the caller may have the only one of the records before it.
         Err(error) => Err(error.to_string()),
     }
 }

@@ -32,7 +32,7 @@ impl RemoteLogs {
         let settings = RemoteSettings {
             backups: partitions.backup_use(&image),
             has_witness: image.feature_level() >= SAFE_MODE_LEVEL,
-            lost_before: WallMs(self.settings().lost_before_ms),
+            lost_before: self.lost_before(),
         };
         for change in changed.iter().take_while(|_| !stop.is_triggered()) {
             let Some(partition) = partitions.get(change.key) else {

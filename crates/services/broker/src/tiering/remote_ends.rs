@@ -12,7 +12,7 @@ use strom_metadata::PartitionState;
 use strom_object_store::ErrorKind;
 use strom_remote_log::{Manifest, RemoteSegment};
 use strom_tasks::join;
-use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs};
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
@@ -185,7 +185,7 @@ impl RemoteLogs {
             }
             NewestManifest::Unreadable(id) => {
                 let (remains, now) = (manifests.remains(id).await?, partition.expiry_clock().now());
-                let lost_before = WallMs(self.settings().lost_before_ms);
+                let lost_before = self.lost_before();
                 let rebuilt = remains.rebuild(witness, lost_before, Offset::MAX, now);
                 rebuilt
                     .map(Some)

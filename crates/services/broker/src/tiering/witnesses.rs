@@ -55,6 +55,10 @@ impl RemoteLogs {
 
     async fn call_controller(&self, topics: BTreeMap<TopicId, Vec<v1::ManifestWitness>>) {
         let broker = &self.inner.broker;
+        // The cluster has changed to a store that lacks these manifests.
+        if *self.inner.storage.store_id.borrow() != broker.metadata().peek().safeguards().store_id {
+            return;
+        }
         let topics = topics.into_iter().map(|(id, partitions)| v1::TopicManifests {
             topic_id: topic_id_bytes(id),
             partitions,

@@ -50,7 +50,8 @@ impl Cluster {
 fn one_wrong_clock_changes_nothing() {
     let mut cluster = Cluster::of(&[1, 2, 3]);
     assert_eq!(cluster.pass(10, &[365]), None, "one node of three");
-    assert_eq!(cluster.pass(10, &[365, 0]), None, "no majority");
+    assert_eq!(cluster.pass(10, &[365, 0]), Some((0, 0)), "the earlier one");
+    assert!(!cluster.clock.is_agreed());
     for days in [[365, 0, 0], [0, -365, 0], [0, 0, 365], [-365, 0, 0]] {
         assert_eq!(cluster.pass(10, &days), Some((0, 0)), "{days:?}");
         let true_time = WallMs(START_MS + mono_ms(cluster.now));
@@ -85,4 +86,15 @@ fn a_correction_ends_a_jump() {
     assert_eq!(cluster.pass(10, &[0, 30, 30]), Some((30, 30)));
     assert_eq!(cluster.pass(10, &[0, 0, 30]), Some((0, 0)));
     assert_eq!(cluster.image.safeguards.cluster_time.unwrap().jump, None);
+}
+
+#[test]
+fn a_controller_and_a_broker_on_one_machine_are_no_majority() {
+    let mut cluster = Cluster::of(&[1, 2, 3]);
+    cluster.clock.own_node = Some(NodeId(9));
+    assert_eq!(cluster.pass(10, &[0, 0, 0]), Some((0, 0)));
+    cluster.restart();
+    for days in [&[365][..], &[365, 0], &[365, 0, 0]] {
+        assert_eq!(cluster.pass(10, days), Some((0, 0)), "{days:?}");
+    }
 }

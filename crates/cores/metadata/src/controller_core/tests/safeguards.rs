@@ -165,6 +165,8 @@ fn the_object_store_is_the_one_of_most_registered_brokers() {
 #[test]
 fn a_cluster_with_tiered_topics_never_leaves_its_object_store() {
     let mut world = World::with_active(&[1, 2]).at_level(SAFE_MODE_LEVEL);
+    let enabled = ("remote.log.storage.system.enable".into(), "true".into());
+    world.settings.static_configs.extend([enabled]);
     world.create("tiered", &[&[1]], &[("remote.storage.enable", "true")]);
     let mut node = started(&world.image, 100);
     assert_eq!(vote(&mut node, &[(1, 7), (2, 7)]), Some(7));

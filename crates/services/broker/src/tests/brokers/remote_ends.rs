@@ -241,7 +241,8 @@ async fn a_leader_names_a_lost_manifest_and_waits_until_its_records_are_given_up
         let new = cluster.partition(3, 0);
         assert!(new.remote().query(|_| ()).is_err());
 
-        cluster.configure(None, "strom.remote.lost.before.ms", "1001");
+        let now = new.clock().wall().0.to_string();
+        cluster.configure(None, "strom.remote.lost.before.ms", &now);
         let serves = || new.remote().query(|_| ()).is_ok() && storage.waiting_leader().is_none();
         eventually(|| "it serves".into(), serves).await;
     }

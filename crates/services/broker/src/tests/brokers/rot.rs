@@ -84,12 +84,7 @@ async fn a_leader_is_repaired_from_the_replica_that_has_the_range() {
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_that_no_replica_can_repair_is_reported_and_takes_none_out_of_service() {
     let (cluster, _) = five_segments().await;
-    // Reads must come from the files.
-    for id in 2..=3 {
-        rot(&cluster, id, 1);
-        let disk = cluster.kill(id, None);
-        cluster.restart(id, disk);
-    }
+    (2..=3).for_each(|id| drop(cluster.kill(id, None)));
     rot(&cluster, 1, 1);
     scrub_until_damage(&cluster, 1).await;
     let unrepaired = || cluster.node(1).context.damaged_logs().unrepaired();
@@ -131,7 +126,7 @@ async fn a_log_that_is_set_aside_supplies_the_last_copy_of_a_record() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_without_the_same_batches_elsewhere_is_given_up_and_resumed_if_it_is_the_last() {
+async fn replicas_that_begin_later_replace_no_log_and_the_last_replica_is_resumed() {
     let (cluster, writer) = five_segments().await;
     // As on a replica of a tiered topic, which deletes its segments at its own time.
     for id in 2..=3 {
@@ -145,7 +140,11 @@ async fn a_log_without_the_same_batches_elsewhere_is_given_up_and_resumed_if_it_
     scrub_until_damage(&cluster, 1).await;
     let (leader, node) = (cluster.partition(1, 0), cluster.node(1));
     let report = || node.context.damaged_logs().report();
-    eventually(|| "given up".to_owned(), || !report().is_empty()).await;
+    let is_reported = || !node.context.damaged_logs().unrepaired().is_empty();
+    eventually(|| "reported".to_owned(), is_reported).await;
+    assert!(report().is_empty());
+
+    node.partitions.give_up_log(&leader);
     assert!(report()[0].is_usable && node.dir.damaged().is_marked(key(0)));
     assert_eq!(leader.role(), RoleKind::Quarantined);
 

@@ -19,7 +19,7 @@ use crate::output::{Block, Output, View, human_bytes};
 /// Delete a backup, after checking that no cluster needs it
 ///
 /// The bootstrap server belongs either to the backup's own cluster, whose backups must be disabled, or to a cluster that
-/// was restored from it. In the second case, the old records of the original cluster's tiered topics are deleted, too.
+/// was restored from it. Only --abandon also deletes the segments of the topics.
 #[derive(Args, Clone, Debug)]
 pub(super) struct DeleteArgs {
     /// Ask no cluster, and delete all objects of a cluster that is gone for good, including its tiered records
@@ -87,7 +87,13 @@ pub(super) async fn run(
         RemovalScope::AllObjects => (backup.cluster_id(), "all restore points and all tiered records"),
     };
     let (mut deleted, mut idle) = count(backup, folder).await?;
-    if scope == RemovalScope::RestorePoints {
+    if deleted.objects == 0 {
+        return Err(Error::failed(
+            "the object store lists no object of the backup",
+            "such a listing does not show whether the backup is in use; try again",
+        ));
+    }
+    if matches!(witness, RemovalWitness::Owner { .. }) {
         (_, idle) = count(backup, &own.pins()).await?;
     }
     witness.permits(idle).map_err(refused)?;
