@@ -149,8 +149,12 @@ fn the_old_log_stays_if_the_partial_one_is_elected() {
 fn the_old_log_stays_if_an_unclean_election_has_replaced_its_leader() {
     let (mut world, key) = partition(&[1, 2], &[("unclean.leader.election.enable", "true")]);
     set_isr(&mut world, key, &[1]);
+    set_up(&mut world, 2, false);
+    let replica = damaged(key, world.partition(key.topic_id, 0).leader_epoch.get(), false);
+    assert_eq!(report(&mut world, 1, replica), DamageAction::Wait);
+    set_up(&mut world, 2, true);
     assert_eq!(
-        report(&mut world, 1, damaged(key, 0, false)),
+        replica.action(&world.image, BrokerId(1)),
         DamageAction::RestartEmpty
     );
     let epoch = world.partition(key.topic_id, 0).leader_epoch;

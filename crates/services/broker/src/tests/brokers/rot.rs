@@ -84,7 +84,10 @@ async fn a_leader_is_repaired_from_the_replica_that_has_the_range() {
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_that_no_replica_can_repair_is_reported_and_takes_none_out_of_service() {
     let (cluster, _) = five_segments().await;
-    (2..=3).for_each(|id| drop(cluster.kill(id, None)));
+    for id in 2..=3 {
+        drop(cluster.kill(id, None));
+        cluster.fence(id);
+    }
     rot(&cluster, 1, 1);
     scrub_until_damage(&cluster, 1).await;
     let unrepaired = || cluster.node(1).context.damaged_logs().unrepaired();
