@@ -47,6 +47,8 @@ class NodeProcesses:
         self.access_key = "strom"
         self.clock_offsets: dict[Node, int] = {}
         self.records_syncs = False
+        # Writes fail after a signal, and the folder `store` while the file `store.fails` exists. See shim/io_errors.c.
+        self.has_io_errors = False
         # Each process gets its address as its host name and as the source of its connections. That needs harness.network.
         self.has_separate_hosts = False
         self.sync_delays_us: dict[Node, int] = {}
@@ -109,6 +111,9 @@ class NodeProcesses:
             shims.append(self._shim("synced"))
             root = self.data_dir(node)
             variables |= {"CHAOS_SYNC_ROOT": str(root), "CHAOS_SYNC_LOG": f"{root}.synced", "CHAOS_SYNC_DELAY_US": str(delay)}
+        if self.has_io_errors:
+            shims.append(self._shim("io_errors"))
+            variables["CHAOS_FOLDER"] = str(self.dir / "store")
         if self.has_separate_hosts:
             shims.append(self._shim("host"))
             variables["CHAOS_HOST"] = self.host(node)

@@ -82,10 +82,13 @@ class StoredObject:
         return b"".join(pathlib.Path(part.path).read_bytes() if part.path else part.data for part in self.parts)
 
 
+Objects = dict[str, StoredObject]
+
+
 class Bucket:
     """Objects by name, and the names in order."""
 
-    def __init__(self, objects: dict[str, StoredObject] | None = None) -> None:
+    def __init__(self, objects: Objects | None = None) -> None:
         self.objects = dict(objects or {})
         self.names = sorted(self.objects)
 
@@ -146,7 +149,7 @@ class S3Server(http.server.ThreadingHTTPServer):
         with self.lock:
             self.buckets[copy] = Bucket(self.buckets[bucket].objects)
 
-    def objects(self, bucket: str) -> dict[str, StoredObject]:
+    def objects(self, bucket: str) -> Objects:
         with self.lock:
             return dict(self.buckets[bucket].objects)
 
@@ -157,6 +160,13 @@ class S3Server(http.server.ThreadingHTTPServer):
                 self.buckets[bucket].delete(name)
                 if new:
                     self.buckets[bucket].put(name, new)
+
+    def exchange(self, bucket: str, change: Callable[[Objects], Objects]) -> Objects:
+        """Replaces all objects at once, and returns those that the bucket had."""
+        with self.lock:
+            before = self.buckets[bucket].objects
+            self.buckets[bucket] = Bucket(change(before))
+            return before
 
     def counters(self) -> collections.Counter[str]:
         """`requests`, `requests.METHOD`, `bytes_in`, `bytes_in.FOLDER` by the innermost folder, and `bytes_out`."""

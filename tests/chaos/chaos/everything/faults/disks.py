@@ -1,7 +1,9 @@
-"""Lost and full disks, and partitions that move."""
+"""Lost, full and failing disks, and partitions that move."""
 
 import pathlib
 import shutil
+import signal
+import time
 
 from chaos.cluster import wait_for
 from chaos.everything.client import BROKER
@@ -86,3 +88,22 @@ class FullDisks(Fault):
     def set_reserve(self, broker: str, size: str | None) -> None:
         config = {"strom.disk.reserve.bytes": size}
         self.run.retry("set the reserve", lambda: self.run.client.configure(BROKER, broker, config))
+
+
+class WriteErrors(Fault):
+    """The writes of a broker fail, although its disk reports free space. It then stops or crashes, and gets a working disk."""
+
+    # There, the process would end with its controller.
+    name, gives_way_to, probability = "write-errors", ("three-machines",), 0.3
+
+    def configure(self) -> None:
+        self.run.nodes.has_io_errors = True
+
+    def inject(self) -> None:
+        nodes, node = self.run.nodes, self.rng.choice(BROKERS)
+        error, number = self.rng.choice([("ENOSPC", signal.SIGRTMIN), ("EIO", signal.SIGRTMIN + 1)])
+        self.run.log(f"the writes of broker-{node[1]} fail with {error}")
+        nodes.processes[node].send_signal(number)
+        time.sleep(self.rng.uniform(2.0, 4.0))
+        nodes.stop(node, sign=self.rng.choice([signal.SIGTERM, signal.SIGKILL]))
+        nodes.start(node)

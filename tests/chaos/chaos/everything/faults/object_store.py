@@ -1,4 +1,4 @@
-"""An object store that fails, hangs, throttles, and answers with errors or wrong listings."""
+"""An object store that fails, hangs, throttles, answers with errors or wrong listings, and returns from a snapshot."""
 
 import signal
 import time
@@ -8,6 +8,7 @@ from chaos import s3_server
 from chaos.everything.nodes import BROKERS
 from chaos.everything.run import BUCKET, Fault
 from chaos.s3_server import Bucket
+from harness.nodes import Node
 
 
 class StoreFaults(Fault):
@@ -33,11 +34,51 @@ class WrongListings(Fault):
         run.calm.wait(3)
         run.log(f"listings are {kind}, and broker-{node[1]} restarts")
         run.store.wrong_listing = {"empty": lambda _: Bucket(), "partial": half, "stale": lambda _: old}[kind]
-        run.nodes.stop(node, sign=signal.SIGTERM)
-        run.nodes.launch(node)
-        time.sleep(self.rng.uniform(3.0, 6.0))
+        restart_meanwhile(self, node)
         run.store.wrong_listing = None
         run.nodes.wait_until_ready(node)
+
+
+class FolderErrors(Fault):
+    """The shared folder answers with EIO. Meanwhile, a restart gives partitions new leaders."""
+
+    name, needs, probability = "folder-errors", ("shared-folder",), 0.7
+
+    def configure(self) -> None:
+        self.run.nodes.has_io_errors = True
+
+    def inject(self) -> None:
+        run, node = self.run, self.rng.choice(BROKERS)
+        run.log(f"the shared folder returns EIO, and broker-{node[1]} restarts")
+        (flag := run.nodes.dir / "store.fails").touch()
+        restart_meanwhile(self, node)
+        flag.unlink()
+        run.nodes.wait_until_ready(node)
+
+
+class OldBucket(Fault):
+    """The bucket returns to a snapshot while the brokers run. Some seconds later, an operator copies the newer objects back."""
+
+    name, gives_way_to, probability = "old-bucket", ("shared-folder",), 0.25
+
+    def inject(self) -> None:
+        run, node = self.run, self.rng.choice(BROKERS)
+        old = run.store.objects(BUCKET)
+        run.calm.wait(3)
+        with run.bucket_damage:
+            run.log(f"the bucket returns to a snapshot, and broker-{node[1]} restarts")
+            newest = run.store.exchange(BUCKET, lambda _: old)
+            time.sleep(2)
+            restart_meanwhile(self, node)
+            run.store.exchange(BUCKET, lambda current: newest | current)
+        run.nodes.wait_until_ready(node)
+
+
+def restart_meanwhile(fault: Fault, node: Node) -> None:
+    """The fault lasts for some more seconds. The node need not become ready."""
+    fault.run.nodes.stop(node, sign=signal.SIGTERM)
+    fault.run.nodes.launch(node)
+    time.sleep(fault.rng.uniform(3.0, 6.0))
 
 
 def half(bucket: Bucket) -> Bucket:

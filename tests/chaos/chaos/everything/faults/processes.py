@@ -149,3 +149,21 @@ class WrongClocks(Fault):
         self.run.calm.wait(self.rng.uniform(3.0, 6.0))
         del nodes.clock_offsets[node]
         nodes.restart(node)
+
+
+class WrongTimeServer(Fault):
+    """All nodes start with clocks that are a month or a year ahead. To the cluster, that looks like a long shutdown."""
+
+    name, gives_way_to, probability = "all-clocks", ("network",), 0.2
+
+    def inject(self) -> None:
+        run, nodes, hours = self.run, self.run.nodes, self.rng.choice([30 * 24, YEAR_H])
+        run.log(f"all clocks are ahead by {hours} h")
+        run.ledger.clock_offsets.add(hours * HOUR_S)
+        nodes.stop(*nodes.all, sign=signal.SIGTERM)
+        nodes.clock_offsets = {node: hours * HOUR_S for node in nodes.all if node[0] != "gateway"}
+        nodes.start(*nodes.all)
+        run.calm.wait(self.rng.uniform(4.0, 8.0))
+        nodes.stop(*nodes.all, sign=signal.SIGTERM)
+        nodes.clock_offsets = {}
+        nodes.start(*nodes.all)

@@ -17,7 +17,7 @@ class Acks1Producer(Workload):
     name, probability = "acks-1-producer", 1.0
     gives_way_to = (
         "kills", "pauses", "power", "lost-brokers", "lone-broker", "lost-disks", "full-disks", "old-disks", "old-metadata",
-        "rollback", "wrong-settings", "damage", "double-damage", "damaged-manifests", "network",
+        "rollback", "wrong-settings", "damage", "double-damage", "damaged-manifests", "all-clocks", "write-errors", "network",
     )
 
     def configure(self) -> None:

@@ -238,7 +238,7 @@ class Schemas(Workload):
         run.report("safety", checker.check_ids(history, self.listed))
         run.report("safety", checker.check_records(run.read(run.nodes, VALIDATED, 1)[0], self.valid, None))
         # Compaction skips the segments that the write-ahead log covers, and those with timestamps in the future.
-        if run.nodes.settings["strom.log.wal.bytes"] == 0 and run.features.isdisjoint({"clocks", "late-compaction"}):
+        if run.nodes.settings["strom.log.wal.bytes"] == 0 and run.features.isdisjoint({"clocks", "all-clocks", "late-compaction"}):
             run.report("cost", lasting(lambda: list(checker.check_compaction(self.schema_log())), DEADLINE_S))
         run.report("cost", checker.check_growth(history, log := self.schema_log()))
         run.figures["schemas"], run.figures["schema_records_compacted"] = len(history.acknowledged()), log.end - len(log.entries)
