@@ -165,6 +165,19 @@ impl Image {
         }
     }
 
+    /// Whether `snapshot` drops or reverts replicas of this image, and has no lineage to show that it continues this image.
+    /// Either the node has missed a downgrade, or the controllers have returned to a copy from before feature level 10.
+    fn may_have_lost_replicas(&self, snapshot: &Image) -> bool {
+        let is_unproven = |position| !snapshot.safeguards.lineage.reaches(position);
+        let is_continued = |(key, before): (TopicIdPartition, &Arc<PartitionState>)| {
+            snapshot.partition(key).is_some_and(|after| {
+                after.partition_epoch >= before.partition_epoch
+                    && before.replicas.iter().all(|id| after.replicas.contains(id))
+            })
+        };
+        self.position().is_some_and(is_unproven) && !self.partitions().all(is_continued)
+    }
+
     pub fn topic(&self, id: TopicId) -> Option<&TopicImage> {
         self.topics.get(&id).map(Arc::as_ref)
     }

@@ -50,7 +50,7 @@ pub struct Delta {
     pub security: bool,
     /// Whether the cluster id, a feature level or a controller changed.
     pub cluster: bool,
-    /// The old image, if it has entries that the controllers have lost in a recovery. Then removed topics and
+    /// The old image, if it has entries that the controllers have lost, or may have lost. Then removed topics and
     /// partitions may be lost ones, and the brokers' logs are the only copies.
     pub lost: Option<Box<Image>>,
 }
@@ -96,7 +96,12 @@ impl Delta {
             .map(|item| ConfigResource::Topic(key_of(&item)));
         touched.configs.extend(histories);
         touched.brokers = old.brokers.diff(&new.brokers).map(|item| key_of(&item)).collect();
-        Delta::of_touched(old, new, touched)
+        let mut delta = Delta::of_touched(old, new, touched);
+        // An applied entry needs no such check, because it names the position that it follows.
+        if old.may_have_lost_replicas(new) {
+            delta.lost = Some(Box::new(old.clone()));
+        }
+        delta
     }
 
     /// Keeps the touched keys whose values have changed.

@@ -32,11 +32,16 @@ impl Lineage {
         !is_given_up && self.lacks(seen)
     }
 
+    /// Whether this history goes back far enough to judge the entry.
+    pub(super) fn reaches(&self, seen: MetadataPosition) -> bool {
+        self.last.is_some() && seen.index >= self.first_index
+    }
+
     pub(super) fn lacks(&self, seen: MetadataPosition) -> bool {
         // The entry may be newer than this image, but the active controller has written it.
         let is_former = self.last.is_some_and(|last| last.leadership != seen.leadership);
         let includes = |end: &MetadataPosition| end.leadership == seen.leadership && seen.index <= end.index;
-        is_former && seen.index >= self.first_index && !self.former.iter().rev().any(includes)
+        is_former && self.reaches(seen) && !self.former.iter().rev().any(includes)
     }
 
     /// A leadership begins at `index`. If it is the first one, nodes may have seen earlier entries, unless the cluster

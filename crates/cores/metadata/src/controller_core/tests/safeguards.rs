@@ -1,10 +1,12 @@
 //! Tests of controllers and log directories that return from old copies, and of safe mode.
 
+use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::safe_mode::Cause;
 use strom_types::MetadataPosition;
 
 use super::*;
 use crate::features::{SAFE_MODE_LEVEL, STROM_VERSION, SUPPORTED};
+use crate::image::Delta;
 use crate::testing::World;
 
 /// A controller process with its own random number.
@@ -137,6 +139,44 @@ fn a_downgrade_waits_for_the_end_of_safe_mode_and_leaves_no_new_records() {
     submit(&mut node, downgrade()).unwrap();
     assert_eq!(node.image.safeguards, Default::default());
     assert!(submit(&mut node, switch(true)).is_err());
+}
+
+#[test]
+fn a_snapshot_without_a_lineage_deletes_no_logs_but_a_downgrade_does() {
+    let mut node = cluster();
+    let mut copy = node.image.clone();
+    node.create("new", 7, &[1]);
+    node.commit_all(0);
+    let (seen, next) = (node.image.clone(), MetadataOffset(node.image.index.get() + 1));
+    (copy.index, copy.safeguards) = (next, Default::default());
+    assert!(Delta::between(&seen, &copy).lost.is_some());
+    copy.safeguards.lineage.begin(9, next, false);
+    assert!(Delta::between(&seen, &copy).lost.is_some(), "upgraded again");
+
+    let entry = |records: Vec<Record>| v1::MetadataBatch {
+        records: Vec::from_iter(
+            records
+                .into_iter()
+                .map(|one| v1::MetadataRecord { record: Some(one) }),
+        ),
+        ..Default::default()
+    };
+    let downgrade = Record::Feature(v1::FeatureRecord {
+        name: STROM_VERSION.into(),
+        level: SAFE_MODE_LEVEL - 1,
+        level_in_use: 0,
+    });
+    let mut downgraded = seen.clone();
+    downgraded.apply(next, &entry(vec![downgrade.clone()])).unwrap();
+    assert!(
+        Delta::between(&seen, &downgraded).lost.is_none(),
+        "a missed downgrade"
+    );
+    let topic_id = strom_proto::convert::topic_id_bytes(seen.topic_by_name("new").unwrap().id);
+    let deletion = Record::RemoveTopic(v1::RemoveTopicRecord { topic_id });
+    let mut watched = seen;
+    let delta = watched.apply(next, &entry(vec![downgrade, deletion])).unwrap();
+    assert!(delta.lost.is_none() && delta.removed_topics.len() == 1);
 }
 
 /// Brokers report the markers in their stores. Returns the committed id.
