@@ -36,6 +36,7 @@ struct State {
     /// Stray logs that will be deleted at `strays_due`.
     strays: Vec<PathBuf>,
     strays_due: Option<Instant>,
+    are_strays_paused: bool,
 }
 
 impl Housekeeper {
@@ -64,6 +65,10 @@ impl Housekeeper {
         state.strays.extend(paths);
     }
 
+    pub(crate) fn pause_strays(&self, is_paused: bool) {
+        self.state.lock().are_strays_paused = is_paused;
+    }
+
     pub(crate) fn stop(&self) {
         self.state.lock().stopped = true;
         self.changed.notify_one();
@@ -83,7 +88,7 @@ impl Housekeeper {
             let mut state = self.state.lock();
             let mut trash = std::mem::take(&mut state.trash);
             trash.append(&mut state.again);
-            if state.strays_due.is_some_and(|due| due <= Instant::now()) {
+            if !state.are_strays_paused && state.strays_due.is_some_and(|due| due <= Instant::now()) {
                 trash.append(&mut state.strays);
             }
             trash

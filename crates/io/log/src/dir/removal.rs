@@ -61,6 +61,11 @@ impl LogDir {
         outcome
     }
 
+    /// While this is set, stray logs are still set aside, but none is deleted.
+    pub fn pause_stray_deletion(&self, is_paused: bool) {
+        self.inner.housekeeper.pause_strays(is_paused);
+    }
+
     /// Like [`move_out`](Self::move_out), for logs that may be read again. They get all their records first, and the
     /// renames are durable.
     pub(super) fn move_aside(&self, moves: &[(TopicIdPartition, PathBuf)]) -> Result<MoveOutcome, LogError> {

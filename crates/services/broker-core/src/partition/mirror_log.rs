@@ -182,9 +182,13 @@ impl MirrorLog<'_> {
             .admit_produce(at, Acks::All, Some(self.leader_epoch))
     }
 
-    /// Begins to delete the records that the source has deleted, as far as all in-sync replicas have them.
+    /// Begins to delete the records that the source has deleted, as far as all in-sync replicas have them. Does nothing in
+    /// safe mode. The mirror repeats the call while the source begins later.
     pub fn follow_start(&self, source_start: Offset) {
         let partition = self.partition;
+        if partition.expiry_clock().holds_all() {
+            return;
+        }
         let inner = partition.inner.lock();
         if !inner.mirror.role().is_mirroring() {
             return;

@@ -9,6 +9,7 @@ use strom_types::{TopicId, TopicIdPartition};
 use tracing::{error, warn};
 
 use super::Partitions;
+use crate::config::pauses_deletion;
 
 impl Partitions {
     /// Sets stray logs aside, to be deleted after `file.delete.delay.ms`. This happens once after each start, as soon
@@ -21,7 +22,12 @@ impl Partitions {
     /// - Controllers that have lost metadata continue with lower indexes (after a reset or from an old copy) or in
     ///   another timeline (after a recovery). The directory detects this by the broker epoch, and keeps all logs
     ///   until an operator decides.
+    /// - In safe mode, the logs that are set aside stay on the disk.
     pub(super) fn sweep_strays(&self, image: &Image) {
+        let is_paused = pauses_deletion(&self.config.settings, image);
+        for dir in self.dirs.all() {
+            dir.pause_stray_deletion(is_paused);
+        }
         let is_current = self.broker_epoch.is_registered_by(image.index);
         let ours = self.dirs.cluster_id().is_some_and(|id| id == image.cluster_id());
         if !is_current || !ours || self.strays_swept.swap(true, Ordering::Relaxed) {

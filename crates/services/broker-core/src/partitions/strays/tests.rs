@@ -158,6 +158,20 @@ fn logs_of_deleted_topics_and_moved_partitions_are_set_aside() {
 }
 
 #[test]
+fn stray_logs_are_deleted_only_after_safe_mode() {
+    let disk = used_disk();
+    let mut life = RunningBroker::begin(&disk, 20, 0);
+    let safe_mode = Some(v1::SafeMode::default());
+    let record = Some(Record::SafeMode(v1::SafeModeRecord { safe_mode }));
+    let usual = image(CLUSTER, 20, NOW);
+    let records = usual.to_records().chain([v1::MetadataRecord { record }]);
+    life.apply_image(Image::from_records(MetadataOffset(20), records).unwrap());
+    assert_eq!(on_disk(&disk), (vec![KEPT], vec![DELETED, MOVED]));
+    life.apply_image(image(CLUSTER, 21, NOW));
+    assert_eq!(on_disk(&disk), (vec![KEPT], vec![]));
+}
+
+#[test]
 fn metadata_from_before_the_registration_removes_no_logs() {
     let disk = used_disk();
     let mut life = RunningBroker::begin(&disk, 20, 0);
