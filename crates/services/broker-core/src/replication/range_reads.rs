@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use strom_log::{DamagedRange, LogDir};
-use strom_metadata::BrokerImage;
+use strom_metadata::{BrokerImage, SAFE_MODE_LEVEL};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::splice::{self, Payload, SplicedMessage, SplicedSender, SplicedStream};
 use strom_proto::v1::{ReadRangeHead, ReadRangeReplyHead};
@@ -14,8 +14,8 @@ use strom_records::BatchIter;
 use strom_tasks::join;
 use strom_types::{Offset, TopicIdPartition};
 use tokio::time::timeout;
-use tonic::Code;
 use tonic::metadata::MetadataMap;
+use tonic::{Code, Status};
 
 use super::{FOLLOWER_QUEUE_BYTES, LEADER_MESSAGE_BYTES_MAX, MESSAGE_BYTES, ReplicationParts, wire};
 use crate::partition::check_records;
@@ -69,13 +69,20 @@ pub(super) async fn fetch(
         .await
         {
             Ok(replies) => collect(replies, bytes_max).await,
-            Err(status) if status.code() == Code::Unimplemented => Ok(RangeCopy::Unsuitable),
-            Err(status) => Err(status.to_string()),
+            Err(status) => refused(&status, source.features.max),
         }
     };
     timeout(CALL_TIMEOUT, call)
         .await
         .map_err(|_| "timed out".to_owned())?
+}
+
+/// A broker that is starting returns UNIMPLEMENTED, too. So only the levels that it has registered show an old release.
+fn refused(status: &Status, level_max: i32) -> Result<RangeCopy, String> {
+    match status.code() {
+        Code::Unimplemented if level_max < SAFE_MODE_LEVEL => Ok(RangeCopy::Unsuitable),
+        _ => Err(status.to_string()),
+    }
 }
 
 async fn collect(
@@ -177,5 +184,20 @@ fn read_replica(
         }
         // A log that begins later is no copy: the caller may have the only one of the records before it.
         Err(error) => Err(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broker_that_does_not_serve_yet_is_no_copy() {
+        let status = Status::unimplemented("");
+        assert!(refused(&status, SAFE_MODE_LEVEL).is_err());
+        assert!(matches!(
+            refused(&status, SAFE_MODE_LEVEL - 1),
+            Ok(RangeCopy::Unsuitable)
+        ));
     }
 }
