@@ -13,7 +13,7 @@ mod pass;
 mod transactions;
 mod writer;
 
-use strom_types::{Offset, TopicIdPartition, WallMs};
+use strom_types::{ExpiryHold, Offset, TopicIdPartition, WallMs};
 use thiserror::Error;
 
 use crate::error::LogError;
@@ -35,9 +35,32 @@ pub struct CompactionTerms {
     /// transaction.
     pub below: Offset,
     pub now: WallMs,
+    /// Which records and tombstones have not aged by `now` yet.
+    pub hold: ExpiryHold,
+    /// It is later than `now` if this broker's clock is behind.
+    pub cluster_time: Option<WallMs>,
     /// Whether every replica has everything below the high watermark. A replica that missed a tombstone would keep the
     /// record that the tombstone deletes.
     pub may_drop_tombstones: bool,
+}
+
+impl CompactionTerms {
+    /// The delete horizon for tombstones and markers that have none. It must still be right after the clock is corrected.
+    fn new_horizon_ms(&self) -> i64 {
+        let latest = self.cluster_time.map_or(self.now, |time| time.max(self.now));
+        latest.0.saturating_add(self.config.delete_retention_ms)
+    }
+
+    fn has_passed(&self, horizon_ms: i64) -> bool {
+        let set_at = WallMs(horizon_ms.saturating_sub(self.config.delete_retention_ms));
+        horizon_ms <= self.hold.time_for(set_at, self.now).0
+    }
+
+    /// Whether `min.compaction.lag.ms` protects a record with this timestamp.
+    fn is_too_young(&self, written: WallMs) -> bool {
+        let now = self.hold.time_for(written, self.now);
+        written.0 > now.0.saturating_sub(self.config.min_compaction_lag_ms)
+    }
 }
 
 /// Memory limits of a compaction pass.

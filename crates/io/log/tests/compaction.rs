@@ -12,7 +12,7 @@ use strom_records::{
     BatchBuilder, BatchHeader, BatchIter, Codec, Compression, ControlMarker, MAX_DECOMPRESSED_BYTES,
     MarkerKind, NewRecord, patch_in_place, with_delete_horizon,
 };
-use strom_types::{BrokerEpoch, LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
+use strom_types::{BrokerEpoch, ExpiryHold, LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
 
 use crate::support::*;
 
@@ -46,6 +46,8 @@ fn terms(log: &Log) -> CompactionTerms {
         },
         below: log.log_end_offset(),
         now: WallMs(NOW),
+        hold: ExpiryHold::None,
+        cluster_time: None,
         may_drop_tombstones: true,
     }
 }
@@ -228,6 +230,41 @@ fn a_tombstone_expires_but_never_before_the_records_it_deletes() {
     log.compact(&at(NOW + RETENTION, true), MEMORY, &Go).unwrap();
     assert_eq!(offsets(&log), [1, 3, 4]);
     assert!(!is_due(at(i64::MAX, true)), "there are no more tombstones");
+}
+
+#[test]
+fn neither_a_slow_clock_nor_a_jump_shortens_the_lag_or_the_life_of_a_tombstone() {
+    const JUMP: i64 = 1_000_000;
+    let (dir, log) = opened(&FaultStorage::default());
+    let x = long('x');
+    put(&log, &[(1, Some("a")), (2, Some(&x))]);
+    put(&log, &[(1, None), (3, Some(&x))]);
+    put(&log, &[(4, Some(&x))]);
+    move_to_segments(&dir);
+    let after_jump = |ms: i64| CompactionTerms {
+        now: WallMs(NOW + JUMP + ms),
+        hold: ExpiryHold::Jump {
+            from: WallMs(NOW),
+            length_ms: JUMP,
+        },
+        ..terms(&log)
+    };
+    let offsets_after = |terms: CompactionTerms| {
+        log.compact(&terms, MEMORY, &Go).unwrap();
+        offsets(&log)
+    };
+    let mut lagging = after_jump(0);
+    lagging.config.min_compaction_lag_ms = NOW;
+    assert_eq!(offsets_after(lagging), [0, 1, 2, 3, 4]);
+    let behind = CompactionTerms {
+        now: WallMs(NOW - 2 * RETENTION),
+        cluster_time: Some(WallMs(NOW)),
+        ..terms(&log)
+    };
+    assert_eq!(offsets_after(behind), [1, 2, 3, 4]);
+    assert_eq!(offsets_after(terms(&log)), [1, 2, 3, 4], "the clock is corrected");
+    assert_eq!(offsets_after(after_jump(RETENTION - 1)), [1, 2, 3, 4]);
+    assert_eq!(offsets_after(after_jump(RETENTION)), [1, 3, 4]);
 }
 
 #[test]

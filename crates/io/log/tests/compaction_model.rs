@@ -220,6 +220,8 @@ impl World {
             },
             below: self.high_watermark,
             now: WallMs(self.now),
+            hold: strom_types::ExpiryHold::None,
+            cluster_time: None,
             may_drop_tombstones,
         };
         let memory = CompactionMemory {

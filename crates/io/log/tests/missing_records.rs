@@ -167,6 +167,8 @@ fn compaction_joins_no_segments_across_missing_records() {
         },
         below: log.log_end_offset(),
         now: WallMs(10_000),
+        hold: strom_types::ExpiryHold::None,
+        cluster_time: None,
         may_drop_tombstones: true,
     };
     let memory = CompactionMemory {

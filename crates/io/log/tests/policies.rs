@@ -77,6 +77,8 @@ fn compact(log: &Log, is_compact: &AtomicBool) {
         },
         below: log.durable_offset(),
         now: WallMs(10_000),
+        hold: strom_types::ExpiryHold::None,
+        cluster_time: None,
         may_drop_tombstones: true,
     };
     let memory = CompactionMemory {

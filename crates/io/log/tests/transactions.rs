@@ -76,6 +76,8 @@ fn compact(log: &Log, now: i64) {
         },
         below: log.log_end_offset(),
         now: WallMs(now),
+        hold: strom_types::ExpiryHold::None,
+        cluster_time: None,
         may_drop_tombstones: true,
     };
     let memory = CompactionMemory {

@@ -125,6 +125,12 @@ impl ExpiryClock {
         self.hold() == ExpiryHold::All
     }
 
+    /// `None` below feature level 10, and until the controller has sent a time.
+    pub fn cluster_time(&self) -> Option<WallMs> {
+        let ahead_ms = self.state.read().cluster?.ahead_ms;
+        Some(WallMs(ahead_ms.saturating_add(mono_ms(self.clock.mono()))))
+    }
+
     /// The time for new data. It is that of this broker's clock, unless most clocks have another one.
     pub fn timestamp(&self) -> WallMs {
         match self.read() {

@@ -291,8 +291,7 @@ impl Partition {
     /// See [`strom_log::CompactionTerms::may_drop_tombstones`]. A copy of the log or a backup may still have the records
     /// that they delete.
     pub fn may_drop_tombstones(&self) -> bool {
-        let is_held = self.expiry_clock().hold().covers(self.log().first_segment_time());
-        !is_held && self.compaction_holds.end().is_none() && !self.keeps_tombstones()
+        !self.expiry_clock().holds_all() && self.compaction_holds.end().is_none() && !self.keeps_tombstones()
     }
 
     /// Whether a compacted log keeps tombstones although they are due.

@@ -32,10 +32,11 @@ impl CleanableSegments {
             state.cleanable(below, &log.files.dir.wal)
         };
         if terms.config.min_compaction_lag_ms > 0 {
-            let youngest = terms.now.0.saturating_sub(terms.config.min_compaction_lag_ms);
             let mut old = 0;
             for source in &cleanable.sources {
-                if source.end > cleanable.first_dirty && log.newest(source.base)?.ms() > youngest {
+                if source.end > cleanable.first_dirty
+                    && terms.is_too_young(WallMs(log.newest(source.base)?.ms()))
+                {
                     break;
                 }
                 old += 1;
@@ -88,7 +89,7 @@ impl Log {
         };
         let ratio = cleanable.dirty_ratio();
         let until = cleanable.tombstones_until_ms;
-        let has_expired = (1..=terms.now.0).contains(&until) && !cleanable.sources.is_empty();
+        let has_expired = until > 0 && terms.has_passed(until) && !cleanable.sources.is_empty();
         let is_due = ratio > terms.config.min_cleanable_dirty_ratio
             || (has_expired && terms.may_drop_tombstones)
             || cleanable.has_waited(self, terms)?;

@@ -7,8 +7,9 @@ use strom_records::{
     Batch, BatchHeader, MAX_DECOMPRESSED_BYTES, Record, RetainedRecords, retain_records, with_delete_horizon,
     without_records,
 };
-use strom_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMs};
+use strom_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
+use super::CompactionTerms;
 use super::key_map::KeyMap;
 use super::transactions::Transactions;
 use crate::AbortedTransaction;
@@ -31,12 +32,9 @@ pub(super) struct Filter {
     /// Aborted transactions whose marker is kept in the segment that is being written. Readers need no others.
     pub(super) aborted: Vec<AbortedTransaction>,
     pub(super) lacks_markers: bool,
-    pub(super) now: WallMs,
-    pub(super) delete_retention_ms: i64,
+    pub(super) terms: CompactionTerms,
     /// No earlier pass has covered the batches from this offset on.
     pub(super) first_dirty: Offset,
-    /// Whether to drop expired tombstones.
-    pub(super) drops_tombstones: bool,
     pub(super) has_dropped_tombstones: bool,
     /// Whether a batch could not be read completely. It may hold records that later tombstones delete, so these
     /// tombstones are kept.
@@ -107,8 +105,8 @@ impl Filter {
 
     fn expire_marker(&mut self, marker: &Batch) -> BatchRetention {
         let known = self.own_horizon(&marker.header);
-        let horizon = known.unwrap_or(self.now.0.saturating_add(self.delete_retention_ms));
-        if known.is_some() && horizon <= self.now.0 && self.drops_tombstones {
+        let horizon = known.unwrap_or_else(|| self.terms.new_horizon_ms());
+        if known.is_some() && self.terms.has_passed(horizon) && self.terms.may_drop_tombstones {
             self.has_dropped_tombstones = true;
             return BatchRetention::Delete;
         }
@@ -123,10 +121,10 @@ impl Filter {
     fn decide_records(&mut self, batch: &Batch, must_stay: bool) -> BatchRetention {
         let header = &batch.header;
         let known = self.own_horizon(header);
-        let expired = self.drops_tombstones
+        let expired = self.terms.may_drop_tombstones
             && !self.has_unreadable_batch
-            && known.is_some_and(|horizon| horizon <= self.now.0);
-        let horizon = known.unwrap_or(self.now.0.saturating_add(self.delete_retention_ms));
+            && known.is_some_and(|horizon| self.terms.has_passed(horizon));
+        let horizon = known.unwrap_or_else(|| self.terms.new_horizon_ms());
         let (keys, mut dropped) = (&self.keys, false);
         let stays = |record: &Record| {
             if record.offset >= keys.end {

@@ -288,6 +288,8 @@ fn terms(partition: &Partition, config: &TopicConfig) -> Option<CompactionTerms>
         },
         below: partition.compactable_end()?,
         now: partition.expiry_clock().now(),
+        hold: partition.expiry_clock().hold(),
+        cluster_time: partition.expiry_clock().cluster_time(),
         may_drop_tombstones: partition.may_drop_tombstones(),
     })
 }
