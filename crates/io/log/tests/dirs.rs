@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use strom_log::{LogDirConfig, LogDirs, LogError};
-use strom_types::{BrokerEpoch, DirectoryIndex};
+use strom_types::{BrokerEpoch, DirectoryIndex, MetadataOffset, MetadataPosition};
 use tempfile::TempDir;
 
 use crate::support::{TestListener, manual};
@@ -166,4 +166,29 @@ fn a_stop_is_clean_only_if_it_is_clean_in_all_directories() {
     dirs.all()[0].close(BrokerEpoch(5)).unwrap();
     drop(dirs);
     assert_eq!(disks.open("a,b").unwrap().clean_shutdown_epoch(), None);
+}
+
+#[test]
+fn the_metadata_position_survives_one_damaged_file() {
+    let position = MetadataPosition {
+        leadership: 7,
+        index: MetadataOffset(20),
+    };
+    let files = ["metadata-position", "metadata-position-copy"];
+    for (damaged, expected) in [
+        (&files[..1], Some(position)),
+        (&files[1..], Some(position)),
+        (&files[..], None),
+    ] {
+        let disks = Disks::new();
+        disks.open("a").unwrap().all()[0].store_metadata_position(position);
+        for name in damaged {
+            let path = disks.path("a").join(name);
+            let mut bytes = fs::read(&path).unwrap();
+            bytes[30] ^= 1;
+            fs::write(&path, bytes).unwrap();
+        }
+        let dirs = disks.open("a").unwrap();
+        assert_eq!(dirs.all()[0].metadata_position(), expected, "{damaged:?}");
+    }
 }

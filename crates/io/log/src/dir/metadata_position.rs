@@ -10,17 +10,32 @@ use crate::checksummed_text::{number, verified_lines, with_checksum};
 use crate::error::LogError;
 use crate::storage::{Storage, read_file, replace_file};
 
-const FILE: &str = "metadata-position";
+/// A directory without a position counts as an old copy, and its replicas cannot lead. One damaged file must not cause that.
+const FILES: [&str; 2] = ["metadata-position", "metadata-position-copy"];
 const VERSION_LINE: &str = "strom-metadata-position 1";
 const BYTES_MAX: u64 = 4 << 10;
 
-/// A damaged file counts as missing.
+/// The later position of the intact files. Fails only if there is none, and a file cannot be read.
 pub(super) fn read(storage: &dyn Storage, dir: &Path) -> Result<Option<MetadataPosition>, LogError> {
-    let path = dir.join(FILE);
-    let bytes = read_file(storage, &path, BYTES_MAX).map_err(|error| LogError::io("read", &path, error))?;
+    match FILES.map(|name| read_one(storage, &dir.join(name))) {
+        [Ok(first), Ok(second)] => Ok(first
+            .into_iter()
+            .chain(second)
+            .max_by_key(|position| position.index)),
+        [Ok(Some(position)), Err(error)] | [Err(error), Ok(Some(position))] => {
+            tracing::warn!(%error, "using the other copy of the metadata position");
+            Ok(Some(position))
+        }
+        [Err(error), _] | [_, Err(error)] => Err(error),
+    }
+}
+
+/// A damaged file counts as missing.
+fn read_one(storage: &dyn Storage, path: &Path) -> Result<Option<MetadataPosition>, LogError> {
+    let bytes = read_file(storage, path, BYTES_MAX).map_err(|error| LogError::io("read", path, error))?;
     let position = bytes.as_deref().and_then(parse);
     if bytes.is_some() && position.is_none() {
-        tracing::warn!(path = %path.display(), "the file is damaged, so the directory counts as an old copy");
+        tracing::warn!(path = %path.display(), "a copy of the metadata position is damaged, and is ignored");
     }
     Ok(position)
 }
@@ -48,9 +63,14 @@ impl LogDir {
         }
         let MetadataPosition { leadership, index } = position;
         let text = format!("{VERSION_LINE}\nleadership {leadership}\nindex {index}\n");
-        let path = self.shared.path.join(FILE);
-        let written = replace_file(&*self.shared.storage, &path, &with_checksum(text), true);
-        match written.map_err(|error| LogError::io("write", &path, error)) {
+        let bytes = with_checksum(text);
+        let written = FILES.iter().try_for_each(|name| {
+            let path = self.shared.path.join(name);
+            replace_file(&*self.shared.storage, &path, &bytes, true)
+                .map_err(|error| LogError::io("write", &path, error))
+        });
+        // The broker reports a position only once both files have it.
+        match written {
             Ok(()) => *self.metadata_position.lock() = Some(position),
             Err(error) if error.is_resource_shortage() => {
                 tracing::debug!(%error, "cannot store the position of the metadata");
