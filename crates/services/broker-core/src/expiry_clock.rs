@@ -3,14 +3,19 @@
 
 mod local_clock;
 
+use std::time::Duration;
+
 use strom_locks::RwLock;
 use strom_metadata::CLOCK_SKEW_MS_MAX;
 use strom_proto::v1;
 use strom_tasks::Clock;
-use strom_types::{ExpiryHold, WallMs};
+use strom_types::{ExpiryHold, Mono, WallMs};
 use tracing::{info, warn};
 
 use local_clock::{LocalClock, mono_ms};
+
+/// Nodes that restart are silent for less than this.
+const DISAGREEMENT_MIN: Duration = Duration::from_secs(600);
 
 pub struct ExpiryClock {
     clock: Clock,
@@ -24,6 +29,8 @@ struct ClockState {
     needs_cluster_time: bool,
     is_paused: bool,
     cluster: Option<ClusterTime>,
+    /// Since when no majority of the clocks has confirmed a time.
+    disagreed_at: Option<Mono>,
     /// The cluster settings may be outdated, because the metadata lacks this broker's vote.
     lacks_vote: bool,
     retention: Option<CoordinatorRetention>,
@@ -58,6 +65,11 @@ impl ExpiryClock {
         let mut state = self.state.write();
         state.cluster.take_if(|_| !needs_cluster_time);
         state.needs_cluster_time = needs_cluster_time;
+        if !needs_cluster_time {
+            state.disagreed_at = None;
+        } else if state.cluster.is_none() && state.disagreed_at.is_none() {
+            state.disagreed_at = Some(self.clock.mono());
+        }
         match (std::mem::replace(&mut state.is_paused, is_paused), is_paused) {
             (false, true) => warn!("retention, compaction and expiry are paused"),
             (true, false) => info!("retention, compaction and expiry continue"),
@@ -82,8 +94,10 @@ impl ExpiryClock {
             from: WallMs(jump.from_ms),
             length_ms: jump.length_ms,
         });
-        self.state.write().cluster = Some(ClusterTime {
-            ahead_ms: time.time_ms.saturating_sub(mono_ms(self.clock.mono())),
+        let (now, mut state) = (self.clock.mono(), self.state.write());
+        state.disagreed_at = (!is_agreed).then_some(state.disagreed_at.unwrap_or(now));
+        state.cluster = Some(ClusterTime {
+            ahead_ms: time.time_ms.saturating_sub(mono_ms(now)),
             is_agreed,
             hold,
         });
@@ -145,6 +159,12 @@ impl ExpiryClock {
         other.map(|(cluster, _)| own.0.saturating_sub(cluster.0))
     }
 
+    /// For how many milliseconds the cluster time has lacked a majority, if that is longer than a restart takes.
+    pub fn disagreement_ms(&self) -> Option<u64> {
+        let (since, now) = (self.state.read().disagreed_at?, self.clock.mono());
+        (now.since(since) >= DISAGREEMENT_MIN).then(|| now.ms_since(since))
+    }
+
     /// Call this every few seconds.
     pub fn compare(&self) {
         if !self.state.read().needs_cluster_time {
@@ -155,10 +175,6 @@ impl ExpiryClock {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use strom_types::Mono;
-
     use super::*;
 
     const TRUE_MS: i64 = 1_700_000_000_000;
@@ -216,5 +232,20 @@ mod tests {
                 (lacks_vote, Some(retention))
             );
         }
+    }
+
+    #[test]
+    fn a_lasting_lack_of_a_majority_is_reported() {
+        let (clock, hand) = Clock::manual(Mono(0), WallMs(TRUE_MS));
+        let expiry = ExpiryClock::new(clock);
+        expiry.follow_metadata(true, false);
+        assert_eq!(expiry.disagreement_ms(), None);
+        hand.advance(DISAGREEMENT_MIN);
+        assert_eq!(expiry.disagreement_ms(), Some(600_000), "there is no time");
+        expiry.follow_cluster(TIME, false);
+        assert_eq!(expiry.disagreement_ms(), Some(600_000));
+        expiry.follow_cluster(TIME, true);
+        expiry.follow_cluster(TIME, false);
+        assert_eq!(expiry.disagreement_ms(), None, "a node restarts");
     }
 }

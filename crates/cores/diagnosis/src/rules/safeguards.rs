@@ -25,9 +25,10 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
         let mut problems = status.problems.iter();
         let problem = problems.find(|problem| problem.kind() == Kind::WrongClock)?;
         let id = status.broker_id?;
-        let cause = format!("The clock of broker {id} differs from the others");
+        let cause = format!("Most nodes do not confirm the clock of broker {id}");
         let finding = Finding::new(Warning, WrongClock, Subject::Broker { id }, cause);
-        let advice = "Synchronize the clocks of all machines. No data expires early meanwhile.";
+        let advice = "Synchronize the clocks of all machines, and start or unregister brokers that are down. No data \
+                      expires early meanwhile.";
         Some(finding.evidence(sentence(&problem.detail)).advice(advice))
     }));
 }

@@ -37,8 +37,10 @@ pub(super) struct ClusterClock {
     session_timeout: Duration,
     votes: BTreeMap<BrokerId, (ClockOffset, Mono)>,
     own_vote: ClockOffset,
-    /// `None` until most nodes have reported for the first time.
+    /// `None` until most nodes have reported for the first time, or until `silent_nodes_due`.
     offset: Option<ClockOffset>,
+    /// When the first time no longer waits for silent nodes.
+    silent_nodes_due: Option<Mono>,
     is_agreed: bool,
     jump: Option<Jump>,
     next_update: Mono,
@@ -71,6 +73,7 @@ impl ClusterClock {
             votes: BTreeMap::new(),
             own_vote: 0,
             offset: None,
+            silent_nodes_due: None,
             is_agreed: false,
             jump: None,
             next_update: Mono(0),
@@ -103,6 +106,7 @@ impl ClusterClock {
     pub(super) fn update(&mut self, image: &Image, now: Mono, wall: WallMs) {
         if image.feature_level() < SAFE_MODE_LEVEL {
             (self.offset, self.jump, self.is_agreed) = (None, None, false);
+            self.silent_nodes_due = None;
             return;
         }
         let vote = offset_of(wall, now);
@@ -116,10 +120,11 @@ impl ClusterClock {
         let (votes, voters) = self.votes(image);
         let majority = majority(&votes, voters);
         self.is_agreed = majority.is_some();
-        // Nothing expires without a time, and nothing too early by the earliest one.
-        let first = votes
-            .first()
-            .filter(|_| self.offset.is_none() && votes.len() > voters / 2);
+        // Nothing expires without a time, and nothing too early by the earliest one. The clocks of a minority are trusted as
+        // late as a jump.
+        let first = votes.first().filter(|_| self.offset.is_none()).filter(|_| {
+            votes.len() > voters / 2 || *self.silent_nodes_due.get_or_insert(now + JUMP_HOLD) <= now
+        });
         if let Some(offset) = majority.or(first.copied()) {
             self.follow(offset, now);
         }

@@ -37,17 +37,10 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
                 .failure()
                 .or_else(|| Some(storage.store.write_failure()?.to_string()))
         });
-        let skew = broker.context().expiry_clock().skew_ms().map(|ms| {
-            let side = if ms > 0 { "ahead of" } else { "behind" };
-            format!(
-                "it is {} {side} the cluster time",
-                human_duration(ms.unsigned_abs())
-            )
-        });
         let others = [
             (Kind::SlowDisk, slow),
             (Kind::ObjectStore, store),
-            (Kind::WrongClock, skew),
+            (Kind::WrongClock, clock_problem(&broker)),
         ]
         .into_iter();
         let others = others.filter_map(|(kind, detail)| Some(problem(kind, Path::new(""), detail?)));
@@ -61,6 +54,31 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
         }
     };
     reporter.run(status, shutdown).await;
+}
+
+fn clock_problem(broker: &Broker) -> Option<String> {
+    let clock = broker.context().expiry_clock();
+    let skew = clock.skew_ms().map(|ms| {
+        let side = if ms > 0 { "ahead of" } else { "behind" };
+        format!(
+            "it is {} {side} the cluster time",
+            human_duration(ms.unsigned_abs())
+        )
+    });
+    let disagreement = clock.disagreement_ms().map(|ms| {
+        let effect = match clock.cluster_time() {
+            Some(_) => "the cluster time continues from its last value",
+            None => "nothing expires yet",
+        };
+        format!(
+            "no majority of the nodes has agreed on the time for {}, so {effect}",
+            human_duration(ms)
+        )
+    });
+    match (skew, disagreement) {
+        (Some(skew), Some(disagreement)) => Some(format!("{skew}, and {disagreement}")),
+        (skew, disagreement) => skew.or(disagreement),
+    }
 }
 
 fn problem(kind: Kind, path: &Path, detail: String) -> NodeProblem {

@@ -98,3 +98,18 @@ fn a_controller_and_a_broker_on_one_machine_are_no_majority() {
         assert_eq!(cluster.pass(10, days), Some((0, 0)), "{days:?}");
     }
 }
+
+#[test]
+fn a_dead_broker_delays_only_the_first_time() {
+    let mut cluster = Cluster::of(&[1, 2]);
+    assert_eq!(cluster.pass(10, &[0]), None);
+    assert_eq!(cluster.pass(86_000, &[0]), None);
+    assert_eq!(cluster.pass(400, &[0]), Some((0, 0)));
+    cluster.restart();
+    assert_eq!(
+        cluster.pass(3 * 86_400, &[365]),
+        Some((0, 0)),
+        "the monotonic pace"
+    );
+    assert!(!cluster.clock.is_agreed());
+}
