@@ -18,6 +18,8 @@ pub const CLOCK_SKEW_MS_MAX: u64 = 60_000;
 const JUMP_MS_MIN: i64 = 3_600_000;
 /// A wrong time server looks like a long shutdown. So a jump counts once the cluster has run for this long.
 const JUMP_HOLD: Duration = Duration::from_secs(24 * 3_600);
+/// A cluster may well be stopped for this long. The findings warn of a longer jump.
+const USUAL_STOP_MS_MAX: i64 = 7 * 86_400_000;
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 const RECORD_INTERVAL_MS: u64 = 60_000;
 
@@ -26,7 +28,8 @@ type ClockOffset = i64;
 
 #[derive(Clone, Copy)]
 struct Jump {
-    from_ms: i64,
+    /// Data with an earlier timestamp is from before the jump. See [`strom_types::ExpiryHold::covers`].
+    middle_ms: i64,
     length_ms: i64,
     counts_at: Mono,
 }
@@ -42,7 +45,8 @@ pub(super) struct ClusterClock {
     /// When the first time no longer waits for silent nodes.
     silent_nodes_due: Option<Mono>,
     is_agreed: bool,
-    jump: Option<Jump>,
+    /// The jumps that do not count yet, oldest first.
+    jumps: Vec<Jump>,
     next_update: Mono,
 }
 
@@ -75,7 +79,7 @@ impl ClusterClock {
             offset: None,
             silent_nodes_due: None,
             is_agreed: false,
-            jump: None,
+            jumps: Vec::new(),
             next_update: Mono(0),
         }
     }
@@ -85,11 +89,11 @@ impl ClusterClock {
         let committed = image.safeguards.cluster_time;
         *self = ClusterClock {
             offset: committed.map(|time| offset_of(WallMs(time.time_ms), now)),
-            jump: committed.and_then(|time| time.jump).map(|jump| Jump {
-                from_ms: jump.from_ms,
+            jumps: Vec::from_iter(committed.and_then(|time| time.jump).map(|jump| Jump {
+                middle_ms: jump.from_ms.saturating_add(jump.length_ms / 2),
                 length_ms: jump.length_ms,
                 counts_at: now + Duration::from_millis(jump.left_ms),
-            }),
+            })),
             ..ClusterClock::new(self.own_node, self.session_timeout)
         };
     }
@@ -105,7 +109,7 @@ impl ClusterClock {
     /// Call this in every turn. `wall` is this controller's clock.
     pub(super) fn update(&mut self, image: &Image, now: Mono, wall: WallMs) {
         if image.feature_level() < SAFE_MODE_LEVEL {
-            (self.offset, self.jump, self.is_agreed) = (None, None, false);
+            (self.offset, self.jumps, self.is_agreed) = (None, Vec::new(), false);
             self.silent_nodes_due = None;
             return;
         }
@@ -128,7 +132,7 @@ impl ClusterClock {
         if let Some(offset) = majority.or(first.copied()) {
             self.follow(offset, now);
         }
-        self.jump.take_if(|jump| jump.counts_at <= now);
+        self.jumps.retain(|jump| jump.counts_at > now);
     }
 
     /// The votes in ascending order, and the number of nodes. Silent brokers count, so that the clock of one machine never
@@ -146,27 +150,53 @@ impl ClusterClock {
     fn follow(&mut self, offset: ClockOffset, now: Mono) {
         let before = self.offset.replace(offset).unwrap_or(offset);
         let (length_ms, time_ms) = (offset.saturating_sub(before), offset.saturating_add(mono_ms(now)));
-        // The clocks were corrected.
-        self.jump
-            .take_if(|jump| time_ms < jump.from_ms.saturating_add(jump.length_ms / 2));
-        // A small jump must not make a large one count.
-        if length_ms > self.jump.map_or(JUMP_MS_MIN, |jump| jump.length_ms) {
-            self.jump = Some(Jump {
-                from_ms: time_ms.saturating_sub(length_ms),
+        if length_ms > JUMP_MS_MIN {
+            self.jumps.push(Jump {
+                middle_ms: time_ms.saturating_sub(length_ms / 2),
                 length_ms,
                 counts_at: now + JUMP_HOLD,
             });
         }
+        // A correction of the clocks undoes the latest jumps. What it leaves of them stays held.
+        let mut corrected_ms = length_ms.saturating_neg().max(0);
+        while let Some(jump) = self.jumps.last_mut().filter(|jump| time_ms < jump.middle_ms) {
+            let undone_ms = corrected_ms.min(jump.length_ms);
+            corrected_ms -= undone_ms;
+            (jump.middle_ms, jump.length_ms) = (time_ms, jump.length_ms - undone_ms);
+            if jump.length_ms <= JUMP_MS_MIN {
+                self.jumps.pop();
+            }
+        }
+    }
+
+    /// One jump that holds all data from before the latest one, by the length of all. The next controller knows only this
+    /// one. It ends with the longest jump, so that a node which is stopped every night does not renew it forever.
+    fn combined_jump(&self, now: Mono) -> Option<v1::ClockJump> {
+        let (latest, longest) = (
+            self.jumps.last()?,
+            self.jumps.iter().max_by_key(|jump| jump.length_ms)?,
+        );
+        let sum_ms = self
+            .jumps
+            .iter()
+            .map(|jump| jump.length_ms)
+            .fold(0, i64::saturating_add);
+        // The nights of a laptop must not add up to a warning.
+        let length_ms = match longest.length_ms {
+            ..=USUAL_STOP_MS_MAX => sum_ms.min(USUAL_STOP_MS_MAX),
+            _ => sum_ms,
+        };
+        Some(v1::ClockJump {
+            from_ms: latest.middle_ms.saturating_sub(length_ms / 2),
+            length_ms,
+            left_ms: longest.counts_at.ms_since(now),
+        })
     }
 
     pub(super) fn time(&self, now: Mono) -> Option<v1::ClusterTimeRecord> {
         Some(v1::ClusterTimeRecord {
             time_ms: self.offset?.saturating_add(mono_ms(now)),
-            jump: self.jump.map(|jump| v1::ClockJump {
-                from_ms: jump.from_ms,
-                length_ms: jump.length_ms,
-                left_ms: jump.counts_at.ms_since(now),
-            }),
+            jump: self.combined_jump(now),
         })
     }
 
@@ -187,7 +217,7 @@ impl ClusterClock {
     /// The time, if the committed one is outdated.
     pub(super) fn due_record(&self, image: &Image, now: Mono) -> Option<v1::ClusterTimeRecord> {
         let time = self.time(now)?;
-        let jump = |time: v1::ClusterTimeRecord| time.jump.map(|jump| jump.from_ms);
+        let jump = |time: v1::ClusterTimeRecord| time.jump.map(|jump| (jump.from_ms, jump.length_ms));
         let is_current = image.safeguards.cluster_time.is_some_and(|committed| {
             committed.time_ms.abs_diff(time.time_ms) < RECORD_INTERVAL_MS && jump(committed) == jump(time)
         });

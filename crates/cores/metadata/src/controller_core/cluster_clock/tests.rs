@@ -75,8 +75,42 @@ fn a_jump_of_all_clocks_counts_after_a_day_of_uptime() {
     assert_eq!(node.pass(10, &[365]), Some((365, 365)));
     assert_eq!(node.pass(80_000, &[365]), Some((365, 365)));
     node.restart();
-    assert_eq!(node.pass(10, &[367]), Some((367, 365)), "a smaller jump");
-    assert_eq!(node.pass(6_400, &[367]), Some((367, 0)));
+    assert_eq!(node.pass(10, &[367]), Some((367, 367)), "a smaller jump");
+    assert_eq!(node.pass(6_400, &[367]), Some((367, 2)));
+    assert_eq!(node.pass(80_000, &[367]), Some((367, 0)));
+}
+
+#[test]
+fn a_second_jump_holds_the_data_between_both_and_is_corrected_alone() {
+    let mut node = Cluster::of(&[1]);
+    node.pass(10, &[0]);
+    node.pass(10, &[365]);
+    assert_eq!(node.pass(10, &[395]), Some((395, 395)));
+    let jump = node.clock.time(node.now).unwrap().jump.unwrap();
+    let hold = strom_types::ExpiryHold::Jump {
+        from: WallMs(jump.from_ms),
+        length_ms: jump.length_ms,
+    };
+    let is_held = |days: i64| hold.covers(WallMs(START_MS + days * DAY_MS));
+    assert_eq!([0, 365, 395].map(is_held), [true, true, false]);
+    node.restart();
+    assert_eq!(node.pass(10, &[365]), Some((365, 365)));
+    assert_eq!(node.pass(10, &[0]), Some((0, 0)));
+}
+
+#[test]
+fn daily_stops_neither_add_up_to_more_than_a_week_nor_renew_the_hold() {
+    let mut node = Cluster::of(&[1]);
+    node.pass(10, &[0]);
+    for day in 1..=24 {
+        node.restart();
+        assert_eq!(node.pass(3_600, &[day]), Some((day, day.min(7))));
+    }
+    assert_eq!(
+        node.pass(7_200, &[24]),
+        Some((24, 1)),
+        "only the last stop is left"
+    );
 }
 
 #[test]
