@@ -1,6 +1,6 @@
 //! Loads configuration files as `strom server` does, for commands that check them or look at the node of this machine.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use strom_cli::{CheckedKey, ConfigReport, KeyVerdict, LocalNode, LocalNodeExaminer, NamedFile, Secrets};
 use strom_config::{KeyPlacement, placement};
@@ -8,7 +8,7 @@ use strom_node::NodeConfig;
 use strom_settings::{Assignment, Settings, Sources, Verdict, examine, is_secret};
 use strom_types::Role;
 
-use crate::settings;
+use crate::{sandbox, settings};
 
 /// Suffixes of the keys that name a file, and whether only the node may be able to read that file.
 const FILES: &[(&str, bool)] = &[
@@ -63,9 +63,14 @@ fn load(files: &[PathBuf]) -> (ConfigReport, Option<NodeConfig>) {
         ),
         Some(Err(error)) => (Some(error.to_string()), None),
     };
-    if let Some(roles) = node.as_ref().map(NodeConfig::running_roles) {
-        let honoured = keys.iter_mut().filter(|key| key.verdict == KeyVerdict::Honoured);
-        honoured.for_each(|key| check_roles(key, &roles));
+    if let Some(node) = &node {
+        let roles = node.running_roles();
+        let is_service = files.iter().any(|file| file.starts_with("/etc/strom"))
+            && Path::new("/run/systemd/system").is_dir();
+        for key in keys.iter_mut().filter(|key| key.verdict == KeyVerdict::Honoured) {
+            check_roles(key, &roles);
+            check_folders(key, node, is_service);
+        }
     }
     (ConfigReport { keys, problem }, node)
 }
@@ -83,6 +88,28 @@ fn check_roles(key: &mut CheckedKey, roles: &[Role]) {
             format!("it takes effect only on {}", plural(others))
         }
     };
+    add_remark(key, remark);
+}
+
+/// Points out data folders that are unused or temporary. `is_service` = the files are those of the systemd unit.
+fn check_folders(key: &mut CheckedKey, node: &NodeConfig, is_service: bool) {
+    if sandbox::is_shadowed(&key.key, &node.settings) {
+        key.verdict = KeyVerdict::Ignored;
+        return add_remark(key, "log.dirs takes precedence".to_owned());
+    }
+    let paths = sandbox::used_paths(node, &[]);
+    match sandbox::check_temporary(paths.iter().filter(|path| path.key == key.key), true) {
+        Ok(warnings) => warnings.into_iter().for_each(|warning| add_remark(key, warning)),
+        Err(refusal) => {
+            if is_service {
+                key.verdict = KeyVerdict::Wrong;
+            }
+            add_remark(key, refusal.to_string());
+        }
+    }
+}
+
+fn add_remark(key: &mut CheckedKey, remark: String) {
     key.reason = Some(Vec::from_iter(key.reason.take().into_iter().chain([remark])).join("; "));
 }
 
@@ -196,5 +223,19 @@ mod tests {
             verdict: Verdict::Honoured,
         });
         assert!(key.reason.unwrap().contains("quotes"));
+    }
+
+    #[test]
+    fn shadowed_and_temporary_folders_are_pointed_out() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("server.properties");
+        std::fs::write(&file, "log.dirs=/tmp/no-such-strom\nlog.dir=/srv/no-such-strom\n").unwrap();
+        let (report, node) = load(&[file]);
+        let key = |name: &str| report.keys.iter().find(|key| key.key == name).unwrap().clone();
+        assert_eq!(key("log.dir").verdict, KeyVerdict::Ignored);
+        let mut temporary = key("log.dirs");
+        assert!(temporary.reason.take().unwrap().contains("/tmp is temporary"));
+        check_folders(&mut temporary, &node.unwrap(), true);
+        assert_eq!(temporary.verdict, KeyVerdict::Wrong);
     }
 }

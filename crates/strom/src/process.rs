@@ -20,10 +20,9 @@ pub(crate) fn run(role: Role) -> Result<(), ProcessError> {
         _ => Some("none".to_owned()),
     };
     let config = settings::node_config(role)?;
-    let paths = sandbox::paths(&config.settings, &settings::environment());
+    let paths = sandbox::used_paths(&config, &settings::environment());
     let obstacles = sandbox::obstacles(&paths);
-    let has_data = config.broker.is_some() || config.controller.is_some();
-    let mut warnings = sandbox::check_temporary(&paths, sandbox::is_service() && has_data)?;
+    let mut warnings = sandbox::check_temporary(&paths, sandbox::is_service())?;
     warnings.extend(obstacles.iter().cloned());
     open_files::raise_limit();
     let precedence = runtimes::raise_priority(&config.settings);

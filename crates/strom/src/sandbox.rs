@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, StatVfsMountFlags, access, statvfs};
+use strom_node::NodeConfig;
 use strom_settings::{Settings, is_secret};
 
 use crate::error::ProcessError;
@@ -27,7 +28,7 @@ const EDIT: &str = "run `systemctl edit strom` and add";
 
 /// A path that a key or a variable names.
 pub(crate) struct ConfiguredPath {
-    key: String,
+    pub(crate) key: String,
     /// Absolute, and without symbolic links.
     path: PathBuf,
 }
@@ -42,6 +43,28 @@ pub(crate) fn paths(settings: &Settings, environment: &[(String, String)]) -> Ve
         .collect()
 }
 
+/// Like [`paths`], without the data folders in which this node stores nothing.
+pub(crate) fn used_paths(node: &NodeConfig, environment: &[(String, String)]) -> Vec<ConfiguredPath> {
+    let metadata = node.controller.as_ref().map(|_| resolve(&node.data_dir));
+    let mut paths = paths(&node.settings, environment);
+    paths.retain(|path| {
+        let has_metadata = metadata.as_ref() == Some(&path.path);
+        match path.key.as_str() {
+            key if is_shadowed(key, &node.settings) => false,
+            "log.dirs" | "log.dir" => node.broker.is_some() || has_metadata,
+            "metadata.log.dir" => has_metadata,
+            "strom.object.store.url" => node.broker.is_some() || node.controller.is_some(),
+            _ => true,
+        }
+    });
+    paths
+}
+
+/// Whether `log.dirs` takes precedence over this key.
+pub(crate) fn is_shadowed(key: &str, settings: &Settings) -> bool {
+    key == "log.dir" && !settings.list("log.dirs").is_empty()
+}
+
 /// The paths that this process cannot use because of the unit, each with its remedy.
 pub(crate) fn obstacles(paths: &[ConfiguredPath]) -> Vec<String> {
     paths
@@ -52,12 +75,12 @@ pub(crate) fn obstacles(paths: &[ConfiguredPath]) -> Vec<String> {
 
 /// A service does not begin to use a temporary folder, which also keeps it from starting empty after a reboot. It
 /// continues with data that is already there, and gets these warnings.
-pub(crate) fn check_temporary(
-    paths: &[ConfiguredPath],
+pub(crate) fn check_temporary<'a>(
+    paths: impl IntoIterator<Item = &'a ConfiguredPath>,
     is_service: bool,
 ) -> Result<Vec<String>, ProcessError> {
     let mut warnings = Vec::new();
-    for path in paths.iter().filter(|_| is_service) {
+    for path in paths.into_iter().filter(|_| is_service) {
         match path.temporary().map(|cause| path.describe(&cause)) {
             Some(risk) if path.is_unused() => return Err(ProcessError::TemporaryFolder(risk)),
             risk => warnings.extend(risk),
@@ -230,6 +253,45 @@ mod tests {
         fs::create_dir(folder.path().join("broker")).unwrap();
         assert_eq!(check_temporary(&paths, true).unwrap().len(), 1);
         assert_eq!(obstacles(&paths), [""; 0]);
+    }
+
+    #[test]
+    fn only_folders_that_the_node_uses_are_checked() {
+        let keys = |flags: &[(&str, &str)]| {
+            let sources = strom_settings::Sources {
+                flags: Vec::from_iter(
+                    flags
+                        .iter()
+                        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned())),
+                ),
+                presets: vec![("process.roles".to_owned(), "controller,broker,gateway".to_owned())],
+                ..Default::default()
+            };
+            let mut node = NodeConfig::from_settings(strom_settings::load(&sources).unwrap(), true).unwrap();
+            let temporary = |node: &NodeConfig| {
+                let paths = used_paths(node, &[]).into_iter();
+                Vec::from_iter(
+                    paths
+                        .filter(|path| path.temporary().is_some())
+                        .map(|path| path.key),
+                )
+                .join(",")
+            };
+            let combined = temporary(&node);
+            node.broker = None;
+            [combined, temporary(&node)]
+        };
+        let (kept, temporary) = ("/srv/no-such-strom", "/tmp/no-such-strom");
+        assert_eq!(keys(&[("log.dirs", kept), ("log.dir", temporary)]), ["", ""]);
+        assert_eq!(keys(&[("log.dir", temporary)]), ["log.dir"; 2]);
+        assert_eq!(
+            keys(&[("log.dirs", temporary), ("metadata.log.dir", kept)]),
+            ["log.dirs", ""]
+        );
+        assert_eq!(
+            keys(&[("log.dirs", kept), ("metadata.log.dir", temporary)]),
+            ["metadata.log.dir"; 2]
+        );
     }
 
     /// A new setting can hide or delete a folder. Decide what it does to a user's paths before you add it here.
