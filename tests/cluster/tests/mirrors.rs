@@ -15,8 +15,8 @@ use strom_cluster::requests::*;
 use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_kafka_codec::messages::describe_mirrors_response::MirrorPartition;
 use strom_kafka_codec::messages::{
-    AlterMirrorRequest, CreatePartitionsRequest, DescribeMirrorsRequest, OffsetFetchRequest,
-    create_partitions_request, offset_fetch_request,
+    AlterMirrorRequest, AlterSafeModeRequest, CreatePartitionsRequest, DescribeMirrorsRequest,
+    OffsetFetchRequest, create_partitions_request, offset_fetch_request,
 };
 use strom_testkit::{Cluster, Wiring};
 use tempfile::TempDir;
@@ -321,6 +321,46 @@ async fn records_that_were_deleted_before_they_were_copied_back_leave_a_gap() {
     let copied_back = read_all(&mut old, TOPIC, 0, 2).await;
     assert_eq!(copied_back, [(2, "c".to_owned()), (3, "d".to_owned())]);
     assert_eq!(write(&target, batch(&["e"])).await, 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_in_the_source_is_followed_only_after_safe_mode() {
+    let folder = TempDir::new().unwrap();
+    let source = source().await;
+    let mut target = target(&source, &folder).await;
+    target.allow_log("expiry are paused");
+    let mut old = RawClient::connect(&source.bootstrap()).await;
+    let mut new = RawClient::connect(&target.bootstrap()).await;
+    assert_eq!(
+        new.call(0, &AlterSafeModeRequest { enabled: true })
+            .await
+            .error_code,
+        NONE
+    );
+    produce_values(&mut old, TOPIC, 0, &["a", "b", "c"]).await;
+    assert_eq!(alter(&target, CREATE).await, NONE);
+    wait_copied(&source, &target).await;
+    assert_eq!(delete_records(&mut old, TOPIC, 0, 2).await, (2, NONE));
+    for value in ["d", "e"] {
+        produce_values(&mut old, TOPIC, 0, &[value]).await;
+        wait_copied(&source, &target).await;
+    }
+    let start = || async {
+        let mut raw = RawClient::connect(&target.bootstrap()).await;
+        let listed = list_offset(&mut raw, TOPIC, 0, -2).await;
+        (listed.error_code == NONE).then_some(listed.offset)
+    };
+    assert_eq!(until("the log start is known", start).await, 0);
+    assert_eq!(
+        new.call(0, &AlterSafeModeRequest { enabled: false })
+            .await
+            .error_code,
+        NONE
+    );
+    until("the records are deleted", || async {
+        start().await.filter(|start| *start == 2)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
