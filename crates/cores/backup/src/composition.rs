@@ -6,6 +6,7 @@ use std::time::Duration;
 use strom_types::{BrokerId, MetadataOffset, MetadataPosition, TopicIdPartition, WallMs};
 use thiserror::Error;
 
+use crate::earlier_intervals::EarlierIntervals;
 use crate::names::RestorePointId;
 use crate::report::PartReport;
 use crate::restore_point::{KeptIncrements, PartitionEnd, RestorePoint};
@@ -94,12 +95,23 @@ impl RestorePoint {
             position: head.position,
             metadata: head.metadata,
             interval: head.interval,
+            earlier_intervals: previous
+                .map(|previous| earlier_intervals(head, previous))
+                .unwrap_or_default(),
             kept_increments: kept_increments(head, previous, &lost),
             incomplete_times: previous
                 .map(|previous| previous.incomplete_times.clone())
                 .unwrap_or_default(),
             partitions,
         })
+    }
+}
+
+fn earlier_intervals(head: &RestorePointHead, previous: &RestorePoint) -> EarlierIntervals {
+    let earlier = previous.earlier_intervals.clone();
+    match previous.interval == head.interval {
+        true => earlier,
+        false => earlier.ended(previous.id.index, previous.interval),
     }
 }
 
@@ -235,6 +247,23 @@ mod tests {
         assert_eq!(next(false, Some(&first)).unwrap().partitions[&key(2)], outdated);
         assert_eq!(kept(&next(false, Some(&first)).unwrap()), [(7, 10)]);
         assert_eq!(next(false, None).unwrap().partitions[&key(2)].end, 0);
+    }
+
+    #[test]
+    fn a_restore_point_knows_the_intervals_of_earlier_ones() {
+        let mut point = compose(head(10), None, &[]);
+        for (index, seconds) in [(20, 1), (30, 60), (40, 5), (50, 5)] {
+            let mut head = head(index);
+            head.interval = Duration::from_secs(seconds);
+            point = compose(head, Some(&point), &[]);
+        }
+        let seconds = |index| {
+            point
+                .earlier_intervals
+                .at(MetadataOffset(index))
+                .map(|at| at.as_secs())
+        };
+        assert_eq!([10, 20, 30, 40].map(seconds), [Some(1), Some(1), Some(60), None]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 mod assembly;
 mod composition;
+mod earlier_intervals;
 mod expiration;
 mod held_log;
 mod incomplete_times;
@@ -27,6 +28,7 @@ pub use assembly::{
     assemble_existing, reusable_segments,
 };
 pub use composition::{CompositionError, RestorePointHead};
+pub use earlier_intervals::EarlierIntervals;
 pub use expiration::{Expiry, ExpiryTerms, NeededObjects, PIN_INTERVAL};
 pub use held_log::{HeldLog, LogDetails, LogKind};
 pub use incomplete_times::IncompleteTimes;

@@ -189,6 +189,7 @@ mod tests {
             partitions: [(TopicIdPartition::new(TOPICS[0], 0), PartitionEnd::empty(50))].into(),
             kept_increments: Vec::new(),
             incomplete_times: crate::IncompleteTimes::default(),
+            earlier_intervals: crate::EarlierIntervals::default(),
         }
     }
 

@@ -10,6 +10,7 @@ use strom_remote_log::{Format, FormatError};
 use strom_types::{LeaderEpoch, MetadataOffset, MetadataPosition, Offset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
+use crate::earlier_intervals::EarlierIntervals;
 use crate::incomplete_times::IncompleteTimes;
 use crate::names::{FullLogUploadId, RestorePointId};
 
@@ -29,6 +30,7 @@ pub struct RestorePoint {
     pub metadata: MetadataOffset,
     /// `strom.backup.interval.ms`.
     pub interval: Duration,
+    pub earlier_intervals: EarlierIntervals,
     pub partitions: BTreeMap<TopicIdPartition, PartitionEnd>,
     pub kept_increments: Vec<KeptIncrements>,
     pub incomplete_times: IncompleteTimes,
@@ -134,6 +136,7 @@ impl RestorePoint {
             topic_ids,
             partitions,
             incomplete_times: self.incomplete_times.0.clone(),
+            earlier_intervals: self.earlier_intervals.0.clone(),
             kept_increments: kept.collect(),
         })
     }
@@ -170,6 +173,7 @@ impl RestorePoint {
             partitions,
             kept_increments: kept.collect(),
             incomplete_times: IncompleteTimes(message.incomplete_times.clone()),
+            earlier_intervals: EarlierIntervals(message.earlier_intervals.clone()),
         })
     }
 }
@@ -302,6 +306,7 @@ mod tests {
             interval: Duration::from_secs(10),
             partitions: partitions.collect(),
             incomplete_times: IncompleteTimes::default().followed_by(WallMs(5), false),
+            earlier_intervals: EarlierIntervals::default().ended(MetadataOffset(4), Duration::from_secs(60)),
             kept_increments: vec![KeptIncrements {
                 first: MetadataOffset(3),
                 last: MetadataOffset(5),

@@ -43,10 +43,10 @@ impl Backup {
         let points = self.restore_points().await?;
         let points: Vec<RestorePointId> = points.into_iter().map(|(id, _)| id).collect();
         let newest = self.newest_readable(&points).await?;
-        let (interval, incomplete) = newest
-            .map(|point| (point.interval, point.incomplete_times))
+        let (interval, earlier, incomplete) = newest
+            .map(|point| (point.interval, point.earlier_intervals, point.incomplete_times))
             .unwrap_or_default();
-        Ok(Timeline::new(points, interval, incomplete))
+        Ok(Timeline::new(points, interval, earlier, incomplete))
     }
 
     /// The ids of all restore points in ascending order, each with its modification time by the store's clock.

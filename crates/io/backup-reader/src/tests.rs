@@ -189,6 +189,7 @@ impl TestBackup {
             partitions: BTreeMap::from([(key(), end)]),
             kept_increments: Vec::new(),
             incomplete_times: strom_backup::IncompleteTimes::default(),
+            earlier_intervals: strom_backup::EarlierIntervals::default(),
         };
         let folder = &self.backup.folder;
         let store = &self.backup.store;

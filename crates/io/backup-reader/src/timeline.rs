@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use strom_backup::{IncompleteTimes, RestorePointId};
+use strom_backup::{EarlierIntervals, IncompleteTimes, RestorePointId};
 use strom_proto::v1;
 use strom_types::WallMs;
 use strom_types::datetime::rfc3339;
@@ -21,6 +21,7 @@ pub struct Timeline {
     /// By time.
     points: Vec<RestorePointId>,
     interval: Duration,
+    earlier: EarlierIntervals,
     incomplete: IncompleteTimes,
 }
 
@@ -53,12 +54,14 @@ impl Timeline {
     pub(crate) fn new(
         mut points: Vec<RestorePointId>,
         interval: Duration,
+        earlier: EarlierIntervals,
         incomplete: IncompleteTimes,
     ) -> Self {
         points.sort_unstable_by_key(|id| (id.time, id.index));
         Timeline {
             points,
             interval,
+            earlier,
             incomplete,
         }
     }
@@ -92,7 +95,9 @@ impl Timeline {
             previous_until,
             ..*id
         };
-        id.gap_before(self.interval)
+        // After a change, the next restore point may still be due by the former interval.
+        let interval_at = |index| self.earlier.at(index).unwrap_or(self.interval);
+        id.gap_before(interval_at(previous.index).max(interval_at(id.index)))
     }
 
     /// As [`find`](Self::find), for a cluster that still runs. `lag` is how long ago its active controller last saw that
@@ -172,6 +177,7 @@ mod tests {
         Timeline::new(
             points.collect(),
             Duration::from_secs(10),
+            EarlierIntervals::default(),
             IncompleteTimes::default(),
         )
     }
@@ -232,6 +238,24 @@ mod tests {
     fn a_restore_point_that_was_stored_late_ends_a_gap() {
         let timeline = timeline(&[(100, 0), (130, 100), (160, 100)]);
         assert_eq!(timeline.gaps().count(), 0);
+    }
+
+    #[test]
+    fn gaps_are_judged_by_the_interval_of_their_time() {
+        let mut timeline = timeline(&[
+            (100, 0),
+            (120, 100),
+            (180, 120),
+            (240, 180),
+            (300, 240),
+            (360, 300),
+        ]);
+        timeline.earlier = EarlierIntervals::default()
+            .ended(MetadataOffset(2), Duration::from_secs(1))
+            .ended(MetadataOffset(4), Duration::from_secs(60));
+        let gaps: Vec<_> = timeline.gaps().map(|gap| gap.start.0 / SECOND).collect();
+        assert_eq!(gaps, [100, 300]);
+        assert!(timeline.find(Some(WallMs(200 * SECOND))).is_ok());
     }
 
     #[test]

@@ -66,6 +66,7 @@ fn point(index: u64, first: [u64; 2], copy: Option<FullLogUploadId>) -> RestoreP
         partitions: (0..).zip(first).map(partition).collect(),
         kept_increments: Vec::new(),
         incomplete_times: crate::IncompleteTimes::default(),
+        earlier_intervals: crate::EarlierIntervals::default(),
     }
 }
 

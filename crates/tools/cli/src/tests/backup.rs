@@ -84,6 +84,7 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
             partitions: BTreeMap::from([(key, partition)]),
             kept_increments: Vec::new(),
             incomplete_times: strom_backup::IncompleteTimes::default(),
+            earlier_intervals: strom_backup::EarlierIntervals::default(),
         };
         write(root.path(), &folder.name(point.id.into()), &point.encode());
     }

@@ -55,6 +55,7 @@ async fn the_oldest_restore_point_advances_as_far_as_the_lock_allows() {
                 partitions: BTreeMap::new(),
                 kept_increments: Vec::new(),
                 incomplete_times: strom_backup::IncompleteTimes::default(),
+                earlier_intervals: strom_backup::EarlierIntervals::default(),
             };
             let name = store.folder().name(BackupObjectId::RestorePoint(id));
             store

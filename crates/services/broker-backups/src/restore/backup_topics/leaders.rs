@@ -101,6 +101,7 @@ mod tests {
             partitions: [(TopicIdPartition::new(TOPIC, 0), end)].into(),
             kept_increments: Vec::new(),
             incomplete_times: strom_backup::IncompleteTimes::default(),
+            earlier_intervals: strom_backup::EarlierIntervals::default(),
         }
     }
 

@@ -71,6 +71,7 @@ fn point(index: u32, is_outdated: bool) -> RestorePoint {
         position: None,
         kept_increments: Vec::new(),
         incomplete_times: strom_backup::IncompleteTimes::default(),
+        earlier_intervals: strom_backup::EarlierIntervals::default(),
     }
 }
 
