@@ -6,6 +6,7 @@
 //! <cluster id>/restore/increments/<index>-<broker>-<uuid>
 //! <cluster id>/restore/compacted/<index>-<broker>-<uuid>
 //! <cluster id>/restore/pins/<index>-<uuid>
+//! <cluster id>/restore/clock/<uuid>
 //! <cluster id>/topics/<topic id>/<partition>/copies/<end offset>-<uuid>
 //! ```
 //!
@@ -153,6 +154,11 @@ impl BackupFolder {
     pub fn increments(&self, compacted: bool) -> String {
         let kind = if compacted { "compacted" } else { "increments" };
         format!("{}/{kind}", self.0)
+    }
+
+    /// Objects that are written only to read the store's clock from their modification times.
+    pub fn clock(&self) -> String {
+        format!("{}/clock", self.0)
     }
 
     pub fn pins(&self) -> String {

@@ -7,6 +7,7 @@ use strom_metadata::Image;
 use strom_object_store::ObjectStore;
 use strom_remote_log::PartitionFolder;
 use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
+use uuid::Uuid;
 
 use crate::error::BackupError;
 use crate::timeline::Timeline;
@@ -59,6 +60,19 @@ impl Backup {
         }
         points.sort_unstable_by_key(|(id, _)| *id);
         Ok(points)
+    }
+
+    /// The current time by the store's clock, which is the modification time of a new object. `None` if the listing
+    /// lacks that object.
+    pub async fn store_time(&self, random: Uuid) -> Result<Option<WallMs>, BackupError> {
+        let folder = self.folder.clock();
+        let name = format!("{folder}/{random}");
+        self.store.put(&name, bytes::Bytes::from_static(b"clock")).await?;
+        let listed = self.store.list_all(&folder).await;
+        // It does no harm if the object stays, for example in a locked bucket.
+        let _ = self.store.delete(vec![name.clone()]).await;
+        let own = listed?.into_iter().find(|object| object.name == name);
+        Ok(own.map(|object| object.modified))
     }
 
     /// A damaged restore point must not hide all others.
@@ -136,6 +150,24 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+
+    #[tokio::test]
+    async fn the_time_of_the_store_is_that_of_a_new_object() {
+        let root = tempfile::TempDir::new().unwrap();
+        let store = ObjectStore::open(&format!("file://{}", root.path().display()), &[]).unwrap();
+        let path = root.path().join(format!("c/restore/clock/{}", Uuid::nil()));
+        let written = path.clone();
+        let behind = store.with_faults(move |_| {
+            if let Ok(file) = std::fs::File::options().write(true).open(&written) {
+                file.set_modified(std::time::UNIX_EPOCH + Duration::from_secs(100))
+                    .unwrap();
+            }
+            Fault::None
+        });
+        let time = Backup::new(behind, "c").store_time(Uuid::nil()).await.unwrap();
+        assert_eq!(time, Some(WallMs(100_000)));
+        assert!(!path.exists());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn many_restore_points_are_listed_in_parallel() {

@@ -7,10 +7,10 @@ use serde::Serialize;
 use strom_backup::{BackupFolder, RemovalScope, RemovalWitness};
 use strom_backup_reader::{Backup, BackupError};
 use strom_operations::health::health_report;
-use strom_types::quantity;
+use strom_types::{WallMs, quantity};
+use uuid::Uuid;
 
 use crate::args::ConnectionArgs;
-use crate::datetime::Timestamp;
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::admin::backup::describe_backup;
@@ -86,17 +86,19 @@ pub(super) async fn run(
         RemovalScope::RestorePoints => (own.as_str(), "all restore points"),
         RemovalScope::AllObjects => (backup.cluster_id(), "all restore points and all tiered records"),
     };
-    let (mut deleted, mut idle) = count(backup, folder).await?;
-    if deleted.objects == 0 {
+    // Before the listing, so that whatever is written meanwhile counts as new.
+    let now = backup.store_time(Uuid::new_v4()).await?;
+    let (mut deleted, mut newest) = count(backup, folder).await?;
+    let Some(now) = now.filter(|_| deleted.objects > 0) else {
         return Err(Error::failed(
-            "the object store lists no object of the backup",
+            "the object store does not list all objects of the backup",
             "such a listing does not show whether the backup is in use; try again",
         ));
-    }
+    };
     if matches!(witness, RemovalWitness::Owner { .. }) {
-        (_, idle) = count(backup, &own.pins()).await?;
+        (_, newest) = count(backup, &own.pins()).await?;
     }
-    witness.permits(idle).map_err(refused)?;
+    witness.permits(now.since(newest)).map_err(refused)?;
     if !args.dry_run {
         let plan = format!(
             "to delete {what} of cluster {} ({})",
@@ -145,8 +147,8 @@ async fn ask_cluster(client: &Client, backup_id: &str) -> Result<RemovalWitness,
     })
 }
 
-/// The objects in a folder, and the age of the newest one.
-async fn count(backup: &Backup, folder: &str) -> Result<(DeletedObjects, Duration), BackupError> {
+/// The objects in a folder, and the time of the newest one by the store's clock.
+async fn count(backup: &Backup, folder: &str) -> Result<(DeletedObjects, WallMs), BackupError> {
     let mut found = DeletedObjects {
         folder: folder.to_owned(),
         objects: 0,
@@ -154,15 +156,15 @@ async fn count(backup: &Backup, folder: &str) -> Result<(DeletedObjects, Duratio
         result: "can be deleted",
     };
     let (mut listing, mut newest_ms) = (backup.store().list(folder), 0);
+    let clock = BackupFolder::new(backup.cluster_id()).clock();
     while let Some(page) = listing.next_page().await? {
-        for object in page {
+        for object in page.iter().filter(|object| !object.name.starts_with(&clock)) {
             found.objects += 1;
             found.bytes += object.bytes;
             newest_ms = object.modified.0.max(newest_ms);
         }
     }
-    let idle_ms = u64::try_from(Timestamp::now().0.saturating_sub(newest_ms)).unwrap_or(0);
-    Ok((found, Duration::from_millis(idle_ms)))
+    Ok((found, WallMs(newest_ms)))
 }
 
 /// Deletes the objects in a folder, except those in the folder `kept`.
