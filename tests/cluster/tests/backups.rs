@@ -2,6 +2,7 @@
 
 mod cleanup;
 mod costs;
+mod deleted_records;
 mod deleted_topics;
 mod history;
 mod refusals;

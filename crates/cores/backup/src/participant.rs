@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_types::{TopicIdPartition, WallMs};
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs};
 
 use crate::held_log::{HeldLog, LogKind};
 use crate::log_copies::{CopyJob, LogCopies};
@@ -51,6 +51,8 @@ pub struct Participant {
     is_confirmed: bool,
     /// It counts once its restore point is stored.
     uploaded: Option<(RestorePointId, PartProgress)>,
+    /// The last restore point that the controller has announced as stored, without waiting for the next hold.
+    announced: Option<RestorePointId>,
     copies: LogCopies,
 }
 
@@ -62,6 +64,7 @@ impl Participant {
             progress: Arc::default(),
             is_confirmed: false,
             uploaded: None,
+            announced: None,
             copies: LogCopies::default(),
         }
     }
@@ -143,6 +146,28 @@ impl Participant {
     /// The restore point that the next one continues.
     pub fn stored(&self) -> Option<RestorePointId> {
         self.stored
+    }
+
+    /// DeleteRecords may remove the records before this offset, because a stored restore point has them. It is 0 if this
+    /// broker knows none from this leader epoch.
+    pub fn backed_up_end(&self, partition: TopicIdPartition, epoch: LeaderEpoch) -> Offset {
+        let announced = self
+            .uploaded
+            .as_ref()
+            .filter(|(id, _)| Some(*id) == self.announced);
+        let newer = announced.and_then(|(_, progress)| progress.led.get(&partition));
+        let logs = newer
+            .into_iter()
+            .chain(self.progress.get(&partition))
+            .map(|led| &led.held);
+        let stored = logs.filter(|held| held.leader_epoch == epoch && held.kind != LogKind::LeftOut);
+        stored.map(|held| held.end).max().unwrap_or(0)
+    }
+
+    /// The next restore point may still continue an earlier one, if the active controller changes. This one can be
+    /// restored nevertheless, because the cleanup keeps its increments.
+    pub fn note_stored(&mut self, id: RestorePointId) {
+        self.announced = Some(id);
     }
 
     /// Whether the plan needs the content of the last restore point, for example because another broker led a partition.

@@ -47,7 +47,7 @@ use uuid::Uuid;
 pub use change_broker::BrokerChange;
 pub use change_controllers::ControllerChange;
 pub use delegation_tokens::DelegationTokenChange;
-pub(crate) use delete_topics::needs_restore_point;
+pub use delete_topics::needs_restore_point;
 pub use demote_broker::Demotion;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 pub use setting_votes::SettingVote;

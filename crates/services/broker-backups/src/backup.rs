@@ -13,6 +13,7 @@ mod hold;
 mod increments;
 mod part;
 mod pins;
+mod record_deletions;
 mod verification;
 mod writer;
 
@@ -37,6 +38,8 @@ use cleanup::CleanupState;
 use error::BackupError;
 use first_point::FolderCheck;
 use hold::HeldPartitions;
+
+pub use record_deletions::DeletableEnd;
 
 /// Compacted logs that are copied at the same time.
 const COPIES_MAX: usize = 2;

@@ -4,6 +4,6 @@ mod backup;
 mod newest_points;
 mod restore;
 
-pub use backup::{Backup, BackupStore};
+pub use backup::{Backup, BackupStore, DeletableEnd};
 pub use newest_points::newest_points;
 pub use restore::{BackupTopics, Restores};

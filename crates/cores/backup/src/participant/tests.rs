@@ -329,3 +329,21 @@ fn a_copy_is_given_up_if_its_partition_returns_without_it() {
         "no increment begins at its end"
     );
 }
+
+#[test]
+fn records_may_be_deleted_once_their_restore_point_is_stored() {
+    let end = |bench: &Bench, epoch| bench.participant.backed_up_end(key(0), LeaderEpoch(epoch));
+    let mut bench = Bench::new(LogKind::Segmented, &[5]);
+    bench.take().unwrap();
+    assert_eq!(end(&bench, 1), 0, "the writer may still fail");
+    bench.logs[0].end = 9;
+    bench.take().unwrap();
+    assert_eq!(end(&bench, 1), 5);
+    bench.participant.note_stored(bench.stored.unwrap());
+    assert_eq!([1, 2].map(|epoch| end(&bench, epoch)), [9, 0]);
+
+    let mut left_out = Bench::new(LogKind::LeftOut, &[5]);
+    left_out.take().unwrap();
+    left_out.hold();
+    assert_eq!(end(&left_out, 1), 0);
+}

@@ -75,9 +75,9 @@ pub(super) fn complete_deletions(
     Ok(Reply::Change(v1::ChangeReply::default()))
 }
 
-/// Whether the deletion of this topic waits for a restore point. `has_backups` is `strom.backup.enable`. Internal
-/// topics cannot be restored alone. A topic has no records of its own while all its partitions are being restored.
-pub(crate) fn needs_restore_point(image: &Image, has_backups: bool, topic: &TopicImage) -> bool {
+/// Whether the deletion of this topic or its records waits for a restore point. `has_backups` is `strom.backup.enable`.
+/// Internal topics cannot be restored alone. A topic has no records of its own while all its partitions are being restored.
+pub fn needs_restore_point(image: &Image, has_backups: bool, topic: &TopicImage) -> bool {
     has_backups
         && image.feature_level() >= PENDING_DELETIONS_LEVEL
         && !image.is_backup_disabled(topic.id)

@@ -385,7 +385,9 @@ impl RestorePoints {
                 self.fail(now, format!("broker {broker}: {reason}"));
             }
             (Some(Report::Stored(stored)), Phase::Storing { point, .. }) if is_current => {
-                self.stored.add(*point, stored);
+                let point = *point;
+                self.stored.add(point, stored);
+                self.send(&Command::Stored(point.id));
                 self.succeed();
             }
             // During a hold, the brokers already know which restore point the next one continues.

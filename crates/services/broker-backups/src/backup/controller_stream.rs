@@ -93,6 +93,7 @@ impl Backup {
                     Err(error) => reports.failed(command.hold, &error).await,
                 },
                 Some(Command::End(end)) => self.end_hold(command.hold, end.taken, &reports).await,
+                Some(Command::Stored(id)) => self.inner.state.lock().participant.note_stored(id.into()),
                 None => {}
             }
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use strom_broker_backups::{Backup, BackupTopics};
+use strom_broker_backups::{Backup, BackupTopics, DeletableEnd};
 use strom_broker_core::broker::Broker;
 use strom_broker_core::partition::{Deletion, OffsetLookup, Partition};
 use strom_broker_mirrors::BrokerMirrors;
@@ -40,6 +40,28 @@ pub(crate) struct Control {
     backup_topics: BackupTopics,
 }
 
+/// A deletion of records that may begin.
+struct PreparedDeletion {
+    partition: Arc<Partition>,
+    end: DeletableEnd,
+    /// The source of a mirror has deleted the records.
+    is_copied: bool,
+}
+
+impl PreparedDeletion {
+    /// Waits for the disk.
+    fn begin(self) -> Result<Deletion, ErrorCode> {
+        let deletion = match self.is_copied {
+            true => self.partition.delete_copied_records(self.end.offset)?,
+            false => self.partition.delete_records(self.end.offset)?,
+        };
+        match self.end.is_partial {
+            true => Err(ErrorCode::RequestTimedOut),
+            false => Ok(deletion),
+        }
+    }
+}
+
 type Reply<T> = Result<Response<T>, Status>;
 
 impl Control {
@@ -62,20 +84,27 @@ impl Control {
             .ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
-    /// Finds the partition. If its writes are forwarded, also deletes the records at its source, and returns where that
-    /// begins now.
-    async fn forward_deletion(
+    /// Waits until the backup has the records. If the partition's writes are forwarded, deletes them at its source instead.
+    async fn prepare_deletion(
         &self,
         want: &v1::DeleteRecordsPartition,
         deadline: Instant,
-    ) -> Result<(Arc<Partition>, Option<Offset>), ErrorCode> {
+    ) -> Result<PreparedDeletion, ErrorCode> {
         let partition = self.partition(want.key.as_ref())?;
-        if !partition.forwards_writes() || partition.config().is_schema_registry {
-            return Ok((partition, None));
-        }
-        let deleted = timeout_at(deadline, self.mirrors.delete_at_source(&partition, want.offset)).await;
-        let start = deleted.map_err(|_| ErrorCode::RequestTimedOut)??;
-        Ok((partition, Some(start)))
+        let is_copied = partition.forwards_writes() && !partition.config().is_schema_registry;
+        let end = if is_copied {
+            let deleted = timeout_at(deadline, self.mirrors.delete_at_source(&partition, want.offset)).await;
+            DeletableEnd::whole(deleted.map_err(|_| ErrorCode::RequestTimedOut)??)
+        } else {
+            self.backup
+                .await_deletable(&partition, want.offset, deadline)
+                .await?
+        };
+        Ok(PreparedDeletion {
+            partition,
+            end,
+            is_copied,
+        })
     }
 
     /// Looks up an offset in the object store, if only that has the records.
@@ -204,17 +233,13 @@ impl BrokerControl for Control {
         let wanted = request
             .partitions
             .iter()
-            .map(|want| self.forward_deletion(want, deadline));
+            .map(|want| self.prepare_deletion(want, deadline));
         let wanted = join_all(wanted).await;
         let begin = move |_: Control| -> Vec<Result<Deletion, ErrorCode>> {
-            let delete = |(wanted, want): (Result<_, ErrorCode>, &v1::DeleteRecordsPartition)| {
-                let (partition, source_start): (Arc<Partition>, _) = wanted?;
-                match source_start {
-                    Some(start) => partition.delete_copied_records(start),
-                    None => partition.delete_records(want.offset),
-                }
-            };
-            wanted.into_iter().zip(&request.partitions).map(delete).collect()
+            let prepared = wanted.into_iter();
+            prepared
+                .map(|one| one.and_then(PreparedDeletion::begin))
+                .collect()
         };
         let mut partitions = Vec::new();
         for deletion in self.blocking(begin).await?.into_inner() {

@@ -233,7 +233,7 @@ impl<'a> BackupParticipant<'a> {
                 self.hold();
             }
             Some(Command::End(end)) => self.end_hold(hold, end.taken),
-            None => {}
+            Some(Command::Stored(_)) | None => {}
         }
     }
 

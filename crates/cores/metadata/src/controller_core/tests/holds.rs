@@ -89,6 +89,22 @@ fn a_restore_point_that_is_stored_late_counts_only_before_the_next_hold() {
 }
 
 #[test]
+fn brokers_learn_at_once_that_a_restore_point_is_stored() {
+    let mut bench = Bench::new();
+    let (hold, _) = bench.begin();
+    let held = v1::HighWatermarksHeld {
+        has_changes: true,
+        ..Default::default()
+    };
+    bench.report(hold, Report::Held(held));
+    let (_, Command::End(v1::EndHold { taken: Some(taken) })) = bench.command() else {
+        panic!("no restore point is taken");
+    };
+    bench.report(hold, Report::Stored(v1::RestorePointStored::default()));
+    assert_eq!(bench.command(), (hold, Command::Stored(taken.id.unwrap())));
+}
+
+#[test]
 fn brokers_learn_how_far_the_cleanup_has_come() {
     let point = |index| {
         Some(v1::StoredRestorePoint {
