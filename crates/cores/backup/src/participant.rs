@@ -5,7 +5,7 @@
 //!                                                                        └─▶ Backlog: upload segments, begin_copy
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,6 +54,8 @@ pub struct Participant {
     /// The last restore point that the controller has announced as stored, without waiting for the next hold.
     announced: Option<RestorePointId>,
     copies: LogCopies,
+    /// See [`note_damage`](Self::note_damage).
+    damaged: BTreeSet<TopicIdPartition>,
 }
 
 impl Participant {
@@ -66,6 +68,7 @@ impl Participant {
             uploaded: None,
             announced: None,
             copies: LogCopies::default(),
+            damaged: BTreeSet::new(),
         }
     }
 
@@ -75,6 +78,7 @@ impl Participant {
         if stored != self.stored {
             self.is_confirmed = uploaded.is_some();
             let progress = uploaded.map(|(_, progress)| progress).unwrap_or_default();
+            self.damaged.retain(|key| !progress.repaired.contains(key));
             self.copies.follow(&progress.awaiting_copy, |job| {
                 let led = progress.led.get(&job.partition)?;
                 let is_same =
@@ -84,6 +88,12 @@ impl Participant {
             (self.stored, self.progress) = (stored, Arc::new(progress.led));
         }
         self.copies.begin_hold();
+    }
+
+    /// The backup lacks records of this partition. If it is compacted, the next restore point has its whole log again.
+    /// Other logs are repaired by their segments.
+    pub fn note_damage(&mut self, partition: TopicIdPartition) {
+        self.damaged.insert(partition);
     }
 
     /// Whether this partition needs a new restore point. It does if that would differ from the last one.
@@ -101,7 +111,9 @@ impl Participant {
                 (known.held.leader_epoch, known.held.kind) != (log.leader_epoch, log.kind)
                     || !tombstone_retention().is_zero()
             }
-            LogKind::Segmented | LogKind::Compacted => known.held != *log,
+            LogKind::Segmented | LogKind::Compacted => {
+                known.held != *log || self.damaged.contains(&partition)
+            }
         })
     }
 
@@ -189,6 +201,7 @@ impl Participant {
             stored: self.stored,
             progress: self.progress.clone(),
             previous,
+            damaged: self.damaged.clone(),
         };
         let basis = match previous {
             PreviousPoint::Remembered => basis(None),

@@ -48,6 +48,8 @@ pub(crate) struct LedProgress {
 pub(crate) struct PartProgress {
     pub(crate) led: BTreeMap<TopicIdPartition, LedProgress>,
     pub(crate) awaiting_copy: BTreeSet<TopicIdPartition>,
+    /// The partitions of [`PlannerBasis::damaged`] that the part has.
+    pub(crate) repaired: BTreeSet<TopicIdPartition>,
 }
 
 /// The restore point that the plan continues. The default is none.
@@ -56,6 +58,8 @@ pub(crate) struct PlannerBasis {
     pub(crate) stored: Option<RestorePointId>,
     pub(crate) progress: Arc<BTreeMap<TopicIdPartition, LedProgress>>,
     pub(crate) previous: Option<Arc<RestorePoint>>,
+    /// Compacted logs whose records there cannot be read. They are not continued.
+    pub(crate) damaged: BTreeSet<TopicIdPartition>,
 }
 
 #[derive(Debug)]
@@ -95,6 +99,7 @@ pub struct PlannedPart {
     partitions: BTreeMap<TopicIdPartition, PlannedPartition>,
     /// The compacted partitions that are postponed until their logs are copied.
     awaiting_copy: BTreeSet<TopicIdPartition>,
+    damaged: BTreeSet<TopicIdPartition>,
 }
 
 /// The content of one object with increments.
@@ -127,6 +132,7 @@ impl Planner {
             previous: basis.stored,
             partitions: BTreeMap::new(),
             awaiting_copy: BTreeSet::new(),
+            damaged: basis.damaged.clone(),
         };
         Planner {
             limits,
@@ -223,7 +229,7 @@ impl Planner {
             LogKind::Compacted => {
                 let previous = previous.filter(|previous| {
                     let led_at = self.basis.stored.and_then(|id| previous.stored.led_at(id));
-                    led_at.is_some_and(has_tombstones_since)
+                    led_at.is_some_and(has_tombstones_since) && !self.basis.damaged.contains(&key)
                 });
                 let copy = self.copies.get(&key);
                 let copy = copy.filter(|(job, _)| job.leader_epoch == held.leader_epoch);
@@ -343,7 +349,8 @@ impl PlannedPart {
         }
     }
 
-    pub(crate) fn into_progress(self) -> PartProgress {
+    pub(crate) fn into_progress(mut self) -> PartProgress {
+        self.damaged.retain(|key| self.partitions.contains_key(key));
         let progress = self.partitions.into_iter().map(|(key, one)| {
             let (held, progress) = (one.held, one.plan.progress);
             (key, LedProgress { held, progress })
@@ -351,6 +358,7 @@ impl PlannedPart {
         PartProgress {
             led: progress.collect(),
             awaiting_copy: self.awaiting_copy,
+            repaired: self.damaged,
         }
     }
 }

@@ -40,6 +40,8 @@ pub enum Event {
     RecordsDeleted(Offset),
     /// Restore points wait for the records of the active segment.
     UploadRequested,
+    /// A check of the backup could not read the record with this offset. Report the local log first, with all segments.
+    RecordUnreadable(Offset),
 
     /// The newest manifest. `None`: the listing contains none.
     ManifestRead(Option<Manifest>),

@@ -143,6 +143,11 @@ impl Manifest {
         self.segments.len() + self.retired.len() >= SEGMENTS_MAX
     }
 
+    /// Whether a second upload of all segments could fill the manifest.
+    pub(crate) fn is_half_full(&self) -> bool {
+        2 * self.segments.len() + self.retired.len() >= SEGMENTS_MAX
+    }
+
     /// The offsets of consecutive segments without gaps between them. Almost always one range.
     pub(crate) fn ranges(&self) -> Vec<Range<Offset>> {
         let mut ranges: Vec<Range<Offset>> = Vec::new();

@@ -112,6 +112,7 @@ impl RemoteLog {
             Event::ConfigChanged(config) => self.on_config_changed(at, config),
             Event::RecordsDeleted(offset) => self.part.advance_log_start(offset, at.wall),
             Event::UploadRequested => self.open_upload_at = at.now,
+            Event::RecordUnreadable(offset) => self.upload_again(at, offset),
             Event::ManifestRead(manifest) => self.on_manifest_read(at, manifest, effects),
             Event::ManifestUnreadable(remains) => self.on_manifest_unreadable(at, *remains, effects),
             Event::Uploaded(uploaded) => self.on_uploaded(at, uploaded),

@@ -105,6 +105,20 @@ impl RemotePart {
         }
     }
 
+    /// Retires the segments that begin at or after `base`. Their records are still those of the log.
+    pub(crate) fn remove_from(&mut self, base: Offset, now: WallMs) {
+        self.change(|manifest, _| {
+            let kept = manifest
+                .segments
+                .partition_point(|segment| segment.id.base_offset < base);
+            let removed = manifest.segments.split_off(kept);
+            manifest.retire(&removed, now, false);
+            manifest
+                .leader_epochs
+                .retain(|(_, start)| kept > 0 && *start < base);
+        });
+    }
+
     /// Sets [`RetiredSegment::removed_index`] where it is missing.
     pub(crate) fn mark_retired(&mut self, index: MetadataOffset) {
         if self

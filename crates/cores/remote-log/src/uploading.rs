@@ -91,6 +91,28 @@ impl RemoteLog {
         });
     }
 
+    /// Retires the segment with this offset and all later ones, so that uploads continue there. Restore points keep
+    /// them until they are replaced.
+    ///
+    /// A tiered log keeps its segments, because readers and other replicas rely on them. So does a log that was
+    /// compacted up to a later offset, because new segments could lack the tombstones for values in older ones.
+    pub(crate) fn upload_again(&mut self, at: LeaderTime, offset: Offset) {
+        let manifest = self.part.manifest();
+        let has_offset =
+            |segment: &RemoteSegment| (segment.id.base_offset..segment.end_offset).contains(&offset);
+        let damaged = manifest.segments.iter().copied().find(has_offset);
+        let Some(base) = damaged.map(|segment| segment.id.base_offset) else {
+            return;
+        };
+        let is_replaceable =
+            self.local.start <= offset && self.compacted_end() <= base && !manifest.is_half_full();
+        if self.config.mode == RemoteMode::BackedUp && is_replaceable {
+            self.part.remove_from(base, at.wall);
+            self.manifests.forget_stored();
+            self.open_upload_at = at.now;
+        }
+    }
+
     /// The next attempt has another id. If this one still takes effect, after the deletion, the cleanup finds it.
     pub(crate) fn on_upload_failed(&mut self, at: LeaderTime) {
         if let Some(upload) = self.upload.fail(at.now) {

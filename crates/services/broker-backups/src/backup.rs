@@ -28,7 +28,7 @@ use strom_broker_core::broker_context::Images;
 use strom_broker_core::remote_log::RemoteStorage;
 use strom_grpc_client::Peers;
 use strom_locks::Mutex;
-use strom_types::TopicIdPartition;
+use strom_types::{Offset, TopicIdPartition};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
@@ -78,6 +78,8 @@ struct State {
     /// When the records of these partitions could not be read for an increment.
     unreadable: BTreeMap<TopicIdPartition, Instant>,
     parts: CollectedParts,
+    /// The first records that the last check could not read. Each leader gets its own in the reply to its next part.
+    damaged: BTreeMap<TopicIdPartition, Offset>,
     /// The last restore point that this broker has written or read.
     last: Option<Arc<RestorePoint>>,
     folder: FolderCheck,
@@ -103,6 +105,7 @@ impl Backup {
             upload: None,
             unreadable: BTreeMap::new(),
             parts: CollectedParts::default(),
+            damaged: BTreeMap::new(),
             last: None,
             folder: FolderCheck::default(),
         };

@@ -64,6 +64,11 @@ pub enum PartitionEvent {
     UploadRequested {
         key: TopicIdPartition,
     },
+    /// A check of the backup could not read this record.
+    BackupDamaged {
+        key: TopicIdPartition,
+        offset: Offset,
+    },
     /// DeleteRecords was called for a tiered partition.
     RecordsDeleted {
         key: TopicIdPartition,
@@ -250,6 +255,11 @@ impl BrokerContext {
     /// Asks the partition's remote log to upload the active segment now.
     pub fn request_upload(&self, key: TopicIdPartition) {
         self.emit(PartitionEvent::UploadRequested { key });
+    }
+
+    /// Asks the partition's remote log to replace the segment with this offset.
+    pub fn request_repair(&self, key: TopicIdPartition, offset: Offset) {
+        self.emit(PartitionEvent::BackupDamaged { key, offset });
     }
 
     pub(crate) fn emit(&self, event: PartitionEvent) {

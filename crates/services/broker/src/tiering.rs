@@ -118,6 +118,7 @@ impl RemoteLogs {
             PartitionEvent::LeaderReady { key, .. } | PartitionEvent::TieringChanged { key } => (*key, None),
             PartitionEvent::RecordsDeleted { key, before } => (*key, Some(Event::RecordsDeleted(*before))),
             PartitionEvent::UploadRequested { key } => (*key, Some(Event::UploadRequested)),
+            PartitionEvent::BackupDamaged { key, offset } => (*key, Some(Event::RecordUnreadable(*offset))),
             _ => return,
         };
         self.inner.changed.lock().push(PartitionChange { key, event });

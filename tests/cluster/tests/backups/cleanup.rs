@@ -115,3 +115,32 @@ async fn the_writer_notices_damaged_records() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_segment_is_uploaded_again() {
+    let store = TempDir::new().unwrap();
+    let cluster = node(&store)
+        .setting("strom.backup.retention.ms", "500")
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "orders", 1, &[("segment.bytes", "1048576")]).await;
+    let value = "v".repeat(600_000);
+    for _ in 0..2 {
+        produce_values(&mut raw, "orders", 0, &[&value]).await;
+    }
+    // Segments have their base offset first in their names.
+    let first = || {
+        let segments = files(&store, "segments").into_iter();
+        let large = segments.filter(|file| file.metadata().is_ok_and(|file| file.len() > 500_000));
+        large.min()
+    };
+    with_restore_points(&cluster, &store, "a segment is uploaded", || first().is_some()).await;
+    let lost = first().unwrap();
+    let base = |file: &std::path::Path| file.file_name().unwrap().to_string_lossy()[..20].to_owned();
+    std::fs::remove_file(&lost).unwrap();
+    with_restore_points(&cluster, &store, "it is uploaded again", || {
+        first().is_some_and(|file| base(&file) == base(&lost))
+    })
+    .await;
+}

@@ -347,3 +347,17 @@ fn records_may_be_deleted_once_their_restore_point_is_stored() {
     left_out.hold();
     assert_eq!(end(&left_out, 1), 0);
 }
+
+#[test]
+fn a_damaged_compacted_log_is_uploaded_again_once() {
+    for (kind, repeated) in [(LogKind::Compacted, 50), (LogKind::Segmented, 0)] {
+        let mut bench = Bench::new(kind, &[50]);
+        let take = |bench: &mut Bench| -> Offset {
+            let uploaded = bench.take().unwrap();
+            uploaded.iter().map(|offsets| offsets.end - offsets.start).sum()
+        };
+        assert_eq!([take(&mut bench), take(&mut bench)], [50, 0]);
+        bench.participant.note_damage(key(0));
+        assert_eq!([take(&mut bench), take(&mut bench)], [repeated, 0]);
+    }
+}

@@ -240,3 +240,25 @@ fn new_segments_count_only_once_those_from_before_the_compaction_no_longer_serve
     let reached = [NEXT_POINT, MetadataOffset(52)].map(|at| bench.log.segments_reach(0, at));
     assert_eq!(reached, [0, 10]);
 }
+
+#[test]
+fn a_damaged_segment_of_a_backup_is_uploaded_again() {
+    let repair = |mode, compacted_end, offset| {
+        let log = LocalLog {
+            compacted_end,
+            ..local(0, 30)
+        };
+        let (mut bench, effects) = led(mode, log, Some(manifest(&[(0, 30)])));
+        for upload in uploads(&effects) {
+            bench.step(uploaded(&upload));
+        }
+        let effects = bench.step(Event::RecordUnreadable(offset));
+        let retired = bench.log.part.manifest().retired.iter();
+        let kept = retired.map(|retired| retired.segment.id.base_offset).min();
+        (upload_ranges(&effects), kept)
+    };
+    assert_eq!(repair(RemoteMode::BackedUp, 0, 15), (vec![(10, 20)], Some(10)));
+    assert_eq!(repair(RemoteMode::BackedUp, 0, 99), (vec![], None));
+    assert_eq!(repair(RemoteMode::BackedUp, 20, 15), (vec![], None));
+    assert_eq!(repair(RemoteMode::Enabled, 0, 15), (vec![], None));
+}

@@ -53,6 +53,7 @@ impl Backup {
                 None
             });
             let is_damaged = state.verification.finds_damage(&reader, &newest, oldest).await;
+            this.inner.state.lock().damaged = state.verification.take_damaged();
             if is_damaged {
                 this.inner.broker.metrics().backup_damaged();
             }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use strom_backup::{Backlog, Increment, IncrementsId, PlannedPart, Planner, PreviousPoint, RestorePointId};
 use strom_backup_reader::BackupError as ReaderError;
+use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
 use strom_remote_log::FormatError;
@@ -15,7 +16,7 @@ use strom_tasks::{join, random_id};
 use strom_types::{BrokerId, TopicIdPartition};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use super::Backup;
 use super::error::BackupError;
@@ -67,15 +68,25 @@ impl Backup {
         let increments = self.upload(&part, partitions).await?;
         let report = part.report(increments).encode(broker.id(), broker.epoch());
         self.inner.state.lock().participant.uploaded(part);
+        let reply = match is_writer {
+            true => self.collect(&report)?,
+            false => self.report_to(BrokerId(taken.writer), report).await?,
+        };
+        self.repair(&reply.damaged);
         match is_writer {
-            true => {
-                self.collect(&report)?;
-                self.write(taken, previous.point()).await.map(Some)
+            true => self.write(taken, previous.point()).await.map(Some),
+            false => Ok(None),
+        }
+    }
+
+    /// Uploads records again that the writer could not read, so that later restore points do not inherit the damage.
+    fn repair(&self, damaged: &[v1::DamagedBackupLog]) {
+        for log in damaged {
+            if let Ok(key) = topic_id_partition(&log.topic_id, log.partition) {
+                info!(partition = %key, offset = log.offset, "trying to replace damaged records of the backup");
+                self.inner.state.lock().participant.note_damage(key);
+                self.inner.broker.context().request_repair(key, log.offset);
             }
-            false => self
-                .report_to(BrokerId(taken.writer), report)
-                .await
-                .map(|()| None),
         }
     }
 
@@ -180,7 +191,11 @@ impl Backup {
         Ok(())
     }
 
-    async fn report_to(&self, writer: BrokerId, report: v1::RestorePointPart) -> Result<(), BackupError> {
+    async fn report_to(
+        &self,
+        writer: BrokerId,
+        report: v1::RestorePointPart,
+    ) -> Result<v1::RestorePointPartReply, BackupError> {
         let unreachable = |reason: String| BackupError::WriterUnreachable {
             broker: writer.get(),
             reason,
@@ -194,7 +209,7 @@ impl Backup {
         let answer = timeout(REPORT_MAX, stub.collect_restore_point(report)).await;
         let answer = answer.map_err(|_| unreachable("no answer in time".to_owned()))?;
         answer
-            .map(drop)
+            .map(|reply| reply.into_inner())
             .map_err(|status| unreachable(status.message().to_owned()))
     }
 }

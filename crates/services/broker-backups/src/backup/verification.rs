@@ -1,13 +1,14 @@
 //! After each cleanup, checks that some partitions of a restore point could be restored, and reads a share of their
 //! records.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 
 use strom_backup::RestorePoint;
 use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
 use strom_tasks::random_id;
-use strom_types::TopicIdPartition;
 use strom_types::datetime::rfc3339;
+use strom_types::{Offset, TopicIdPartition};
 use tracing::{debug, error};
 
 /// Partitions in one check. Each costs a listing, a manifest and one byte of a segment.
@@ -25,6 +26,8 @@ pub(super) struct Verification {
     /// The number of partitions to skip. At first, it is random, because the writer may change often.
     skipped: Option<usize>,
     sample: RecordSample,
+    /// The first records that the newest restore point lacks.
+    damaged: BTreeMap<TopicIdPartition, Offset>,
 }
 
 /// Decides which records are read. Only whole segments can be, so it reads one whenever the checks have earned some bytes.
@@ -34,6 +37,8 @@ struct RecordSample {
     debt: u64,
     /// Chooses the segments.
     random: usize,
+    /// Where the last read has ended or failed.
+    next_offset: Offset,
 }
 
 impl RecordSample {
@@ -54,7 +59,9 @@ impl RecordSample {
                 None => (log.end.log_start..log.end.end, UNSEGMENTED_BYTES_MAX),
             };
             let (mut records, mut bytes) = (log.records(logs, offsets.start), 0);
+            self.next_offset = offsets.start;
             while let Some(read) = records.next_records().await? {
+                self.next_offset = read.next_offset;
                 bytes += u64::try_from(read.records.len()).unwrap_or(0);
                 if read.next_offset >= offsets.end || bytes >= bytes_max {
                     break;
@@ -68,6 +75,11 @@ impl RecordSample {
 }
 
 impl Verification {
+    /// What leaders should upload again.
+    pub(super) fn take_damaged(&mut self) -> BTreeMap<TopicIdPartition, Offset> {
+        take(&mut self.damaged)
+    }
+
     /// Logs what is damaged.
     pub(super) async fn finds_damage(
         &mut self,
@@ -86,9 +98,17 @@ impl Verification {
             .checked_rem(count)
             .unwrap_or(0);
         let keys = point.partitions.keys().cycle().skip(skipped);
-        let keys = keys.take(PARTITIONS_MAX).copied().collect();
-        let mut sample = self.sample;
-        let problem = match missing_records(backup, point, keys, &mut sample).await {
+        let keys: BTreeSet<_> = keys.take(PARTITIONS_MAX).copied().collect();
+        let (mut sample, mut damaged) = (self.sample, BTreeMap::new());
+        let checked = missing_records(backup, point, keys.clone(), &mut sample, &mut damaged).await;
+        if id == newest.id {
+            self.damaged = damaged;
+        } else if !damaged.is_empty() {
+            // The oldest one can stay damaged after a repair. So only the newest one shows whether to repair anything.
+            let mut sample = self.sample;
+            let _ = missing_records(backup, newest.clone(), keys, &mut sample, &mut self.damaged).await;
+        }
+        let problem = match checked {
             Ok(Some(problem)) => problem,
             Err(error) if error.is_unreadable() => error.to_string(),
             Ok(None) => {
@@ -114,15 +134,17 @@ impl Verification {
     }
 }
 
-/// Describes the first records that are missing.
+/// Describes the first records that are missing, and adds those to `damaged` that another upload could replace.
 async fn missing_records(
     backup: &Backup,
     point: RestorePoint,
     keys: BTreeSet<TopicIdPartition>,
     sample: &mut RecordSample,
+    damaged: &mut BTreeMap<TopicIdPartition, Offset>,
 ) -> Result<Option<String>, BackupError> {
     let (_, metadata) = backup.metadata(point.metadata).await?;
     let logs = PartitionLogs::open(backup.clone(), point, keys.clone()).await?;
+    let mut problem = None;
     for key in keys.iter().copied().filter(|key| logs.covers(*key)) {
         let log = logs.partition(key).await?;
         // Rules archive the oldest objects first.
@@ -132,12 +154,22 @@ async fn missing_records(
         if let Some(offsets) = log.missing.first() {
             let topic = metadata.topic(key.topic_id).map_or("", |topic| &topic.name);
             let (first, last) = (offsets.start, offsets.end - 1);
-            return Ok(Some(format!(
-                "{topic}-{} lacks the offsets {first} to {last}",
-                key.partition
-            )));
+            problem.get_or_insert_with(|| {
+                format!("{topic}-{} lacks the offsets {first} to {last}", key.partition)
+            });
+            // Otherwise, only the manifest is unreadable, and the leader's next one replaces it.
+            if log.damaged.is_empty() {
+                damaged.insert(key, first);
+            }
         }
-        sample.read(&log, &logs, keys.len()).await?;
+        if problem.is_none()
+            && let Err(error) = sample.read(&log, &logs, keys.len()).await
+        {
+            if error.is_damage() {
+                damaged.insert(key, sample.next_offset);
+            }
+            return Err(error);
+        }
     }
-    Ok(None)
+    Ok(problem)
 }

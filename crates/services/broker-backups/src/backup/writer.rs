@@ -14,6 +14,7 @@ use strom_backup_reader::outdated_in_cluster;
 use strom_config::Effective;
 use strom_metadata::Image;
 use strom_object_store::{Error as StoreError, ObjectStore};
+use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset};
 use tokio::time::timeout;
@@ -25,16 +26,27 @@ const METADATA_MAX: Duration = Duration::from_secs(30);
 
 impl Backup {
     /// Takes the part of a broker, if this one writes the restore point.
-    pub fn collect(&self, part: &v1::RestorePointPart) -> Result<(), BackupError> {
+    pub fn collect(&self, part: &v1::RestorePointPart) -> Result<v1::RestorePointPartReply, BackupError> {
         let broker = BrokerId(part.broker_id);
         let registered = (self.inner.images)().broker(broker).map(|broker| broker.epoch);
         if registered != Some(BrokerEpoch(part.broker_epoch)) {
             return Err(BackupError::MetadataBehind);
         }
         let report = PartReport::decode(part).ok_or(BackupError::MalformedPart)?;
-        self.inner.state.lock().parts.add(broker, report);
+        let (mut state, mut damaged) = (self.inner.state.lock(), Vec::new());
+        state.damaged.retain(|key, offset| {
+            let is_led = report.partitions.contains_key(key);
+            damaged.extend(is_led.then(|| v1::DamagedBackupLog {
+                topic_id: topic_id_bytes(key.topic_id),
+                partition: key.partition,
+                offset: *offset,
+            }));
+            !is_led
+        });
+        state.parts.add(broker, report);
+        drop(state);
         self.inner.part_collected.notify_one();
-        Ok(())
+        Ok(v1::RestorePointPartReply { damaged })
     }
 
     /// Writes the restore point, with the metadata if that has changed.

@@ -373,8 +373,8 @@ impl BrokerControl for Control {
         let part = request.get_ref();
         Caller::of(request.extensions()).check_broker(BrokerId(part.broker_id), "CollectRestorePoint")?;
         let collected = self.backup.collect(part);
-        collected.map_err(|error| Status::failed_precondition(error.to_string()))?;
-        Ok(Response::new(v1::RestorePointPartReply {}))
+        let reply = collected.map_err(|error| Status::failed_precondition(error.to_string()))?;
+        Ok(Response::new(reply))
     }
 
     async fn init_producer_id(

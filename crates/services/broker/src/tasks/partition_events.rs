@@ -35,6 +35,7 @@ pub(crate) async fn sort_partition_events(
             | PartitionEvent::FollowerRestarts { .. }
             | PartitionEvent::UncleanLeader { .. }
             | PartitionEvent::UploadRequested { .. }
+            | PartitionEvent::BackupDamaged { .. }
             | PartitionEvent::RecordsDeleted { .. }
             | PartitionEvent::MetadataChanged(_)) => {
                 let _ = leaderships.send(event);

@@ -40,6 +40,13 @@ impl RemoteLogs {
             };
             self.compare_partition(&partition, settings);
             if let (Some(event), Some(leader_epoch)) = (&change.event, partition.remote().leader_epoch()) {
+                // Otherwise, the remote log knows only the local segments that are not uploaded yet.
+                if matches!(event, Event::RecordUnreadable(_)) {
+                    let (local, _) = local_log::position(&partition);
+                    if self.report_log(&partition, leader_epoch, local, 0).is_err() {
+                        continue;
+                    }
+                }
                 self.step(&partition, leader_epoch, event.clone());
                 // The remote log may want the active segment now.
                 self.compare_partition(&partition, settings);
