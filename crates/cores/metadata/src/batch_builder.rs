@@ -109,6 +109,10 @@ impl MetadataBatchBuilder {
         Ok(())
     }
 
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.records.is_empty() || !self.packed.is_empty()
+    }
+
     pub(crate) fn into_parts(mut self) -> (Vec<v1::MetadataRecord>, Image, Vec<TopicIdPartition>) {
         self.flush();
         self.image.safeguards.lineage.advance(self.image.index);

@@ -274,7 +274,8 @@ fn broken(error: &ImageError) -> CommandError {
 /// Evaluates a command against an image. A rejected command has no records.
 pub fn evaluate(command: Command, image: &Image, context: &Context<'_>) -> Outcome {
     let mut builder = MetadataBatchBuilder::on(image);
-    match dispatch(command, &mut builder, context) {
+    let reply = dispatch(command, &mut builder, context);
+    match reply.and_then(|reply| restored_partitions::end_finished_restores(&mut builder).map(|()| reply)) {
         Ok(reply) => {
             let (records, after, unclean) = builder.into_parts();
             let image = if records.is_empty() { image.clone() } else { after };

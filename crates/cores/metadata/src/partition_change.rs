@@ -106,7 +106,7 @@ pub fn change_partition(
         new.last_known_elr.clear();
     }
     new.started_empty.retain(|id| !new.isr.contains(id));
-    new.awaits_replicas &= new.is_below_min_isr() && !unclean;
+    update_restore(&mut new, unclean);
     if new == *old && !change.new_leader_epoch {
         return None;
     }
@@ -146,6 +146,12 @@ pub(crate) fn before_election(old: &PartitionState, change: &PartitionChange) ->
     );
     new.complete_reassignment();
     new
+}
+
+/// A restore ends at the minimum ISR. It begins again if no replica has all records before that.
+fn update_restore(new: &mut PartitionState, unclean: bool) {
+    new.awaits_replicas &= new.is_below_min_isr() && !unclean;
+    new.restoring |= new.awaits_replicas && new.replicas.iter().all(|id| new.started_empty.contains(id));
 }
 
 /// Updates the ELR (KIP-966). Below the min ISR nothing is committed, so members of the old ISR and ELR stay eligible

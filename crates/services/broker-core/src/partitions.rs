@@ -217,6 +217,10 @@ impl Partitions {
             config.cleanup_policy.compact,
             self.dirs.keeps_strays(),
         );
+        if state.restoring {
+            // The partition is restored again, because its only complete replica was lost.
+            self.stop(&[key], Removal::Unassigned);
+        }
         if let Some(partition) = self.get(key) {
             self.follow_assigned_dir(&partition, state);
             return partition.step(event);

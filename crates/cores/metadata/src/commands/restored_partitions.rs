@@ -1,17 +1,16 @@
 //! CompleteRestore: a broker has filled the logs of partitions from a backup, and becomes their leader.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
-use strom_types::ErrorCode;
+use strom_types::{ErrorCode, TopicId};
 
 use super::{CommandError, Context, Reply, broken, check_broker_epoch, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::SAFE_MODE_LEVEL;
-use crate::image::topic_restore_record;
+use crate::image::{TopicImage, topic_restore_record};
 use crate::liveness::replica_is_live;
 use crate::partition_change::PartitionChange;
 
@@ -39,7 +38,6 @@ pub(super) fn complete_restore(
 ) -> Result<Reply, CommandError> {
     let broker = check_broker_epoch(&builder.image, request.broker_id, request.broker_epoch)?;
     record_losses(builder, context, &request.losses)?;
-    let mut topics = BTreeSet::new();
     for named in &request.partitions {
         let key = topic_id_partition(&named.topic_id, named.partition)
             .map_err(|error| refuse(ErrorCode::InvalidRequest, error.to_string()))?;
@@ -60,21 +58,31 @@ pub(super) fn complete_restore(
             ..Default::default()
         };
         builder.change(key, &change).map_err(|error| broken(&error))?;
-        topics.insert(key.topic_id);
-    }
-    for id in topics {
-        let topic = builder.image.topic(id);
-        let is_complete = topic.is_some_and(|topic| topic.partitions.values().all(|state| !state.restoring));
-        // Older brokers fill a copy without ending its open transactions. Its leaders need the origin to end them.
-        let is_other_topic = builder
-            .image
-            .topic_restore(id)
-            .is_some_and(|restore| restore.topic != id);
-        if is_complete && !is_other_topic {
-            builder
-                .push(topic_restore_record(id, None))
-                .map_err(|error| broken(&error))?;
-        }
     }
     Ok(Reply::Change(v1::ChangeReply::default()))
+}
+
+/// Forgets where the topics of a restored cluster come from, once they have their records on enough replicas. Call this
+/// after each command, because many of them change an ISR or its minimum.
+pub(super) fn end_finished_restores(builder: &mut MetadataBatchBuilder) -> Result<(), CommandError> {
+    let image = &builder.image;
+    if !builder.has_changes()
+        || image
+            .restored_cluster()
+            .is_some_and(|restored| !restored.is_complete)
+    {
+        return Ok(());
+    }
+    // Older brokers fill a copy without ending its open transactions. Its leaders need the origin to end them.
+    let originals = image
+        .topic_restores()
+        .filter(|(id, restore)| restore.topic == *id);
+    let finished = originals.filter(|(id, _)| !image.topic(*id).is_some_and(TopicImage::is_restoring));
+    let finished: Vec<TopicId> = finished.map(|(id, _)| id).collect();
+    for id in finished {
+        builder
+            .push(topic_restore_record(id, None))
+            .map_err(|error| broken(&error))?;
+    }
+    Ok(())
 }

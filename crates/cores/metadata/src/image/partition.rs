@@ -36,7 +36,8 @@ pub struct PartitionState {
     /// has neither a leader nor an ISR.
     pub restoring: bool,
     /// One replica was filled from a backup, and the ISR has not reached its minimum since. The other replicas have only
-    /// a part of the records, so none of them is elected automatically.
+    /// a part of the records, so none of them is elected automatically. If that replica loses its disk, the partition is
+    /// `restoring` again, and this stays set.
     pub awaits_replicas: bool,
     /// The last leader epoch that began with an unclean election.
     pub unclean_epoch: Option<LeaderEpoch>,

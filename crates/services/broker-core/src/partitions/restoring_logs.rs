@@ -1,7 +1,7 @@
 //! Logs that are being filled from a backup. Their partitions get a replica when the controllers have a leader for them,
 //! which has all records.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strom_locks::Mutex;
@@ -16,9 +16,10 @@ use super::Partitions;
 /// Marks an incomplete log as one from a backup, and not from another directory.
 const FROM_BACKUP: Uuid = Uuid::nil();
 
-/// The partitions without a replica here, according to the metadata that was applied last.
+/// The partitions without a replica here, according to the metadata that was applied last. The value is whether this
+/// process has filled the log.
 #[derive(Default)]
-pub(super) struct RestoringLogs(Mutex<BTreeSet<TopicIdPartition>>);
+pub(super) struct RestoringLogs(Mutex<BTreeMap<TopicIdPartition, bool>>);
 
 /// The log of a partition that is being restored.
 pub struct RestoringLog {
@@ -34,7 +35,7 @@ impl Partitions {
     pub(super) fn awaits_restore(&self, key: TopicIdPartition, state: &PartitionState) -> bool {
         let mut restoring = self.restoring.0.lock();
         if state.restoring {
-            restoring.insert(key);
+            restoring.entry(key).or_default();
             return true;
         }
         restoring.remove(&key);
@@ -52,14 +53,14 @@ impl Partitions {
     pub(super) fn end_gone_restores(&self, image: &Image) {
         let mut restoring = self.restoring.0.lock();
         let is_gone = |key: &&TopicIdPartition| self.assigned(image, **key).is_none();
-        let gone: Vec<_> = restoring.iter().filter(is_gone).copied().collect();
-        restoring.retain(|key| !gone.contains(key));
+        let gone: Vec<_> = restoring.keys().filter(is_gone).copied().collect();
+        restoring.retain(|key, _| !gone.contains(key));
         self.delete_logs(&gone);
     }
 
     /// The partitions of this broker that are being restored, here or on another broker, in ascending order.
     pub fn restoring(&self) -> Vec<TopicIdPartition> {
-        self.restoring.0.lock().iter().copied().collect()
+        self.restoring.0.lock().keys().copied().collect()
     }
 
     /// Prepares [`restoring_log`](Self::restoring_log) for many partitions, with one write for each log directory.
@@ -71,7 +72,7 @@ impl Partitions {
                     .assigned(image, *key)
                     .and_then(|state| self.assigned_dir(state));
                 let is_here = assigned.is_some_and(|assigned| Arc::ptr_eq(assigned, dir));
-                is_here && restoring.contains(key) && is_unused(dir, *key)
+                is_here && restoring.contains_key(key) && is_unused(dir, *key)
             };
             let new: Vec<TopicIdPartition> = keys.iter().copied().filter(is_new_here).collect();
             dir.begin_futures(&new, FROM_BACKUP)?;
@@ -91,14 +92,29 @@ impl Partitions {
         let dir = self
             .assigned(image, key)
             .and_then(|state| self.assigned_dir(state));
-        let (Some(dir), Some(topic), true) = (dir, image.topic(key.topic_id), restoring.contains(&key))
+        let (Some(dir), Some(topic), Some(&is_filled)) =
+            (dir, image.topic(key.topic_id), restoring.get(&key))
         else {
             return Ok(None);
         };
         let topic_config = self.topic_config(image, key.topic_id);
         let config = self.log_config(image, &topic_config);
-        if is_unused(dir, key) {
+        // In a second restore, the log may be what a follower had fetched.
+        let is_repeated = image.partition(key).is_some_and(|state| state.awaits_replicas);
+        let may_be_partial = is_repeated && !is_filled && !is_incomplete(dir, key);
+        // Only metadata with this process's registration shows that no earlier process has reported the log as complete.
+        let is_unreported = self.broker_epoch.is_registered_by(image.index)
+            && image.partition(key).is_some_and(|state| state.restoring);
+        if may_be_partial && !is_unreported {
+            return Ok(None);
+        }
+        if may_be_partial || is_unused(dir, key) {
             dir.begin_future(key, FROM_BACKUP)?;
+        }
+        if may_be_partial {
+            // The new log has none of the damage that may have caused this restore.
+            dir.damaged().unmark(key);
+            self.context.damaged_logs().forget(key);
         }
         let mut log = dir.log(key, &topic.name, config)?;
         if let Some(error) = log.quarantined() {
@@ -115,6 +131,13 @@ impl Partitions {
 
     /// The logs have all records, durably. From now on, they are the replicas' logs. Writes files.
     pub fn complete_restored_logs(&self, logs: &[Arc<Log>]) -> Result<(), LogError> {
+        for log in logs {
+            self.restoring
+                .0
+                .lock()
+                .entry(log.id())
+                .and_modify(|is_filled| *is_filled = true);
+        }
         for dir in self.dirs.all() {
             let is_here = |log: &&Arc<Log>| {
                 let home = self.dirs.by_path(log.data_dir());

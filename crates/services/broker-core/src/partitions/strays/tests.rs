@@ -430,3 +430,33 @@ fn removing_many_partitions_needs_one_durable_write() {
         assert!(operations < 110, "{operations}");
     }
 }
+
+#[test]
+fn a_partial_log_is_not_reported_as_restored() {
+    let mut broker = RunningBroker::begin(&FaultStorage::default(), 5, 0);
+    let followed = image(CLUSTER, 10, &[(KEPT, &[2, 1])]);
+    broker.apply_image(followed.clone());
+    broker.append(KEPT);
+    let mut state = (**followed.partition(key(KEPT)).unwrap()).clone();
+    (state.leader, state.isr, state.leader_epoch) = (None, Vec::new(), LeaderEpoch(2));
+    (state.restoring, state.awaits_replicas) = (true, true);
+    state.partition_epoch = strom_types::PartitionEpoch(2);
+    let record = v1::MetadataRecord {
+        record: Some(Record::Partition(state.to_record(key(KEPT)))),
+    };
+    let restoring = Image::from_records(MetadataOffset(11), followed.to_records().chain([record])).unwrap();
+    broker.apply_image(restoring.clone());
+    assert!(broker.partitions.get(key(KEPT)).is_none());
+
+    let open = || {
+        broker
+            .partitions
+            .restoring_log(&restoring, key(KEPT))
+            .unwrap()
+            .unwrap()
+    };
+    let first = open();
+    assert!(!first.is_complete && first.log.log_end_offset() == 0);
+    broker.partitions.complete_restored_logs(&[first.log]).unwrap();
+    assert!(open().is_complete, "the controllers may have made it the leader");
+}

@@ -98,6 +98,55 @@ fn a_partition_counts_as_restored_only_at_its_minimum_isr() {
 }
 
 #[test]
+fn a_partition_is_restored_again_if_its_only_complete_replica_is_lost() {
+    let (mut world, topic) = restored(SAFE_MODE_LEVEL, "2");
+    let key = TopicIdPartition::new(topic, 0);
+    complete(&mut world, 4, topic, &[0]).expect("complete");
+    assert!(
+        world.image.topic_restore(topic).is_some(),
+        "it may be needed again"
+    );
+    let state = world.partition(topic, 0).clone();
+    let after = |change: &PartitionChange| {
+        change_partition(&state, change, |id| id.get() != 4)
+            .expect("changes")
+            .state
+    };
+    let mut left = PartitionChange {
+        isr: Some(Vec::new()),
+        ..Default::default()
+    };
+    assert!(!after(&left).restoring, "the broker may return with its disk");
+    (left.unclean, left.started_empty) = (ids(&[4]), ids(&[4]));
+    let lost = after(&left);
+    assert!(lost.restoring && lost.check().is_ok());
+
+    world.image.put_partition(key, lost).expect("exists");
+    complete(&mut world, 5, topic, &[0]).expect("complete");
+    let state = world.partition(topic, 0);
+    assert!(state.leader == Some(BrokerId(5)) && state.awaits_replicas && !state.restoring);
+
+    let member = |broker_id| v1::IsrMember {
+        broker_id,
+        broker_epoch: world.epoch(broker_id).get(),
+    };
+    let request = v1::AlterPartitionRequest {
+        broker_id: 5,
+        broker_epoch: world.epoch(5).get(),
+        partitions: vec![v1::AlterPartition {
+            topic_id: topic_id_bytes(topic),
+            partition: 0,
+            leader_epoch: state.leader_epoch.get(),
+            partition_epoch: state.partition_epoch.get(),
+            new_isr: vec![member(5), member(6)],
+            recovery_state: 0,
+        }],
+    };
+    world.run(Command::AlterPartition(request)).expect("accepted");
+    assert_eq!(world.image.topic_restore(topic), None);
+}
+
+#[test]
 fn a_copy_accepts_writes_once_all_partitions_are_restored() {
     let mut world = World::with_active(&[1, 2]).at_level(SAFE_MODE_LEVEL);
     let id = copy(&mut world, |_| {}, false).1.expect("created");
