@@ -22,7 +22,8 @@ pub enum Effect {
     /// [`Event::Uploaded`](crate::Event::Uploaded).
     Upload(Upload),
     /// Write the manifest to the object `Manifest::id`, and report
-    /// [`Event::ManifestWritten`](crate::Event::ManifestWritten).
+    /// [`Event::ManifestWritten`](crate::Event::ManifestWritten). The request fails unless the
+    /// [`newest_objects`](crate::RemoteLog::newest_objects) exist before and after the write.
     WriteManifest(Arc<Manifest>),
     /// List all objects of the partition, and report them in one or more [`Event::Listed`](crate::Event::Listed).
     List,
@@ -80,6 +81,22 @@ pub enum Alarm {
     },
     #[error("the manifest is damaged or missing, and was rebuilt from the segments")]
     Rebuilt { manifest: ManifestId },
+    #[error(
+        "the object store has lost objects, and may have been rolled back. The manifest is written again. Segments to \
+         upload again: {segments}"
+    )]
+    LostObjects { segments: usize },
+    #[error(
+        "the object store has lost segments between the offsets {from} and {to}, which this broker's disk cannot \
+         replace. Bring the objects back. If they are lost for good, set strom.remote.lost.before.ms for the cluster to \
+         a time after {}",
+        .written_at.0
+    )]
+    LostSegments {
+        from: Offset,
+        to: Offset,
+        written_at: WallMs,
+    },
     #[error(
         "the topic was tiered, but the metadata has lost that setting. Its objects stay as they are. Set \
          remote.storage.enable=true to read their records again"

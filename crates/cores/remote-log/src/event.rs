@@ -55,6 +55,9 @@ pub enum Event {
         is_last: bool,
     },
     Deleted,
+    /// The store has answered that one of the [`newest_objects`](crate::RemoteLog::newest_objects) does not exist. This
+    /// answers no request.
+    ObjectMissing(ObjectId),
     /// The request has failed, or its outcome is unknown.
     Failed(RequestKind),
 

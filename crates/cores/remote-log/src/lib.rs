@@ -21,6 +21,8 @@ mod reading;
 mod rebuild;
 mod remote_log;
 mod remote_part;
+mod repair;
+mod repairing;
 mod request;
 mod retention;
 mod retired;

@@ -20,9 +20,9 @@ impl RemoteLog {
         self.is_ready
     }
 
-    /// Whether the leader leaves the object store alone, until it has read the manifest or an operator has acted.
+    /// Whether the leader writes no manifests, until it has read the last one, has repaired it, or an operator has acted.
     pub fn is_waiting(&self) -> bool {
-        !self.is_ready || self.has_lost_tiering()
+        !self.is_ready || self.repair.is_some() || self.has_lost_tiering()
     }
 
     /// What the metadata must record before anything is deleted because of the newest manifest. Ask after each step.
@@ -35,6 +35,7 @@ impl RemoteLog {
     /// Whether there is nothing left to do at the moment.
     pub fn is_idle(&self) -> bool {
         self.is_ready
+            && self.repair.is_none()
             && self.upload.in_flight().is_none()
             && self.manifests.request.in_flight().is_none()
             && self.listing.in_flight().is_none()

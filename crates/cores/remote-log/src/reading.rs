@@ -48,6 +48,9 @@ impl RemoteLog {
         if remote_end.max(deleted_end) < self.local.start && !self.has_read_twice {
             return self.read_again(at, None, effects);
         }
+        if let Some((_, id)) = found {
+            self.manifests.add_object(id.into());
+        }
         // The listings may have hidden a manifest with the records before the local log.
         let is_doubtful =
             remote_end < self.local.start && (at.witness.is_none() || self.config.mode.is_tiered());
@@ -151,7 +154,7 @@ impl RemoteLog {
                 to: remote_end,
             }));
         }
-        self.manifests.take_over(manifest.id);
+        self.manifests.take_over(manifest.id, at.wall);
         let was_untiered = manifest.predates_tiering(self.config.history);
         let is_relied_on =
             !was_untiered && !manifest.ends_within_compaction() && !manifest.segments.is_empty();

@@ -12,6 +12,7 @@ use crate::event::{Event, LeaderTime, RequestKind};
 use crate::local_log::LocalLog;
 use crate::names::ManifestId;
 use crate::remote_part::RemotePart;
+use crate::repair::Repair;
 use crate::request::Request;
 use crate::retention::new_log_start;
 use crate::rules::Rules;
@@ -59,6 +60,7 @@ pub struct RemoteLog {
     pub(crate) listing: Request<()>,
     /// When to look for objects that no manifest names.
     pub(crate) cleanup_at: Option<Mono>,
+    pub(crate) repair: Option<Repair>,
     next_tick: Option<Mono>,
 }
 
@@ -100,6 +102,7 @@ impl RemoteLog {
             deletions: Deletions::default(),
             listing: Request::default(),
             cleanup_at: None,
+            repair: None,
             next_tick: Some(Mono(0)),
         }
     }
@@ -117,7 +120,11 @@ impl RemoteLog {
             Event::ManifestUnreadable(remains) => self.on_manifest_unreadable(at, *remains, effects),
             Event::Uploaded(uploaded) => self.on_uploaded(at, uploaded),
             Event::ManifestWritten => self.on_manifest_written(at),
+            Event::Listed { objects, is_last } if self.repair.as_ref().is_some_and(Repair::is_listing) => {
+                self.on_repair_listed(at, &objects, is_last, effects);
+            }
             Event::Listed { objects, is_last } => self.on_listed(at, &objects, is_last),
+            Event::ObjectMissing(object) => self.on_object_missing(at, object),
             Event::Deleted => {
                 self.deletions.request.succeed();
             }
@@ -134,17 +141,24 @@ impl RemoteLog {
             effects.extend(self.manifests.confirm(at.led_at).map(Effect::RangeStored));
             self.expire(at);
             self.expire_retired(at);
-            self.begin_upload(at, effects);
-            self.begin_manifest(at, effects);
-            if at.hold != ExpiryHold::All {
-                self.begin_deletion(at, effects);
-                self.begin_listing(at, effects);
+            self.continue_repair(at, effects);
+            if self.repair.is_none() {
+                self.begin_requests(at, effects);
             }
         } else if self.read.may_begin(at.now) {
             self.read.begin(());
             effects.push(Effect::ReadManifest);
         }
         self.next_tick = self.next_deadline(at);
+    }
+
+    fn begin_requests(&mut self, at: LeaderTime, effects: &mut Vec<Effect>) {
+        self.begin_upload(at, effects);
+        self.begin_manifest(at, effects);
+        if at.hold != ExpiryHold::All {
+            self.begin_deletion(at, effects);
+            self.begin_listing(at, effects);
+        }
     }
 
     /// Every later leader will take over a manifest that is not older than those written until this time.
@@ -173,6 +187,9 @@ impl RemoteLog {
             RequestKind::WriteManifest => self.on_manifest_failed(at),
             RequestKind::List => {
                 self.listing.fail(at.now);
+                if let Some(repair) = &mut self.repair {
+                    repair.end_listing();
+                }
             }
             RequestKind::Delete => self.deletions.fail(at.now),
         }
@@ -216,6 +233,10 @@ impl RemoteLog {
     fn next_deadline(&self, at: LeaderTime) -> Option<Mono> {
         let waits_for_confirmation = self.manifests.are_unconfirmed()
             || self.deletions.are_unconfirmed(at)
+            || self
+                .repair
+                .as_ref()
+                .is_some_and(|repair| repair.is_unconfirmed(at))
             || self.unrecorded().is_some();
         let deadlines = [
             self.read.retry_at(),

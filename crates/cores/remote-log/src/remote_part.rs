@@ -1,5 +1,6 @@
 //! The manifest that the leader works on, and what follows from it.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -81,6 +82,24 @@ impl RemotePart {
 
     pub(crate) fn append(&mut self, uploaded: &UploadedSegment) {
         self.change(|manifest, _| manifest.append(uploaded));
+    }
+
+    /// The records of a missing segment were uploaded again.
+    pub(crate) fn replace(&mut self, missing: SegmentId, segment: RemoteSegment) {
+        self.change(|manifest, _| {
+            let named = manifest.segments.iter_mut();
+            named
+                .filter(|one| one.id == missing)
+                .for_each(|one| *one = segment);
+        });
+    }
+
+    /// Gives up segments without deleting their objects, which may still return.
+    pub(crate) fn forget_missing(&mut self, missing: &BTreeSet<SegmentId>) {
+        self.change(|manifest, _| {
+            manifest.segments.retain(|one| !missing.contains(&one.id));
+            manifest.retired.retain(|one| !missing.contains(&one.segment.id));
+        });
     }
 
     /// Removes the segments that end at or below the new log start.

@@ -6,6 +6,7 @@ mod history;
 mod indexer;
 mod queries;
 mod reading;
+mod repair;
 mod settings;
 mod uploads;
 mod witness;

@@ -74,10 +74,12 @@ impl RemoteLog {
             has_segments: !manifest.segments.is_empty(),
         };
         let witness = ManifestWitness::of(&manifest, at.wall);
+        let earlier_objects = self.newest_objects().len();
         self.manifests.request.begin(ManifestWrite {
             witness,
             range,
             removed,
+            earlier_objects,
         });
         effects.push(Effect::WriteManifest(manifest));
     }
@@ -107,7 +109,7 @@ impl RemoteLog {
 
     /// Every later leader will find the records below this offset in the object store. `None` while that is unknown.
     pub fn confirmed_end(&self) -> Option<Offset> {
-        let has_none = self.is_ready && !self.manifests.exist();
+        let has_none = self.is_ready && self.repair.is_none() && !self.manifests.exist();
         let stored = self.stored().map(|range| range.remote_end);
         stored.or(has_none.then_some(0))
     }
@@ -119,7 +121,7 @@ impl RemoteLog {
         let may_precede_compaction = |retired: &RetiredSegment| {
             retired.serves(at) && (from + 1..self.compacted_end()).contains(&retired.segment.end_offset)
         };
-        if self.part.manifest().retired.iter().any(may_precede_compaction) {
+        if self.repair.is_some() || self.part.manifest().retired.iter().any(may_precede_compaction) {
             return from;
         }
         match self.stored() {

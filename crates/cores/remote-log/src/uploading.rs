@@ -20,6 +20,15 @@ impl RemoteLog {
             return;
         };
         self.open_upload_at = at.now + self.config.active_segment_interval;
+        self.begin_upload_of(base_offset, end_offset, effects);
+    }
+
+    pub(crate) fn begin_upload_of(
+        &mut self,
+        base_offset: Offset,
+        end_offset: Offset,
+        effects: &mut Vec<Effect>,
+    ) {
         self.uploads += 1;
         let random = self.leadership.random.as_u128();
         let id = SegmentId {
@@ -60,6 +69,7 @@ impl RemoteLog {
     /// the local log.
     pub fn wants_open_records(&self, now: Mono, last_stable_offset: Offset) -> bool {
         self.is_ready
+            && self.repair.is_none()
             && self.upload.may_begin(now)
             && self.is_open_upload_due(now)
             && last_stable_offset > self.upload_start()
@@ -82,13 +92,15 @@ impl RemoteLog {
             strom_records::NO_TIMESTAMP => at.wall.0,
             newest_ms => newest_ms,
         };
-        self.part.append(&UploadedSegment {
-            segment: RemoteSegment {
-                newest_ms,
-                ..uploaded.segment
-            },
-            ..uploaded
-        });
+        let segment = RemoteSegment {
+            newest_ms,
+            ..uploaded.segment
+        };
+        self.manifests.add_object(segment.id.into());
+        match self.replaced_segment(upload.end_offset) {
+            Some(missing) => self.part.replace(missing, segment),
+            None => self.part.append(&UploadedSegment { segment, ..uploaded }),
+        }
     }
 
     /// Retires the segment with this offset and all later ones, so that uploads continue there. Restore points keep

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use strom_types::Mono;
+use strom_types::{Mono, WallMs};
 
 use crate::effect::StoredRange;
-use crate::names::ManifestId;
+use crate::names::{ManifestId, ObjectId};
 use crate::request::Request;
 use crate::segment::RemoteSegment;
 use crate::witness::ManifestWitness;
@@ -17,6 +17,8 @@ pub(crate) struct ManifestWrite {
     pub(crate) range: StoredRange,
     /// Segments that it no longer names.
     pub(crate) removed: Vec<RemoteSegment>,
+    /// How many of the newest objects are older than it.
+    pub(crate) earlier_objects: usize,
 }
 
 #[derive(Debug)]
@@ -35,6 +37,10 @@ pub(crate) struct WrittenManifests {
     first_confirmable: ManifestId,
     /// Own manifests that the metadata does not record yet, and when they were written.
     unrecorded: VecDeque<(Mono, ManifestWitness)>,
+    /// The newest manifest that was read or written, and the segments that were uploaded since.
+    newest_objects: Vec<ObjectId>,
+    /// When the newest manifest was written or taken over.
+    written_at: WallMs,
 }
 
 impl WrittenManifests {
@@ -48,12 +54,14 @@ impl WrittenManifests {
             stored: None,
             first_confirmable: first,
             unrecorded: VecDeque::new(),
+            newest_objects: Vec::new(),
+            written_at: WallMs(0),
         }
     }
 
     /// Continues after the newest manifest of the former leaders.
-    pub(crate) fn take_over(&mut self, newest: ManifestId) {
-        self.newest = Some(newest);
+    pub(crate) fn take_over(&mut self, newest: ManifestId, now: WallMs) {
+        (self.newest, self.written_at) = (Some(newest), now);
         if newest.leader_epoch == self.next.leader_epoch {
             self.next.sequence = newest.sequence.saturating_add(1);
         }
@@ -69,6 +77,10 @@ impl WrittenManifests {
     /// The manifest in flight is written. Returns it, and an older one that is no longer needed.
     pub(crate) fn succeed(&mut self, now: Mono) -> Option<(ManifestWrite, Option<ManifestId>)> {
         let write = self.request.succeed()?;
+        let earlier = write.earlier_objects.min(self.newest_objects.len());
+        self.newest_objects.drain(..earlier);
+        self.newest_objects.insert(0, write.witness.id.into());
+        self.written_at = write.witness.written_at;
         self.unrecorded.push_back((now, write.witness));
         if write.witness.id >= self.first_confirmable {
             self.unconfirmed.push_back((now, write.range));
@@ -111,6 +123,23 @@ impl WrittenManifests {
         self.first_confirmable = self.next;
         self.unconfirmed.clear();
         self.stored = None;
+    }
+
+    pub(crate) fn newest_objects(&self) -> &[ObjectId] {
+        &self.newest_objects
+    }
+
+    pub(crate) fn add_object(&mut self, object: ObjectId) {
+        self.newest_objects.push(object);
+    }
+
+    /// A listing has shown which of them exist.
+    pub(crate) fn forget_objects(&mut self) {
+        self.newest_objects.clear();
+    }
+
+    pub(crate) fn written_at(&self) -> WallMs {
+        self.written_at
     }
 
     pub(crate) fn are_unconfirmed(&self) -> bool {

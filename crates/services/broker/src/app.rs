@@ -218,7 +218,7 @@ impl App {
         spawn_on(&control, &tasks, "restore points", |stop| backup.run(stop));
         spawn_coordinators(&tasks, &broker, &remote_logs, leaderships_rx, transaction_tasks);
         spawn(&tasks, "replication", |stop| replication.run(stop));
-        spawn_upkeep(&tasks, &broker, mirrors, group_sampler);
+        spawn_upkeep(&tasks, &broker, &remote_logs, mirrors, group_sampler);
         let reports = control.spawn(report_status(broker.clone(), certificates, shutdown.clone()));
         spawn(&tasks, "health", |stop| {
             report_health(COMPONENT, broker.clone(), probes, status_rx.clone(), stop)
@@ -322,14 +322,21 @@ fn spawn_coordinators(
 }
 
 /// Periodic work that no request waits for.
-fn spawn_upkeep(tasks: &TaskGroup, broker: &Broker, mirrors: BrokerMirrors, group_sampler: GroupSampler) {
+fn spawn_upkeep(
+    tasks: &TaskGroup,
+    broker: &Broker,
+    remote_logs: &Option<(RemoteLogs, RemoteRuntime)>,
+    mirrors: BrokerMirrors,
+    group_sampler: GroupSampler,
+) {
     spawn(tasks, "progress of groups", |stop| group_sampler.run(stop));
     spawn(tasks, "mirrors", |stop| mirrors.run(stop));
     spawn(tasks, "checkpoints", |stop| checkpoint(broker.clone(), stop));
     spawn(tasks, "load reports", |stop| report_load(broker.clone(), stop));
     spawn(tasks, "scrub", |stop| scrub(broker.clone(), stop));
     spawn(tasks, "retention", |stop| {
-        delete_old_records(broker.clone(), stop)
+        let remote_logs = remote_logs.as_ref().map(|(logs, _)| logs.clone());
+        delete_old_records(broker.clone(), remote_logs, stop)
     });
     spawn(tasks, "compaction", |stop| compact(Cleaner::of(broker), stop));
     spawn(tasks, "log directories", |stop| {

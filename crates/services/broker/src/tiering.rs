@@ -3,6 +3,7 @@
 
 mod confirmed_metadata;
 mod local_changes;
+mod local_copies;
 mod local_log;
 mod manifests;
 mod remote_ends;
@@ -13,7 +14,7 @@ mod witnesses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
@@ -27,6 +28,7 @@ use strom_object_store::ObjectStore;
 use strom_remote_log::{Alarm, Effect, Event, LeaderTime, ManifestWitness, PartitionFolder};
 use strom_tasks::Shutdown;
 use strom_types::{LeaderEpoch, TopicIdPartition, WallMs};
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -66,6 +68,7 @@ struct Inner {
     ticks: TickQueue,
     requests: Semaphore,
     uploads: UploadLimits,
+    runtime: OnceLock<Handle>,
     stopped: Shutdown,
 }
 
@@ -97,6 +100,7 @@ impl RemoteLogs {
             ticks: TickQueue::default(),
             requests: Semaphore::new(REQUESTS_MAX),
             uploads: UploadLimits::default(),
+            runtime: OnceLock::new(),
             stopped: Shutdown::new(),
         };
         Some(RemoteLogs {
@@ -132,6 +136,7 @@ impl RemoteLogs {
     pub(crate) async fn run(self, stop: Shutdown) {
         // Ends the requests, also if this future is dropped.
         let _stopped = self.inner.stopped.token().drop_guard();
+        self.inner.runtime.get_or_init(Handle::current);
         tokio::spawn(self.clone().delete_removed_topics());
         tokio::spawn(self.clone().record_manifests());
         let mut every = interval(TICK);

@@ -58,6 +58,12 @@ impl Partition {
         self.log().roll_if_due(is_compacted, now)?;
         Ok(false)
     }
+
+    /// Whether retention may delete local copies of tiered records now. Reads files.
+    pub fn has_expired_copies(&self, now: WallMs) -> Result<bool, LogError> {
+        let limits = RetentionLimits::of(&self.inner.lock(), &self.log, &self.context);
+        limits.has_expired_copies(&self.log(), now)
+    }
 }
 
 impl RetentionLimits {
@@ -89,6 +95,13 @@ impl RetentionLimits {
             high_watermark,
             hold,
         }
+    }
+
+    fn has_expired_copies(&self, log: &Log, now: WallMs) -> Result<bool, LogError> {
+        let is_tiered = self.needs_upload && self.keep_at_most.is_none();
+        Ok(is_tiered
+            && log.log_start_offset() < self.end
+            && (log.may_be_due(self.keep, now)? || self.expired_by_last_write(log, now)?.is_some()))
     }
 
     /// Whether records may be due for deletion. Reads and writes files, so that [`retain`](Self::retain) need not.

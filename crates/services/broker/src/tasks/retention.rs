@@ -14,6 +14,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
+use crate::tiering::RemoteLogs;
+
 /// Delay before the first check, as in Kafka, so that it does not slow down the start.
 const INITIAL_DELAY: Duration = Duration::from_secs(30);
 /// Number of partitions to check at a time. Their new log start offsets share a few syncs, and truncations have to
@@ -24,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two checks on a disk that stays full.
 const FULL_DISK_INTERVAL: Duration = Duration::from_secs(10);
 
-pub(crate) async fn delete_old_records(broker: Broker, stop: Shutdown) {
+pub(crate) async fn delete_old_records(broker: Broker, remote_logs: Option<RemoteLogs>, stop: Shutdown) {
     let interval = broker.config().retention_check_interval;
     let mut due = Instant::now() + interval.min(INITIAL_DELAY);
     let mut checked = Instant::now();
@@ -42,12 +44,12 @@ pub(crate) async fn delete_old_records(broker: Broker, stop: Shutdown) {
         {
             continue;
         }
-        check_all(&broker, &stop).await;
+        check_all(&broker, remote_logs.as_ref(), &stop).await;
         checked = Instant::now();
     }
 }
 
-async fn check_all(broker: &Broker, stop: &Shutdown) {
+async fn check_all(broker: &Broker, remote_logs: Option<&RemoteLogs>, stop: &Shutdown) {
     let (partitions, now) = (broker.partitions().clone(), broker.context().expiry_clock().now());
     let held_time = broker.context().expiry_clock().hold().held_time(now);
     let all = spawn_blocking(move || {
@@ -64,7 +66,13 @@ async fn check_all(broker: &Broker, stop: &Shutdown) {
         if stop.is_triggered() {
             return;
         }
-        let (dirs, portion) = (broker.dirs().clone(), portion.to_vec());
+        let (dirs, mut portion) = (broker.dirs().clone(), portion.to_vec());
+        if let Some(logs) = remote_logs {
+            portion = tokio::select! {
+                () = stop.cancelled() => return,
+                confirmed = logs.confirm_copies(portion, now) => confirmed,
+            };
+        }
         // It fails only if the process ends.
         let _ = spawn_blocking(move || check(&dirs, &portion, now)).await;
     }

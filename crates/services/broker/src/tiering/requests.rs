@@ -32,6 +32,8 @@ pub(super) enum RequestError {
     Index(#[from] IndexError),
     #[error("this broker may no longer lead the partition")]
     UnconfirmedLeadership,
+    #[error("the object {0} no longer exists")]
+    MissingObject(String),
 }
 
 impl From<ManifestError> for RequestError {
@@ -97,10 +99,32 @@ impl RequestSender {
 
     async fn write_manifest(&self, manifest: &Manifest) -> Result<Event, RequestError> {
         let _permit = self.logs.inner.requests.acquire().await;
+        self.confirm_objects().await?;
         let mut object = self.store().upload(&self.folder().name(manifest.id.into()));
         object.write(Bytes::from(manifest.encode())).await?;
         object.finish().await?;
+        // After a rollback during the write, this manifest would exist without its segments.
+        self.confirm_objects().await?;
         Ok(Event::ManifestWritten)
+    }
+
+    /// Fails unless the store still has the objects that were written last. The remote log learns of a missing one.
+    pub(super) async fn confirm_objects(&self) -> Result<(), RequestError> {
+        let remote = self.partition.remote();
+        let objects = remote.change(self.leader_epoch, |led| led.log.newest_objects().to_vec());
+        for object in objects.ok_or(RequestError::UnconfirmedLeadership)? {
+            let name = self.folder().name(object);
+            match self.store().size(&name).await {
+                Ok(_) => {}
+                Err(StoreError::NotFound { .. }) => {
+                    self.logs
+                        .step(&self.partition, self.leader_epoch, Event::ObjectMissing(object));
+                    return Err(RequestError::MissingObject(name));
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
     }
 
     async fn list(&self) -> Result<Event, RequestError> {
@@ -149,7 +173,8 @@ impl RequestSender {
         let (topic, partition) = (self.partition.topic(), self.partition.key().partition);
         let is_known = match error {
             RequestError::Store(error) => self.logs.inner.storage.failed(error, now),
-            RequestError::UnconfirmedLeadership => true,
+            // The remote log raises an alarm if it still leads.
+            RequestError::UnconfirmedLeadership | RequestError::MissingObject(_) => true,
             _ => false,
         };
         if is_known {

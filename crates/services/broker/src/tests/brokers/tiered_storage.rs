@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use strom_broker_core::partition::Partition;
 use strom_log::LogDirs;
 use strom_metadata::TIERED_STORAGE_LEVEL;
-use strom_object_store::{Error, Fault, ObjectStore};
+use strom_object_store::{Error, Fault, ObjectStore, RequestKind};
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_remote_log::{PartitionFolder, topic_folder};
 use strom_replication::Acks;
@@ -230,7 +230,11 @@ async fn the_next_leader_continues_the_remote_log() {
 async fn failed_requests_leave_no_gaps_and_no_other_records() {
     let memory = ObjectStore::in_memory();
     let mut requests = 0;
-    let store = memory.with_faults(move |_| {
+    let store = memory.with_faults(move |request| {
+        // With the checks of its objects, each attempt to write a manifest would meet one of these regular faults.
+        if request.kind == RequestKind::Get {
+            return Fault::None;
+        }
         requests += 1;
         match requests % 5 {
             0 => Fault::AnswerLost,
@@ -255,6 +259,43 @@ async fn failed_requests_leave_no_gaps_and_no_other_records() {
             read_all(&leader, 0, complete)
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_uploads_again_what_the_object_store_has_lost() {
+    let store = ObjectStore::in_memory();
+    let cluster = start(&store, &[]);
+    write(&cluster, 1, 25).await;
+    let leader = cluster.partition(1, 0);
+    uploaded(&leader, leader.log().tiered().active_segment_base()).await;
+    let all = objects(&store, PartitionFolder::new(CLUSTER, key(0)).as_str()).await;
+    store.delete(all).await.unwrap();
+
+    write(&cluster, 1, 20).await;
+    let complete = leader.log().tiered().active_segment_base();
+    uploaded(&leader, complete).await;
+    assert_eq!(
+        remote_records(&store, &leader).await,
+        read_all(&leader, 0, complete)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn local_copies_stay_if_the_object_store_has_lost_the_manifest() {
+    let store = ObjectStore::in_memory();
+    let cluster = start(&store, &[]);
+    write(&cluster, 1, 25).await;
+    let (node, leader) = (cluster.node(1), cluster.partition(1, 0));
+    uploaded(&leader, leader.log().tiered().active_segment_base()).await;
+    let (logs, now) = (
+        node.remote_logs.clone().unwrap(),
+        node.context.expiry_clock().now(),
+    );
+    assert_eq!(logs.confirm_copies(vec![leader.clone()], now).await.len(), 1);
+
+    let all = objects(&store, PartitionFolder::new(CLUSTER, key(0)).as_str()).await;
+    store.delete(all).await.unwrap();
+    assert!(logs.confirm_copies(vec![leader.clone()], now).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
