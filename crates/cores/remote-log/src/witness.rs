@@ -30,7 +30,7 @@ pub struct ManifestWitness {
 }
 
 impl ManifestWitness {
-    pub(crate) fn of(manifest: &Manifest, now: WallMs) -> Self {
+    pub fn of(manifest: &Manifest, now: WallMs) -> Self {
         let (ranges, end) = (stored_offsets(manifest), manifest.end());
         let first_offset = ranges.first().map_or(end, |first| first.start);
         ManifestWitness {

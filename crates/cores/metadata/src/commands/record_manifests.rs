@@ -33,13 +33,14 @@ pub(super) fn record_manifests(
     Ok(Reply::Change(v1::ChangeReply::default()))
 }
 
-/// A former leader's manifest does not count, because its successor may have taken over an older one.
+/// A former leader's manifest does not count, because its successor may have taken over an older one. A partition that is
+/// being restored has no leader, and each of its brokers may write the first manifest.
 fn counts(image: &Image, sender: BrokerId, key: TopicIdPartition, manifest: &v1::ManifestWitness) -> bool {
     let id = |witness: &v1::ManifestWitness| (witness.leader_epoch, witness.sequence);
     let known = image.safeguards.witnesses.manifest(key);
-    let leader = image
-        .partition(key)
-        .map(|state| (state.leader, state.leader_epoch.get()));
-    leader == Some((Some(sender), manifest.leader_epoch))
-        && known.is_none_or(|known| id(&known) < id(manifest))
+    let may_write = image.partition(key).is_some_and(|state| match state.restoring {
+        true => state.replicas.contains(&sender) && manifest.leader_epoch <= state.leader_epoch.get(),
+        false => state.leader == Some(sender) && manifest.leader_epoch == state.leader_epoch.get(),
+    });
+    may_write && known.is_none_or(|known| id(&known) < id(manifest))
 }

@@ -7,14 +7,20 @@ use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use strom_backup::{SegmentEnd, reusable_segments};
 use strom_backup_reader::{PartitionLog, PartitionLogs, read_footer};
+use strom_grpc_client::RetrySafety;
 use strom_log::snapshot_stable_offset;
+use strom_metadata::SAFE_MODE_LEVEL;
 use strom_object_store::ObjectStore;
-use strom_remote_log::{Manifest, ManifestId, PartitionFolder, RemoteSegment, SegmentFooter};
+use strom_proto::convert::topic_id_bytes;
+use strom_proto::v1;
+use strom_remote_log::{
+    Manifest, ManifestId, ManifestWitness, PartitionFolder, RemoteSegment, SegmentFooter,
+};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tracing::info;
 
-use super::Restores;
 use super::sources::RestoreError;
+use super::{CALL_TIMEOUT, Restores};
 
 /// Requests for one partition at the same time.
 const REQUESTS_MAX: usize = 8;
@@ -82,11 +88,37 @@ impl Restores {
         };
         let name = folder.name(manifest.id.into());
         store.put(&name, manifest.encode().into()).await?;
+        self.record_manifest(&manifest).await?;
         info!(
             partition = %self.name_of(key), segments = last.count, end = last.end.offset,
             "the old records of a partition are in the object store"
         );
         Ok(Some(last.end))
+    }
+
+    /// The local log will lack these records, so no listing may hide the manifest from the first leader.
+    async fn record_manifest(&self, manifest: &Manifest) -> Result<(), RestoreError> {
+        let (broker, key) = (&self.broker, manifest.partition);
+        if broker.metadata().image().feature_level() < SAFE_MODE_LEVEL {
+            return Ok(());
+        }
+        let witness = ManifestWitness::of(manifest, broker.clock().wall());
+        let request = v1::RecordManifestsRequest {
+            broker_id: broker.id().get(),
+            broker_epoch: broker.epoch().get(),
+            topics: vec![v1::TopicManifests {
+                topic_id: topic_id_bytes(key.topic_id),
+                partitions: vec![witness.to_proto(key.partition)],
+            }],
+        };
+        let call = broker.controller().call(
+            CALL_TIMEOUT,
+            RetrySafety::Idempotent,
+            request,
+            |mut stub, request| async move { stub.record_manifests(request).await },
+        );
+        call.await?;
+        Ok(())
     }
 }
 

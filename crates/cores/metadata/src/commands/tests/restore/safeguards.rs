@@ -59,6 +59,30 @@ fn losses_are_kept_once_and_up_to_a_limit() {
 }
 
 #[test]
+fn the_manifest_of_a_restored_partition_is_recorded_before_it_has_a_leader() {
+    let (mut world, topic) = restored(SAFE_MODE_LEVEL, "1");
+    let manifest = v1::ManifestWitness {
+        leader_epoch: world.partition(topic, 0).leader_epoch.get(),
+        ..Default::default()
+    };
+    let request = v1::RecordManifestsRequest {
+        broker_id: 4,
+        broker_epoch: world.epoch(4).get(),
+        topics: vec![v1::TopicManifests {
+            topic_id: topic_id_bytes(topic),
+            partitions: vec![manifest],
+        }],
+    };
+    world.run(Command::RecordManifests(request)).expect("accepted");
+    complete(&mut world, 4, topic, &[0]).expect("complete");
+    let witnesses = &world.image.safeguards().witnesses;
+    assert_eq!(
+        witnesses.manifest(TopicIdPartition::new(topic, 0)),
+        Some(manifest)
+    );
+}
+
+#[test]
 fn the_key_pauses_deletion_only_without_safe_mode() {
     let (new, _) = restored(SAFE_MODE_LEVEL, "1");
     assert!(new.image.safeguards().is_safe_mode() && !new.image.is_paused_by_restore_key());
