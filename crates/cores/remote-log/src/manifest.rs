@@ -6,7 +6,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use strom_proto::convert::{topic_id_bytes, topic_id_partition};
 use strom_proto::v1;
-use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicHistory, TopicIdPartition, WallMs};
+use strom_types::{
+    LeaderEpoch, MetadataOffset, MetadataPosition, Offset, TopicHistory, TopicIdPartition, WallMs,
+};
 
 use crate::epochs;
 use crate::frame::{FormatError, MANIFEST};
@@ -46,6 +48,8 @@ pub struct Provenance {
     pub compacted_end: Offset,
     /// The [`TopicHistory::compaction_ended_at`] that `compacted_end` takes into account.
     pub compaction_ended_at: MetadataOffset,
+    /// What the writer had seen of the metadata. A cluster that lacks this entry has returned to older disks.
+    pub position: Option<MetadataPosition>,
 }
 
 impl Manifest {
@@ -64,6 +68,11 @@ impl Manifest {
 
     /// The content of the object.
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_at(self.provenance.position)
+    }
+
+    /// The same with the writer's position in the metadata.
+    pub fn encode_at(&self, position: Option<MetadataPosition>) -> Vec<u8> {
         MANIFEST.encode(&v1::RemoteManifest {
             topic_id: topic_id_bytes(self.partition.topic_id),
             partition: self.partition.partition,
@@ -78,6 +87,8 @@ impl Manifest {
             unlisted_end: self.provenance.unlisted_end,
             compacted_end: self.provenance.compacted_end,
             compaction_ended_at: self.provenance.compaction_ended_at.get(),
+            metadata_leadership: position.map_or(0, |position| position.leadership),
+            metadata_index: position.map_or(0, |position| position.index.get()),
         })
     }
 
@@ -112,6 +123,10 @@ impl Manifest {
                 unlisted_end: message.unlisted_end,
                 compacted_end: message.compacted_end,
                 compaction_ended_at: MetadataOffset(message.compaction_ended_at),
+                position: (message.metadata_index > 0).then_some(MetadataPosition {
+                    leadership: message.metadata_leadership,
+                    index: MetadataOffset(message.metadata_index),
+                }),
             },
         })
     }
@@ -246,6 +261,10 @@ mod tests {
                 unlisted_end: 12,
                 compacted_end: 13,
                 compaction_ended_at: MetadataOffset(14),
+                position: Some(MetadataPosition {
+                    leadership: 15,
+                    index: MetadataOffset(16),
+                }),
             },
         }
     }

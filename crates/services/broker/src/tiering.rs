@@ -227,6 +227,9 @@ impl RemoteLogs {
             }
             is_waiting
         });
+        if self.inner.storage.waiting_leader().is_none() {
+            self.report_other_run(None);
+        }
     }
 
     fn confirm_metadata(&self) {

@@ -49,6 +49,7 @@ fn restored_from(facts: &Facts) -> String {
 fn safe_mode(facts: &Facts, safe_mode: v1::SafeMode) -> Finding {
     let began = match safe_mode.cause() {
         Cause::LostMetadata => return lost_metadata(safe_mode),
+        Cause::NewerManifest => return newer_manifest(),
         Cause::NewerBackup => {
             "The backup is newer than the cluster's disks, so they come from snapshots, or another cluster has used this id."
         }
@@ -63,6 +64,18 @@ fn safe_mode(facts: &Facts, safe_mode: v1::SafeMode) -> Finding {
         .symptom("Retention, compaction and the balancer are paused, so disks can fill up.")
         .advice("Check the topics and their retention. Then end safe mode, which first shows what expires.")
         .command("strom cluster safe-mode off")
+}
+
+fn newer_manifest() -> Finding {
+    let cause = "The object store is newer than the cluster's disks";
+    Finding::new(Failure, SafeMode, Subject::Cluster, cause)
+        .evidence("The manifest of a partition was written after changes that the metadata lacks.")
+        .symptom("Such partitions serve only the records on their disks, and upload nothing. The cluster is in safe mode.")
+        .advice(
+            "All disks come from snapshots. Bring back the newest ones. If they are lost, stop the controllers, and give \
+             up the missing changes on one of them.",
+        )
+        .command("strom controller recover")
 }
 
 fn lost_metadata(v1::SafeMode { broker_id, index, .. }: v1::SafeMode) -> Finding {

@@ -20,7 +20,7 @@ pub(super) struct SafeguardRecords {
     pub(super) clock: ClusterClock,
     pub(super) directories: DirectoryReports,
     stores: StoreVotes,
-    /// The last restore point of another run that a broker has found in the cluster's store.
+    /// The last restore point or manifest of another run that a broker has found in the cluster's store.
     other_run: Option<v1::FoundRestorePoint>,
     is_in_flight: bool,
 }
@@ -103,6 +103,11 @@ impl SafeguardRecords {
     fn other_run_record(&mut self, image: &Image) -> Option<Record> {
         let (safeguards, found) = (&image.safeguards, self.other_run.take()?);
         let cause = safeguards.safe_mode.map(|safe_mode| safe_mode.cause());
+        if found.id.is_none() {
+            // Only the partitions with such manifests wait, so the store stays open.
+            let is_due = cause.is_none() && image.refuses_manifest(found.position?.into());
+            return is_due.then(|| safe_mode_record(Cause::NewerManifest));
+        }
         if safeguards.other_run.is_some()
             || cause == Some(Cause::LostMetadata)
             || !image.lacks_restore_point(&found)
@@ -113,11 +118,7 @@ impl SafeguardRecords {
             return Some(Safeguards::object_store_record(safeguards.store_id?, found.id));
         }
         self.other_run = Some(found);
-        let safe_mode = Some(v1::SafeMode {
-            cause: Cause::NewerBackup.into(),
-            ..Default::default()
-        });
-        Some(Record::SafeMode(v1::SafeModeRecord { safe_mode }))
+        Some(safe_mode_record(Cause::NewerBackup))
     }
 
     /// Pass each entry through this. One with nothing but manifests counts as one of these records.
@@ -137,4 +138,12 @@ impl SafeguardRecords {
             self.directories.record_soon();
         }
     }
+}
+
+fn safe_mode_record(cause: Cause) -> Record {
+    let safe_mode = Some(v1::SafeMode {
+        cause: cause.into(),
+        ..Default::default()
+    });
+    Record::SafeMode(v1::SafeModeRecord { safe_mode })
 }

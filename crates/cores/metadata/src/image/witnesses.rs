@@ -4,7 +4,7 @@ use imbl::OrdMap;
 use strom_proto::convert::{topic_id, topic_id_bytes};
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
-use strom_types::{MetadataOffset, TopicHistory, TopicId, TopicIdPartition};
+use strom_types::{MetadataOffset, MetadataPosition, TopicHistory, TopicId, TopicIdPartition};
 
 use super::{Image, ImageError};
 
@@ -61,6 +61,12 @@ pub(crate) fn topic_history_record(topic: TopicId, history: TopicHistory) -> Rec
 }
 
 impl Image {
+    /// Whether a manifest that was written at this position belongs to another run of the cluster, which has used the same
+    /// offsets and leader epochs. An image that lags may be wrong. A store that is closed for writes needs no protection.
+    pub fn refuses_manifest(&self, position: MetadataPosition) -> bool {
+        self.safeguards.other_run.is_none() && self.safeguards.lineage.contradicts(position)
+    }
+
     pub(crate) fn apply_manifests(&mut self, record: &v1::ManifestsRecord) -> Result<(), ImageError> {
         for topic in &record.topics {
             let id = self.existing_topic(&topic.topic_id)?;

@@ -28,7 +28,7 @@ pub struct RemoteStorage {
     pub limits: RemoteLimits,
     /// The id of the marker that this broker has found in the store.
     pub store_id: watch::Sender<Option<Uuid>>,
-    /// A restore point in the store that this broker's metadata lacks.
+    /// A restore point or manifest in the store that this broker's metadata lacks.
     pub other_run: watch::Sender<Option<v1::FoundRestorePoint>>,
     failure: Mutex<Failure>,
     /// Why uncleanly elected leaders do not serve yet.

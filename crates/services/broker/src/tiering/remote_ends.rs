@@ -102,8 +102,8 @@ impl RemoteLogs {
     ) -> Result<Option<(Offset, Bytes)>, RequestError> {
         let _permit = self.inner.requests.acquire().await;
         let store = self.inner.storage.store.with_deadline(SEARCH_MAX);
-        let (manifests, witness) = (self.manifests(store, key), self.witness(key));
-        match manifests.newest(witness.map(|witness| witness.id)).await? {
+        let manifests = self.manifests(store, key);
+        match self.newest_manifest(&manifests).await? {
             NewestManifest::Read(Some(manifest)) if !manifest.is_backup_only => {
                 let segments = manifest.segments.iter().rev();
                 let segments =
@@ -179,7 +179,7 @@ impl RemoteLogs {
         partition: &Partition,
     ) -> Result<Option<Manifest>, RequestError> {
         let (key, witness) = (partition.key(), self.witness(partition.key()));
-        match manifests.newest(witness.map(|witness| witness.id)).await? {
+        match self.newest_manifest(manifests).await? {
             NewestManifest::Read(manifest) => {
                 Ok(manifest.filter(|manifest| !manifest.predates_tiering(partition.config().history)))
             }

@@ -34,6 +34,11 @@ pub(super) enum RequestError {
     UnconfirmedLeadership,
     #[error("the object {0} no longer exists")]
     MissingObject(String),
+    #[error(
+        "{0} was written after changes that the metadata lacks, so the cluster's disks may come from snapshots. Bring \
+         back the newest disks, or run strom controller recover"
+    )]
+    OtherRun(String),
 }
 
 impl From<ManifestError> for RequestError {
@@ -88,8 +93,8 @@ impl RequestSender {
     async fn read_manifest(&self) -> Result<Event, RequestError> {
         let _permit = self.logs.inner.requests.acquire().await;
         let key = self.partition.key();
-        let (manifests, witness) = (self.logs.manifests(self.store(), key), self.logs.witness(key));
-        Ok(match manifests.newest(witness.map(|witness| witness.id)).await? {
+        let manifests = self.logs.manifests(self.store(), key);
+        Ok(match self.logs.newest_manifest(&manifests).await? {
             NewestManifest::Read(manifest) => Event::ManifestRead(manifest),
             NewestManifest::Unreadable(id) => {
                 Event::ManifestUnreadable(Box::new(manifests.remains(id).await?))
@@ -101,7 +106,8 @@ impl RequestSender {
         let _permit = self.logs.inner.requests.acquire().await;
         self.confirm_objects().await?;
         let mut object = self.store().upload(&self.folder().name(manifest.id.into()));
-        object.write(Bytes::from(manifest.encode())).await?;
+        let position = (self.logs.inner.images)().position();
+        object.write(Bytes::from(manifest.encode_at(position))).await?;
         object.finish().await?;
         // After a rollback during the write, this manifest would exist without its segments.
         self.confirm_objects().await?;

@@ -1,4 +1,4 @@
-//! Asks the controllers to record the manifests that this broker has written.
+//! Compares manifests with the metadata, and asks the controllers to record those that this broker has written.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,11 +7,13 @@ use strom_grpc_client::{CallError, RetrySafety};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_remote_log::ManifestWitness;
-use strom_types::{TopicId, TopicIdPartition};
+use strom_types::{MetadataPosition, TopicId, TopicIdPartition};
 use tokio::time::sleep;
 use tracing::debug;
 
 use super::RemoteLogs;
+use super::manifests::{ManifestReader, NewestManifest};
+use super::requests::RequestError;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Each call is an entry of the metadata log, so the manifests of this time share one.
@@ -24,6 +26,36 @@ impl RemoteLogs {
     pub(super) fn witness(&self, key: TopicIdPartition) -> Option<ManifestWitness> {
         let recorded = (self.inner.images)().safeguards().witnesses.manifest(key);
         recorded.map(Into::into)
+    }
+
+    /// Fails if another run of the cluster has written the manifest. Heartbeats report that, and the controller decides
+    /// whether this broker's metadata only lags.
+    pub(super) async fn newest_manifest(
+        &self,
+        manifests: &ManifestReader,
+    ) -> Result<NewestManifest, RequestError> {
+        let witness = self.witness(manifests.partition).map(|witness| witness.id);
+        let newest = manifests.newest(witness).await?;
+        if let NewestManifest::Read(Some(manifest)) = &newest
+            && let Some(position) = manifest.provenance.position
+            && (self.inner.images)().refuses_manifest(position)
+        {
+            self.report_other_run(Some(position));
+            return Err(RequestError::OtherRun(manifests.folder.name(manifest.id.into())));
+        }
+        Ok(newest)
+    }
+
+    /// The report of a restore point stays.
+    pub(super) fn report_other_run(&self, position: Option<MetadataPosition>) {
+        self.inner.storage.other_run.send_modify(|reported| {
+            if reported.is_none_or(|found| found.id.is_none()) {
+                *reported = position.map(|position| v1::FoundRestorePoint {
+                    id: None,
+                    position: Some(position.into()),
+                });
+            }
+        });
     }
 
     /// Runs until the broker stops. After a failed call, the remote logs report their manifests again.

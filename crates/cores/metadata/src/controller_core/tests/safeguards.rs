@@ -270,6 +270,30 @@ fn a_backup_that_is_ahead_of_the_metadata_begins_safe_mode_and_is_closed_for_goo
 }
 
 #[test]
+fn a_manifest_of_another_run_begins_safe_mode_until_a_recovery() {
+    let mut node = cluster();
+    vote(&mut node, &[(1, 7), (2, 7)]);
+    let manifest = |position: MetadataPosition| v1::FoundRestorePoint {
+        id: None,
+        position: Some(position.into()),
+    };
+    let own = node.image.position().unwrap();
+    report_point(&mut node, manifest(own));
+    assert_eq!(cause(&node), None, "the broker's metadata was behind");
+    let other = MetadataPosition { leadership: 5, ..own };
+    report_point(&mut node, manifest(other));
+    assert_eq!(
+        (cause(&node), node.image.safeguards.other_run),
+        (Some(Cause::NewerManifest), None)
+    );
+    node.image
+        .safeguards
+        .lineage
+        .begin(9, own.index.in_next_timeline(), false);
+    assert!(!node.image.refuses_manifest(other));
+}
+
+#[test]
 fn a_restore_point_with_a_used_index_is_recognized_by_its_position() {
     let (mut node, own) = backed_up_cluster();
     let index = node.image.index;
