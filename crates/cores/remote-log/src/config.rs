@@ -26,6 +26,7 @@ pub struct Config {
     /// Whether the metadata records manifests, as it does from feature level 10 on.
     pub has_witness: bool,
     /// `strom.remote.lost.before.ms`: the leader does not wait for the objects of manifests that were written earlier.
+    /// 0 unless an operator has set it recently.
     pub lost_before: WallMs,
 }
 

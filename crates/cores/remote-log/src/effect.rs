@@ -79,6 +79,12 @@ pub enum Alarm {
         manifest: ManifestId,
         written_at: WallMs,
     },
+    #[error(
+        "the manifest is damaged, so it is unknown which records below offset {end} are deleted. Bring it back. To \
+         rebuild it instead, although deleted records may return, set strom.remote.lost.before.ms for the cluster to the \
+         current time"
+    )]
+    UnknownLogStart { manifest: ManifestId, end: Offset },
     #[error("the manifest is damaged or missing, and was rebuilt from the segments")]
     Rebuilt { manifest: ManifestId },
     #[error(
@@ -110,6 +116,7 @@ impl Alarm {
         match self {
             Alarm::HiddenManifest { manifest }
             | Alarm::MissingSegments { manifest, .. }
+            | Alarm::UnknownLogStart { manifest, .. }
             | Alarm::Rebuilt { manifest } => Some(*manifest),
             _ => None,
         }

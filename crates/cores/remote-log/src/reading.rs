@@ -78,6 +78,17 @@ impl RemoteLog {
             Ok(manifest) => manifest,
             Err(alarm) => return self.read_again(at, Some(alarm), effects),
         };
+        // Only the damaged manifest had the log start of a tiered log. A guess would lose records or bring some back.
+        let has_witness = self.config.has_witness || at.witness.is_some();
+        let is_guessed =
+            !has_witness && self.config.mode.is_tiered() && manifest.log_start < self.local.start;
+        if is_guessed && lost_before <= WallMs(0) {
+            let alarm = Alarm::UnknownLogStart {
+                manifest: manifest.id,
+                end: self.local.start,
+            };
+            return self.read_again(at, Some(alarm), effects);
+        }
         effects.push(Effect::Raise(Alarm::Rebuilt {
             manifest: manifest.id,
         }));

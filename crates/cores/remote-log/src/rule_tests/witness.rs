@@ -131,13 +131,21 @@ fn a_rebuilt_manifest_has_the_same_segments_and_log_start() {
 }
 
 #[test]
-fn without_a_witness_the_rebuilt_manifest_reaches_the_local_log() {
+fn without_a_witness_an_operator_decides_whether_deleted_records_may_return() {
     let mut bench = Bench::new(RemoteMode::Enabled, local(30, 40));
     bench.step(Event::Tick);
-    let effects = read_twice(
-        &mut bench,
-        unreadable(Some(20), &[segment(20, 30), segment(30, 40)]),
-    );
+    let remains = unreadable(Some(20), &[segment(20, 30), segment(30, 40)]);
+    let unknown = Alarm::UnknownLogStart {
+        manifest: manifest_id(4, 8),
+        end: 30,
+    };
+    assert_eq!(read_twice(&mut bench, remains.clone()), [Effect::Raise(unknown)]);
+    let accepted = Config {
+        lost_before: WallMs(NOW_MS),
+        ..config(RemoteMode::Enabled)
+    };
+    assert_eq!(bench.step(Event::ConfigChanged(accepted)), [Effect::ReadManifest]);
+    let effects = bench.step(remains);
     assert_eq!(
         (bench.log.log_start(30), upload_ranges(&effects)),
         (0, vec![(30, 40)])

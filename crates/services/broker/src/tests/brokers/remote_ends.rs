@@ -198,6 +198,9 @@ async fn damaged_manifests_are_rebuilt_after_any_election() {
         for name in objects(&store, &PartitionFolder::new(CLUSTER, key(0)).manifests()).await {
             store.put(&name, Bytes::from_static(b"damaged")).await.unwrap();
         }
+        // This feature level has no witness for the log start.
+        let now = old.clock().wall().0.to_string();
+        cluster.configure(None, "strom.remote.lost.before.ms", &now);
 
         match is_unclean {
             true => elect_uncleanly(&cluster, 3),
