@@ -85,6 +85,30 @@ fn segments_end_with_a_producer_snapshot() {
 }
 
 #[test]
+fn the_producers_are_known_at_a_log_start_within_a_segment() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = filled(&dir);
+    // The producer's batch with the sequence 2 has the offset 4.
+    log.set_log_start_offset(5).unwrap();
+    let snapshot = log.tiered().producers_at_start(5, WallMs(1_000)).unwrap();
+    let follower = dir.log(id(1), "t", small()).unwrap();
+    follower.truncate_fully_and_start_at(5).unwrap();
+    assert!(
+        follower
+            .tiered()
+            .adopt_uploaded_producers(&snapshot.unwrap())
+            .unwrap()
+    );
+    for (sequence, end) in [(1, 5), (2, 5), (3, 6)] {
+        follower
+            .append_as_leader(producer_batch(7, 0, sequence, 1), lead(0))
+            .unwrap();
+        assert_eq!(follower.log_end_offset(), end, "only a new batch is appended");
+    }
+}
+
+#[test]
 fn a_complete_segment_has_its_producer_snapshot_before_it_is_sealed() {
     let disk = FaultStorage::default();
     let (dir, _) = on(&disk, manual());

@@ -2,6 +2,7 @@
 
 use strom_types::{LeaderEpoch, Offset, WallMs};
 
+use super::append_as_leader::marker_of;
 use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use super::replay::SNAPSHOT_BYTES_MAX;
 use super::{Log, LogState, Phase};
@@ -10,6 +11,9 @@ use crate::producers::{Producers, decode_snapshot, encode_snapshot};
 use crate::retention::{Retention, new_log_start};
 use crate::segment::snapshot_path;
 use crate::storage::{read_file, replace_file};
+
+/// A segment is replayed in this many steps, so that appends do not wait for all of it.
+const REPLAY_STEPS: Offset = 256;
 
 /// The log as tiered storage sees it at one moment.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -120,6 +124,41 @@ impl TieredLog<'_> {
         let path = snapshot_path(&self.log.files.path, offset);
         read_file(&*self.log.files.dir.storage, &path, SNAPSHOT_BYTES_MAX)
             .map_err(|error| LogError::io("read", &path, error))
+    }
+
+    /// The same for the log start, which may be within a segment after DeleteRecords. The deleted batches of that segment
+    /// are then replayed. `None` if the log no longer begins at `start`, or nothing is known of earlier producers.
+    pub fn producers_at_start(&self, start: Offset, now: WallMs) -> Result<Option<Vec<u8>>, LogError> {
+        if let Some(snapshot) = self.producer_snapshot(start)? {
+            return Ok(Some(snapshot));
+        }
+        let state = self.log.opened()?;
+        let segment = state.segment_at(start).and_then(|at| state.segments.get(at));
+        let base = segment.map_or(start, |segment| segment.base_offset);
+        drop(state);
+        if base == start {
+            return Ok(None);
+        }
+        let snapshot = self.producer_snapshot(base)?;
+        let snapshot = snapshot.and_then(|bytes| decode_snapshot(&bytes));
+        let mut producers = snapshot.map(|(producers, _)| producers).unwrap_or_default();
+        let (mut from, step) = (base, (start - base) / REPLAY_STEPS + 1);
+        while from < start {
+            let (mut state, to) = (self.log.opened()?, start.min(from.saturating_add(step)));
+            if state.offsets.start != start {
+                return Ok(None);
+            }
+            let replay = self.log.files.replay();
+            replay.walk(&mut state, from, to, |_, _, _, header, control| {
+                // A follower gets the batch that contains the log start.
+                if header.next_offset() <= start {
+                    let marker = control.and_then(|bytes| marker_of(header, bytes).ok().flatten());
+                    producers.apply(header, marker.as_ref(), now.0);
+                }
+            })?;
+            from = to;
+        }
+        Ok(Some(encode_snapshot(&producers, 0)))
     }
 
     /// Takes over the state of all producers from a file that [`producer_snapshot`](Self::producer_snapshot) has returned

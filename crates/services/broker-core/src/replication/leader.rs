@@ -249,7 +249,15 @@ impl Reader<'_> {
             && let Some(partition) = parts.partitions.get(key).filter(|one| one.remote().is_tiered())
         {
             let start = answer.log_start_offset;
-            let read = move || partition.log().tiered().producer_snapshot(start).ok().flatten();
+            let now = partition.clock().wall();
+            let read = move || {
+                partition
+                    .log()
+                    .tiered()
+                    .producers_at_start(start, now)
+                    .ok()
+                    .flatten()
+            };
             let snapshot = join(parts.threads.spawn_blocking(read)).await;
             let snapshot = snapshot.filter(|bytes| bytes.len() <= PRODUCERS_BYTES_MAX);
             answer.producers = snapshot.unwrap_or_default().into();
