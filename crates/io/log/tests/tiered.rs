@@ -109,6 +109,41 @@ fn the_producers_are_known_at_a_log_start_within_a_segment() {
 }
 
 #[test]
+fn a_follower_remembers_the_producer_of_a_batch_across_the_log_start() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let leader = filled(&dir);
+    let across = producer_batch(8, 0, 0, 3);
+    leader.append_as_leader(across.clone(), lead(0)).unwrap();
+    write_and_flush(&dir);
+    leader.set_log_start_offset(11).unwrap();
+    let snapshot = leader.tiered().producers_at_start(11, WallMs(5_000)).unwrap();
+    let follower = dir.log(id(1), "t", small()).unwrap();
+    follower.truncate_fully_and_start_at(11).unwrap();
+    assert!(
+        follower
+            .tiered()
+            .adopt_uploaded_producers(&snapshot.unwrap())
+            .unwrap()
+    );
+    let records = leader.read(11, 1 << 20, 13, true).unwrap().records;
+    let by = follow(0);
+    assert_eq!(
+        follower
+            .mutate(Mutation::AppendAcrossStart { records, by })
+            .unwrap(),
+        13
+    );
+    write_and_flush(&dir);
+
+    let (dir, _) = on(&disk.after_kill(), manual());
+    let follower = dir.log(id(1), "t", small()).unwrap();
+    for repeated in [across, producer_batch(7, 0, 4, 1)] {
+        assert!(follower.append_as_leader(repeated, lead(0)).unwrap().duplicate);
+    }
+}
+
+#[test]
 fn a_complete_segment_has_its_producer_snapshot_before_it_is_sealed() {
     let disk = FaultStorage::default();
     let (dir, _) = on(&disk, manual());

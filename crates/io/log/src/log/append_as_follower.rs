@@ -10,7 +10,7 @@ use super::shared::append_priority::AppendPriority;
 use super::{Log, LogFiles, LogState};
 use crate::config::{AppendInfo, FollowerAppend};
 use crate::error::{AppendError, LogError};
-use crate::segment::LogPosition;
+use crate::segment::{LogPosition, snapshot_path};
 use crate::tail::TailBatches;
 
 /// Whole batches from a leader, with their transaction markers.
@@ -151,6 +151,14 @@ impl Log {
         }
         let epochs = state.epochs.clone();
         let base = records.base_offset();
+        if state.snapshots.offsets.contains(&start) {
+            // The producers from the leader lack the first batch, and a replay from the log start would skip it.
+            let [from, to] = [start, base].map(|offset| snapshot_path(&self.files.path, offset));
+            let renamed = self.files.dir.storage.rename(&from, &to);
+            renamed.map_err(|error| LogError::io("rename", &from, error))?;
+            state.snapshots.offsets = vec![base];
+            self.files.sync_dir()?;
+        }
         let staged = self.files.stage_for_mutation(&mut state, &epochs, |update| {
             update.recovery_cap = Some(base);
             update.log_start = Some(start);
