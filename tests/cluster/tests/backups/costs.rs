@@ -83,7 +83,8 @@ async fn the_transactions_in_a_backup_are_read_once_for_all_partitions() {
         })
         .await;
     }
-    // The manifest of a partition is read twice. The other reads are for all partitions together.
+    // The manifest of a partition is read twice, and its leader checks what it uploads. The other reads are for all
+    // partitions together.
     let used = reads() - before;
-    assert!(used / f64::from(PARTITIONS) < 5.0, "{used}");
+    assert!(used / f64::from(PARTITIONS) < 9.0, "{used}");
 }

@@ -54,7 +54,7 @@ def check_usage(work: Work, usage: Usage) -> Iterator[Anomaly]:
     limits = {
         "uploaded": (usage.uploaded_bytes, stored_bytes + 400 * objects + 64 * KIB),
         "downloaded": (usage.downloaded_bytes, 2 * (stored_bytes + work.delivered_bytes) + MIB * (1 + work.cleanups)),
-        "requests": (usage.requests, 3 * objects + 50 * work.cleanups + 200),
+        "requests": (usage.requests, 4 * work.segments + 3 * objects + 50 * work.cleanups + 200),
         "read": (usage.read_bytes, read_bytes + MIB * (2 + work.seconds / 4)),
     }
     for kind, (used, limit) in limits.items():
