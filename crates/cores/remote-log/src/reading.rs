@@ -156,7 +156,7 @@ impl RemoteLog {
     fn take_over(&mut self, at: LeaderTime, mut manifest: Manifest, effects: &mut Vec<Effect>) {
         let remote_end = manifest.end();
         let end = match self.rules.follow_local_history {
-            true => self.agreed_end(&manifest),
+            true => self.agreed_end(&manifest).min(self.trusted_end(at, &manifest)),
             false => remote_end,
         };
         if end < remote_end {
@@ -198,6 +198,16 @@ impl RemoteLog {
         let known_end = self.local.end_of_epoch(manifest.id.leader_epoch);
         let end = manifest.end().min(known_end);
         difference.map_or(end, |offset| end.min(offset))
+    }
+
+    /// A recovery may have given up the run that wrote the manifest, and this one may have used the same leader epochs and
+    /// offsets. So the local log replaces the tiered records that the metadata does not record.
+    fn trusted_end(&self, at: LeaderTime, manifest: &Manifest) -> Offset {
+        let written = manifest.provenance.position.filter(|_| !manifest.is_backup_only);
+        match written.is_some_and(|written| written.index.timeline() < at.metadata.timeline()) {
+            true => at.witness.map_or(0, |witness| witness.end).max(self.local.start),
+            false => Offset::MAX,
+        }
     }
 
     /// Leaders of many partitions that start together do not do everything together.

@@ -119,7 +119,12 @@ impl RemoteLog {
     /// From the first to the last missing segment that the local log cannot replace.
     fn lost_offsets(&self) -> Option<(Offset, Offset)> {
         let (repair, manifest) = (self.repair.as_ref()?, self.part.manifest());
-        let retired = manifest.retired.iter().filter(|retired| !retired.is_diverged);
+        // Only restore points read retired segments, and only if nothing else has their records.
+        let is_only_copy =
+            |base: Offset| self.config.needed.end > 0 && base < self.local.start && self.find(base).is_none();
+        let retired = manifest.retired.iter();
+        let retired =
+            retired.filter(|retired| !retired.is_diverged && is_only_copy(retired.segment.id.base_offset));
         let live = manifest.segments.iter().filter(|one| !self.can_replace(one));
         live.chain(retired.map(|retired| &retired.segment))
             .filter(|segment| repair.lacks(segment))

@@ -170,7 +170,7 @@ impl ClusterClock {
     }
 
     /// One jump that holds all data from before the latest one, by the length of all. The next controller knows only this
-    /// one. It ends with the longest jump, so that a node which is stopped every night does not renew it forever.
+    /// one. A short jump does not delay its end, or a node that is stopped every night would renew it forever.
     fn combined_jump(&self, now: Mono) -> Option<v1::ClockJump> {
         let (latest, longest) = (
             self.jumps.last()?,
@@ -186,10 +186,12 @@ impl ClusterClock {
             ..=USUAL_STOP_MS_MAX => sum_ms.min(USUAL_STOP_MS_MAX),
             _ => sum_ms,
         };
+        let is_long = |jump: &&Jump| Duration::from_millis(jump.length_ms.unsigned_abs()) > JUMP_HOLD;
+        let deciding = self.jumps.iter().rfind(is_long).unwrap_or(longest);
         Some(v1::ClockJump {
             from_ms: latest.middle_ms.saturating_sub(length_ms / 2),
             length_ms,
-            left_ms: longest.counts_at.ms_since(now),
+            left_ms: deciding.counts_at.ms_since(now),
         })
     }
 

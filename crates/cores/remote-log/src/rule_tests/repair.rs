@@ -98,3 +98,11 @@ fn lost_segments_stop_the_leader_until_they_return_or_are_given_up() {
         assert_eq!(ranges, expected);
     }
 }
+
+#[test]
+fn a_missing_retired_segment_that_nobody_needs_stops_nothing() {
+    let mut bench = rolled_back(20);
+    bench.step(Event::RecordsDeleted(20));
+    let effects = bench.step(listing(0, &[]));
+    assert_eq!(alarms(&effects), [Alarm::LostObjects { segments: 4 }]);
+}

@@ -235,3 +235,26 @@ fn segments_before_a_new_manifest_stay_until_the_log_and_the_backup_have_passed_
     bench.step(with_oldest_start(50));
     assert!(is_deleted(&mut bench));
 }
+
+#[test]
+fn local_records_replace_those_of_a_run_that_a_recovery_gave_up() {
+    let first_upload = |local_start, metadata| {
+        let mut found = manifest(&[(0, 40)]);
+        found.provenance.position = Some(strom_types::MetadataPosition {
+            leadership: 1,
+            index: MetadataOffset(60),
+        });
+        let mut bench = Bench::new(RemoteMode::Enabled, local(local_start, 50));
+        bench.at.metadata = metadata;
+        bench.at.witness = Some(ManifestWitness::of(&manifest(&[(0, 20)]), WallMs(NOW_MS)));
+        bench.step(Event::Tick);
+        let mut effects = bench.step(Event::ManifestRead(Some(found)));
+        effects.extend(bench.step(Event::ManifestWritten));
+        effects.extend(bench.pass_second());
+        upload_ranges(&effects)[0]
+    };
+    let recovered = MetadataOffset(50).in_next_timeline();
+    assert_eq!(first_upload(10, MetadataOffset(70)), (40, 50));
+    assert_eq!(first_upload(10, recovered), (20, 30));
+    assert_eq!(first_upload(30, recovered), (30, 40));
+}

@@ -79,8 +79,10 @@ impl Backup {
     fn delays_deletion(&self, partition: &Partition) -> bool {
         let (image, has_backups) = ((self.inner.images)(), partition.config().backup.has_backups);
         let topic = image.topic(partition.key().topic_id);
-        topic.map_or(has_backups, |topic| {
-            needs_restore_point(&image, has_backups, topic)
-        })
+        // After a rollback of the cluster, no restore point will ever follow.
+        image.safeguards().other_run.is_none()
+            && topic.map_or(has_backups, |topic| {
+                needs_restore_point(&image, has_backups, topic)
+            })
     }
 }

@@ -13,7 +13,7 @@ use strom_replication::{FetchAnswer, FollowerFetch};
 use strom_tasks::join;
 use strom_transport::Caller;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
-use tokio::task::{consume_budget, yield_now};
+use tokio::task::{JoinHandle, consume_budget, yield_now};
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
@@ -114,6 +114,7 @@ async fn follow(
         epoch,
         queue: queue.clone(),
         followers: HashMap::new(),
+        replays: HashMap::new(),
     };
     let sender = ReplicationSender::new(queue.clone(), sender.clone(), replication.parts.clone(), follower);
     let outcome = tokio::select! {
@@ -188,6 +189,8 @@ struct Reader<'a> {
     epoch: BrokerEpoch,
     queue: Arc<StreamQueue>,
     followers: HashMap<TopicIdPartition, Arc<FollowerPartition>>,
+    /// Tasks that answer with the producers of a log.
+    replays: HashMap<TopicIdPartition, JoinHandle<()>>,
 }
 
 impl Reader<'_> {
@@ -208,8 +211,9 @@ impl Reader<'_> {
                     for turn in positions.partitions.chunks(POSITIONS_PER_TURN) {
                         self.preload_logs(turn).await;
                         for position in turn {
+                            self.finish_replay(position).await?;
                             if let Some((key, answer)) = self.handle_position(position)? {
-                                self.answer(key, answer).await?;
+                                self.answer(key, answer)?;
                             }
                         }
                         // Yields so that pushing and other tasks can run, however fast positions arrive.
@@ -242,30 +246,44 @@ impl Reader<'_> {
         }
     }
 
-    /// A follower of a tiered topic that must restart its log also gets the producers at the new start.
-    async fn answer(&self, key: TopicIdPartition, mut answer: LeaderPartition) -> Result<(), Refusal> {
+    /// A follower of a tiered topic that must restart its log also gets the producers at the new start. That may take a
+    /// replay of a whole segment, so other partitions do not wait for it.
+    fn answer(&mut self, key: TopicIdPartition, mut answer: LeaderPartition) -> Result<(), Refusal> {
         let parts = &self.replication.parts;
         if error_code(answer.error) == ErrorCode::OffsetOutOfRange
             && let Some(partition) = parts.partitions.get(key).filter(|one| one.remote().is_tiered())
         {
-            let start = answer.log_start_offset;
-            let now = partition.clock().wall();
-            let read = move || {
-                partition
-                    .log()
+            let queue = self.queue.clone();
+            let replay = move || {
+                let (log, now) = (partition.log(), partition.clock().wall());
+                let snapshot = log
                     .tiered()
-                    .producers_at_start(start, now)
+                    .producers_at_start(answer.log_start_offset, now)
                     .ok()
-                    .flatten()
+                    .flatten();
+                let snapshot = snapshot.filter(|bytes| bytes.len() <= PRODUCERS_BYTES_MAX);
+                answer.producers = snapshot.unwrap_or_default().into();
+                queue.answer(key, answer);
             };
-            let snapshot = join(parts.threads.spawn_blocking(read)).await;
-            let snapshot = snapshot.filter(|bytes| bytes.len() <= PRODUCERS_BYTES_MAX);
-            answer.producers = snapshot.unwrap_or_default().into();
+            self.replays.insert(key, parts.threads.spawn_blocking(replay));
+            return Ok(());
         }
         match self.queue.answer(key, answer) > ANSWERS_MAX {
             true => Err(MalformedMessage("too many positions that are not served").into()),
             false => Ok(()),
         }
+    }
+
+    /// The answer to a partition's earlier position must not replace a later one.
+    async fn finish_replay(&mut self, position: &FollowerPosition) -> Result<(), Refusal> {
+        if !self.replays.is_empty()
+            && let Some(replay) = self
+                .replays
+                .remove(&wire::key(&position.topic_id, position.partition)?)
+        {
+            join(replay).await;
+        }
+        Ok(())
     }
 
     /// Returns the answer if the follower is not served.

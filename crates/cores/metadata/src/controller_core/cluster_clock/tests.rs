@@ -114,6 +114,17 @@ fn daily_stops_neither_add_up_to_more_than_a_week_nor_renew_the_hold() {
 }
 
 #[test]
+fn the_next_controller_holds_a_second_jump_for_its_whole_day() {
+    let mut node = Cluster::of(&[1]);
+    node.pass(10, &[0]);
+    node.pass(10, &[3]);
+    assert_eq!(node.pass(23 * 3_600, &[5]), Some((5, 5)));
+    node.restart();
+    assert_eq!(node.pass(23 * 3_600, &[5]), Some((5, 5)));
+    assert_eq!(node.pass(2 * 3_600, &[5]), Some((5, 0)));
+}
+
+#[test]
 fn a_correction_ends_a_jump() {
     let mut cluster = Cluster::of(&[1, 2, 3]);
     cluster.pass(10, &[0, 0, 0]);
