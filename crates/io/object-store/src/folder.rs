@@ -4,9 +4,10 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use object_store::local::LocalFileSystem;
-use tokio::sync::OnceCell;
+use tokio::sync::{Mutex, OnceCell};
 
 use crate::error::Error;
 use crate::failure::Failure;
@@ -22,6 +23,8 @@ pub(crate) struct Folder {
     marker: OnceCell<PathBuf>,
     /// The files in which a writer keeps the marker's path for its next start. Readers have none, and create no marker.
     notes: Vec<PathBuf>,
+    /// Held during a search for the marker, which continues if its request is dropped.
+    search: Arc<Mutex<()>>,
 }
 
 impl Folder {
@@ -30,6 +33,7 @@ impl Folder {
             path,
             marker: OnceCell::new(),
             notes: Vec::new(),
+            search: Arc::default(),
         }
     }
 
@@ -59,9 +63,13 @@ impl Folder {
     pub(crate) async fn check_marker(&self) -> Result<(), Failure> {
         let find = || async {
             let (folder, notes) = (self.path.clone(), self.notes.clone());
-            let found = run_blocking(move || match notes.is_empty() {
-                true => find_marker(&folder),
-                false => writers_marker(&folder, &notes).map(Some),
+            let search = self.search.clone().lock_owned().await;
+            let found = run_blocking(move || {
+                let _search = search;
+                match notes.is_empty() {
+                    true => find_marker(&folder),
+                    false => writers_marker(&folder, &notes).map(Some),
+                }
             });
             // Without a marker, the next request looks again.
             found.await.map_err(Some).and_then(|marker| marker.ok_or(None))
