@@ -54,6 +54,14 @@ fn restore_state(broker: &Broker) -> Option<String> {
     broker.context().restore_progress().describe()
 }
 
+/// One of them may be the cause of another, so none is hidden.
+fn troubles(broker: &Broker) -> Option<String> {
+    let all = [disk_trouble(broker), restore_state(broker), store_trouble(broker)];
+    all.into_iter()
+        .flatten()
+        .reduce(|first, next| format!("{first}. Also, {next}"))
+}
+
 /// Describes the broker's replicas that still have to catch up with their leaders. Replicas that a reassignment adds
 /// are ignored, since the partition has its other replicas. So are partitions without a leader: when a whole cluster
 /// starts, the brokers would otherwise wait for each other.
@@ -107,10 +115,7 @@ pub(crate) async fn report_health(
             let reason = "no lease: neither the active controller nor a majority of the brokers answers";
             probes.set_not_ready(component, reason);
             next_check = SYNC_CHECK_INTERVAL;
-        } else if let Some(trouble) = disk_trouble(&broker)
-            .or_else(|| store_trouble(&broker))
-            .or_else(|| restore_state(&broker))
-        {
+        } else if let Some(trouble) = troubles(&broker) {
             probes.set_degraded(component, trouble);
         } else if let Some(lag) = (!has_caught_up)
             .then(|| catching_up(&broker.metadata().image(), broker.id()))
