@@ -50,7 +50,9 @@ pub(super) async fn log_sizes(
         Err(error) => refusal = Some(unreadable(&error)),
     });
     let found = timeout(CHECK_MAX, found).await.unwrap_or(Ok(()));
-    found.map_err(|error| unreadable(&error))?;
+    if !allows_missing {
+        found.map_err(|error| unreadable(&error))?;
+    }
     refusal.map_or(Ok(sizes), Err)
 }
 
