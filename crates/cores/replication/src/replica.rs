@@ -207,8 +207,9 @@ impl Replica {
 
     fn assert_invariants(&self, hw_before: Offset) {
         let core = &self.core;
-        // During a truncation, the log may be shorter than the core expects.
-        if core.mutation.is_some() || !core.all_rules_are_on() {
+        // During a truncation, the log may be shorter than the core expects. One that could not be loaded has no end.
+        let is_stopped = matches!(self.role, Role::Stopped(_));
+        if core.mutation.is_some() || is_stopped || !core.all_rules_are_on() {
             return;
         }
         debug_assert!(invariants::log_is_ordered(&core.log), "{:?}", core.log);
