@@ -329,6 +329,7 @@ async fn a_deletion_in_the_source_is_followed_only_after_safe_mode() {
     let source = source().await;
     let mut target = target(&source, &folder).await;
     target.allow_log("expiry are paused");
+    target.allow_log("a mirror is incomplete");
     let mut old = RawClient::connect(&source.bootstrap()).await;
     let mut new = RawClient::connect(&target.bootstrap()).await;
     assert_eq!(

@@ -28,7 +28,9 @@ class RestorePoints(Check):
     def watch_deletions(self) -> None:
         run, before = self.run, set()
         while not run.stopping.wait(0.5):
-            points = {name for name in run.store.objects(BUCKET) if "/restore/points/" in name}
+            # What a fault removes for a while is not the product's deletion.
+            with run.bucket_damage:
+                points = {name for name in run.store.objects(BUCKET) if "/restore/points/" in name}
             # The name of a restore point begins with its time.
             deleted = [run.ledger.true_time(int(name.rpartition("/")[2].partition("-")[0]) / 1000) for name in before - points]
             run.report("restore", check_expiry(deleted, run.seconds("strom.backup.retention.ms"), time.time()))
