@@ -27,7 +27,7 @@ class Proxy:
         self.port = 0
         # The status and the error code with which all requests are answered, if any.
         self.refusal: tuple[int, str] | None = None
-        # The same for the next request that reads a range of an object.
+        # The same for all requests that read a range of an object.
         self.range_refusal: tuple[int, str] | None = None
         # By HTTP method.
         self.requests: collections.Counter[str] = collections.Counter()
@@ -66,7 +66,7 @@ class Proxy:
         body = await reader.readexactly(length)
         refusal = BUSY if fault is Fault.BUSY else self.refusal
         if not refusal and any(header.lower().startswith("range:") for header in headers):
-            refusal, self.range_refusal = self.range_refusal, None
+            refusal = self.range_refusal
         if refusal:
             status, code = refusal
             error = f"<Error><Code>{code}</Code><Message>The proxy refuses this request.</Message></Error>"

@@ -188,6 +188,7 @@ def damaged_and_deleted_objects_are_reported(site: Site) -> None:
         site.proxy.range_refusal = (400, "KMS.DisabledException")
         node.strom(*restore, "--to", "whole", "--allow-missing", "--no-wait")
         node.wait_for_status("no access to the object store")
+        site.proxy.range_refusal = None
         # This saves the pause before the next attempt.
         node.server.stop()
         node.server.start()
