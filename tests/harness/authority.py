@@ -9,7 +9,7 @@ import time
 
 ISSUER, AUDIENCE = "https://issuer.example", "kafka"
 HOSTS = "DNS:localhost,IP:127.0.0.1"
-BACKDATED_S = 7 * 24 * 3600
+DAY_S = 24 * 3600
 CONFIG = """[ca]
 default_ca = own
 [own]
@@ -51,13 +51,13 @@ class Authority:
     def _new_key(path: pathlib.Path) -> list[object]:
         return ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", path]
 
-    def issue(self, name: str, subject: str | None = None, days: int = 30, names: str = HOSTS) -> pathlib.Path:
+    def issue(self, name: str, subject: str | None = None, days: int = 30, names: str = HOSTS, age_days: int = 7) -> pathlib.Path:
         """Creates NAME.pem with a key and a certificate for clients and for servers on this machine, or with these
         subject alternative names. Replaces an existing file."""
         key, new = (self.folder / f"{name}.{part}" for part in ("key", "new"))
         request = openssl("req", "-new", *self._new_key(key), "-subj", subject or f"/CN={name}")
         # Only `openssl ca` can set the start, which must also be in the past for a node whose clock is behind.
-        start = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() - BACKDATED_S))
+        start = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() - age_days * DAY_S))
         with tempfile.TemporaryDirectory() as work:
             pathlib.Path(work, "index").touch()
             pathlib.Path(work, "request").write_bytes(request)

@@ -10,6 +10,8 @@ LOGIN_MODULES = {
     "SCRAM-SHA-256": "org.apache.kafka.common.security.scram.ScramLoginModule",
     "SCRAM-SHA-512": "org.apache.kafka.common.security.scram.ScramLoginModule",
 }
+# Clocks may be wrong by a year, and no TLS accepts a certificate outside its period.
+VALID_DAYS = 400
 
 
 class ClientSecurity(Workload):
@@ -31,7 +33,8 @@ class Tls(ClientSecurity):
     def configure(self) -> None:
         nodes = self.run.nodes
         authority = Authority(nodes.dir, "clients-ca")
-        keystore = authority.issue("gateways", names=",".join(f"IP:{nodes.host(node)}" for node in nodes.all_gateways))
+        names = ",".join(f"IP:{nodes.host(node)}" for node in nodes.all_gateways)
+        keystore = authority.issue("gateways", days=VALID_DAYS, names=names, age_days=VALID_DAYS)
         self.secure(
             {"ssl.keystore.location": keystore}, {"ssl.ca.location": str(authority.certificate)},
             {"ssl.truststore.type": "PEM", "ssl.truststore.location": authority.certificate},
@@ -63,7 +66,8 @@ class InternalTls(Workload):
 
     def settings(self, node: Node) -> dict[str, object]:
         roles = [f"broker/{node[1]}" if role == "broker" else role for role in self.run.nodes.roles(node)]
-        file = self.authority.issue(f"{node[0]}-{node[1]}", names=",".join(f"URI:strom://{role}" for role in roles))
+        names = ",".join(f"URI:strom://{role}" for role in roles)
+        file = self.authority.issue(f"{node[0]}-{node[1]}", days=VALID_DAYS, names=names, age_days=VALID_DAYS)
         return {
             "strom.grpc.tls.certificate.file": file, "strom.grpc.tls.key.file": file,
             "strom.grpc.tls.ca.file": self.authority.certificate,
