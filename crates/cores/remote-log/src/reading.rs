@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, TopicIdPartition, WallMs};
 
+use crate::config::RemoteMode;
 use crate::effect::{Alarm, Effect};
 use crate::epochs::first_difference;
 use crate::event::LeaderTime;
@@ -156,9 +157,14 @@ impl RemoteLog {
     fn take_over(&mut self, at: LeaderTime, mut manifest: Manifest, effects: &mut Vec<Effect>) {
         let remote_end = manifest.end();
         let end = match self.rules.follow_local_history {
-            true => self.agreed_end(&manifest).min(self.trusted_end(at, &manifest)),
+            true => self.agreed_end(&manifest),
             false => remote_end,
         };
+        let trusted_end = self.trusted_end(at, &manifest);
+        if trusted_end < end {
+            self.replaced_end = end.min(self.local.end);
+        }
+        let end = end.min(trusted_end);
         if end < remote_end {
             effects.push(Effect::Raise(Alarm::Diverged {
                 from: end,
@@ -201,13 +207,24 @@ impl RemoteLog {
     }
 
     /// A recovery may have given up the run that wrote the manifest, and this one may have used the same leader epochs and
-    /// offsets. So the local log replaces the tiered records that the metadata does not record.
+    /// offsets. So the local log replaces the tiered records that the metadata does not record. Compacted records stay,
+    /// because two compactions must not be mixed.
     fn trusted_end(&self, at: LeaderTime, manifest: &Manifest) -> Offset {
-        let written = manifest.provenance.position.filter(|_| !manifest.is_backup_only);
-        match written.is_some_and(|written| written.index.timeline() < at.metadata.timeline()) {
-            true => at.witness.map_or(0, |witness| witness.end).max(self.local.start),
-            false => Offset::MAX,
+        let can_replace = self.config.mode == RemoteMode::Enabled && !manifest.is_backup_only;
+        let written = manifest.provenance.position.filter(|_| can_replace);
+        if written.is_none_or(|written| written.index.timeline() >= at.metadata.timeline()) {
+            return Offset::MAX;
         }
+        let recorded = at.witness.map_or(0, |witness| witness.end);
+        recorded
+            .max(self.local.start)
+            .max(manifest.provenance.compacted_end)
+    }
+
+    /// Whether records that [`trusted_end`](Self::trusted_end) has cut off are not uploaded again yet. Other replicas may
+    /// have deleted their copies, so the former manifest stays the newest one meanwhile.
+    pub(crate) fn is_replacing(&self) -> bool {
+        self.config.mode.is_tiered() && self.part.manifest().end() < self.replaced_end
     }
 
     /// Leaders of many partitions that start together do not do everything together.

@@ -61,6 +61,8 @@ pub struct RemoteLog {
     /// When to look for objects that no manifest names.
     pub(crate) cleanup_at: Option<Mono>,
     pub(crate) repair: Option<Repair>,
+    /// See [`is_replacing`](Self::is_replacing).
+    pub(crate) replaced_end: Offset,
     next_tick: Option<Mono>,
 }
 
@@ -103,6 +105,7 @@ impl RemoteLog {
             listing: Request::default(),
             cleanup_at: None,
             repair: None,
+            replaced_end: 0,
             next_tick: Some(Mono(0)),
         }
     }

@@ -57,7 +57,7 @@ impl RemoteLog {
                 self.delete_segment(at, &segment);
             }
         }
-        if !self.part.is_changed() || !self.manifests.request.may_begin(at.now) {
+        if !self.part.is_changed() || self.is_replacing() || !self.manifests.request.may_begin(at.now) {
             return;
         }
         let id = self.manifests.next_id();

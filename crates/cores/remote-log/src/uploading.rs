@@ -62,7 +62,7 @@ impl RemoteLog {
         let completes_compaction = self.config.mode == RemoteMode::Enabled
             && manifest.ends_within_compaction()
             && !manifest.segments.is_empty();
-        completes_compaction || self.config.is_backed_up && self.open_upload_at <= now
+        completes_compaction || self.is_replacing() || self.config.is_backed_up && self.open_upload_at <= now
     }
 
     /// Whether stable records that end here should be uploaded now, although their segment is not complete. Then report

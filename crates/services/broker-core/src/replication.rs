@@ -27,6 +27,7 @@ use strom_tasks::Shutdown;
 use strom_transport::Caller;
 use strom_types::{BrokerEpoch, BrokerId};
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tonic::body::Body;
 
@@ -58,6 +59,8 @@ const FOLLOWER_MESSAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
 const FOLLOWER_QUEUE_BYTES: u32 = 1024 * 1024;
 /// Answers that may be queued for a follower: one for each partition of a large broker.
 const ANSWERS_MAX: usize = 1_000_000;
+/// Segments that are read for their producers at the same time. Other work needs the blocking threads, too.
+const REPLAYS_MAX: usize = 4;
 
 /// Both sides of this broker's replication. Cheap to clone.
 #[derive(Clone)]
@@ -66,6 +69,7 @@ pub struct Replication {
     pub streams: Arc<Streams>,
     /// Ends the streams to followers.
     ended: Shutdown,
+    replay_permits: Arc<Semaphore>,
 }
 
 pub struct ReplicationParts {
@@ -86,6 +90,7 @@ impl Replication {
         Replication {
             parts: Arc::new(parts),
             streams: Arc::default(),
+            replay_permits: Arc::new(Semaphore::new(REPLAYS_MAX)),
             ended: Shutdown::new(),
         }
     }

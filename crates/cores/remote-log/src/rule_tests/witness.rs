@@ -258,3 +258,30 @@ fn local_records_replace_those_of_a_run_that_a_recovery_gave_up() {
     assert_eq!(first_upload(10, recovered), (20, 30));
     assert_eq!(first_upload(30, recovered), (30, 40));
 }
+
+#[test]
+fn the_former_manifest_stays_until_its_records_are_replaced() {
+    let lead = |mode, compacted_end| {
+        let mut found = manifest(&[(0, 40)]);
+        found.provenance.compacted_end = compacted_end;
+        found.provenance.position = Some(strom_types::MetadataPosition {
+            leadership: 1,
+            index: MetadataOffset(60),
+        });
+        let mut bench = Bench::new(mode, local(30, 40));
+        bench.at.metadata = MetadataOffset(50).in_next_timeline();
+        bench.step(Event::Tick);
+        let effects = bench.step(Event::ManifestRead(Some(found)));
+        (bench, effects)
+    };
+    let (mut bench, effects) = lead(RemoteMode::Enabled, 0);
+    assert_eq!(
+        (upload_ranges(&effects), written(&effects)),
+        (vec![(30, 40)], None)
+    );
+    let effects = bench.step(uploaded(&uploads(&effects)[0]));
+    assert_eq!(written(&effects).unwrap().end(), 40);
+    for (mode, compacted_end) in [(RemoteMode::CopyDisabled, 0), (RemoteMode::Enabled, 40)] {
+        assert_eq!(written(&lead(mode, compacted_end).1).unwrap().end(), 40);
+    }
+}

@@ -265,7 +265,12 @@ impl Reader<'_> {
                 answer.producers = snapshot.unwrap_or_default().into();
                 queue.answer(key, answer);
             };
-            self.replays.insert(key, parts.threads.spawn_blocking(replay));
+            let (permits, threads) = (self.replication.replay_permits.clone(), parts.threads.clone());
+            let in_turn = async move {
+                let _permit = permits.acquire().await;
+                join(threads.spawn_blocking(replay)).await;
+            };
+            self.replays.insert(key, tokio::spawn(in_turn));
             return Ok(());
         }
         match self.queue.answer(key, answer) > ANSWERS_MAX {
