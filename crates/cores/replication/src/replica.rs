@@ -207,18 +207,20 @@ impl Replica {
 
     fn assert_invariants(&self, hw_before: Offset) {
         let core = &self.core;
-        // During a truncation, the log may be shorter than the core expects. One that could not be loaded has no end.
-        let is_stopped = matches!(self.role, Role::Stopped(_));
-        if core.mutation.is_some() || is_stopped || !core.all_rules_are_on() {
+        // During a truncation, the log may be shorter than the core expects.
+        if core.mutation.is_some() || !core.all_rules_are_on() {
             return;
         }
-        debug_assert!(invariants::log_is_ordered(&core.log), "{:?}", core.log);
-        debug_assert!(
-            invariants::hw_is_in_the_log(core.high_watermark, &core.log),
-            "high watermark {} outside {:?}",
-            core.high_watermark,
-            core.log
-        );
+        // A log that could not be loaded has no end, so no offset can be compared with it.
+        if !matches!(self.role, Role::Stopped(_)) {
+            debug_assert!(invariants::log_is_ordered(&core.log), "{:?}", core.log);
+            debug_assert!(
+                invariants::hw_is_in_the_log(core.high_watermark, &core.log),
+                "high watermark {} outside {:?}",
+                core.high_watermark,
+                core.log
+            );
+        }
         debug_assert!(
             invariants::hw_is_monotonic(hw_before, core.high_watermark, core.predates_unclean_election()),
             "high watermark fell from {hw_before} to {}",
@@ -231,5 +233,45 @@ impl Replica {
                 core.partition
             );
         }
+    }
+}
+
+#[cfg(debug_assertions)]
+#[cfg(test)]
+mod tests {
+    use strom_types::{BrokerEpoch, BrokerId, TopicId, TopicIdPartition};
+
+    use super::*;
+    use crate::toy_log::ToyLog;
+
+    /// The high watermark is 4. The log starts at 2 and has no end.
+    fn with_unloaded_log(role: Role) -> Replica {
+        let key = TopicIdPartition::new(TopicId::from_bytes([7; 16]), 0);
+        let config = ReplicaConfig::new(key, BrokerId(1), BrokerEpoch(1));
+        let mut replica = Replica::new(config, &ToyLog::of(&[(1, 4)]), 4);
+        (
+            replica.core.log.start,
+            replica.core.log.durable,
+            replica.core.log.end,
+        ) = (2, 0, 0);
+        replica.role = role;
+        replica
+    }
+
+    #[test]
+    fn the_log_of_a_stopped_replica_may_have_no_end() {
+        with_unloaded_log(Role::Stopped(StopReason::Quarantined)).assert_invariants(4);
+    }
+
+    #[test]
+    #[should_panic(expected = "start: 2, end: 0")]
+    fn the_log_of_any_other_replica_must_be_ordered() {
+        with_unloaded_log(Role::Idle).assert_invariants(4);
+    }
+
+    #[test]
+    #[should_panic(expected = "high watermark fell from 5 to 4")]
+    fn the_high_watermark_of_a_stopped_replica_must_not_fall() {
+        with_unloaded_log(Role::Stopped(StopReason::Quarantined)).assert_invariants(5);
     }
 }
