@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use strom_proto::convert::{error_code, service_error};
 use strom_proto::splice::{Payload, SplicedMessage, SplicedSender, SplicedStream};
 use strom_proto::v1::{
@@ -13,6 +14,7 @@ use strom_replication::{FetchAnswer, FollowerFetch};
 use strom_tasks::join;
 use strom_transport::Caller;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::{JoinHandle, consume_budget, yield_now};
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
@@ -24,7 +26,9 @@ use super::{ANSWERS_MAX, HELLO_WITHIN, Replication};
 use crate::partition::Partition;
 
 /// The snapshot of about 200,000 producers.
-const PRODUCERS_BYTES_MAX: usize = 32 << 20;
+const PRODUCERS_BYTES_MAX: u32 = 32 << 20;
+/// Limits the snapshots of one stream that are being read or wait to be sent.
+const PRODUCERS_BUDGET_BYTES: usize = 4 * PRODUCERS_BYTES_MAX as usize;
 /// Number of positions to handle before yielding to other tasks.
 const POSITIONS_PER_TURN: usize = 64;
 /// Number of characters to log of another cluster's id.
@@ -115,6 +119,7 @@ async fn follow(
         queue: queue.clone(),
         followers: HashMap::new(),
         replays: HashMap::new(),
+        producers_budget: Arc::new(Semaphore::new(PRODUCERS_BUDGET_BYTES)),
     };
     let sender = ReplicationSender::new(queue.clone(), sender.clone(), replication.parts.clone(), follower);
     let outcome = tokio::select! {
@@ -189,8 +194,45 @@ struct Reader<'a> {
     epoch: BrokerEpoch,
     queue: Arc<StreamQueue>,
     followers: HashMap<TopicIdPartition, Arc<FollowerPartition>>,
-    /// Tasks that answer with the producers of a log.
-    replays: HashMap<TopicIdPartition, JoinHandle<()>>,
+    /// Tasks that answer with the producers of a log. Dropping the sender ends a task's wait for the budget.
+    replays: HashMap<TopicIdPartition, (oneshot::Sender<()>, JoinHandle<()>)>,
+    producers_budget: Arc<Semaphore>,
+}
+
+/// A snapshot of producers that counts against the budget of its stream until it is sent or dropped.
+struct CountedProducers {
+    snapshot: Vec<u8>,
+    permit: OwnedSemaphorePermit,
+}
+
+impl CountedProducers {
+    /// Waits until the budget has room for the largest snapshot. `None` if it is cancelled before.
+    async fn reserve(budget: Arc<Semaphore>, cancelled: oneshot::Receiver<()>) -> Option<Self> {
+        let permit = tokio::select! {
+            biased;
+            permit = budget.acquire_many_owned(PRODUCERS_BYTES_MAX) => permit.ok()?,
+            _ = cancelled => return None,
+        };
+        Some(CountedProducers {
+            snapshot: Vec::new(),
+            permit,
+        })
+    }
+
+    /// Returns the unused room to the budget. The result is empty if the snapshot is too large.
+    fn fill(mut self, mut snapshot: Vec<u8>) -> Bytes {
+        let Some(permit) = self.permit.split(snapshot.len()) else {
+            return Bytes::new();
+        };
+        snapshot.shrink_to_fit();
+        Bytes::from_owner(CountedProducers { snapshot, permit })
+    }
+}
+
+impl AsRef<[u8]> for CountedProducers {
+    fn as_ref(&self) -> &[u8] {
+        &self.snapshot
+    }
 }
 
 impl Reader<'_> {
@@ -254,23 +296,26 @@ impl Reader<'_> {
             && let Some(partition) = parts.partitions.get(key).filter(|one| one.remote().is_tiered())
         {
             let queue = self.queue.clone();
-            let replay = move || {
+            let replay = move |room: CountedProducers| {
                 let (log, now) = (partition.log(), partition.clock().wall());
                 let snapshot = log
                     .tiered()
                     .producers_at_start(answer.log_start_offset, now)
                     .ok()
                     .flatten();
-                let snapshot = snapshot.filter(|bytes| bytes.len() <= PRODUCERS_BYTES_MAX);
-                answer.producers = snapshot.unwrap_or_default().into();
+                answer.producers = room.fill(snapshot.unwrap_or_default());
                 queue.answer(key, answer);
             };
             let (permits, threads) = (self.replication.replay_permits.clone(), parts.threads.clone());
+            let (budget, (cancel, cancelled)) = (self.producers_budget.clone(), oneshot::channel());
             let in_turn = async move {
-                let _permit = permits.acquire().await;
-                join(threads.spawn_blocking(replay)).await;
+                // The budget comes first, so that a follower that does not read holds no permit that others need.
+                if let Some(room) = CountedProducers::reserve(budget, cancelled).await {
+                    let _permit = permits.acquire().await;
+                    join(threads.spawn_blocking(move || replay(room))).await;
+                }
             };
-            self.replays.insert(key, tokio::spawn(in_turn));
+            self.replays.insert(key, (cancel, tokio::spawn(in_turn)));
             return Ok(());
         }
         match self.queue.answer(key, answer) > ANSWERS_MAX {
@@ -279,13 +324,15 @@ impl Reader<'_> {
         }
     }
 
-    /// The answer to a partition's earlier position must not replace a later one.
+    /// The answer to a partition's earlier position must not replace a later one. If it still waits for the budget, it is
+    /// dropped, because the follower may read nothing until it has sent its positions.
     async fn finish_replay(&mut self, position: &FollowerPosition) -> Result<(), Refusal> {
         if !self.replays.is_empty()
-            && let Some(replay) = self
+            && let Some((cancel, replay)) = self
                 .replays
                 .remove(&wire::key(&position.topic_id, position.partition)?)
         {
+            drop(cancel);
             join(replay).await;
         }
         Ok(())
@@ -356,5 +403,46 @@ impl Drop for Reader<'_> {
     fn drop(&mut self) {
         self.followers.drain().for_each(|(_, follower)| follower.close());
         self.queue.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    const LARGEST: usize = PRODUCERS_BYTES_MAX as usize;
+
+    /// `None` if the snapshot would have to wait.
+    fn counted(budget: &Arc<Semaphore>, len: usize) -> Option<Bytes> {
+        let (_cancel, cancelled) = oneshot::channel();
+        let room = CountedProducers::reserve(budget.clone(), cancelled).now_or_never()??;
+        Some(room.fill(vec![0; len]))
+    }
+
+    #[test]
+    fn snapshots_wait_until_earlier_ones_are_sent() {
+        let budget = Arc::new(Semaphore::new(PRODUCERS_BUDGET_BYTES));
+        let mut unsent = Vec::from_iter((0..5).map_while(|_| counted(&budget, LARGEST)));
+        assert_eq!(unsent.len(), 4);
+        unsent.truncate(3);
+        assert_eq!(counted(&budget, LARGEST).unwrap().len(), LARGEST);
+    }
+
+    #[test]
+    fn a_snapshot_counts_with_its_size_and_is_omitted_if_it_is_too_large() {
+        let budget = Arc::new(Semaphore::new(PRODUCERS_BUDGET_BYTES));
+        let unsent = [100, LARGEST + 1].map(|len| counted(&budget, len).unwrap());
+        assert_eq!(unsent.each_ref().map(Bytes::len), [100, 0]);
+        assert_eq!(budget.available_permits(), PRODUCERS_BUDGET_BYTES - 100);
+    }
+
+    #[test]
+    fn a_cancelled_replay_does_not_wait_for_the_budget() {
+        let (cancel, cancelled) = oneshot::channel();
+        drop(cancel);
+        let room = CountedProducers::reserve(Arc::new(Semaphore::new(0)), cancelled);
+        assert!(matches!(room.now_or_never(), Some(None)));
     }
 }
