@@ -2,6 +2,9 @@
 
 use crate::WallMs;
 
+/// A cluster may well be stopped for this long. The findings warn of a longer jump of the clocks.
+pub const USUAL_STOP_MS_MAX: i64 = 7 * 86_400_000;
+
 /// Which data is treated as younger than the clock makes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ExpiryHold {

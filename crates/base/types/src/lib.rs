@@ -30,7 +30,7 @@ pub use coordinator::{
 pub use dead_letters::DEAD_LETTER_FAILURE_PREFIX;
 pub use epochs::{BrokerEpoch, LeaderEpoch, MetadataOffset, MetadataPosition, PartitionEpoch};
 pub use error_code::{ErrorCode, OUTCOME_UNKNOWN, UnknownErrorCode};
-pub use expiry_hold::ExpiryHold;
+pub use expiry_hold::{ExpiryHold, USUAL_STOP_MS_MAX};
 pub use group_side::GroupSide;
 pub use human_units::{human_bytes, human_duration};
 pub use identity::{Identity, Role, UnknownIdentity};

@@ -4,6 +4,7 @@ use strom_proto::v1::node_description::State;
 use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::safe_mode::Cause;
 use strom_proto::v1::{self, ClockJump};
+use strom_types::USUAL_STOP_MS_MAX;
 use strom_types::datetime::rfc3339;
 
 use crate::facts::Facts;
@@ -11,9 +12,6 @@ use crate::finding::FindingKind::{LostMetadata, SafeMode, WrongClock};
 use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::text::{duration, sentence};
-
-/// A cluster may well be stopped for this long.
-const USUAL_STOP_MS_MAX: u64 = 7 * 86_400_000;
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     findings.extend(facts.nodes.safe_mode.map(|mode| safe_mode(facts, mode)));
@@ -92,8 +90,7 @@ fn lost_metadata(v1::SafeMode { broker_id, index, .. }: v1::SafeMode) -> Finding
 
 /// A single node that was off for some days is not reported.
 fn clock_jump(facts: &Facts, jump: ClockJump) -> Option<Finding> {
-    let length_ms = jump.length_ms.unsigned_abs();
-    let severity = match length_ms {
+    let severity = match jump.length_ms {
         ..=USUAL_STOP_MS_MAX if facts.brokers.len() <= 1 => return None,
         ..=USUAL_STOP_MS_MAX => Notice,
         _ => Warning,
@@ -102,7 +99,7 @@ fn clock_jump(facts: &Facts, jump: ClockJump) -> Option<Finding> {
     let finding = Finding::new(severity, WrongClock, Subject::Cluster, cause)
         .evidence(format!(
             "The time has advanced by {} at once.",
-            duration(length_ms)
+            duration(jump.length_ms.unsigned_abs())
         ))
         .symptom(format!(
             "Older data ages by that time in {}, and may then expire.",

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use strom_proto::v1;
-use strom_types::{BrokerId, Mono, NodeId, WallMs};
+use strom_types::{BrokerId, Mono, NodeId, USUAL_STOP_MS_MAX, WallMs};
 
 use crate::features::SAFE_MODE_LEVEL;
 use crate::image::Image;
@@ -18,8 +18,6 @@ pub const CLOCK_SKEW_MS_MAX: u64 = 60_000;
 const JUMP_MS_MIN: i64 = 3_600_000;
 /// A wrong time server looks like a long shutdown. So a jump counts once the cluster has run for this long.
 const JUMP_HOLD: Duration = Duration::from_secs(24 * 3_600);
-/// A cluster may well be stopped for this long. The findings warn of a longer jump.
-const USUAL_STOP_MS_MAX: i64 = 7 * 86_400_000;
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 const RECORD_INTERVAL_MS: u64 = 60_000;
 
