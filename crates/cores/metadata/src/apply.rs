@@ -104,7 +104,7 @@ impl Image {
             Record::DirectoryPositions(record) => {
                 self.safeguards.directory_positions = DirectoryPositions::parse(&record.directories)?;
             }
-            Record::ClusterTime(record) => self.safeguards.cluster_time = Some(*record),
+            Record::ClusterTime(record) => self.safeguards.cluster_time = Some(record.clone()),
             Record::ClusterSettings(record) => self.safeguards.settings = Some(Arc::new(record.clone())),
             Record::SafeMode(record) => self.safeguards.safe_mode = record.safe_mode,
             Record::ObjectStore(record) => self.safeguards.apply_object_store(record)?,

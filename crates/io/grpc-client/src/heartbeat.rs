@@ -41,7 +41,7 @@ pub struct BrokerSession {
     pub deposed_at: Option<MetadataOffset>,
     /// The broker has seen metadata that the controllers lack.
     pub is_ahead: bool,
-    pub cluster_time: Option<v1::ClusterTimeRecord>,
+    pub cluster_time: Option<v1::ClusterTimeReading>,
     /// Most clocks show the cluster time.
     pub is_time_agreed: bool,
 }

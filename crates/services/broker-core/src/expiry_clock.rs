@@ -89,7 +89,7 @@ impl ExpiryClock {
     }
 
     /// Takes the time from the reply to a heartbeat.
-    pub fn follow_cluster(&self, time: v1::ClusterTimeRecord, is_agreed: bool) {
+    pub fn follow_cluster(&self, time: v1::ClusterTimeReading, is_agreed: bool) {
         let hold = time.jump.map_or(ExpiryHold::None, |jump| ExpiryHold::Jump {
             from: WallMs(jump.from_ms),
             length_ms: jump.length_ms,
@@ -179,7 +179,7 @@ mod tests {
 
     const TRUE_MS: i64 = 1_700_000_000_000;
     const YEAR_MS: i64 = 365 * 24 * 3_600_000;
-    const TIME: v1::ClusterTimeRecord = v1::ClusterTimeRecord {
+    const TIME: v1::ClusterTimeReading = v1::ClusterTimeReading {
         time_ms: TRUE_MS,
         jump: None,
     };

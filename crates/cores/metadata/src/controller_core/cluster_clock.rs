@@ -18,6 +18,8 @@ pub const CLOCK_SKEW_MS_MAX: u64 = 60_000;
 const JUMP_MS_MIN: i64 = 3_600_000;
 /// A wrong time server looks like a long shutdown. So a jump counts once the cluster has run for this long.
 const JUMP_HOLD: Duration = Duration::from_secs(24 * 3_600);
+/// Limits the record. Further jumps join the latest one until the oldest counts, so none is held for more than two days.
+const JUMPS_MAX: usize = 32;
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 const RECORD_INTERVAL_MS: u64 = 60_000;
 
@@ -30,6 +32,36 @@ struct Jump {
     middle_ms: i64,
     length_ms: i64,
     counts_at: Mono,
+}
+
+impl Jump {
+    fn from_record(jump: &v1::ClockJump, now: Mono) -> Self {
+        Jump {
+            middle_ms: jump.from_ms.saturating_add(jump.length_ms / 2),
+            length_ms: jump.length_ms,
+            counts_at: now + Duration::from_millis(jump.left_ms),
+        }
+    }
+
+    fn to_record(self, now: Mono) -> v1::ClockJump {
+        v1::ClockJump {
+            from_ms: self.middle_ms.saturating_sub(self.length_ms / 2),
+            length_ms: self.length_ms,
+            left_ms: self.counts_at.ms_since(now),
+        }
+    }
+}
+
+/// The sum of the jumps. Usual stops, such as the nights of a laptop, must not add up to a warning.
+fn total_length_ms(jumps: &[Jump]) -> i64 {
+    let sum_ms = jumps
+        .iter()
+        .map(|jump| jump.length_ms)
+        .fold(0, i64::saturating_add);
+    match jumps.iter().all(|jump| jump.length_ms <= USUAL_STOP_MS_MAX) {
+        true => sum_ms.min(USUAL_STOP_MS_MAX),
+        false => sum_ms,
+    }
 }
 
 pub(super) struct ClusterClock {
@@ -84,14 +116,11 @@ impl ClusterClock {
 
     /// This controller begins to lead, and continues from the committed time.
     pub(super) fn restart(&mut self, image: &Image, now: Mono) {
-        let committed = image.safeguards.cluster_time;
+        let committed = image.safeguards.cluster_time.as_ref();
+        let jumps = committed.into_iter().flat_map(|time| &time.jumps);
         *self = ClusterClock {
             offset: committed.map(|time| offset_of(WallMs(time.time_ms), now)),
-            jumps: Vec::from_iter(committed.and_then(|time| time.jump).map(|jump| Jump {
-                middle_ms: jump.from_ms.saturating_add(jump.length_ms / 2),
-                length_ms: jump.length_ms,
-                counts_at: now + Duration::from_millis(jump.left_ms),
-            })),
+            jumps: jumps.map(|jump| Jump::from_record(jump, now)).collect(),
             ..ClusterClock::new(self.own_node, self.session_timeout)
         };
     }
@@ -117,6 +146,7 @@ impl ClusterClock {
             return;
         }
         self.next_update = now + UPDATE_INTERVAL;
+        self.jumps.retain(|jump| jump.counts_at > now);
         self.votes
             .retain(|_, (_, at)| now.since(*at) <= self.session_timeout);
         let (votes, voters) = self.votes(image);
@@ -130,7 +160,6 @@ impl ClusterClock {
         if let Some(offset) = majority.or(first.copied()) {
             self.follow(offset, now);
         }
-        self.jumps.retain(|jump| jump.counts_at > now);
     }
 
     /// The votes in ascending order, and the number of nodes. Silent brokers count, so that the clock of one machine never
@@ -149,11 +178,17 @@ impl ClusterClock {
         let before = self.offset.replace(offset).unwrap_or(offset);
         let (length_ms, time_ms) = (offset.saturating_sub(before), offset.saturating_add(mono_ms(now)));
         if length_ms > JUMP_MS_MIN {
-            self.jumps.push(Jump {
+            let mut jump = Jump {
                 middle_ms: time_ms.saturating_sub(length_ms / 2),
                 length_ms,
                 counts_at: now + JUMP_HOLD,
-            });
+            };
+            if self.jumps.len() >= JUMPS_MAX
+                && let Some(latest) = self.jumps.pop()
+            {
+                jump.length_ms = total_length_ms(&[latest, jump]);
+            }
+            self.jumps.push(jump);
         }
         // A correction of the clocks undoes the latest jumps. What it leaves of them stays held.
         let mut corrected_ms = length_ms.saturating_neg().max(0);
@@ -167,36 +202,20 @@ impl ClusterClock {
         }
     }
 
-    /// One jump that holds all data from before the latest one, by the length of all. The next controller knows only this
-    /// one. A short jump does not delay its end, or a node that is stopped every night would renew it forever.
-    fn combined_jump(&self, now: Mono) -> Option<v1::ClockJump> {
-        let (latest, longest) = (
-            self.jumps.last()?,
-            self.jumps.iter().max_by_key(|jump| jump.length_ms)?,
-        );
-        let sum_ms = self
-            .jumps
-            .iter()
-            .map(|jump| jump.length_ms)
-            .fold(0, i64::saturating_add);
-        // The nights of a laptop must not add up to a warning.
-        let length_ms = match longest.length_ms {
-            ..=USUAL_STOP_MS_MAX => sum_ms.min(USUAL_STOP_MS_MAX),
-            _ => sum_ms,
-        };
-        let is_long = |jump: &&Jump| Duration::from_millis(jump.length_ms.unsigned_abs()) > JUMP_HOLD;
-        let deciding = self.jumps.iter().rfind(is_long).unwrap_or(longest);
-        Some(v1::ClockJump {
-            from_ms: latest.middle_ms.saturating_sub(length_ms / 2),
-            length_ms,
-            left_ms: deciding.counts_at.ms_since(now),
+    /// One jump that holds all data from before the latest one, by the length of all. The findings show when the longest
+    /// one counts.
+    fn combined_jump(&self) -> Option<Jump> {
+        Some(Jump {
+            middle_ms: self.jumps.last()?.middle_ms,
+            length_ms: total_length_ms(&self.jumps),
+            counts_at: self.jumps.iter().max_by_key(|jump| jump.length_ms)?.counts_at,
         })
     }
 
-    pub(super) fn time(&self, now: Mono) -> Option<v1::ClusterTimeRecord> {
-        Some(v1::ClusterTimeRecord {
+    pub(super) fn time(&self, now: Mono) -> Option<v1::ClusterTimeReading> {
+        Some(v1::ClusterTimeReading {
             time_ms: self.offset?.saturating_add(mono_ms(now)),
-            jump: self.combined_jump(now),
+            jump: self.combined_jump().map(|jump| jump.to_record(now)),
         })
     }
 
@@ -216,11 +235,15 @@ impl ClusterClock {
 
     /// The time, if the committed one is outdated.
     pub(super) fn due_record(&self, image: &Image, now: Mono) -> Option<v1::ClusterTimeRecord> {
-        let time = self.time(now)?;
-        let jump = |time: v1::ClusterTimeRecord| time.jump.map(|jump| (jump.from_ms, jump.length_ms));
-        let is_current = image.safeguards.cluster_time.is_some_and(|committed| {
-            committed.time_ms.abs_diff(time.time_ms) < RECORD_INTERVAL_MS && jump(committed) == jump(time)
+        let v1::ClusterTimeReading { time_ms, jump } = self.time(now)?;
+        let span = |jump: Option<v1::ClockJump>| jump.map(|jump| (jump.from_ms, jump.length_ms));
+        let is_current = image.safeguards.cluster_time.as_ref().is_some_and(|committed| {
+            committed.time_ms.abs_diff(time_ms) < RECORD_INTERVAL_MS && span(committed.jump) == span(jump)
         });
-        (!is_current).then_some(time)
+        (!is_current).then(|| v1::ClusterTimeRecord {
+            time_ms,
+            jump,
+            jumps: self.jumps.iter().map(|jump| jump.to_record(now)).collect(),
+        })
     }
 }

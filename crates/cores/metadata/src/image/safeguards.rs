@@ -84,7 +84,7 @@ impl Safeguards {
         let records = [
             self.lineage.to_record().map(Record::Lineage),
             (!directories.0.is_empty()).then(|| directories.to_record()),
-            self.cluster_time.map(Record::ClusterTime),
+            self.cluster_time.clone().map(Record::ClusterTime),
             self.settings.as_deref().cloned().map(Record::ClusterSettings),
             safe_mode.map(|_| Record::SafeMode(v1::SafeModeRecord { safe_mode })),
             self.store_id

@@ -114,7 +114,11 @@ impl Service {
             observed_ms: now.ms_since(nodes.began),
             demoted_brokers: demoted.map(|broker| broker.id.get()).collect(),
             safe_mode: image.safeguards().safe_mode,
-            clock_jump: image.safeguards().cluster_time.and_then(|time| time.jump),
+            clock_jump: image
+                .safeguards()
+                .cluster_time
+                .as_ref()
+                .and_then(|time| time.jump),
             postponed_partitions: restore_points.postponed,
             restored_cluster: image.restored_cluster().map(RestoredCluster::to_record),
             is_restoring: Some(image.has_unfinished_restores()),

@@ -106,8 +106,9 @@ fn daily_stops_neither_add_up_to_more_than_a_week_nor_renew_the_hold() {
         node.restart();
         assert_eq!(node.pass(3_600, &[day]), Some((day, day.min(7))));
     }
+    assert_eq!(node.pass(7_200, &[24]), Some((24, 7)), "22 stops are still held");
     assert_eq!(
-        node.pass(7_200, &[24]),
+        node.pass(21 * 3_600, &[24]),
         Some((24, 1)),
         "only the last stop is left"
     );
@@ -120,8 +121,35 @@ fn the_next_controller_holds_a_second_jump_for_its_whole_day() {
     node.pass(10, &[3]);
     assert_eq!(node.pass(23 * 3_600, &[5]), Some((5, 5)));
     node.restart();
-    assert_eq!(node.pass(23 * 3_600, &[5]), Some((5, 5)));
+    assert_eq!(node.pass(23 * 3_600, &[5]), Some((5, 2)), "the first one counts");
     assert_eq!(node.pass(2 * 3_600, &[5]), Some((5, 0)));
+}
+
+#[test]
+fn each_long_stop_counts_after_its_own_day_of_uptime() {
+    let mut node = Cluster::of(&[1]);
+    node.pass(10, &[0]);
+    for stop in 1..=9_i64 {
+        node.restart();
+        assert_eq!(
+            node.pass(8 * 3_600, &[10 * stop]),
+            Some((10 * stop, 10 * stop.min(3)))
+        );
+    }
+}
+
+#[test]
+fn more_jumps_than_a_record_takes_are_held_for_one_to_two_days() {
+    const STOPS_PER_DAY: i64 = 144;
+    let mut node = Cluster::of(&[1]);
+    node.pass(10, &[0]);
+    for stop in 1..=4 * STOPS_PER_DAY {
+        node.restart();
+        let held = node.pass(600, &[10 * stop]).unwrap().1 / 10;
+        let expected = stop.min(STOPS_PER_DAY)..=2 * STOPS_PER_DAY;
+        assert!(expected.contains(&held), "{held} of {stop} stops are held");
+        assert!(node.image.safeguards.cluster_time.as_ref().unwrap().jumps.len() <= JUMPS_MAX);
+    }
 }
 
 #[test]
@@ -130,7 +158,7 @@ fn a_correction_ends_a_jump() {
     cluster.pass(10, &[0, 0, 0]);
     assert_eq!(cluster.pass(10, &[0, 30, 30]), Some((30, 30)));
     assert_eq!(cluster.pass(10, &[0, 0, 30]), Some((0, 0)));
-    assert_eq!(cluster.image.safeguards.cluster_time.unwrap().jump, None);
+    assert_eq!(cluster.image.safeguards.cluster_time.as_ref().unwrap().jump, None);
 }
 
 #[test]
