@@ -16,7 +16,7 @@ pub struct DamagedReplica {
     pub key: TopicIdPartition,
     /// The last epoch in which it was in service. A position from that epoch may still bring it into the ISR.
     pub last_epoch: LeaderEpoch,
-    /// It can serve all records but the damaged ones.
+    /// It can serve all records but the damaged ones, now or after a repair that may still succeed.
     pub is_usable: bool,
 }
 

@@ -6,6 +6,7 @@
 
 mod aborted;
 mod batch_reader;
+mod batch_search;
 mod checksummed_text;
 mod compaction;
 mod config;

@@ -1,5 +1,6 @@
 //! Damaged ranges are found and overwritten with the same batches, and logs that are set aside stay readable.
 
+use std::io::IoSlice;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -180,4 +181,97 @@ fn a_log_that_is_set_aside_loses_only_copied_segments_and_only_for_space() {
     assert_eq!(first_readable(replica.disk.used_bytes() * 2, END), Some(0));
     assert_eq!(first_readable(replica.disk.used_bytes(), 7), Some(0));
     assert_eq!(first_readable(replica.disk.used_bytes(), 15), Some(8));
+}
+
+/// The bytes of each batch of [`Replica::crashed`].
+const BATCH_BYTES: usize = 61 + 57;
+
+impl Replica {
+    /// A follower that was killed before its first checkpoint, so that its epochs are not in a file. Each range is then zeroed.
+    fn crashed(leader: &Replica, holes: &[Range<usize>]) -> Self {
+        let follower = Replica::on(FaultStorage::default());
+        follower
+            .log
+            .append_as_follower(&leader.records(&(0..6)), follow(9))
+            .unwrap();
+        write_and_flush(&follower.dir);
+        let (_, path, size) = follower.segments().swap_remove(0);
+        assert_eq!(size, 6 * BATCH_BYTES);
+        let disk = follower.disk.after_kill();
+        for hole in holes {
+            let file = disk.open(&path, false).unwrap();
+            file.write_at(&[IoSlice::new(&vec![0; hole.len()])], hole.start as u64)
+                .unwrap();
+        }
+        let follower = Replica::on(disk);
+        assert!(follower.log.quarantined().is_some());
+        follower
+    }
+
+    /// The batches from offset 3 on have the second epoch.
+    fn with_epochs(first: i32, second: i32) -> Self {
+        let replica = Replica::on(FaultStorage::default());
+        for fill in 0..u8::try_from(END).unwrap() {
+            let epoch = if fill < 3 { first } else { second };
+            replica
+                .log
+                .append_as_leader(batch(1, 50, 1_000, fill), lead(epoch))
+                .unwrap();
+            write_and_flush(&replica.dir);
+        }
+        replica
+    }
+}
+
+/// From the middle of one batch to the middle of the last one.
+fn hole(first: usize, last: usize) -> Range<usize> {
+    first * BATCH_BYTES + 10..last * BATCH_BYTES + 100
+}
+
+#[test]
+fn two_quarantined_logs_repair_each_other() {
+    let leader = Replica::with_epochs(1, 2);
+    let first = Replica::crashed(&leader, &[hole(0, 0), hole(3, 3)]);
+    let second = Replica::crashed(&leader, &[hole(2, 2), hole(5, 5)]);
+    let repair = |replica: &Replica, source: &Replica| {
+        for range in replica.log.repair().find_damage(0).unwrap() {
+            let records = source
+                .dir
+                .damaged()
+                .read_quarantined(id(0), range.offsets.clone());
+            assert!(
+                replica.log.repair().overwrite(&range, &records.unwrap()).unwrap(),
+                "{range:?}"
+            );
+        }
+    };
+    assert!(second.dir.damaged().read_quarantined(id(0), 2..3).is_err());
+    repair(&first, &second);
+    repair(&second, &first);
+    for mut replica in [first, second] {
+        replica.dir.reopen(id(0)).unwrap();
+        replica.log = replica.dir.log(id(0), "t", small()).unwrap();
+        assert_eq!(
+            replica.log.read(0, 1 << 20, 6, true).unwrap().records,
+            leader.records(&(0..6))
+        );
+        assert_eq!(
+            replica.log.epoch_entries().unwrap(),
+            leader.log.epoch_entries().unwrap()
+        );
+    }
+}
+
+#[test]
+fn a_quarantined_log_refuses_the_batches_of_a_replica_that_has_diverged_within_the_damage() {
+    let (leader, diverged) = (Replica::with_epochs(1, 2), Replica::with_epochs(1, 1));
+    let replica = Replica::crashed(&leader, &[hole(2, 3)]);
+    let range = replica.log.repair().find_damage(0).unwrap().swap_remove(0);
+    let overwrite = |source: &Replica| {
+        replica
+            .log
+            .repair()
+            .overwrite(&range, &source.records(&range.offsets))
+    };
+    assert!(!overwrite(&diverged).unwrap() && overwrite(&leader).unwrap());
 }

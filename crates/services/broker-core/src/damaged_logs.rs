@@ -23,6 +23,8 @@ pub struct DamagedLogs {
     found: watch::Sender<()>,
     suspects: Mutex<BTreeSet<(TopicIdPartition, Offset)>>,
     unrepaired: Mutex<UnrepairedRanges>,
+    /// Quarantined logs that are to be opened again.
+    repaired: Mutex<BTreeSet<TopicIdPartition>>,
     /// Logs that are set aside until an operator removes them.
     uncertain: Mutex<Vec<PathBuf>>,
 }
@@ -37,10 +39,36 @@ impl DamagedLogs {
         });
     }
 
-    pub(crate) fn insert(&self, replica: DamagedReplica) {
-        if self.replicas.lock().insert(replica.key, replica).is_none() {
+    pub(crate) fn insert(&self, mut replica: DamagedReplica) {
+        let mut replicas = self.replicas.lock();
+        let known = replicas.get(&replica.key).copied();
+        replica.last_epoch = replica
+            .last_epoch
+            .max(known.map_or(LeaderEpoch::NONE, |known| known.last_epoch));
+        replicas.insert(replica.key, replica);
+        if known != Some(replica) {
             self.found.send_replace(());
         }
+    }
+
+    /// Reports whether a quarantined log can still be expected to return to service.
+    pub(crate) fn set_usable(&self, key: TopicIdPartition, is_usable: bool) {
+        if let Some(replica) = self.replicas.lock().get_mut(&key)
+            && std::mem::replace(&mut replica.is_usable, is_usable) != is_usable
+        {
+            self.found.send_replace(());
+        }
+    }
+
+    /// Requests that a quarantined log be opened again.
+    pub(crate) fn mark_repaired(&self, key: TopicIdPartition) {
+        self.set_usable(key, true);
+        self.repaired.lock().insert(key);
+        self.found.send_replace(());
+    }
+
+    pub(crate) fn take_repaired(&self) -> BTreeSet<TopicIdPartition> {
+        std::mem::take(&mut self.repaired.lock())
     }
 
     /// Triggers a heartbeat at once, although no further log is damaged.

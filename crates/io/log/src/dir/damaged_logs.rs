@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::LogDir;
 use crate::batch_reader::{BatchReader, ReadFault};
+use crate::batch_search::next_intact_batch;
 use crate::error::LogError;
 use crate::index::find_in_file;
 use crate::partition_dirs::{DAMAGE_MARK_SUFFIX, DAMAGED_SUFFIX};
@@ -143,25 +144,41 @@ impl DamagedLogFiles<'_> {
     /// Reads about a megabyte of intact batches, beginning with the first one that reaches into `offsets`. Empty if the
     /// next batch lies beyond them. It is an error if that batch is damaged or missing.
     pub fn read(&self, log: &SetAsideLog, offsets: Range<Offset>) -> Result<Bytes, LogError> {
+        self.read_files(log.id, &log.path, offsets)
+    }
+
+    /// Like [`read`](Self::read), for a log that is quarantined.
+    pub fn read_quarantined(&self, id: TopicIdPartition, offsets: Range<Offset>) -> Result<Bytes, LogError> {
+        self.read_files(id, &self.dir.shared.path.join(id.to_string()), offsets)
+    }
+
+    fn read_files(
+        &self,
+        id: TopicIdPartition,
+        path: &Path,
+        offsets: Range<Offset>,
+    ) -> Result<Bytes, LogError> {
         let storage = &self.dir.shared.storage;
-        let failed = |error| LogError::io("read", &log.path, error);
+        let failed = |error| LogError::io("read", path, error);
         let damaged = |what: String| LogError::Corrupt {
-            partition: log.id,
+            partition: id,
             offset: offsets.start,
             what,
         };
-        let bases = self.segments(&log.path).map_err(failed)?;
+        let bases = self.segments(path).map_err(failed)?;
         let base = bases.into_iter().rfind(|base| *base <= offsets.start);
         let base = base.ok_or_else(|| damaged("the log begins later".to_owned()))?;
-        let open = |kind: SegmentFile| storage.open(&kind.path(&log.path, base), false);
+        let open = |kind: SegmentFile| storage.open(&kind.path(path, base), false);
         let file = open(SegmentFile::Log).map_err(failed)?;
         let entry = open(SegmentFile::OffsetIndex)
             .and_then(|index| find_in_file(&*index, base, |entry| entry.offset <= offsets.start));
         let position = entry.ok().flatten().map_or(0, |entry| entry.position);
-        let mut batches = BatchReader::new(position..file.size().map_err(failed)?, READ_BYTES);
+        let size = file.size().map_err(failed)?;
+        let read = |position, len| file.read_at(position, len).map(Bytes::from);
+        let mut batches = BatchReader::new(position..size, READ_BYTES);
         let (mut records, mut next) = (Vec::new(), offsets.start);
         while next < offsets.end && records.len() < READ_BYTES {
-            match batches.next(|position, len| file.read_at(position, len).map(Bytes::from)) {
+            match batches.next(read) {
                 Ok(Some(batch)) if batch.header.base_offset >= offsets.end => break,
                 Ok(Some(batch)) if batch.header.next_offset() <= next => {}
                 Ok(Some(batch)) => {
@@ -170,7 +187,12 @@ impl DamagedLogFiles<'_> {
                 }
                 _ if !records.is_empty() => break,
                 Ok(None) => return Err(damaged("the segment ends earlier".to_owned())),
-                Err(ReadFault::Damaged(what)) => return Err(damaged(what)),
+                Err(ReadFault::Damaged(what)) => {
+                    let intact = next_intact_batch(batches.position()..size, base, read).map_err(failed)?;
+                    let in_time = intact.filter(|(_, header)| header.base_offset <= offsets.start);
+                    let (position, _) = in_time.ok_or_else(|| damaged(what))?;
+                    batches = BatchReader::new(position..size, READ_BYTES);
+                }
                 Err(ReadFault::Unreadable(error)) => return Err(failed(error)),
             }
         }

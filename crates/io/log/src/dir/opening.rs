@@ -126,6 +126,25 @@ impl LogDir {
         if let Some(log) = self.get(id) {
             return Ok(log);
         }
+        self.open_log(id, topic, config, self.clean_epoch.is_some())
+    }
+
+    /// Replaces a quarantined log by one that is loaded from its files again, after a [repair](Log::repair). The new log is
+    /// quarantined, too, if damage is left.
+    pub fn reopen(&self, id: TopicIdPartition) -> Result<(), LogError> {
+        match self.get(id).filter(|log| log.quarantined().is_some()) {
+            Some(log) => self.open_log(id, log.topic(), log.config(), false).map(drop),
+            None => Ok(()),
+        }
+    }
+
+    fn open_log(
+        &self,
+        id: TopicIdPartition,
+        topic: &str,
+        config: LogConfig,
+        lazily: bool,
+    ) -> Result<Arc<Log>, LogError> {
         self.inner.flusher.close_idle_files();
         let exists = self.inner.on_disk.lock().contains_key(&id);
         if !exists {
@@ -145,7 +164,6 @@ impl LogDir {
             .get(&id)
             .cloned()
             .filter(|_| exists);
-        let lazily = self.clean_epoch.is_some();
         let log = Log::new(
             id,
             topic,

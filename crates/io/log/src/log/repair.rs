@@ -1,28 +1,25 @@
 //! Finds the damaged ranges of a segment, and overwrites them with the same batches from another replica.
 //!
 //! A repair changes no position and no intact byte. So indexes stay valid, readers need not wait, and a crash in the
-//! middle leaves a range that is no more damaged than before.
+//! middle leaves a range that is no more damaged than before. A quarantined log is repaired in the same way, and must then be
+//! [opened again](crate::LogDir::reopen).
 
-use std::io;
-use std::ops::Range;
-use std::sync::Arc;
+mod segment_scan;
+
+use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
-use strom_records::{BatchHeader, BatchIter, HEADER_LEN};
+use strom_records::BatchIter;
 use strom_types::{LeaderEpoch, Offset};
 
-use super::scrub::read_header;
+use self::segment_scan::{ScanBasis, SegmentScan};
 use super::{Log, LogState, Phase};
-use crate::batch_reader::{BatchOrder, BatchReader};
+use crate::batch_reader::BatchOrder;
 use crate::epoch_cache::EpochCache;
 use crate::error::LogError;
 use crate::index::{ActiveIndex, INDEX_BYTES_MAX, OffsetEntry};
 use crate::segment::SegmentFile;
-use crate::storage::{UncachedFile, read_file, write_all_at};
-
-const PIECE_BYTES: usize = 1 << 20;
-/// The last range of a segment with more damage reaches to its end.
-const RANGES_MAX: usize = 64;
+use crate::storage::{read_file, write_all_at};
 
 /// The bytes between two intact batches of a segment. It can include intact batches up to the next index entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -34,6 +31,8 @@ pub struct DamagedRange {
     /// What is wrong with the first batch.
     pub what: String,
     layout: (u64, u64),
+    /// Only for a quarantined log, whose epochs are incomplete: those that the range's last batch may have.
+    last_epochs: Option<RangeInclusive<LeaderEpoch>>,
 }
 
 impl DamagedRange {
@@ -47,7 +46,7 @@ impl DamagedRange {
                 let (last, epoch) = (batch.header.last_offset(), batch.header.partition_leader_epoch);
                 batch.verify_crc().is_ok()
                     && order.follow(&batch.header).is_ok()
-                    && (last < log_start || epochs.epoch_at(last) == epoch)
+                    && (self.last_epochs.is_some() || last < log_start || epochs.epoch_at(last) == epoch)
             })
         });
         let ends_right = match self.offsets.end == self.segment.end {
@@ -55,13 +54,19 @@ impl DamagedRange {
             false => order.next_offset <= self.offsets.end,
         };
         let has_size = records.len() as u64 == self.bytes.end - self.bytes.start;
-        are_own && ends_right && has_size && batches.tail().is_empty()
+        let has_epoch = self
+            .last_epochs
+            .as_ref()
+            .is_none_or(|epochs| epochs.contains(&order.epoch));
+        are_own && ends_right && has_size && has_epoch && batches.tail().is_empty()
     }
 
     fn is_in(&self, state: &LogState) -> bool {
-        matches!(state.phase, Phase::Open)
-            && state.layout() == self.layout
-            && self.offsets.end > state.offsets.start
+        match state.phase {
+            Phase::Open => state.layout() == self.layout && self.offsets.end > state.offsets.start,
+            Phase::Quarantined(_) => self.last_epochs.is_some() && !self.bytes.is_empty(),
+            Phase::Closed(_) | Phase::Deleted => false,
+        }
     }
 }
 
@@ -84,7 +89,7 @@ impl Log {
 }
 
 impl LogRepair<'_> {
-    /// Reads the whole segment with this offset from the disk. Ranges below the log start are left out.
+    /// Reads the whole segment with this offset from the disk. Ranges below the start of an open log are left out.
     pub fn find_damage(&self, offset: Offset) -> Result<Vec<DamagedRange>, LogError> {
         while let Some(scan) = self.begin_scan(offset)? {
             let found = scan.ranges();
@@ -132,6 +137,9 @@ impl LogRepair<'_> {
 
     /// `None` if no written segment has the offset.
     fn begin_scan(&self, offset: Offset) -> Result<Option<SegmentScan>, LogError> {
+        if self.log.quarantined().is_some() {
+            return self.begin_quarantined_scan(offset);
+        }
         let files = &self.log.files;
         let mut state = self.log.opened()?;
         let (written, layout) = (state.offsets.written, state.layout());
@@ -167,103 +175,38 @@ impl LogRepair<'_> {
             file: file.map_err(|error| files.io_error("open", base, error))?,
             offsets: base..end.offset,
             size: end.position,
-            index,
+            basis: ScanBasis::Open(index),
             layout,
         }))
     }
-}
 
-struct SegmentScan {
-    file: Arc<dyn UncachedFile>,
-    offsets: Range<Offset>,
-    size: u64,
-    index: ActiveIndex,
-    layout: (u64, u64),
-}
-
-/// A position at which a batch begins or the segment ends. Earlier batches have lower offsets.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Boundary {
-    offset: Offset,
-    position: u64,
-}
-
-struct BadBatch {
-    /// Where the damage may begin.
-    from: Boundary,
-    position: u64,
-    what: String,
-}
-
-impl SegmentScan {
-    fn ranges(&self) -> io::Result<Vec<DamagedRange>> {
-        let end = Boundary {
-            offset: self.offsets.end,
-            position: self.size,
+    fn begin_quarantined_scan(&self, offset: Offset) -> Result<Option<SegmentScan>, LogError> {
+        let files = &self.log.files;
+        let fsynced = files.dir.durable_offsets.end_of(files.id).unwrap_or(0);
+        let state = self.log.state.lock();
+        let base_at = |at: usize| state.segments.get(at).map(|segment| segment.base_offset);
+        let at = state.segment_at(offset);
+        let Some((base, next)) = at.and_then(|at| Some((base_at(at)?, base_at(at + 1)))) else {
+            return Ok(None);
         };
-        let mut next = Boundary {
-            offset: self.offsets.start,
-            position: 0,
+        let offsets = base..next.unwrap_or(fsynced.max(state.offsets.end));
+        let basis = ScanBasis::Quarantined {
+            epochs: state.epochs.clone(),
+            is_last: next.is_none(),
         };
-        let mut ranges = Vec::new();
-        while next != end
-            && let Some(bad) = self.first_bad_batch(next)?
-        {
-            let intact = self.intact_batch_after(&bad)?;
-            next = intact.filter(|_| ranges.len() + 1 < RANGES_MAX).unwrap_or(end);
-            ranges.push(DamagedRange {
-                offsets: bad.from.offset..next.offset,
-                bytes: bad.from.position..next.position,
-                segment: self.offsets.clone(),
-                what: bad.what,
-                layout: self.layout,
-            });
-        }
-        Ok(ranges)
-    }
-
-    fn first_bad_batch(&self, from: Boundary) -> io::Result<Option<BadBatch>> {
-        let mut batches = BatchReader::new(from.position..self.size, PIECE_BYTES);
-        let mut order = order_from(from.offset);
-        let (mut previous, mut current) = (from, from);
-        // No CRC covers offsets and epochs. If they are out of order, the previous batch may be the wrong one.
-        let (from, what) = loop {
-            let checked = match read_header(&mut batches, &*self.file)? {
-                Err(what) => break (current, what),
-                Ok(None) if order.next_offset == self.offsets.end => return Ok(None),
-                Ok(None) => Err(format!("the segment ends at offset {}", order.next_offset)),
-                Ok(Some(header)) if header.next_offset() > self.offsets.end => {
-                    break (current, format!("a batch reaches {}", header.next_offset()));
-                }
-                Ok(Some(header)) => order.follow(&header),
-            };
-            if let Err(what) = checked {
-                break (previous, what);
-            }
-            previous = current;
-            (current.offset, current.position) = (order.next_offset, batches.position());
-        };
-        let position = current.position;
-        Ok(Some(BadBatch { from, position, what }))
-    }
-
-    /// Uses the index, since a search for a header could find one inside a record.
-    fn intact_batch_after(&self, bad: &BadBatch) -> io::Result<Option<Boundary>> {
-        let later = bad.position + 1..self.size;
-        for OffsetEntry { offset, position } in self.index.entries().filter(|at| later.contains(&at.position))
-        {
-            let mut batches = BatchReader::new(position..self.size, HEADER_LEN);
-            let is_indexed =
-                |header: &BatchHeader| header.last_offset() == offset && header.base_offset > bad.from.offset;
-            if let Some(header) = read_header(&mut batches, &*self.file)?
-                .ok()
-                .flatten()
-                .filter(is_indexed)
-            {
-                let offset = header.base_offset;
-                return Ok(Some(Boundary { offset, position }));
-            }
-        }
-        Ok(None)
+        let layout = state.layout();
+        drop(state);
+        let (storage, path) = (&files.dir.storage, SegmentFile::Log.path(&files.path, base));
+        let failed = |error| files.io_error("open", base, error);
+        Ok(Some(SegmentScan {
+            file: storage.open_uncached(&path).map_err(failed)?,
+            size: storage
+                .open(&path, false)
+                .and_then(|file| file.size())
+                .map_err(failed)?,
+            offsets,
+            basis,
+            layout,
+        }))
     }
 }

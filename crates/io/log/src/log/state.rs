@@ -27,7 +27,7 @@ pub(crate) enum Phase {
     /// Known from the checkpoint of a clean stop. The log's files have not been read yet.
     Closed(CheckpointEntry),
     Open,
-    /// It could not be opened, because it is damaged below the offset that was fsynced. Nothing is read, appended or changed any more.
+    /// It could not be opened, because it is damaged below the offset that was fsynced. Only a repair changes its files.
     Quarantined(LogError),
     Deleted,
 }

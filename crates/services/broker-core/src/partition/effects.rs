@@ -120,14 +120,15 @@ impl Partition {
             Effect::AdvanceLogStart { to } => self.mutate_log(inner, &Mutation::AdvanceStart(*to)),
             Effect::Quarantine { alarm } => {
                 self.raise(alarm, "a replica is out of service; its files are kept");
-                let is_usable = self.log.local().quarantined().is_none();
-                if !is_usable || *alarm == Alarm::LogDamaged {
+                let damage = self.log.local().quarantined();
+                if damage.is_some() || *alarm == Alarm::LogDamaged {
                     self.context.damaged_logs().insert(DamagedReplica {
                         key: self.key,
                         last_epoch: inner.replica.leader().1,
-                        is_usable,
+                        is_usable: true,
                     });
                 }
+                damage.inspect(|error| self.context.damaged_logs().request_repair(error));
                 None
             }
             Effect::Raise { alarm } => {

@@ -30,6 +30,9 @@ impl Partitions {
     /// Replaces damaged replicas where the metadata allows it. `image` is the metadata that the replicas have
     /// applied. No newer one may be applied during the call.
     pub fn replace_damaged(&self, image: &Image) {
+        for key in self.context.damaged_logs().take_repaired() {
+            self.reopen(image, key);
+        }
         for replica in self.context.damaged_logs().all() {
             match replica.action(image, self.config.broker_id) {
                 DamageAction::Wait => {}
@@ -40,8 +43,35 @@ impl Partitions {
         }
     }
 
+    /// Gives a repaired log a new replica, which stays out of service until it is resumed.
+    fn reopen(&self, image: &Image, key: TopicIdPartition) {
+        let (Some(partition), Some(state)) = (self.get(key), image.partition(key)) else {
+            return;
+        };
+        let log = partition.log();
+        match self
+            .dirs
+            .by_path(log.data_dir())
+            .filter(|_| !log.is_in_service())
+            .map(|dir| dir.reopen(key))
+        {
+            Some(Ok(())) => {
+                partition.step(Event::Removed(Removal::Unassigned));
+                self.hosted.write().remove(&key);
+                self.assign(image, key, state, &self.topic_config(image, key.topic_id));
+            }
+            Some(Err(error)) => {
+                error!(partition = %key, %error, "cannot open a repaired log; its replica stays out of service");
+                self.context.damaged_logs().set_usable(key, false);
+            }
+            None => {}
+        }
+    }
+
     fn resume(&self, key: TopicIdPartition) {
-        let Some(partition) = self.get(key) else { return };
+        let Some(partition) = self.get(key).filter(|partition| partition.log().is_in_service()) else {
+            return;
+        };
         let dir = self.dirs.by_path(partition.log().data_dir());
         if let Some(dir) = dir.filter(|dir| dir.failure().is_none()) {
             warn!(partition = %key, "a replica with a damaged log returns to service, because no other one is in sync");

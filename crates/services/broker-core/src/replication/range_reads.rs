@@ -173,6 +173,14 @@ fn read_replica(
     offsets: &Range<Offset>,
 ) -> Result<Bytes, String> {
     let log = partitions.get(key).ok_or("it has no such replica")?.log();
+    if let Some(dir) = partitions
+        .dirs()
+        .by_path(log.data_dir())
+        .filter(|_| log.quarantined().is_some())
+    {
+        let records = dir.damaged().read_quarantined(key, offsets.clone());
+        return records.map_err(|error| error.to_string());
+    }
     if log.log_end_offset() < offsets.end {
         return Err("its log ends earlier".to_owned());
     }

@@ -4,6 +4,8 @@
 //! 2. A range is overwritten with the batches of any other replica that has them, in sync or not.
 //! 3. If an in-sync replica has intact records there, but they are not the same batches, the whole log is replaced.
 //! 4. Otherwise the replica stays in service, the range is reported, and the repair is tried again.
+//!
+//! A quarantined log serves nothing until it is repaired. If it is the last one in sync, it stays in the ISR meanwhile.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +24,9 @@ use crate::partition::Partition;
 /// Also limits how often readers can cause a segment to be checked.
 const ROUND_EVERY: Duration = Duration::from_secs(1);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// A quarantined log leaves the ISR after this many repairs that a running replica has not helped with, so that an unclean
+/// election becomes possible.
+const QUARANTINE_ATTEMPTS_MAX: u32 = 12;
 
 /// The ranges of a log that have yet to be repaired.
 struct KnownDamage {
@@ -29,6 +34,7 @@ struct KnownDamage {
     log: Arc<Log>,
     ranges: Vec<DamagedRange>,
     due: Instant,
+    attempts: u32,
 }
 
 /// Runs until it is dropped.
@@ -90,6 +96,7 @@ async fn check(parts: &ReplicationParts, key: TopicIdPartition, offset: Offset) 
     let partition = parts.partitions.get(key)?;
     let log = partition.log();
     let (checked, files) = (partition.clone(), log.clone());
+    let is_quarantined = log.quarantined().is_some();
     let find = move || {
         let found = files.repair().find_damage(offset);
         found.inspect_err(|_| checked.stop_if_damaged())
@@ -98,6 +105,9 @@ async fn check(parts: &ReplicationParts, key: TopicIdPartition, offset: Offset) 
     let ranges = join(parts.threads.spawn_blocking(find)).await;
     let ranges = ranges
         .inspect_err(|error| warn!(%topic, partition = key.partition, %error, "cannot check a segment"));
+    if is_quarantined && !ranges.as_ref().is_ok_and(|ranges| !ranges.is_empty()) {
+        parts.context.damaged_logs().set_usable(key, false);
+    }
     let ranges = ranges.ok()?;
     if let Some(DamagedRange { offsets, what, .. }) = ranges.first() {
         parts.context.metrics().damaged_segment();
@@ -109,10 +119,14 @@ async fn check(parts: &ReplicationParts, key: TopicIdPartition, offset: Offset) 
         log,
         ranges,
         due: Instant::now(),
+        attempts: 0,
     })
 }
 
 async fn repair(parts: &ReplicationParts, damage: &mut KnownDamage) {
+    if damage.ranges.is_empty() {
+        return;
+    }
     let mut can_be_replaced = true;
     for range in std::mem::take(&mut damage.ranges) {
         let outcome = repair_range(parts, damage, &range).await;
@@ -122,6 +136,9 @@ async fn repair(parts: &ReplicationParts, damage: &mut KnownDamage) {
             .extend((outcome != Outcome::Repaired).then_some(range));
     }
     damage.due = Instant::now() + RETRY_AFTER;
+    if damage.log.quarantined().is_some() {
+        return review_quarantine(parts, damage);
+    }
     // A new copy would stop at a range that no replica has.
     if can_be_replaced && !damage.ranges.is_empty() {
         let (partitions, partition) = (parts.partitions.clone(), damage.partition.clone());
@@ -131,6 +148,30 @@ async fn repair(parts: &ReplicationParts, damage: &mut KnownDamage) {
                 .spawn_blocking(move || partitions.give_up_log(&partition)),
         )
         .await;
+    }
+}
+
+fn review_quarantine(parts: &ReplicationParts, damage: &mut KnownDamage) {
+    let (image, key, damaged) = (
+        (parts.images)(),
+        damage.partition.key(),
+        parts.context.damaged_logs(),
+    );
+    if damage.ranges.is_empty() {
+        return damaged.mark_repaired(key);
+    }
+    let replicas = image
+        .partition(key)
+        .into_iter()
+        .flat_map(|state| state.replicas.iter());
+    let others = Vec::from_iter(
+        replicas
+            .filter(|id| **id != parts.id)
+            .filter_map(|id| image.broker(*id)),
+    );
+    damage.attempts += u32::from(others.iter().any(|broker| !broker.fenced));
+    if others.is_empty() || damage.attempts >= QUARANTINE_ATTEMPTS_MAX {
+        damaged.set_usable(key, false);
     }
 }
 

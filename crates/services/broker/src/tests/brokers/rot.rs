@@ -193,3 +193,33 @@ async fn corruption_that_the_cleaner_finds_is_repaired() {
     stop.trigger("the test is over");
     compacting.await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_that_cannot_be_opened_repair_each_other() {
+    let (cluster, _) = five_segments().await;
+    let disks = [1, 2, 3].map(|id| (id, cluster.kill(id, None)));
+    cluster.elect(-1, &[]);
+    for (id, disk) in disks.into_iter().take(2) {
+        let segment = format!("/data/{}/{id:020}.log", key(0));
+        disk.rot(&PathBuf::from(segment), 1_000, 1);
+        // Without a checkpoint, the recovery reads all records.
+        disk.remove_file(&PathBuf::from("/data/log-checkpoint")).ok();
+        cluster.restart(id, disk);
+    }
+    let is_sound = |id| {
+        let node = cluster.node(id);
+        let is_open = node
+            .partitions
+            .get(key(0))
+            .is_some_and(|replica| replica.log().is_in_service());
+        is_open && node.context.damaged_logs().all().is_empty()
+    };
+    eventually(|| "both are repaired".to_owned(), || is_sound(1) && is_sound(2)).await;
+    cluster.elect(1, &[1, 2]);
+    let leads = || cluster.partition(1, 0).role() == RoleKind::Leader;
+    eventually(|| "broker 1 leads".to_owned(), leads).await;
+    for id in 1..=2 {
+        assert_eq!(cluster.partition(id, 0).log().log_end_offset(), 5);
+        await_repair(&cluster, id, id.into()).await;
+    }
+}
