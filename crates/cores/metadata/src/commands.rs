@@ -32,6 +32,7 @@ mod setting_votes;
 #[cfg(test)]
 mod tests;
 mod tiered_storage;
+mod topic_history;
 mod unregister_broker;
 mod update_features;
 

@@ -11,7 +11,7 @@ use strom_proto::v1::ConfigResourceType;
 use strom_proto::v1::config_op::Kind;
 use strom_types::{BrokerId, ErrorCode, TRANSACTION_STATE_TOPIC};
 
-use super::{CommandError, Context, Reply, broken, refuse, schema_registry, tiered_storage};
+use super::{CommandError, Context, Reply, broken, refuse, schema_registry, tiered_storage, topic_history};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
 use crate::features::{JAVA_PATTERNS_LEVEL, LOG_LEVELS_LEVEL, STROM_VERSION};
@@ -303,6 +303,7 @@ fn write(
     before: &ConfigMap,
     after: &ConfigMap,
 ) -> Result<(), ImageError> {
+    let earlier = builder.image.clone();
     let keys: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     for key in keys {
         if before.get(key) != after.get(key) {
@@ -312,12 +313,10 @@ fn write(
     let topic = match resource {
         ConfigResource::Topic(id) => Some(*id),
         ConfigResource::BrokerDefault => None,
+        ConfigResource::Broker(_) => return topic_history::record(builder, context, &earlier, None),
         _ => return Ok(()),
     };
-    if let Some(id) = topic {
-        let configs = context.configs(&builder.image);
-        tiered_storage::record_history(builder, configs.layers(), id, [before, after])?;
-    }
+    topic_history::record(builder, context, &earlier, topic)?;
     // The partitions change in the same entry.
     for (key, event) in [
         (MIN_ISR, Event::MinIsrChanged),

@@ -7,7 +7,7 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{BrokerId, Role};
 
-use super::{CommandError, Context, Reply, broken};
+use super::{CommandError, Context, Reply, broken, topic_history};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
 use crate::features::CLUSTER_SETTINGS_LEVEL;
@@ -90,7 +90,9 @@ pub(super) fn count(
     if before == Some(&record) {
         return Ok(());
     }
+    let before = image.clone();
     builder.push(Record::ClusterSettings(record))?;
+    topic_history::record(builder, context, &before, None)?;
     context.bulk_change(builder, Event::MinIsrChanged, None)?;
     context.bulk_change(builder, Event::LeaderlessElection, None)
 }

@@ -1,14 +1,11 @@
-//! Checks of configs for tiered storage that need the metadata of the cluster, and the history of these configs.
+//! Checks of configs for tiered storage that need the metadata of the cluster.
 
 use strom_config::{
-    BrokerLayers, ConfigError, ConfigMap, Effective, TopicConfig, compacts_by_default,
-    validate_topic_defaults,
+    BrokerLayers, ConfigError, ConfigMap, Effective, compacts_by_default, validate_topic_defaults,
 };
-use strom_types::TopicId;
 
-use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{SAFE_MODE_LEVEL, STROM_VERSION, TIERED_STORAGE_LEVEL};
-use crate::image::{ConfigResource, Image, ImageError, REMOTE_STORAGE, is_tiered, topic_history_record};
+use crate::features::{STROM_VERSION, TIERED_STORAGE_LEVEL};
+use crate::image::{ConfigResource, Image, REMOTE_STORAGE, is_tiered};
 use crate::topic_settings::{CLEANUP_POLICY, DEFAULT_CLEANUP_POLICY};
 
 /// Checks a change of a resource's own configs. `layers` has the configs of the brokers before the change.
@@ -34,33 +31,6 @@ pub(super) fn check(
             check_defaults(image, with(before), with(after))
         }
         ConfigResource::Group(_) | ConfigResource::ClientMetrics(_) => Ok(()),
-    }
-}
-
-/// Records a change of a topic's own configs that gives its objects another meaning.
-pub(super) fn record_history(
-    builder: &mut MetadataBatchBuilder,
-    layers: BrokerLayers<'_>,
-    topic: TopicId,
-    changed: [&ConfigMap; 2],
-) -> Result<(), ImageError> {
-    let [was_tiered, is_tiered] = changed.map(|own| Effective::topic(own, layers).bool(REMOTE_STORAGE));
-    let [was_compacted, is_compacted] =
-        changed.map(|own| TopicConfig::resolve(own, layers).cleanup_policy.compact);
-    let (known, index) = (
-        builder.image.safeguards.witnesses.history(topic),
-        builder.image.index,
-    );
-    let mut history = known;
-    if was_tiered != is_tiered {
-        history.tiering_changed_at = index;
-    }
-    if was_compacted && !is_compacted {
-        history.compaction_ended_at = index;
-    }
-    match history != known && builder.image.feature_level() >= SAFE_MODE_LEVEL {
-        true => builder.push(topic_history_record(topic, history)),
-        false => Ok(()),
     }
 }
 

@@ -24,7 +24,7 @@ impl Image {
         self.feature_level() >= CLUSTER_SETTINGS_LEVEL && self.vote_of(role, node_id) != Some(values)
     }
 
-    fn vote_of(&self, role: Role, node_id: i32) -> Option<&ConfigMap> {
+    pub(crate) fn vote_of(&self, role: Role, node_id: i32) -> Option<&ConfigMap> {
         let record = self.safeguards.settings.as_ref()?;
         let votes = match role {
             Role::Controller => &record.controller_votes,

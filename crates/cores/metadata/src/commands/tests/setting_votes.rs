@@ -172,3 +172,27 @@ fn a_controller_votes_until_it_leaves_the_quorum() {
     world.run(Command::ChangeControllers(forget)).expect("removed");
     assert_eq!(in_force(&world, UNCLEAN), Some("true"));
 }
+
+#[test]
+fn compaction_ends_with_the_vote_that_changes_the_policy_of_a_replica() {
+    let (compact, delete) = ("compact", "delete");
+    // In the second case, broker 2 has compacted by its own file until its first vote.
+    for votes in [
+        &[(1, compact), (2, compact), (1, delete), (2, delete)][..],
+        &[(1, delete), (2, compact)][..],
+    ] {
+        let mut world = World::with_active(&[1, 2]).at_level(CLUSTER_SETTINGS_LEVEL);
+        let topic = world.create("orders", &[&[1, 2]], &[]);
+        for (broker, policy) in votes {
+            assert_eq!(world.image.safeguards.witnesses, Default::default());
+            vote(
+                &mut world,
+                Role::Broker,
+                *broker,
+                &[("log.cleanup.policy", *policy)],
+            );
+        }
+        let history = world.image.safeguards.witnesses.history(topic);
+        assert_eq!(history.compaction_ended_at, world.image.index, "{votes:?}");
+    }
+}

@@ -397,3 +397,28 @@ fn a_topic_remembers_when_its_tiering_changed_and_its_compaction_ended() {
         assert_eq!(Image::from_records(again.index, again.to_records()), Ok(again));
     }
 }
+
+#[test]
+fn compaction_also_ends_with_a_dynamic_default() {
+    let compact = [("log.cleanup.policy", "compact")];
+    // The default of all brokers, that of a broker with a replica, and that of a broker without one.
+    for (broker, has_ended) in [("", true), ("2", true), ("3", false)] {
+        let mut world = cluster(SAFE_MODE_LEVEL);
+        let inheriting = world.create("inheriting", &[&[1, 2]], &[]);
+        let own = world.create("own", &[&[1, 2]], &[("cleanup.policy", "compact")]);
+        let never = world.create("never", &[&[1, 2]], &[("cleanup.policy", "delete")]);
+        assert_eq!(
+            replace(&mut world, Type::Broker, broker, &compact).0,
+            ErrorCode::None
+        );
+        assert_eq!(world.image.safeguards.witnesses, Default::default());
+        assert_eq!(replace(&mut world, Type::Broker, broker, &[]).0, ErrorCode::None);
+        let image = &world.image;
+        let has_ended_now = |id| image.safeguards.witnesses.history(id).compaction_ended_at == image.index;
+        assert_eq!(
+            [inheriting, own, never].map(has_ended_now),
+            [has_ended, false, false],
+            "{broker}"
+        );
+    }
+}
