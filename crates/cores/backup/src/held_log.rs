@@ -46,4 +46,8 @@ pub trait LogDetails {
     fn replicas_compacted_end(&self) -> Offset {
         self.compacted_end()
     }
+    /// Whether the log knows a producer with transactions. `None` unless a mirror copies it.
+    fn has_copied_transactions(&self) -> Result<Option<bool>, Self::Error> {
+        Ok(None)
+    }
 }

@@ -181,6 +181,8 @@ impl Planner {
             }
         };
         let (from, stored) = (plan.increment.start, &mut plan.progress.stored);
+        let is_idle = own.is_some_and(|own| own.held.end == held.end);
+        stored.has_copied_transactions = has_copied_transactions(previous.as_ref(), is_idle, log)?;
         let bytes = size(plan.increment.clone())?;
         let movable_bytes = match held.kind {
             LogKind::Compacted => {
@@ -284,6 +286,19 @@ impl Planner {
             part.partitions.remove(key);
         }
         (part, backlog)
+    }
+}
+
+/// A log forgets idle producers, but a transaction stays torn for as long as its mirror is interrupted. So restore points
+/// pass the answer on.
+fn has_copied_transactions<L: LogDetails>(
+    previous: Option<&PartitionProgress>,
+    is_idle: bool,
+    log: &L,
+) -> Result<Option<bool>, L::Error> {
+    match previous.and_then(|previous| previous.stored.has_copied_transactions) {
+        Some(known) if known || is_idle => Ok(Some(known)),
+        _ => log.has_copied_transactions(),
     }
 }
 

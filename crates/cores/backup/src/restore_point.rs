@@ -56,6 +56,9 @@ pub struct PartitionEnd {
     /// The time of that restore point. `None` if the partition is not outdated, and at feature level 8.
     pub outdated_since: Option<WallMs>,
     pub since_copy: SinceCopy,
+    /// Whether a mirror has copied transactions into the log. `None` if no mirror copies the partition, and in restore
+    /// points of releases before 0.5.
+    pub has_copied_transactions: Option<bool>,
 }
 
 /// The increments that a compacted log needs besides its copy.
@@ -194,6 +197,7 @@ impl PartitionEnd {
                 bytes: 0,
                 first_at: None,
             },
+            has_copied_transactions: None,
         }
     }
 
@@ -217,6 +221,7 @@ impl PartitionEnd {
             copy: self.copy.map(FullLogUpload::to_proto),
             outdated: self.is_outdated,
             outdated_since_ms: self.outdated_since.map_or(0, |time| time.0),
+            has_copied_transactions: self.has_copied_transactions,
             needs_old_increments: false,
             increment_bytes: self.since_copy.bytes,
             increments_since_ms: self.since_copy.first_at.map_or(0, |time| time.0),
@@ -234,6 +239,7 @@ impl PartitionEnd {
                 .then_some(MetadataOffset(partition.first_increment)),
             is_compacted: partition.compacted,
             copy,
+            has_copied_transactions: partition.has_copied_transactions,
             is_outdated: partition.outdated,
             outdated_since: (partition.outdated_since_ms > 0).then_some(WallMs(partition.outdated_since_ms)),
             since_copy: SinceCopy {
@@ -331,6 +337,7 @@ mod tests {
         };
         let compacted = PartitionEnd {
             is_compacted: true,
+            has_copied_transactions: Some(false),
             copy: Some(copy),
             since_copy: SinceCopy {
                 bytes: 90,

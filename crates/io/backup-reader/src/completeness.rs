@@ -16,23 +16,39 @@ pub fn unfinished_copies(metadata: &Image) -> impl Iterator<Item = &TopicImage> 
     copies.filter(|topic| topic.is_restoring())
 }
 
-/// What a restore lacks in whole topics, as text for operators. No permission is needed for that.
-pub fn topic_losses(metadata: &Image) -> impl Iterator<Item = (&TopicImage, &'static str)> {
-    let left_out = "a restored cluster does not get it, because it was still being restored";
-    let torn = "a mirror was copying it, so its last transactions may be restored in some partitions only";
-    let is_copied = move |topic: &&TopicImage| {
-        let mirrored = metadata.mirrors().topic(topic.id);
-        let mut partitions = topic.partitions.keys();
-        mirrored
-            .is_some_and(|mirrored| partitions.any(|n| mirrored.partition(*n).promoted_offset().is_none()))
+/// Why [`may_be_torn`] matters, as text for operators.
+pub const TORN_TRANSACTIONS: &str =
+    "a mirror was copying it, so its last transactions may be restored in some partitions only";
+
+/// Whether a mirror was copying transactions into the topic. It copies each partition on its own, and only the source knows
+/// the partitions of a transaction. So one that has ended in this topic may be open or absent in another partition.
+pub fn may_be_torn(point: &RestorePoint, metadata: &Image, topic: &TopicImage) -> bool {
+    let Some(mirrored) = metadata.mirrors().topic(topic.id) else {
+        return false;
     };
-    let mirrored = metadata
+    let numbers = || topic.partitions.keys().copied();
+    let mut ends = numbers().filter_map(|n| point.partitions.get(&TopicIdPartition::new(topic.id, n)));
+    numbers().any(|n| mirrored.partition(n).promoted_offset().is_none())
+        && ends.any(|end| end.log_start < end.end && end.has_copied_transactions != Some(false))
+}
+
+/// The topics that [`may_be_torn`]. The restore of a cluster needs the same permission for them as for outdated partitions.
+pub fn torn_topics<'a>(point: &'a RestorePoint, metadata: &'a Image) -> impl Iterator<Item = &'a TopicImage> {
+    metadata
         .topics()
-        .filter(is_copied)
-        .map(move |topic| (topic, torn));
+        .filter(move |topic| may_be_torn(point, metadata, topic))
+}
+
+/// What the restore of a cluster lacks in whole topics, as text for operators.
+pub fn topic_losses<'a>(
+    point: &'a RestorePoint,
+    metadata: &'a Image,
+) -> impl Iterator<Item = (&'a TopicImage, &'static str)> {
+    let left_out = "a restored cluster does not get it, because it was still being restored";
+    let torn = torn_topics(point, metadata).map(|topic| (topic, TORN_TRANSACTIONS));
     unfinished_copies(metadata)
         .map(move |topic| (topic, left_out))
-        .chain(mirrored)
+        .chain(torn)
 }
 
 /// The first partition of a topic that was outdated at a restore point.

@@ -18,7 +18,10 @@ mod tests;
 mod timeline;
 
 pub use backup::Backup;
-pub use completeness::{outdated_in_cluster, outdated_in_topic, topic_losses, unfinished_copies};
+pub use completeness::{
+    TORN_TRANSACTIONS, may_be_torn, outdated_in_cluster, outdated_in_topic, topic_losses, torn_topics,
+    unfinished_copies,
+};
 pub use error::BackupError;
 pub use footer::read_footer;
 pub use partition_log::PartitionLog;

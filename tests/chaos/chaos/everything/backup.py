@@ -56,6 +56,8 @@ class RestorePoint:
     moment: float
     leaderless: set[tuple[str, int]]
     damage: list[str]
+    # The topics into which a mirror was copying transactions.
+    torn: list[str]
 
     def __str__(self) -> str:
         return f"restore point {self.time} in {self.backup.url}"
@@ -86,6 +88,7 @@ class Backup:
             self, result["time"], self.run.ledger.true_time(milliseconds(result["time"]) / 1000),
             {(each["topic"], each["partition"]) for each in problems if not each["is_damage"]},
             [f"{each['topic']}-{each['partition']}: {each['problem']}" for each in problems if each["is_damage"]],
+            result.get("torn_topics", []),
         )
 
     def first_point(self, time_ms: int) -> RestorePoint | None:
@@ -152,7 +155,7 @@ class TopicRestore:
 
     def from_point(self, point: RestorePoint) -> bool:
         config = {"strom.restore.topic": f"{self.topic.name}@{point.time}", **UNCHANGING}
-        if any(name == self.topic.name for name, _ in point.leaderless):
+        if self.topic.name in point.torn or any(name == self.topic.name for name, _ in point.leaderless):
             config[allow_outdated(self.run)] = "true"
         try:
             self.nodes.client.create_topic(self.name, -1, -1, config)

@@ -25,6 +25,7 @@ struct Log {
     start: Offset,
     end: Offset,
     uploaded: Offset,
+    has_copied_transactions: Option<bool>,
 }
 
 impl LogDetails for Log {
@@ -52,6 +53,10 @@ impl LogDetails for Log {
 
     fn compacted_end(&self) -> Offset {
         0
+    }
+
+    fn has_copied_transactions(&self) -> Result<Option<bool>, ()> {
+        Ok(self.has_copied_transactions)
     }
 }
 
@@ -81,6 +86,7 @@ impl Bench {
                     start: 0,
                     end,
                     uploaded: 0,
+                    has_copied_transactions: None,
                 })
                 .collect(),
             index: 0,
@@ -359,5 +365,20 @@ fn a_damaged_compacted_log_is_uploaded_again_once() {
         assert_eq!([take(&mut bench), take(&mut bench)], [50, 0]);
         bench.participant.note_damage(key(0));
         assert_eq!([take(&mut bench), take(&mut bench)], [repeated, 0]);
+    }
+}
+
+#[test]
+fn copied_transactions_are_remembered_after_their_producers_have_expired() {
+    let mut bench = Bench::new(LogKind::Segmented, &[0]);
+    for (end, in_log, expected) in [
+        (10, None, None),
+        (10, Some(false), Some(false)),
+        (20, Some(true), Some(true)),
+        (30, Some(false), Some(true)),
+    ] {
+        (bench.logs[0].end, bench.logs[0].has_copied_transactions) = (end, in_log);
+        bench.take().unwrap();
+        assert_eq!(bench.end.has_copied_transactions, expected);
     }
 }

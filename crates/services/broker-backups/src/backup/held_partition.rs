@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use strom_backup::{HeldLog, LogDetails, LogKind};
 use strom_broker_core::partition::{HeldEnd, Partition};
-use strom_log::{LogError, LogSegments};
+use strom_log::{LogError, LogSegments, ProducerState};
 use strom_remote_log::RemoteLog;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
@@ -84,6 +84,22 @@ impl LogDetails for HeldPartition {
     fn replicas_compacted_end(&self) -> Offset {
         let noted = self.partition.remote().led(RemoteLog::compacted_end);
         self.compacted_end().max(noted.unwrap_or(0))
+    }
+
+    fn has_copied_transactions(&self) -> Result<Option<bool>, LogError> {
+        if !self.end.is_mirroring || self.end.log.kind == LogKind::LeftOut {
+            return Ok(None);
+        }
+        // Only a marker gives a producer the epoch of a coordinator.
+        let is_transactional =
+            |producer: &ProducerState| producer.txn_start_offset >= 0 || producer.coordinator_epoch >= 0;
+        Ok(Some(
+            self.partition
+                .log()
+                .producer_states()?
+                .iter()
+                .any(is_transactional),
+        ))
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_backup::{RestorePoint, RestorePointId};
-use strom_backup_reader::{Backup, BackupError, Timeline, topic_losses};
+use strom_backup_reader::{Backup, BackupError, TORN_TRANSACTIONS, Timeline, may_be_torn};
 use strom_broker_core::broker::Broker;
 use strom_config::ConfigMap;
 use strom_grpc_client::Peers;
@@ -98,6 +98,7 @@ impl BackupTopics {
         if !allows_outdated {
             check_leaders(backup, &point, topic.id, name).await?;
         }
+        let losses = check_transactions(&point, &metadata, topic, allows_outdated)?;
         let sizes = log_sizes(backup, &point, topic, allows_missing).await?;
         let replicas = topic
             .partitions
@@ -109,8 +110,6 @@ impl BackupTopics {
             Some(-1) => self.place(&sizes, replication_factor).await?,
             Some(wanted) => self.place(&sizes, wanted).await?,
         };
-        let losses =
-            topic_losses(&metadata).filter(|(other, _)| other.id == topic.id && !other.is_restoring());
         let origin = RestoreOrigin {
             cluster_id: backup.cluster_id().into(),
             index: point.id.index,
@@ -128,7 +127,7 @@ impl BackupTopics {
                 .collect(),
             configs: self.configs_of(&metadata, topic.id),
             placement,
-            losses: losses.map(|(_, detail)| detail.to_owned()).collect(),
+            losses,
         })
     }
 
@@ -305,6 +304,25 @@ fn check_restorable(metadata: &Image, topic: &TopicImage, time: WallMs) -> Reply
         )));
     }
     Ok(())
+}
+
+/// Fails if a transaction may be torn, unless that is allowed. Then it returns the loss to report. Within a single
+/// partition, a transaction is always complete or aborted.
+fn check_transactions(
+    point: &RestorePoint,
+    metadata: &Image,
+    topic: &TopicImage,
+    is_allowed: bool,
+) -> Reply<Vec<String>> {
+    match topic.partitions.len() > 1 && may_be_torn(point, metadata, topic) {
+        false => Ok(Vec::new()),
+        true if is_allowed => Ok(vec![TORN_TRANSACTIONS.to_owned()]),
+        true => Err(refuse(format!(
+            "Cannot restore the topic as of {}: {TORN_TRANSACTIONS}. To accept that, restore it with --allow-outdated \
+             (the topic config strom.restore.allow.outdated=true).",
+            rfc3339(point.id.time.0)
+        ))),
+    }
 }
 
 /// The deletion at exactly this time. A time in whole seconds also means the last deletion within that second.

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use prost::Message;
 use strom_backup::RestorePoint;
-use strom_backup_reader::{Backup, BackupError, outdated_in_cluster, topic_losses, unfinished_copies};
+use strom_backup_reader::{
+    Backup, BackupError, outdated_in_cluster, topic_losses, torn_topics, unfinished_copies,
+};
 use strom_broker_core::config::restore_time;
 use strom_config::BrokerLayers;
 use strom_grpc_client::RetrySafety;
@@ -77,6 +79,7 @@ impl Restores {
         let (copy, metadata) = backup.metadata(point.metadata).await?;
         if image.restored_cluster().is_none() && !self.allows_outdated() {
             check_leaders(&point, &metadata)?;
+            check_transactions(&point, &metadata)?;
         }
         let left_out: BTreeSet<TopicId> = unfinished_copies(&metadata).map(|topic| topic.id).collect();
         let wanted = WantedBrokers::new(&metadata, &left_out, settings.opt_int("strom.restore.brokers"));
@@ -88,7 +91,7 @@ impl Restores {
         self.place_cluster((backup, &point), &metadata, &left_out, &mut records)
             .await?;
         let mut losses = Vec::from_iter(shortfall.map(|detail| logged_loss(TopicId::ZERO, "", None, detail)));
-        for (topic, detail) in topic_losses(&metadata) {
+        for (topic, detail) in topic_losses(&point, &metadata) {
             losses.push(logged_loss(topic.id, &topic.name, None, detail.to_owned()));
         }
         self.create_all(backup, &point, records, losses).await
@@ -220,6 +223,19 @@ fn check_leaders(point: &RestorePoint, metadata: &Image) -> Result<(), RestoreEr
         time: rfc3339(point.id.time.0),
         partitions: quantity(outdated.len(), "partition"),
         example: partition_name(metadata, *first),
+    })
+}
+
+/// Fails if a mirror was copying transactions at the restore point.
+fn check_transactions(point: &RestorePoint, metadata: &Image) -> Result<(), RestoreError> {
+    let torn: Vec<&str> = torn_topics(point, metadata).map(|topic| &*topic.name).collect();
+    let Some(first) = torn.first() else {
+        return Ok(());
+    };
+    Err(RestoreError::Torn {
+        time: rfc3339(point.id.time.0),
+        topics: quantity(torn.len(), "topic"),
+        example: (*first).to_owned(),
     })
 }
 

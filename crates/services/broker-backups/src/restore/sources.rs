@@ -43,6 +43,15 @@ pub(super) enum RestoreError {
         example: String,
     },
     #[error(
+        "a mirror was copying {topics} at {time}, such as {example}, so transactions may be restored in some partitions \
+         only. To accept that, set strom.restore.allow.outdated=true and strom.restore.time={time}"
+    )]
+    Torn {
+        time: String,
+        topics: String,
+        example: String,
+    },
+    #[error(
         "the outcome of an open transaction is unknown, because records of {0} are missing in the backup. To abort it, set \
          strom.restore.allow.missing=true for a cluster, or restore a topic again with --allow-missing"
     )]

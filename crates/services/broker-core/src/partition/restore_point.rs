@@ -20,6 +20,8 @@ pub struct HeldEnd {
     /// The topic's deletion is pending, and a transaction may be open. It could still commit in other topics. Those of
     /// a mirror do not count, because only the source cluster can end them.
     pub delays_deletion: bool,
+    /// A mirror copies the partition.
+    pub is_mirroring: bool,
     pub records: RecordHold,
     pub compaction: CompactionHold,
 }
@@ -96,6 +98,7 @@ impl Partition {
             log,
             lacks_log_start: log_start.is_err() && kind != LogKind::LeftOut,
             delays_deletion: inner.delays_deletion(&self.log.local()),
+            is_mirroring: inner.mirror.role().is_mirroring(),
             records,
             compaction: self.compaction_holds.hold(stable_end.unwrap_or(0)),
         })

@@ -120,7 +120,7 @@ class Restores(Check):
         nodes.settings = live.settings | {
             "strom.object.store.url": point.backup.url,
             "strom.restore.from": point.backup.address, "strom.restore.time": point.time,
-            allow_outdated(run): str(bool(point.leaderless)).lower(),
+            allow_outdated(run): str(bool(point.leaderless or point.torn)).lower(),
         }
         for workload in run.workloads:
             workload.configure_restored(nodes)

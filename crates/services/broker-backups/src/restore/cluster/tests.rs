@@ -132,6 +132,54 @@ fn partitions_without_a_leader_need_permission_if_their_records_are_restored() {
     }
 }
 
+/// The topic of [`metadata`], in a mirror.
+fn mirrored(state: v1::mirror_partition::State) -> Image {
+    let mirror = Record::Mirror(v1::MirrorRecord {
+        name: "old".into(),
+        ..Default::default()
+    });
+    let topic = Record::MirrorTopic(v1::MirrorTopicRecord {
+        topic_id: topic_id_bytes(TOPIC),
+        name: "orders".into(),
+        mirror: "old".into(),
+        partitions: vec![v1::MirrorPartition {
+            state: state.into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    });
+    let mut records: Vec<v1::MetadataRecord> = metadata(None, false).to_records().collect();
+    records.extend([mirror, topic].map(|record| v1::MetadataRecord { record: Some(record) }));
+    Image::from_records(MetadataOffset(5), records).unwrap()
+}
+
+#[test]
+fn a_mirrored_topic_needs_permission_only_if_it_may_have_transactions() {
+    use v1::mirror_partition::State::{Copying, Promoted};
+    for (metadata, log_start, has_copied_transactions, is_refused) in [
+        (mirrored(Copying), 0, Some(true), true),
+        (mirrored(Copying), 0, Some(false), false),
+        // Earlier releases do not record it.
+        (mirrored(Copying), 0, None, true),
+        (mirrored(Copying), 9, None, false),
+        (mirrored(Promoted), 0, Some(true), false),
+        (metadata(None, false), 0, None, false),
+    ] {
+        let end = PartitionEnd {
+            log_start,
+            has_copied_transactions,
+            ..PartitionEnd::empty(9)
+        };
+        let point = RestorePoint {
+            partitions: [(TopicIdPartition::new(TOPIC, 0), end)].into(),
+            ..point(5, false)
+        };
+        let checked = check_transactions(&point, &metadata);
+        assert_eq!(matches!(checked, Err(RestoreError::Torn { .. })), is_refused);
+        assert_eq!(topic_losses(&point, &metadata).count(), usize::from(is_refused));
+    }
+}
+
 #[test]
 fn nothing_is_left_of_an_unfinished_copy() {
     let metadata = metadata(Some(OTHER), false);

@@ -7,7 +7,8 @@ use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use serde::Serialize;
 use strom_backup_reader::{
-    Backup, BackupError, PartitionLog, PartitionLogs, outdated_in_cluster, topic_losses, unfinished_copies,
+    Backup, BackupError, PartitionLog, PartitionLogs, outdated_in_cluster, topic_losses, torn_topics,
+    unfinished_copies,
 };
 use strom_types::{TRANSACTION_STATE_TOPIC, TopicIdPartition, WallMs};
 
@@ -22,6 +23,8 @@ const PARTITIONS_AT_ONCE: usize = 16;
 const LISTINGS_AT_ONCE: usize = 64;
 const NEEDS_ALLOW_MISSING: &str = "Partitions are outdated at this restore point. Restoring them needs --allow-outdated or \
                                    strom.restore.allow.outdated=true.";
+const NEEDS_ALLOW_TORN: &str = "A mirror was copying transactions at this restore point. Restoring its topics needs \
+                                --allow-outdated or strom.restore.allow.outdated=true.";
 
 /// Check that everything exists that a restore needs; exit code 1 if not
 #[derive(Args, Clone, Debug)]
@@ -40,15 +43,17 @@ struct Verification {
     /// The time of the restore point.
     time: String,
     intact: bool,
-    /// Whether a restore of the whole cluster is refused unless missing records are allowed.
+    /// Whether partitions are outdated or damaged, so that a restore of the whole cluster needs a permission.
     needs_allow_missing: bool,
+    /// The topics into which a mirror was copying transactions. They need the same permission as outdated partitions.
+    torn_topics: Vec<String>,
     /// Whether the records were read.
     full: bool,
     topics: usize,
     partitions: usize,
     bytes: u64,
     problems: Vec<Problem>,
-    /// What a restore may lack although it needs no permission.
+    /// What a restore may lack in whole topics.
     warnings: Vec<String>,
 }
 
@@ -86,6 +91,9 @@ impl View for Verification {
         blocks.extend(self.warnings.iter().cloned().map(Block::Line));
         if self.intact && self.needs_allow_missing {
             blocks.push(Block::Line(NEEDS_ALLOW_MISSING.to_owned()));
+        }
+        if self.intact && !self.torn_topics.is_empty() {
+            blocks.push(Block::Line(NEEDS_ALLOW_TORN.to_owned()));
         }
         blocks
     }
@@ -147,11 +155,13 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
     left.make_contiguous().sort_unstable();
     let states = image.topic_by_name(TRANSACTION_STATE_TOPIC);
     let lacks_states = states.is_some_and(|topic| image.is_backup_disabled(topic.id));
+    let torn = torn_topics(&point, &image).map(|topic| topic.name.to_string());
     let mut verification = Verification {
         cluster_id: backup.cluster_id().to_owned(),
         time: rfc3339(point.id.time.0),
         intact: true,
         needs_allow_missing: false,
+        torn_topics: torn.collect(),
         full: args.full,
         topics: image.topic_count() - left_out.len(),
         partitions: left.len(),
@@ -162,7 +172,7 @@ pub(super) async fn run(args: &VerifyArgs, backup: &Backup, output: &mut Output)
             .map(|detail| format!("All topics: {detail}."))
             .collect(),
     };
-    let losses = topic_losses(&image).map(|(topic, detail)| format!("{}: {detail}.", topic.name));
+    let losses = topic_losses(&point, &image).map(|(topic, detail)| format!("{}: {detail}.", topic.name));
     verification.warnings.extend(losses);
     let total = u64::try_from(left.len()).unwrap_or(u64::MAX);
     let mut progress = Progress::new("checked", Some(total), output).of("partitions");

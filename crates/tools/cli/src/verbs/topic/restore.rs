@@ -52,7 +52,7 @@ pub(crate) struct RestoreArgs {
     /// Restore the topic although records are missing or damaged in the backup; includes --allow-outdated
     #[arg(long)]
     allow_missing: bool,
-    /// Restore the topic although partitions had no leader or were not backed up yet, and may lack their last records
+    /// Restore the topic although partitions may lack their last records, or a mirror was copying transactions
     #[arg(long)]
     allow_outdated: bool,
     /// Return before the records are restored
