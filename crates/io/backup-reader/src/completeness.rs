@@ -22,21 +22,32 @@ pub const TORN_TRANSACTIONS: &str =
 
 /// Whether a mirror was copying transactions into the topic. It copies each partition on its own, and only the source knows
 /// the partitions of a transaction. So one that has ended in this topic may be open or absent in another partition.
-pub fn may_be_torn(point: &RestorePoint, metadata: &Image, topic: &TopicImage) -> bool {
-    let Some(mirrored) = metadata.mirrors().topic(topic.id) else {
-        return false;
-    };
+///
+/// `None` for a mirrored topic in a restore point of a release before 0.5. That is reported, but needs no permission, as in
+/// that release.
+pub fn may_be_torn(point: &RestorePoint, metadata: &Image, topic: &TopicImage) -> Option<bool> {
     let numbers = || topic.partitions.keys().copied();
-    let mut ends = numbers().filter_map(|n| point.partitions.get(&TopicIdPartition::new(topic.id, n)));
-    numbers().any(|n| mirrored.partition(n).promoted_offset().is_none())
-        && ends.any(|end| end.log_start < end.end && end.has_copied_transactions != Some(false))
+    let mirrored = metadata.mirrors().topic(topic.id);
+    if !mirrored.is_some_and(|mirrored| numbers().any(|n| mirrored.partition(n).promoted_offset().is_none()))
+    {
+        return Some(false);
+    }
+    let ends = numbers().filter_map(|n| point.partitions.get(&TopicIdPartition::new(topic.id, n)));
+    let known = Vec::from_iter(
+        ends.filter(|end| end.log_start < end.end)
+            .map(|end| end.has_copied_transactions),
+    );
+    match known.contains(&Some(true)) {
+        true => Some(true),
+        false => (!known.contains(&None)).then_some(false),
+    }
 }
 
 /// The topics that [`may_be_torn`]. The restore of a cluster needs the same permission for them as for outdated partitions.
 pub fn torn_topics<'a>(point: &'a RestorePoint, metadata: &'a Image) -> impl Iterator<Item = &'a TopicImage> {
     metadata
         .topics()
-        .filter(move |topic| may_be_torn(point, metadata, topic))
+        .filter(move |topic| may_be_torn(point, metadata, topic) == Some(true))
 }
 
 /// What the restore of a cluster lacks in whole topics, as text for operators.
@@ -45,7 +56,10 @@ pub fn topic_losses<'a>(
     metadata: &'a Image,
 ) -> impl Iterator<Item = (&'a TopicImage, &'static str)> {
     let left_out = "a restored cluster does not get it, because it was still being restored";
-    let torn = torn_topics(point, metadata).map(|topic| (topic, TORN_TRANSACTIONS));
+    let torn = metadata
+        .topics()
+        .filter(move |topic| may_be_torn(point, metadata, topic) != Some(false))
+        .map(|topic| (topic, TORN_TRANSACTIONS));
     unfinished_copies(metadata)
         .map(move |topic| (topic, left_out))
         .chain(torn)

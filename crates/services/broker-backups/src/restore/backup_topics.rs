@@ -314,15 +314,18 @@ fn check_transactions(
     topic: &TopicImage,
     is_allowed: bool,
 ) -> Reply<Vec<String>> {
-    match topic.partitions.len() > 1 && may_be_torn(point, metadata, topic) {
-        false => Ok(Vec::new()),
-        true if is_allowed => Ok(vec![TORN_TRANSACTIONS.to_owned()]),
-        true => Err(refuse(format!(
+    let is_torn = may_be_torn(point, metadata, topic);
+    if is_torn == Some(false) || topic.partitions.len() == 1 {
+        return Ok(Vec::new());
+    }
+    if is_torn == Some(true) && !is_allowed {
+        return Err(refuse(format!(
             "Cannot restore the topic as of {}: {TORN_TRANSACTIONS}. To accept that, restore it with --allow-outdated \
              (the topic config strom.restore.allow.outdated=true).",
             rfc3339(point.id.time.0)
-        ))),
+        )));
     }
+    Ok(vec![TORN_TRANSACTIONS.to_owned()])
 }
 
 /// The deletion at exactly this time. A time in whole seconds also means the last deletion within that second.

@@ -156,7 +156,7 @@ fn mirrored(state: v1::mirror_partition::State) -> Image {
 #[test]
 fn a_mirrored_topic_needs_permission_only_if_it_may_have_transactions() {
     use v1::mirror_partition::State::{Copying, Promoted};
-    for (metadata, log_start, has_copied_transactions, is_refused) in [
+    for (metadata, log_start, has_copied_transactions, is_named) in [
         (mirrored(Copying), 0, Some(true), true),
         (mirrored(Copying), 0, Some(false), false),
         // Earlier releases do not record it.
@@ -175,8 +175,9 @@ fn a_mirrored_topic_needs_permission_only_if_it_may_have_transactions() {
             ..point(5, false)
         };
         let checked = check_transactions(&point, &metadata);
+        let is_refused = is_named && has_copied_transactions.is_some();
         assert_eq!(matches!(checked, Err(RestoreError::Torn { .. })), is_refused);
-        assert_eq!(topic_losses(&point, &metadata).count(), usize::from(is_refused));
+        assert_eq!(topic_losses(&point, &metadata).count(), usize::from(is_named));
     }
 }
 
