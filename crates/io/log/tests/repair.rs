@@ -223,6 +223,8 @@ impl Replica {
     }
 }
 
+const LAST_RECORDS: Range<usize> = 6 * BATCH_BYTES - 20..6 * BATCH_BYTES;
+
 /// From the middle of one batch to the middle of the last one.
 fn hole(first: usize, last: usize) -> Range<usize> {
     first * BATCH_BYTES + 10..last * BATCH_BYTES + 100
@@ -232,7 +234,7 @@ fn hole(first: usize, last: usize) -> Range<usize> {
 fn two_quarantined_logs_repair_each_other() {
     let leader = Replica::with_epochs(1, 2);
     let first = Replica::crashed(&leader, &[hole(0, 0), hole(3, 3)]);
-    let second = Replica::crashed(&leader, &[hole(2, 2), hole(5, 5)]);
+    let second = Replica::crashed(&leader, &[hole(2, 2), LAST_RECORDS]);
     let repair = |replica: &Replica, source: &Replica| {
         for range in replica.log.repair().find_damage(0).unwrap() {
             let records = source
@@ -274,4 +276,22 @@ fn a_quarantined_log_refuses_the_batches_of_a_replica_that_has_diverged_within_t
             .overwrite(&range, &source.records(&range.offsets))
     };
     assert!(!overwrite(&diverged).unwrap() && overwrite(&leader).unwrap());
+}
+
+#[test]
+fn the_end_of_a_quarantined_log_is_repaired_only_if_its_own_bytes_confirm_the_copy() {
+    let (leader, diverged) = (Replica::with_epochs(1, 2), Replica::with_epochs(1, 1));
+    let is_repaired = |holes: &[Range<usize>], source: &Replica| {
+        let replica = Replica::crashed(&leader, holes);
+        let range = replica.log.repair().find_damage(0).unwrap().swap_remove(0);
+        replica
+            .log
+            .repair()
+            .overwrite(&range, &source.records(&range.offsets))
+            .unwrap()
+    };
+    let with_last_header = [hole(2, 4), LAST_RECORDS];
+    assert!(is_repaired(&with_last_header, &leader));
+    assert!(!is_repaired(&with_last_header, &diverged));
+    assert!(!is_repaired(&[hole(2, 5)], &diverged));
 }

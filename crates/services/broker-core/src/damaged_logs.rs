@@ -39,30 +39,30 @@ impl DamagedLogs {
         });
     }
 
-    pub(crate) fn insert(&self, mut replica: DamagedReplica) {
+    pub(crate) fn insert(&self, replica: DamagedReplica) {
         let mut replicas = self.replicas.lock();
         let known = replicas.get(&replica.key).copied();
-        replica.last_epoch = replica
-            .last_epoch
-            .max(known.map_or(LeaderEpoch::NONE, |known| known.last_epoch));
+        // A replica that is opened again reports itself again, but must not undo what is known of it.
+        let replica = known.map_or(replica, |known| DamagedReplica {
+            last_epoch: replica.last_epoch.max(known.last_epoch),
+            is_usable: replica.is_usable && known.is_usable,
+            ..replica
+        });
         replicas.insert(replica.key, replica);
         if known != Some(replica) {
             self.found.send_replace(());
         }
     }
 
-    /// Reports whether a quarantined log can still be expected to return to service.
-    pub(crate) fn set_usable(&self, key: TopicIdPartition, is_usable: bool) {
-        if let Some(replica) = self.replicas.lock().get_mut(&key)
-            && std::mem::replace(&mut replica.is_usable, is_usable) != is_usable
-        {
-            self.found.send_replace(());
+    /// Reports that a quarantined log cannot be expected to return to service.
+    pub(crate) fn give_up(&self, key: TopicIdPartition) {
+        if self.contains(key) {
+            self.add(key, LeaderEpoch::NONE);
         }
     }
 
     /// Requests that a quarantined log be opened again.
     pub(crate) fn mark_repaired(&self, key: TopicIdPartition) {
-        self.set_usable(key, true);
         self.repaired.lock().insert(key);
         self.found.send_replace(());
     }

@@ -150,6 +150,7 @@ async fn damage_below_the_flushed_end_is_not_served() {
         .allow_log("quarantined")
         .allow_log("replica is out of service")
         .allow_log("cannot assign an epoch in the log")
+        .allow_log("a segment is damaged")
         .start()
         .await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;

@@ -6,10 +6,10 @@
 
 mod segment_scan;
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 
 use bytes::Bytes;
-use strom_records::BatchIter;
+use strom_records::{BatchHeader, BatchIter, HEADER_LEN};
 use strom_types::{LeaderEpoch, Offset};
 
 use self::segment_scan::{ScanBasis, SegmentScan};
@@ -31,22 +31,36 @@ pub struct DamagedRange {
     /// What is wrong with the first batch.
     pub what: String,
     layout: (u64, u64),
-    /// Only for a quarantined log, whose epochs are incomplete: those that the range's last batch may have.
-    last_epochs: Option<RangeInclusive<LeaderEpoch>>,
+    witness: Witness,
+}
+
+/// What shows that a copy is not from a replica that has diverged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Witness {
+    /// The epochs of an open log. Those of a quarantined log may end before the damage.
+    EpochCache,
+    /// The range's last batch has this epoch.
+    LastEpoch(LeaderEpoch),
+    /// No batch follows, so only the damaged bytes are left: the header of the last batch, or its records.
+    OwnBytes,
 }
 
 impl DamagedRange {
     /// Whether `records` are the batches that the range had. Two batches with the same offset and epoch were the same when
     /// they were written. If compaction has changed only one replica since, their sizes differ.
-    fn matches(&self, records: &Bytes, epochs: &EpochCache, log_start: Offset) -> bool {
-        let mut order = order_from(self.offsets.start);
+    fn matches(&self, records: &Bytes, own: &[u8], epochs: &EpochCache, log_start: Offset) -> bool {
+        let (mut order, mut last_len) = (order_from(self.offsets.start), 0);
         let mut batches = BatchIter::new(records.clone());
         let are_own = batches.all(|batch| {
             batch.is_ok_and(|batch| {
                 let (last, epoch) = (batch.header.last_offset(), batch.header.partition_leader_epoch);
+                let known = epochs.epoch_at(last);
+                last_len = batch.bytes.len();
                 batch.verify_crc().is_ok()
                     && order.follow(&batch.header).is_ok()
-                    && (self.last_epochs.is_some() || last < log_start || epochs.epoch_at(last) == epoch)
+                    && (last < log_start
+                        || epoch == known
+                        || (epoch > known && self.witness != Witness::EpochCache))
             })
         });
         let ends_right = match self.offsets.end == self.segment.end {
@@ -54,17 +68,24 @@ impl DamagedRange {
             false => order.next_offset <= self.offsets.end,
         };
         let has_size = records.len() as u64 == self.bytes.end - self.bytes.start;
-        let has_epoch = self
-            .last_epochs
-            .as_ref()
-            .is_none_or(|epochs| epochs.contains(&order.epoch));
-        are_own && ends_right && has_size && has_epoch && batches.tail().is_empty()
+        let is_confirmed = match self.witness {
+            Witness::EpochCache => true,
+            Witness::LastEpoch(epoch) => order.epoch == epoch,
+            Witness::OwnBytes => {
+                let start = records.len() - last_len;
+                let parts = [start..start + HEADER_LEN, start + HEADER_LEN..records.len()];
+                let is_same =
+                    |part: Range<usize>| !part.is_empty() && own.get(part.clone()) == records.get(part);
+                parts.into_iter().any(is_same)
+            }
+        };
+        are_own && ends_right && has_size && is_confirmed && batches.tail().is_empty()
     }
 
     fn is_in(&self, state: &LogState) -> bool {
         match state.phase {
             Phase::Open => state.layout() == self.layout && self.offsets.end > state.offsets.start,
-            Phase::Quarantined(_) => self.last_epochs.is_some() && !self.bytes.is_empty(),
+            Phase::Quarantined(_) => self.witness != Witness::EpochCache && !self.bytes.is_empty(),
             Phase::Closed(_) | Phase::Deleted => false,
         }
     }
@@ -124,7 +145,12 @@ impl LogRepair<'_> {
             };
             (files.segment_file(segment)?, epochs, log_start)
         };
-        if !range.matches(records, &epochs, log_start) {
+        let own = match range.witness {
+            Witness::OwnBytes => file.read_at(range.bytes.start, records.len()),
+            _ => Ok(Vec::new()),
+        };
+        let own = own.map_err(|error| files.io_error("read", base, error))?;
+        if !range.matches(records, &own, &epochs, log_start) {
             return Ok(false);
         }
         write_all_at(&*file, records, range.bytes.start)
@@ -190,14 +216,22 @@ impl LogRepair<'_> {
             return Ok(None);
         };
         let offsets = base..next.unwrap_or(fsynced.max(state.offsets.end));
-        let basis = ScanBasis::Quarantined {
-            epochs: state.epochs.clone(),
-            is_last: next.is_none(),
-        };
-        let layout = state.layout();
+        let (epochs, layout) = (state.epochs.clone(), state.layout());
         drop(state);
-        let (storage, path) = (&files.dir.storage, SegmentFile::Log.path(&files.path, base));
-        let failed = |error| files.io_error("open", base, error);
+        let storage = &files.dir.storage;
+        let path_of = |base| SegmentFile::Log.path(&files.path, base);
+        let first_epoch = |base| {
+            let head = storage
+                .open(&path_of(base), false)
+                .and_then(|file| file.read_at(0, HEADER_LEN));
+            Some(BatchHeader::parse(&head.ok()?).ok()?.partition_leader_epoch)
+        };
+        let basis = ScanBasis::Quarantined {
+            epochs,
+            is_last: next.is_none(),
+            next_epoch: next.and_then(first_epoch),
+        };
+        let (path, failed) = (path_of(base), |error| files.io_error("open", base, error));
         Ok(Some(SegmentScan {
             file: storage.open_uncached(&path).map_err(failed)?,
             size: storage

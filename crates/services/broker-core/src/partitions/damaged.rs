@@ -62,16 +62,17 @@ impl Partitions {
             }
             Some(Err(error)) => {
                 error!(partition = %key, %error, "cannot open a repaired log; its replica stays out of service");
-                self.context.damaged_logs().set_usable(key, false);
+                self.context.damaged_logs().give_up(key);
             }
             None => {}
         }
     }
 
     fn resume(&self, key: TopicIdPartition) {
-        let Some(partition) = self.get(key).filter(|partition| partition.log().is_in_service()) else {
-            return;
-        };
+        let Some(partition) = self.get(key) else { return };
+        if let Some(error) = partition.log().quarantined() {
+            return self.context.damaged_logs().request_repair(&error);
+        }
         let dir = self.dirs.by_path(partition.log().data_dir());
         if let Some(dir) = dir.filter(|dir| dir.failure().is_none()) {
             warn!(partition = %key, "a replica with a damaged log returns to service, because no other one is in sync");

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use strom_log::{DamagedRange, Log};
 use strom_tasks::join;
-use strom_types::{Offset, TopicIdPartition};
+use strom_types::{BrokerId, Offset, TopicIdPartition};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, warn};
 
@@ -73,8 +73,10 @@ pub(super) async fn repair_logs(parts: &Arc<ReplicationParts>) {
         known.retain(|_, damage| !damage.ranges.is_empty());
         let offsets =
             |damage: &KnownDamage| damage.ranges.iter().map(|range| range.offsets.clone()).collect();
-        let in_service = known.iter().filter(|(key, _)| !damaged.contains(**key));
-        damaged.set_unrepaired(in_service.map(|(key, damage)| (*key, offsets(damage))).collect());
+        let awaited = known
+            .iter()
+            .filter(|(key, damage)| !damaged.contains(**key) || !damage.log.is_in_service());
+        damaged.set_unrepaired(awaited.map(|(key, damage)| (*key, offsets(damage))).collect());
     }
 }
 
@@ -106,7 +108,7 @@ async fn check(parts: &ReplicationParts, key: TopicIdPartition, offset: Offset) 
     let ranges = ranges
         .inspect_err(|error| warn!(%topic, partition = key.partition, %error, "cannot check a segment"));
     if is_quarantined && !ranges.as_ref().is_ok_and(|ranges| !ranges.is_empty()) {
-        parts.context.damaged_logs().set_usable(key, false);
+        parts.context.damaged_logs().give_up(key);
     }
     let ranges = ranges.ok()?;
     if let Some(DamagedRange { offsets, what, .. }) = ranges.first() {
@@ -127,7 +129,7 @@ async fn repair(parts: &ReplicationParts, damage: &mut KnownDamage) {
     if damage.ranges.is_empty() {
         return;
     }
-    let mut can_be_replaced = true;
+    let (mut can_be_replaced, count) = (true, damage.ranges.len());
     for range in std::mem::take(&mut damage.ranges) {
         let outcome = repair_range(parts, damage, &range).await;
         can_be_replaced &= outcome != Outcome::NoCopy;
@@ -137,7 +139,10 @@ async fn repair(parts: &ReplicationParts, damage: &mut KnownDamage) {
     }
     damage.due = Instant::now() + RETRY_AFTER;
     if damage.log.quarantined().is_some() {
-        return review_quarantine(parts, damage);
+        return match damage.ranges.len() < count {
+            true => parts.context.damaged_logs().mark_repaired(damage.partition.key()),
+            false => review_quarantine(parts, damage),
+        };
     }
     // A new copy would stop at a range that no replica has.
     if can_be_replaced && !damage.ranges.is_empty() {
@@ -151,27 +156,17 @@ async fn repair(parts: &ReplicationParts, damage: &mut KnownDamage) {
     }
 }
 
+/// Called after a quarantined log could not be repaired. It keeps its place in the ISR only while that delays no clean election.
 fn review_quarantine(parts: &ReplicationParts, damage: &mut KnownDamage) {
-    let (image, key, damaged) = (
-        (parts.images)(),
-        damage.partition.key(),
-        parts.context.damaged_logs(),
-    );
-    if damage.ranges.is_empty() {
-        return damaged.mark_repaired(key);
-    }
-    let replicas = image
-        .partition(key)
-        .into_iter()
-        .flat_map(|state| state.replicas.iter());
-    let others = Vec::from_iter(
-        replicas
-            .filter(|id| **id != parts.id)
-            .filter_map(|id| image.broker(*id)),
-    );
-    damage.attempts += u32::from(others.iter().any(|broker| !broker.fenced));
-    if others.is_empty() || damage.attempts >= QUARANTINE_ATTEMPTS_MAX {
-        damaged.set_usable(key, false);
+    let (image, key) = ((parts.images)(), damage.partition.key());
+    let Some(state) = image.partition(key) else { return };
+    let is_running =
+        |id: &&BrokerId| **id != parts.id && image.broker(**id).is_some_and(|broker| !broker.fenced);
+    let running = Vec::from_iter(state.replicas.iter().filter(is_running));
+    damage.attempts += u32::from(!running.is_empty());
+    let has_successor = running.iter().any(|id| state.may_lead(**id));
+    if has_successor || state.replicas.len() == 1 || damage.attempts >= QUARANTINE_ATTEMPTS_MAX {
+        parts.context.damaged_logs().give_up(key);
     }
 }
 

@@ -1,14 +1,14 @@
 //! Reads a whole segment from the disk, and finds where its damaged ranges begin and end.
 
 use std::io;
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 use std::sync::Arc;
 
 use strom_records::{BatchHeader, HEADER_LEN};
 use strom_types::{LeaderEpoch, Offset};
 
 use super::super::scrub::read_header;
-use super::{DamagedRange, order_from};
+use super::{DamagedRange, Witness, order_from};
 use crate::batch_reader::BatchReader;
 use crate::batch_search::next_intact_batch;
 use crate::epoch_cache::EpochCache;
@@ -26,6 +26,8 @@ pub(super) enum ScanBasis {
     Quarantined {
         epochs: EpochCache,
         is_last: bool,
+        /// The epoch with which the next segment begins.
+        next_epoch: Option<LeaderEpoch>,
     },
 }
 
@@ -65,12 +67,11 @@ impl SegmentScan {
         while next != end
             && let Some(bad) = self.first_bad_batch(next)?
         {
-            let (intact, last_epochs) = match &self.basis {
-                ScanBasis::Open(index) => (self.indexed_batch_after(&bad, index)?, None),
-                ScanBasis::Quarantined { epochs, .. } => {
-                    let (intact, epochs) = self.search_end(&bad, epochs.epoch_at(bad.from.offset))?;
-                    (intact, Some(epochs))
-                }
+            let (intact, witness) = match &self.basis {
+                ScanBasis::Open(index) => (self.indexed_batch_after(&bad, index)?, Witness::EpochCache),
+                ScanBasis::Quarantined {
+                    epochs, next_epoch, ..
+                } => self.search_end(&bad, epochs.epoch_at(bad.from.offset), *next_epoch)?,
             };
             next = intact.filter(|_| ranges.len() + 1 < RANGES_MAX).unwrap_or(end);
             ranges.push(DamagedRange {
@@ -79,7 +80,7 @@ impl SegmentScan {
                 segment: self.offsets.clone(),
                 what: bad.what,
                 layout: self.layout,
-                last_epochs,
+                witness,
             });
         }
         Ok(ranges)
@@ -114,24 +115,26 @@ impl SegmentScan {
         Ok(Some(BadBatch { from, position, what }))
     }
 
-    /// Where a range of a quarantined log ends, and the epochs that its last batch may have. If the epoch changes within the
-    /// damage, the range includes the next batch: a replica that has that batch also has the right ones before it.
+    /// Where a range of a quarantined log ends. If the epoch may change within the damage, the range includes the next
+    /// batch: a replica that has that batch also has the right ones before it.
     fn search_end(
         &self,
         bad: &BadBatch,
         known: LeaderEpoch,
-    ) -> io::Result<(Option<Boundary>, RangeInclusive<LeaderEpoch>)> {
+        next_epoch: Option<LeaderEpoch>,
+    ) -> io::Result<(Option<Boundary>, Witness)> {
         let read = |position, len| self.file.read_at(position, len);
         let Some((position, header)) = next_intact_batch(bad.position..self.size, bad.from.offset + 1, read)?
         else {
-            return Ok((None, known..=LeaderEpoch(i32::MAX)));
+            let same = next_epoch.filter(|epoch| *epoch == known);
+            return Ok((None, same.map_or(Witness::OwnBytes, Witness::LastEpoch)));
         };
         let epoch = header.partition_leader_epoch;
         let (offset, position) = match epoch == known {
             true => (header.base_offset, position),
             false => (header.next_offset(), position + header.total_len() as u64),
         };
-        Ok((Some(Boundary { offset, position }), epoch..=epoch))
+        Ok((Some(Boundary { offset, position }), Witness::LastEpoch(epoch)))
     }
 
     fn indexed_batch_after(&self, bad: &BadBatch, index: &ActiveIndex) -> io::Result<Option<Boundary>> {
