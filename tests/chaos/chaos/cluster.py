@@ -199,11 +199,15 @@ class Cluster:
             raise RuntimeError(done.stderr.strip()[-300:])
         return leader_of(json.loads(done.stdout)) - 9000
 
-    def status(self, role, n):
-        """Returns /status and /readyz of a process, for failure reports."""
+    def get(self, role, n, path, seconds=2):
+        """Returns a page of the admin port of a process."""
         port = self.base_port + ADMIN_OFFSET[role] + n
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/status", timeout=2) as reply:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=seconds) as reply:
             return reply.read().decode()
+
+    def status(self, role, n):
+        """Returns /status of a process, for failure reports."""
+        return self.get(role, n, "/status")
 
     def panics(self):
         """Returns log lines that show a bug in the server, also while faults are injected."""

@@ -1,8 +1,9 @@
 """Tests a rolling upgrade from the released version to this one, a downgrade, and another upgrade under load. Clients must
-not get errors."""
+not get errors, and no step may begin safe mode."""
 
 import json
 import random
+import re
 import subprocess
 import time
 
@@ -20,6 +21,11 @@ from chaos.cluster import ROLES, ScenarioFailed, client_logger
 from chaos.history import History
 from chaos.load import Load
 from chaos.scenarios import NODES, MinIsr, assert_unnoticed, check_history
+
+SAFE_MODE_LEVEL = 10
+SAFE_MODE = re.compile(r"^strom_controller_safe_mode(?:{.*})? (\d+)", re.MULTILINE)
+# A broker logs these if its position in the metadata does not match that of the controllers.
+FALSE_ALARMS = re.compile(r"the log directory is an old copy|the controllers lack")
 
 
 def upgrade(context):
@@ -55,6 +61,7 @@ def upgrade(context):
             cluster.wait_in_sync(topic)
             administer(cluster)
             load.wait_acked(30)
+            assert_no_false_alarm(cluster)
             if binary == current and (role, n) != nodes[-1] and raises_level_above(cluster, older_level):
                 raise ScenarioFailed(f"the feature level was raised while older processes were running, after the upgrade of {role}-{n}")
         assert_unnoticed(load, watch)
@@ -70,10 +77,12 @@ def upgrade(context):
         cluster.wait_in_sync(topic)
         administer(cluster)
         load.wait_acked(30)
+        assert_no_false_alarm(cluster)
     rollback.go_back(context, cluster, restart, lambda level: set_level(context, cluster, level))
     set_level(context, cluster, supported)
     change_controllers(context, cluster)
     load.wait_acked(200)
+    assert_no_false_alarm(cluster)
     taken = time.monotonic() - started
     load.finish()
     watch.finish()
@@ -107,6 +116,21 @@ def administer(cluster):
                 raise ScenarioFailed(f"administrative request {number + 1} through gateway {n} failed: {error}") from error
             if number == 3 and answers[0]["segment.bytes"].value != "2097152":
                 raise ScenarioFailed(f"gateway {n} does not return the altered config: {answers[0]['segment.bytes']}")
+
+
+def assert_no_false_alarm(cluster):
+    """Raises ScenarioFailed in safe mode, or if a disk was taken for an old copy. Only an operator ends safe mode, so a later
+    call also finds one that began late."""
+    for log in sorted((cluster.dir / "logs").glob("broker-*.log")):
+        if alarm := FALSE_ALARMS.search(log.read_text(errors="replace")):
+            raise ScenarioFailed(f"false alarm in {log}: {alarm[0]}")
+    # Lower levels have no safe mode, and a downgrade is refused during it.
+    if (level(cluster)["finalized"] or 1) < SAFE_MODE_LEVEL:
+        return
+    nodes = [name.split("-") for name in cluster.pids()]
+    metrics = "".join(cluster.get(role, int(n), "/metrics", 20) for role, n in nodes if role == "controller")
+    if set(values := SAFE_MODE.findall(metrics)) != {"0"}:
+        raise ScenarioFailed(f"safe mode must be off, but the controllers report strom_controller_safe_mode {values}")
 
 
 def strom(cluster, *arguments):
