@@ -351,6 +351,15 @@ class Upgrade(Migration):
         eventually(lambda: equal(self.feature_level(), 9, "the feature level"))
         self.levels, self.prefix = (9,), "level 9: "
 
+    def the_highest_feature_level_is_set(self):
+        self.strom("features", "upgrade", "--yes")
+        eventually(lambda: expect(self.feature_level() > 9, "the feature level is still 9"))
+        self.prefix = "highest level: "
+
+    def all_mirrors_continue(self):
+        self.wait_for_states()
+        self.exchange_records(list(self.states))
+
     STEPS_OF_LEVEL = (
         states_and_records_are_unchanged, paused_mirrors_resume_and_finish_their_switches, new_topics_and_records_are_copied,
         offsets_are_copied_and_moved_groups_keep_theirs, a_running_group_moves, topics_are_promoted_reverted_and_failed_over,
@@ -359,6 +368,7 @@ class Upgrade(Migration):
     STEPS = (
         mirrors_are_created, topics_are_promoted_and_reverted, mirrors_are_paused_and_topics_fail, promotions_and_reverts_begin,
         groups_run_and_move, the_binary_is_replaced_during_a_failover, *STEPS_OF_LEVEL, the_feature_level_is_raised, *STEPS_OF_LEVEL,
+        the_highest_feature_level_is_set, all_mirrors_continue,
     )
 
 
