@@ -11,8 +11,8 @@ use super::mirrors::forget_source_clusters;
 use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{
-    CLUSTER_SETTINGS_LEVEL, FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, PENDING_DELETIONS_LEVEL,
-    SAFE_MODE_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED,
+    CLUSTER_SETTINGS_LEVEL, FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, LINKS_LEVEL,
+    PENDING_DELETIONS_LEVEL, SAFE_MODE_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED,
 };
 use crate::image::{ConfigResource, GatewayImage, Image};
 use crate::topic_settings::config_above_level;
@@ -127,6 +127,7 @@ fn check(
         return Err("the cluster is in safe mode. End it first: strom cluster safe-mode off".to_owned());
     }
     check_settings(image, level)?;
+    check_demotions(image, level)?;
     if level < SAFE_MODE_LEVEL && image.safeguards.other_run.is_some() {
         return Err(
             "the object store has a newer backup than the cluster, which a lower level would overwrite."
@@ -161,6 +162,17 @@ fn check_settings(image: &Image, level: i32) -> Result<(), String> {
         Some(dispute) if level < CLUSTER_SETTINGS_LEVEL => Err(format!(
             "the files of the nodes disagree on {}. Correct them, or set it as a dynamic default of all brokers.",
             dispute.name
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Older processes would give a demoted broker leaderships again. A past demotion leaves nothing in the metadata.
+fn check_demotions(image: &Image, level: i32) -> Result<(), String> {
+    match image.brokers().find(|broker| broker.demoted) {
+        Some(broker) if level < LINKS_LEVEL => Err(format!(
+            "broker {} is demoted. Try again when its links work, or unregister it.",
+            broker.id
         )),
         _ => Ok(()),
     }

@@ -15,8 +15,8 @@ use super::{
     Safeguards, TopicImage,
 };
 use crate::features::{
-    CONTROLLER_CHANGES, LINKS_LEVEL, REASSIGNMENT_LEVEL, SAFE_MODE_LEVEL, SEVERAL_LOG_DIRS, STROM_VERSION,
-    SUPPORTED, TRANSACTIONS_LEVEL,
+    CONTROLLER_CHANGES, REASSIGNMENT_LEVEL, SAFE_MODE_LEVEL, SEVERAL_LOG_DIRS, STROM_VERSION, SUPPORTED,
+    TRANSACTIONS_LEVEL,
 };
 
 impl Image {
@@ -176,9 +176,6 @@ impl Image {
         let id = self.registered(record.broker_id, record.broker_epoch)?;
         let broker = self.brokers.get_mut(&id).ok_or(ImageError::UnknownBroker(id))?;
         *broker = Arc::new(broker.with_state(record)?);
-        if record.demoted {
-            self.raise_level_in_use(LINKS_LEVEL);
-        }
         Ok(id)
     }
 

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-use super::super::{BrokerChange, Command};
-use crate::features::{DIRECT_ADDRESSES_LEVEL, FeatureRange, SUPPORTED, TRANSACTIONS_LEVEL};
+use super::super::{BrokerChange, Command, Demotion};
+use crate::bulk_change::DemotionCause;
+use crate::features::{DIRECT_ADDRESSES_LEVEL, FeatureRange, LINKS_LEVEL, SUPPORTED, TRANSACTIONS_LEVEL};
 use crate::image::ImageError;
 use crate::testing::{TestBroker, World, uuid_bytes};
 use crate::v1;
@@ -277,4 +278,19 @@ fn the_level_cannot_be_lowered_while_a_topic_has_a_config_that_needs_it() {
             "{refusal}"
         );
     }
+}
+
+#[test]
+fn a_demotion_prevents_a_downgrade_only_while_it_lasts() {
+    let mut world = World::with_active(&[1, 2]).at_level(LINKS_LEVEL);
+    let mut downgrade_after = |cause| {
+        let broker = BrokerId(1);
+        let epoch = world.image.broker(broker).expect("registered").epoch;
+        let demotion = Demotion { broker, epoch, cause };
+        world.run(Command::DemoteBroker(demotion)).expect("valid");
+        set(&mut world, &[], LINKS_LEVEL - 1, UpgradeType::SafeDowngrade)
+    };
+    let refused = downgrade_after(Some(DemotionCause::BadLinks)).expect("refused");
+    assert!(refused.contains("broker 1 is demoted"), "{refused}");
+    assert_eq!(downgrade_after(None), None);
 }

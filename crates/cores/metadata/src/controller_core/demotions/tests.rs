@@ -140,7 +140,7 @@ fn a_demoted_broker_leaves_only_where_others_suffice() {
     assert_eq!(cluster.state(1), (2, vec![2, 3], vec![]));
     assert_eq!(cluster.world.state(alone, 0), (1, vec![1], vec![]));
     assert_eq!(cluster.world.state(pair, 0), (2, vec![1, 2], vec![]));
-    assert_eq!(cluster.world.image.level_in_use(), LINKS_LEVEL);
+    assert!(cluster.world.image.level_in_use() < LINKS_LEVEL);
 
     let new = cluster.world.create("new", &[&[1, 2, 3]], MIN_ISR);
     assert_eq!(cluster.world.state(new, 0), (2, vec![2, 3], vec![]));
