@@ -126,6 +126,8 @@ class S3Server(http.server.ThreadingHTTPServer):
         self.fault: Fault | None = None
         # Returns what listings show instead of a bucket's objects.
         self.wrong_listing: Callable[[Bucket], Bucket] | None = None
+        # Gets the names that a request writes and those that it deletes, even if it fails or finds no object.
+        self.on_change: Callable[[list[str], list[str]], None] | None = None
         self.lock = threading.Lock()
         self.buckets: collections.defaultdict[str, Bucket] = collections.defaultdict(Bucket)
         self.uploads: dict[str, dict[int, Content]] = {}
@@ -221,6 +223,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.is_observer = f"Credential={OBSERVER}/" in self.headers.get("Authorization", "")
         if self.is_observer:
             return self.send(self.execute())
+        self.report_change()
         reply = self.execute_with_faults()
         self.count(reply)
         del self.content
@@ -239,6 +242,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 raise ConnectionResetError
             left -= len(chunk)
             yield chunk
+
+    def report_change(self) -> None:
+        if not (on_change := self.server.on_change):
+            return
+        if "delete" in self.query:
+            on_change([], self.names())
+        elif self.command == "DELETE":
+            on_change([], [self.name])
+        elif self.command in {"PUT", "POST"}:
+            on_change([self.name], [])
 
     def count(self, reply: Reply | None) -> None:
         folder = self.name.rpartition("/")[0].rpartition("/")[2]

@@ -8,6 +8,7 @@ from typing import Any
 
 from chaos.everything import campaign, outage_checker, schema_checker
 from chaos.everything.checks.cost import Usage, Work, check_usage
+from chaos.everything.checks.wrong_store import check_wrong_store
 from chaos.everything.client import Entry, Log
 from chaos.everything.ledger import NEVER, Change, Ledger, Period, Record, Topic, Transaction
 from chaos.everything.log_checker import (
@@ -28,6 +29,7 @@ from harness import wire
 
 BEFORE, MOMENT, AFTER = 10.0, 20.0, 30.0
 COMMITTED = {"commit_sent_at": BEFORE, "committed_at": BEFORE}
+STORE_MARKER = "cluster/store/0b5e8c1a-7d52-4f0e-9a36-c41d2e7f8b90"
 COMMITTING = {"commit_sent_at": BEFORE}
 COMMITTED_LATER = {"commit_sent_at": AFTER, "committed_at": AFTER}
 
@@ -191,6 +193,8 @@ CASES = [
     ("below-min-isr", alone(), alone(minimum=1)),
     ("below-min-isr", alone(sent_at=BEFORE), alone(sent_at=BEFORE - 1)),
     ("below-min-isr", alone(acked_at=AFTER), alone(acked_at=AFTER + 1)),
+    ("wrong-store", check_wrong_store(["cluster/restore/points/1"], []), check_wrong_store([STORE_MARKER, ".strom-folder#7"], [])),
+    ("wrong-store", check_wrong_store([], [STORE_MARKER]), check_wrong_store([f"{STORE_MARKER}#1"], [])),
     ("expired-early", check_expiry([BEFORE], 15, MOMENT), check_expiry([BEFORE], 5, MOMENT)),
     ("last-copy-deleted", copies(BATCH.replace(b"value", b"other"), BATCH[:-1]), copies(b"", b"before" + BATCH)),
     ("unused-broker", check_spread([[0], [1], [0]], 3), check_spread([[0], [1]], 3)),

@@ -18,7 +18,7 @@ from chaos.everything.backup import (
 from chaos.everything.client import FAILURES
 from chaos.everything.ledger import Topic
 from chaos.everything.log_checker import PartitionLog, check_logs, check_offset, check_spread
-from chaos.everything.nodes import DEADLINE_S, Nodes
+from chaos.everything.nodes import BROKERS, DEADLINE_S, Nodes
 from chaos.everything.run import BUCKET, Check, Run
 from chaos.s3_server import OBSERVER
 
@@ -26,6 +26,9 @@ from chaos.s3_server import OBSERVER
 VERIFIED_PER_RESTORED = 4
 FREEZE_INTERVAL_S = 8
 LATE_START_S = 5
+# Outside safe mode, each of these limits deletes the records of a topic at once.
+NO_RETENTION = {"retention.ms": "1", "retention.bytes": "1", "segment.ms": "100"}
+RETENTION_CHECKS = 6
 
 
 class Restores(Check):
@@ -133,6 +136,7 @@ class Restores(Check):
                     for kind, text in workload.check_restored(nodes, point.moment, point.leaderless):
                         run.violation(f"restore.{kind}", f"cluster from {point}: {text}")
                 self.check_own_backup(nodes, point)
+                self.check_safe_mode(nodes, point)
         finally:
             nodes.destroy()
         for line in nodes.panics():
@@ -164,6 +168,23 @@ class Restores(Check):
         topic = self.rng.choice(topics)
         restore = TopicRestore(run, nodes, topic, topic.name)
         restore.after_deletion(restore.delete(), point.moment)
+
+    def check_safe_mode(self, nodes: Nodes, point: RestorePoint) -> None:
+        """A restored cluster is in safe mode once it has its topics. So a new topic keeps records that exceed its retention."""
+        run, client, name = self.run, nodes.client, "overdue"
+        if not self.topics_at(point):
+            return
+
+        def create() -> None:
+            if (name, 0) not in client.placements():
+                client.create_topic(name, 1, len(BROKERS), NO_RETENTION)
+
+        run.retry(f"create {name}", create)
+        for number in range(RETENTION_CHECKS):
+            run.retry(f"write to {name}", lambda: client.produce(name, 0, number, b"key", b"value"))
+            time.sleep(run.seconds("log.retention.check.interval.ms"))
+        if start := run.retry(f"read the start of {name}", lambda: client.offset(name, 0, -2)):
+            run.violation("restore.deleted-in-safe-mode", f"cluster from {point}: retention has moved the start of {name}-0 to {start}")
 
     def compare(self, nodes: Nodes, point: RestorePoint) -> None:
         run, topics = self.run, self.topics_at(point)
