@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
+use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode, response};
 use http_body_util::BodyExt;
 use object_store::ClientOptions;
@@ -97,7 +98,7 @@ impl HttpService for CheckedClient {
         let listing_root = listing_root(&request);
         let (parts, body) = self.0.execute(request).await?.into_parts();
         let body = HttpResponseBody::new(CountedBody::new(body));
-        let is_success = parts.status.is_success();
+        let is_success = parts.status.is_success() && !(is_head && is_web_page(&parts));
         if let Some(root) = listing_root.filter(|_| is_success) {
             return check_listing(parts, read(body, LISTING_BYTES_MAX).await?, root);
         }
@@ -119,6 +120,15 @@ impl HttpService for CheckedClient {
         // `Unknown` is never retried by `object_store`.
         Err(HttpError::new(HttpErrorKind::Unknown, answer))
     }
+}
+
+/// No object is a web page. For HEAD, nothing else distinguishes the page of a proxy from an object that exists.
+fn is_web_page(parts: &response::Parts) -> bool {
+    let content_type = parts
+        .headers
+        .get(CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok());
+    content_type.is_some_and(|value| value.to_ascii_lowercase().starts_with("text/html"))
 }
 
 /// The root element of the answer, if the request is a listing.

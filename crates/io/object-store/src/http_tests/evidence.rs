@@ -28,6 +28,14 @@ async fn an_answer_that_ignores_the_range_is_not_damage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_page_of_a_proxy_does_not_show_that_an_object_exists() {
+    let (status, mut headers, body) = head(200, 50);
+    headers.push(("content-type", "text/html; charset=utf-8".to_owned()));
+    let found = s3(&Script::new([(status, headers, body)])).size("a").await;
+    assert_eq!(found.unwrap_err().kind(), ErrorKind::Unavailable);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_size_is_missing_only_if_the_object_is() {
     let script = Script::new([head(200, 7)]);
     assert_eq!(s3(&script).size("a").await, Ok(7));
