@@ -208,13 +208,19 @@ async fn logs_that_cannot_be_opened_repair_each_other() {
     }
     let is_sound = |id| {
         let node = cluster.node(id);
+        // These brokers have no metadata task, which would do this after a repair.
+        node.partitions.replace_damaged(&cluster.image());
         let is_open = node
             .partitions
             .get(key(0))
             .is_some_and(|replica| replica.log().is_in_service());
         is_open && node.context.damaged_logs().all().is_empty()
     };
-    eventually(|| "both are repaired".to_owned(), || is_sound(1) && is_sound(2)).await;
+    eventually(
+        || "both are repaired".to_owned(),
+        || (1..=2).filter(|id| is_sound(*id)).count() == 2,
+    )
+    .await;
     cluster.elect(1, &[1, 2]);
     let leads = || cluster.partition(1, 0).role() == RoleKind::Leader;
     eventually(|| "broker 1 leads".to_owned(), leads).await;
