@@ -236,7 +236,6 @@ impl Replica {
     }
 }
 
-#[cfg(debug_assertions)]
 #[cfg(test)]
 mod tests {
     use strom_types::{BrokerEpoch, BrokerId, TopicId, TopicIdPartition};

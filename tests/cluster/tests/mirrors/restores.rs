@@ -50,7 +50,8 @@ async fn restore(raw: &mut RawClient, allows_outdated: bool) -> (i16, String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_copied_transactions_need_a_permission() {
     let (source, folder) = (source().await, TempDir::new().unwrap());
-    let target = target(&source, &folder).await;
+    let mut target = target(&source, &folder).await;
+    target.allow_log("a mirror is incomplete");
     let mut raw = RawClient::connect(&target.bootstrap()).await;
     let enabled = alter_config(&mut raw, (BROKER_RESOURCE, ""), "strom.backup.enable", "true").await;
     assert_eq!((enabled, alter(&target, CREATE).await), (NONE, NONE));
