@@ -33,6 +33,14 @@ pub enum DamageAction {
 }
 
 impl DamagedReplica {
+    /// Whether a log that was just opened has a leader epoch that never began. No CRC covers a batch's epoch. Only from level
+    /// 10 on, and outside safe mode, is it certain that the metadata is not older than the log.
+    pub fn has_impossible_epoch(image: &Image, state: &PartitionState, log_epoch: LeaderEpoch) -> bool {
+        log_epoch > state.leader_epoch
+            && image.feature_level() >= SAFE_MODE_LEVEL
+            && !image.safeguards().is_safe_mode()
+    }
+
     /// What the controller has yet to change for this replica of broker `id`. The new leader epoch invalidates the
     /// positions that leaders know of it, and ISR changes in flight that are based on these.
     pub(crate) fn change(&self, state: &PartitionState, id: BrokerId) -> Option<PartitionChange> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use strom_log::*;
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{BrokerEpoch, LeaderEpoch, Offset};
 
 use crate::support::*;
 
@@ -294,4 +294,38 @@ fn the_end_of_a_quarantined_log_is_repaired_only_if_its_own_bytes_confirm_the_co
     assert!(is_repaired(&with_last_header, &leader));
     assert!(!is_repaired(&with_last_header, &diverged));
     assert!(!is_repaired(&[hole(2, 5)], &diverged));
+
+    let replica = Replica::crashed(&leader, &[hole(2, 5)]);
+    let range = replica.log.repair().find_damage(0).unwrap().swap_remove(0);
+    let confirmed = range.confirmed_by_all_replicas().unwrap();
+    assert!(
+        replica
+            .log
+            .repair()
+            .overwrite(&confirmed, &leader.records(&range.offsets))
+            .unwrap()
+    );
+}
+
+#[test]
+fn a_changed_offset_or_epoch_of_the_last_batch_is_noticed_although_no_crc_covers_it() {
+    const OFFSET: [usize; 2] = [6, 7];
+    const EPOCH: usize = 13;
+    for (is_clean, at) in [
+        (false, OFFSET[0]),
+        (false, OFFSET[1]),
+        (true, OFFSET[0]),
+        (true, EPOCH),
+    ] {
+        let replica = Replica::filled(3, 50);
+        let (_, path, size) = replica.segments().pop().unwrap();
+        if is_clean {
+            replica.dir.close(BrokerEpoch(1)).unwrap();
+        }
+        let disk = replica.disk.after_kill();
+        disk.rot(&path, size - BATCH_BYTES + at, 4);
+        let damaged = Replica::on(disk);
+        assert!(damaged.log.preload().is_err(), "byte {at}");
+        assert!(damaged.log.quarantined().is_some());
+    }
 }

@@ -39,7 +39,22 @@ impl DamagedLogs {
         });
     }
 
-    pub(crate) fn insert(&self, replica: DamagedReplica) {
+    /// Adds a replica that may return to service. If its log is `quarantined`, that needs a repair.
+    pub(crate) fn add_usable(
+        &self,
+        key: TopicIdPartition,
+        last_epoch: LeaderEpoch,
+        quarantined: Option<&LogError>,
+    ) {
+        self.insert(DamagedReplica {
+            key,
+            last_epoch,
+            is_usable: true,
+        });
+        quarantined.inspect(|error| self.request_repair(error));
+    }
+
+    fn insert(&self, replica: DamagedReplica) {
         let mut replicas = self.replicas.lock();
         let known = replicas.get(&replica.key).copied();
         // A replica that is opened again reports itself again, but must not undo what is known of it.

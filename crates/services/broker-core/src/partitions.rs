@@ -253,6 +253,7 @@ impl Partitions {
         partition.set_moving(self.has_future_log(key));
         self.hosted.write().insert(key, partition.clone());
         self.repeat_resignation(&partition);
+        self.check_epoch(image, state, &partition);
         if let Some(error) = partition.log().quarantined() {
             partition.step(log_failed(&partition, &error));
         } else if self.context.damaged_logs().contains(key) {

@@ -161,3 +161,18 @@ fn the_old_log_stays_if_an_unclean_election_has_replaced_its_leader() {
     let replacement = LogReplacement::of(&world.image, key, BrokerId(1), epoch);
     assert_eq!(replacement, LogReplacement::Uncertain);
 }
+
+#[test]
+fn an_epoch_after_that_of_the_metadata_is_damage_only_where_old_metadata_would_be_noticed() {
+    let (world, key) = partition(&[1, 2, 3], &[]);
+    let is_damaged = |world: &World, ahead: i32| {
+        let state = world.image.partition(key).unwrap();
+        DamagedReplica::has_impossible_epoch(
+            &world.image,
+            state,
+            LeaderEpoch(state.leader_epoch.get() + ahead),
+        )
+    };
+    assert!(is_damaged(&world, 1) && !is_damaged(&world, 0));
+    assert!(!is_damaged(&world.at_level(SAFE_MODE_LEVEL - 1), 1));
+}

@@ -8,8 +8,9 @@ mod scan;
 
 use std::ops::RangeBounds;
 
-use strom_types::{Offset, WallMs};
+use strom_types::{LeaderEpoch, Offset, WallMs};
 
+use self::scan::KnownEnds;
 use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use super::segment_copy::is_segment_copy;
 use super::shared::deleted_segments::is_deleted_file;
@@ -67,7 +68,15 @@ impl LogLoader<'_> {
             .unwrap_or(0)
             .max(trusted);
         let point = recovery.filter(|point| point.offset == trusted && !self.may_be_compacted(state, *point));
-        self.scan(state, point, (trusted, fsynced))?;
+        let checkpointed_epoch = entry
+            .filter(|_| recovery.is_some())
+            .map(|entry| entry.latest_epoch);
+        let known = KnownEnds {
+            trusted,
+            trusted_epoch: checkpointed_epoch.filter(|epoch| *epoch != LeaderEpoch::NONE),
+            fsynced,
+        };
+        self.scan(state, point, known)?;
         if state.offsets.end < state.offsets.start {
             // The crash also lost records that had already been deleted. The log is empty and begins at its start
             // offset.

@@ -43,6 +43,8 @@ enum Witness {
     LastEpoch(LeaderEpoch),
     /// No batch follows, so only the damaged bytes are left: the header of the last batch, or its records.
     OwnBytes,
+    /// All other replicas have the same batches. Epochs that this log does not know began on one of them.
+    AllReplicas,
 }
 
 impl DamagedRange {
@@ -69,7 +71,7 @@ impl DamagedRange {
         };
         let has_size = records.len() as u64 == self.bytes.end - self.bytes.start;
         let is_confirmed = match self.witness {
-            Witness::EpochCache => true,
+            Witness::EpochCache | Witness::AllReplicas => true,
             Witness::LastEpoch(epoch) => order.epoch == epoch,
             Witness::OwnBytes => {
                 let start = records.len() - last_len;
@@ -80,6 +82,14 @@ impl DamagedRange {
             }
         };
         are_own && ends_right && has_size && is_confirmed && batches.tail().is_empty()
+    }
+
+    /// The same range, for a copy that all other replicas have supplied. `None` if that makes no difference.
+    pub fn confirmed_by_all_replicas(&self) -> Option<DamagedRange> {
+        (self.witness == Witness::OwnBytes).then(|| DamagedRange {
+            witness: Witness::AllReplicas,
+            ..self.clone()
+        })
     }
 
     fn is_in(&self, state: &LogState) -> bool {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use strom_locks::MutexGuard;
 use strom_log::{CompletedMutation, LogError, Mutation};
-use strom_metadata::DamagedReplica;
 use strom_replication::{Alarm, Effect, Event, step_and_carry_out};
 use strom_types::{ErrorCode, Offset};
 use tracing::{error, info, warn};
@@ -122,13 +121,9 @@ impl Partition {
                 self.raise(alarm, "a replica is out of service; its files are kept");
                 let damage = self.log.local().quarantined();
                 if damage.is_some() || *alarm == Alarm::LogDamaged {
-                    self.context.damaged_logs().insert(DamagedReplica {
-                        key: self.key,
-                        last_epoch: inner.replica.leader().1,
-                        is_usable: true,
-                    });
+                    let (logs, (_, epoch)) = (self.context.damaged_logs(), inner.replica.leader());
+                    logs.add_usable(self.key, epoch, damage.as_ref());
                 }
-                damage.inspect(|error| self.context.damaged_logs().request_repair(error));
                 None
             }
             Effect::Raise { alarm } => {

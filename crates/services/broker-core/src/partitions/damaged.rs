@@ -2,9 +2,9 @@
 //! on them. Then they are set aside, and stay until the copy from the leader is in sync.
 
 use strom_log::{LogDir, SetAsideLog};
-use strom_metadata::{DamageAction, Image, LogReplacement};
+use strom_metadata::{DamageAction, DamagedReplica, Image, LogReplacement, PartitionState};
 use strom_replication::{Event, Removal};
-use strom_types::{Offset, TopicIdPartition};
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tracing::{error, info, warn};
 
 use super::Partitions;
@@ -14,6 +14,15 @@ use crate::partition::Partition;
 impl Partitions {
     pub(crate) fn suspect_damage(&self, key: TopicIdPartition, offset: Offset) {
         self.context.damaged_logs().suspect(key, offset);
+    }
+
+    /// Reports a log that was just opened as damaged if it could neither lead nor follow.
+    pub(super) fn check_epoch(&self, image: &Image, state: &PartitionState, partition: &Partition) {
+        let (key, epoch) = (partition.key(), partition.log().latest_epoch());
+        if DamagedReplica::has_impossible_epoch(image, state, epoch) {
+            error!(partition = %key, %epoch, "a log has a leader epoch that never began, so it is damaged");
+            self.context.damaged_logs().add(key, LeaderEpoch::NONE);
+        }
     }
 
     /// Begins to replace a log that could still serve its other records. Waits for the disk.

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use strom_log::{DamagedRange, Log};
 use strom_tasks::join;
 use strom_types::{BrokerId, Offset, TopicIdPartition};
@@ -183,7 +184,7 @@ async fn repair_range(parts: &ReplicationParts, damage: &KnownDamage, range: &Da
     let Some(state) = image.partition(key) else {
         return Outcome::NoCopy;
     };
-    let mut outcome = Outcome::NoCopy;
+    let (mut outcome, mut last_copy, mut agreeing) = (Outcome::NoCopy, Bytes::new(), 0);
     let others = state.replicas.iter().filter_map(|id| image.broker(*id));
     for source in Vec::from_iter(others.filter(|broker| broker.id != parts.id && !broker.fenced)) {
         match range_reads::fetch(parts, source, key, range).await {
@@ -193,7 +194,11 @@ async fn repair_range(parts: &ReplicationParts, damage: &KnownDamage, range: &Da
             }
             Ok(RangeCopy::Unsuitable) => {}
             Ok(RangeCopy::Records(records)) => {
-                let (log, hole) = (damage.log.clone(), range.clone());
+                agreeing = if records == last_copy { agreeing + 1 } else { 1 };
+                last_copy = records.clone();
+                let is_unanimous = agreeing + 1 == state.replicas.len();
+                let confirmed = range.confirmed_by_all_replicas().filter(|_| is_unanimous);
+                let (log, hole) = (damage.log.clone(), confirmed.unwrap_or_else(|| range.clone()));
                 let overwrite = move || log.repair().overwrite(&hole, &records);
                 match join(parts.threads.spawn_blocking(overwrite)).await {
                     Ok(true) => {

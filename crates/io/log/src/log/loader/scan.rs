@@ -17,19 +17,62 @@ const BUFFER_BYTES: usize = 1 << 20;
 struct Scan {
     at: LogPosition,
     epoch: LeaderEpoch,
+    /// Where the gap before the last batch begins, if there is one.
+    gap: Option<Offset>,
+    known: KnownEnds,
+}
+
+impl Scan {
+    fn new(at: LogPosition, known: KnownEnds) -> Self {
+        Scan {
+            at,
+            epoch: LeaderEpoch::NONE,
+            gap: None,
+            known,
+        }
+    }
+}
+
+/// What other files say about a log. No CRC covers a batch's offset and epoch, so only these show that they have changed.
+#[derive(Clone, Copy)]
+pub(super) struct KnownEnds {
+    /// The recovery point.
+    pub(super) trusted: Offset,
+    /// No batch below `trusted` has a later epoch.
+    pub(super) trusted_epoch: Option<LeaderEpoch>,
+    pub(super) fsynced: Offset,
+}
+
+impl KnownEnds {
+    /// What is wrong with a batch that follows the offset `from`. In the last segment, which compaction leaves alone, a batch
+    /// ends at each of these offsets.
+    fn contradiction(&self, from: Offset, header: &BatchHeader, is_last_segment: bool) -> Option<String> {
+        let (offset, epoch) = (header.base_offset, header.partition_leader_epoch);
+        let is_skipped =
+            |end: &Offset| is_last_segment && offset > from && (from + 1..header.next_offset()).contains(end);
+        if let Some(end) = [self.trusted, self.fsynced].iter().find(|end| is_skipped(end)) {
+            return Some(format!("a batch at offset {offset}, but none that ends at {end}"));
+        }
+        let latest = self
+            .trusted_epoch
+            .filter(|latest| offset < self.trusted && epoch > *latest)?;
+        Some(format!(
+            "leader epoch {epoch} in a log that had reached only {latest}"
+        ))
+    }
 }
 
 impl LogLoader<'_> {
     /// Finds the log's end and sets all offsets. `point` is the recovery point, if its position in the file is known.
-    /// The scan begins at `trusted`. Damage below `fsynced` is an error.
+    /// Damage below the fsynced offset is an error.
     pub(super) fn scan(
         &self,
         state: &mut LogState,
         point: Option<LogPosition>,
-        (trusted, fsynced): (Offset, Offset),
+        known: KnownEnds,
     ) -> Result<(), LogError> {
         if state.segments.is_empty() {
-            if fsynced > state.offsets.start {
+            if known.fsynced > state.offsets.start {
                 return Err(self
                     .files
                     .corrupt(state.offsets.start, "all segments are missing"));
@@ -44,11 +87,8 @@ impl LogLoader<'_> {
                 format!("the first segment begins at {lowest}"),
             ));
         }
-        let (mut at, start) = self.scan_start(state, point, trusted)?;
-        let mut scan = Scan {
-            at: start,
-            epoch: LeaderEpoch::NONE,
-        };
+        let (mut at, start) = self.scan_start(state, point, known.trusted)?;
+        let mut scan = Scan::new(start, known);
         let cut = loop {
             if let Some(what) = self.scan_segment(state, at, &mut scan)? {
                 break Some(what);
@@ -65,7 +105,7 @@ impl LogLoader<'_> {
                 Some(base) => break Some(format!("the next segment begins at {base}")),
             }
         };
-        if scan.at.offset < fsynced {
+        if scan.at.offset < known.fsynced {
             return Err(self.files.corrupt(
                 scan.at.offset,
                 cut.unwrap_or_else(|| "the log ends too early".to_owned()),
@@ -183,6 +223,7 @@ impl LogLoader<'_> {
         scan: &mut Scan,
     ) -> Result<Option<String>, LogError> {
         let interval = u64::from(state.config.index_interval_bytes);
+        let is_last_segment = at + 1 == state.segments.len();
         let Some(segment) = state.segments.get_mut(at) else {
             return Ok(None);
         };
@@ -212,8 +253,16 @@ impl LogLoader<'_> {
                 return Ok(Some(format!("leader epoch {epoch} after epoch {known}")));
             }
             if let Err(what) = order.follow(&header) {
+                // This batch is intact, so the one before it may have moved.
+                return match scan.gap.filter(|gap| *gap < scan.known.fsynced) {
+                    Some(gap) => Err(self.files.corrupt(gap, what)),
+                    None => Ok(Some(what)),
+                };
+            }
+            if let Some(what) = scan.known.contradiction(scan.at.offset, &header, is_last_segment) {
                 return Ok(Some(what));
             }
+            scan.gap = (header.base_offset > scan.at.offset).then_some(scan.at.offset);
             let len = batches.position() - scan.at.position;
             if let Some(segment) = state.segments.get_mut(at) {
                 segment.record(header.last_offset(), len, header.max_timestamp, interval);
