@@ -6,6 +6,7 @@ mod local_changes;
 mod local_copies;
 mod local_log;
 mod manifests;
+mod recorded_manifests;
 mod remote_ends;
 mod removed_topics;
 mod requests;
@@ -36,6 +37,7 @@ use tracing::error;
 
 use confirmed_metadata::ConfirmedMetadata;
 use manifests::ManifestReader;
+pub(crate) use recorded_manifests::RecordedManifests;
 use remote_ends::RemoteEndSearch;
 use requests::RequestSender;
 use upload::UploadLimits;
@@ -139,6 +141,7 @@ impl RemoteLogs {
         self.inner.runtime.get_or_init(Handle::current);
         tokio::spawn(self.clone().delete_removed_topics());
         tokio::spawn(self.clone().record_manifests());
+        tokio::spawn(RecordedManifests::new(self.clone()).run());
         let mut every = interval(TICK);
         every.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let compare_every = self.settings().task_interval;

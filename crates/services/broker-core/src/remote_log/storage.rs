@@ -31,8 +31,10 @@ pub struct RemoteStorage {
     /// A restore point or manifest in the store that this broker's metadata lacks.
     pub other_run: watch::Sender<Option<v1::FoundRestorePoint>>,
     failure: Mutex<Failure>,
-    /// Why uncleanly elected leaders do not serve yet.
+    /// Why leaders cannot use their objects yet.
     waiting_leaders: Mutex<BTreeMap<(TopicIdPartition, LeaderEpoch), String>>,
+    /// Describes a manifest that another broker has recorded, and that this store lacks.
+    missing_manifest: Mutex<Option<String>>,
     uploads: Throttle,
 }
 
@@ -53,6 +55,7 @@ impl RemoteStorage {
             other_run: watch::Sender::default(),
             failure: Mutex::default(),
             waiting_leaders: Mutex::default(),
+            missing_manifest: Mutex::default(),
             uploads: Throttle::default(),
         }
     }
@@ -91,7 +94,25 @@ impl RemoteStorage {
         }
     }
 
-    /// Why an uncleanly elected leader does not serve yet, for operators.
+    /// What the health of the cluster shows for this broker's store.
+    pub fn problem(&self) -> Option<String> {
+        self.failure()
+            .or_else(|| Some(self.store.write_failure()?.to_string()))
+            .or_else(|| self.partition_problem())
+    }
+
+    /// Why a leader waits, or what a follower cannot find, for operators.
+    pub fn partition_problem(&self) -> Option<String> {
+        self.waiting_leader()
+            .or_else(|| self.missing_manifest.lock().clone())
+    }
+
+    /// Returns the previous description.
+    pub fn set_missing_manifest(&self, description: Option<String>) -> Option<String> {
+        std::mem::replace(&mut *self.missing_manifest.lock(), description)
+    }
+
+    /// Why a leader cannot use its objects yet, for operators.
     pub fn waiting_leader(&self) -> Option<String> {
         self.waiting_leaders.lock().values().next().cloned()
     }
@@ -156,5 +177,15 @@ mod tests {
         assert_eq!(storage.failure(), Some(denied.to_string()));
         storage.succeeded();
         assert_eq!(storage.failure(), None);
+    }
+
+    #[test]
+    fn a_missing_manifest_is_a_problem_although_requests_succeed() {
+        let storage = RemoteStorage::new(ObjectStore::in_memory(), "c", RemoteLimits::default());
+        storage.set_missing_manifest(Some("missing".to_owned()));
+        storage.succeeded();
+        assert_eq!(storage.problem().as_deref(), Some("missing"));
+        storage.set_missing_manifest(None);
+        assert_eq!(storage.problem(), None);
     }
 }

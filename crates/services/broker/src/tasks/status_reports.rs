@@ -32,11 +32,8 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
     let status = || {
         let slow = syncs.slow_average(broker.metrics().sync_totals());
         let slow = slow.map(|average| format!("a sync takes {} ms on average", average.as_millis()));
-        let store = broker.context().remote_storage().and_then(|storage| {
-            storage
-                .failure()
-                .or_else(|| Some(storage.store.write_failure()?.to_string()))
-        });
+        let store = broker.context().remote_storage();
+        let store = store.and_then(|storage| storage.problem());
         let others = [
             (Kind::SlowDisk, slow),
             (Kind::ObjectStore, store),

@@ -98,6 +98,14 @@ impl ManifestReader {
         Ok(remains)
     }
 
+    /// Whether the store has this manifest, or a later one that has replaced it.
+    pub(super) async fn has_reached(&self, id: ManifestId) -> Result<bool, StoreError> {
+        match self.store.size(&self.folder.name(id.into())).await {
+            Err(StoreError::NotFound { .. }) => Ok(self.listed_manifests().await?.pop_last() >= Some(id)),
+            size => size.map(|_| true),
+        }
+    }
+
     async fn listed_manifests(&self) -> Result<BTreeSet<ManifestId>, StoreError> {
         let (mut listing, mut ids) = (self.store.list(&self.folder.manifests()), BTreeSet::new());
         while let Some(page) = listing.next_page().await? {

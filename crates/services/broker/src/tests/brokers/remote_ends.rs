@@ -235,18 +235,14 @@ async fn a_leader_names_a_lost_manifest_and_waits_until_its_records_are_given_up
         }
         let name = PartitionFolder::new(CLUSTER, key(0)).name(ManifestWitness::from(witness).id.into());
         let storage = cluster.node(3).context.remote_storage().unwrap().clone();
-        let is_named = || {
-            storage
-                .waiting_leader()
-                .is_some_and(|reason| reason.contains(&name))
-        };
+        let is_named = || storage.problem().is_some_and(|reason| reason.contains(&name));
         eventually(|| "the manifest is named".into(), is_named).await;
         let new = cluster.partition(3, 0);
         assert!(new.remote().query(|_| ()).is_err());
 
         let now = new.clock().wall().0.to_string();
         cluster.configure(None, "strom.remote.lost.before.ms", &now);
-        let serves = || new.remote().query(|_| ()).is_ok() && storage.waiting_leader().is_none();
+        let serves = || new.remote().query(|_| ()).is_ok() && storage.problem().is_none();
         eventually(|| "it serves".into(), serves).await;
     }
 }

@@ -7,14 +7,16 @@ use strom_broker_core::partition::Partition;
 use strom_log::LogDirs;
 use strom_metadata::TIERED_STORAGE_LEVEL;
 use strom_object_store::{Error, Fault, ObjectStore, RequestKind};
+use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1::{self, metadata_record::Record};
-use strom_remote_log::{PartitionFolder, topic_folder};
+use strom_remote_log::{ManifestId, ManifestWitness, PartitionFolder, topic_folder};
 use strom_replication::Acks;
 use strom_types::Offset;
 
 use super::cluster::{CLUSTER, Cluster, Settings, eventually, key, read_all};
 use super::writing::Writer;
 use crate::tasks::check_retention;
+use crate::tiering::RecordedManifests;
 
 /// A record is 100 kB, so a segment has ten.
 const RECORD_BYTES: usize = 100_000;
@@ -296,6 +298,43 @@ async fn local_copies_stay_if_the_object_store_has_lost_the_manifest() {
     let all = objects(&store, PartitionFolder::new(CLUSTER, key(0)).as_str()).await;
     store.delete(all).await.unwrap();
     assert!(logs.confirm_copies(vec![leader.clone()], now).await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_names_a_recorded_manifest_that_its_store_lacks() {
+    let store = ObjectStore::in_memory();
+    let cluster = start(&store, &[]);
+    // The leader has written it to a copy of the store.
+    let witness = v1::ManifestWitness {
+        sequence: 100,
+        ..Default::default()
+    };
+    let topics = vec![v1::TopicManifests {
+        topic_id: topic_id_bytes(key(0).topic_id),
+        partitions: vec![witness],
+    }];
+    let record = Record::Manifests(v1::ManifestsRecord { topics });
+    cluster.commit(|_| (vec![record], ()));
+    let folder = PartitionFolder::new(CLUSTER, key(0));
+    let id = ManifestWitness::from(witness).id;
+    let mut recorded = RecordedManifests::new(cluster.node(2).remote_logs.clone().unwrap());
+    let name = folder.name(id.into());
+    let deadline = tokio::time::Instant::now() + super::cluster::PATIENCE;
+    while !recorded
+        .check()
+        .await
+        .is_some_and(|problem| problem.contains(&name))
+    {
+        assert!(tokio::time::Instant::now() < deadline, "nothing is reported");
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
+
+    // The follower's metadata may lag behind a leader that has replaced the manifest.
+    let later = folder.name(ManifestId { sequence: 101, ..id }.into());
+    store.put(&later, "x".into()).await.unwrap();
+    assert_eq!(recorded.check().await, None);
+    store.delete(vec![later]).await.unwrap();
+    assert_eq!(recorded.check().await, None, "it does not ask again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
