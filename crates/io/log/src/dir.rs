@@ -7,6 +7,7 @@ mod future_logs;
 mod housekeeping;
 pub(crate) mod meta;
 mod metadata_position;
+mod missing_logs;
 mod opening;
 mod removal;
 mod retention;

@@ -5,7 +5,8 @@
 //! A mark is written after the sync that it describes, and is not synced itself. So every mark with a valid checksum is
 //! correct, even if a power failure has damaged others. If the process is killed, all written marks survive.
 //! Recovery treats a bad batch as a torn tail only above the log's mark. The write-ahead log is replayed before that.
-//! Before a truncation or the removal of a log makes a mark wrong, the mark is lowered durably.
+//! Before a truncation or the removal of a log makes a mark wrong, the mark is lowered durably. So a mark without a
+//! log's directory shows that the directory was lost.
 
 use std::collections::HashMap;
 use std::io;
@@ -16,7 +17,6 @@ use strom_locks::Mutex;
 use strom_types::{Offset, TopicId, TopicIdPartition};
 
 use crate::error::{LogError, is_disk_full};
-use crate::partition_dirs::{Partitions, list_partitions};
 use crate::storage::{Storage, StorageFile, read_file, write_all_at};
 
 pub(crate) const FILE: &str = "flushed-ends";
@@ -64,15 +64,14 @@ pub(crate) fn raise(
     dir: &Path,
     ends: &HashMap<TopicIdPartition, Offset>,
 ) -> Result<(), LogError> {
-    let noted = DurableOffsetMarks::open(storage, dir, &list_partitions(storage, dir)?.partitions)?;
+    let noted = DurableOffsetMarks::open(storage, dir)?;
     ends.iter().for_each(|(id, end)| noted.record(*id, *end));
     noted.write();
     Ok(())
 }
 
 impl DurableOffsetMarks {
-    /// Reads the file. Marks of logs that no longer exist are dropped.
-    pub(crate) fn open(storage: &dyn Storage, dir: &Path, on_disk: &Partitions) -> Result<Self, LogError> {
+    pub(crate) fn open(storage: &dyn Storage, dir: &Path) -> Result<Self, LogError> {
         let path = dir.join(FILE);
         let bytes =
             read_file(storage, &path, FILE_BYTES_MAX).map_err(|error| LogError::io("read", &path, error))?;
@@ -92,11 +91,9 @@ impl DurableOffsetMarks {
             let at = table.slots.len();
             let slot = Slot::decode(bytes).unwrap_or_default();
             table.slots.push(slot);
-            let known = slot.id.filter(|id| !table.of.contains_key(id));
-            if let Some(id) = known {
+            if let Some(id) = slot.id.filter(|id| !table.of.contains_key(id)) {
                 table.of.insert(id, at);
-            }
-            if !known.is_some_and(|id| on_disk.contains_key(&id)) {
+            } else {
                 table.empty(at);
             }
         }
@@ -110,6 +107,18 @@ impl DurableOffsetMarks {
     pub(crate) fn end_of(&self, id: TopicIdPartition) -> Option<Offset> {
         let table = self.table.lock();
         table.slot(id).map(|slot| slot.end)
+    }
+
+    /// The logs whose marks are above 0.
+    pub(crate) fn marked_logs(&self) -> Vec<TopicIdPartition> {
+        let table = self.table.lock();
+        let marked = table.slots.iter().filter(|slot| slot.end > 0);
+        marked.filter_map(|slot| slot.id).collect()
+    }
+
+    /// Whether the file has no slot, not even an empty one. It never shrinks, so it is new or was lost.
+    pub(crate) fn is_new(&self) -> bool {
+        self.table.lock().slots.is_empty()
     }
 
     /// Raises a log's mark in memory. Called with the log's lock held, so that truncations come before or after it.
@@ -152,14 +161,10 @@ impl DurableOffsetMarks {
 
     /// Called before a log is created again. Durably forgets an earlier log with the same id.
     pub(crate) fn begin(&self, id: TopicIdPartition) -> Result<(), LogError> {
-        {
-            let mut table = self.table.lock();
-            let Some(at) = table.of.get(&id).copied() else {
-                return Ok(());
-            };
-            table.empty(at);
+        match self.forget(id) {
+            true => self.sync_lowered(),
+            false => Ok(()),
         }
-        self.sync_lowered()
     }
 
     /// Makes lowered and empty marks durable.
@@ -168,12 +173,14 @@ impl DurableOffsetMarks {
         synced.map_err(|error| LogError::io("write", &self.path, error))
     }
 
-    /// Called when the log is deleted.
-    pub(crate) fn forget(&self, id: TopicIdPartition) {
+    /// Called when the log is deleted. Returns whether it had a slot.
+    pub(crate) fn forget(&self, id: TopicIdPartition) -> bool {
         let mut table = self.table.lock();
-        if let Some(at) = table.of.get(&id).copied() {
-            table.empty(at);
-        }
+        let Some(at) = table.of.get(&id).copied() else {
+            return false;
+        };
+        table.empty(at);
+        true
     }
 
     /// The slots emptied so far. They may be [reused](Self::reuse) once the file is synced.

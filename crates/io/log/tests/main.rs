@@ -15,6 +15,7 @@ mod gaps;
 mod handover;
 mod inspect;
 mod lookups;
+mod missing_logs;
 mod missing_records;
 mod model;
 mod mutations;

@@ -142,7 +142,7 @@ fn mutations_of_many_logs_need_few_syncs() {
         let before = disk.syncs();
         let ids: Vec<_> = logs.iter().map(|log| log.id()).collect();
         dir.delete_logs(&ids).unwrap();
-        assert_eq!(disk.syncs(), before);
+        assert_eq!(disk.syncs(), before + 1, "one sync for the marks of all logs");
     }
 }
 

@@ -6,6 +6,7 @@ mod dir_moves;
 mod directories;
 mod lost_metadata;
 mod mirrors;
+mod missing_logs;
 mod pending_deletions;
 mod reassignments;
 mod recovery;
@@ -43,7 +44,7 @@ pub struct Partitions {
     dirs: Arc<LogDirs>,
     context: Arc<BrokerContext>,
     hosted: RwLock<HashMap<TopicIdPartition, Arc<Partition>>>,
-    /// Assigned partitions whose logs could not be opened yet because no file handle was left.
+    /// Assigned partitions whose logs could not be opened yet, for example because no file handle was left.
     unopened: Mutex<BTreeSet<TopicIdPartition>>,
     /// The leaderships that have ended in metadata that the replicas have not applied yet.
     resigned: Mutex<HashMap<TopicIdPartition, LeaderEpoch>>,
@@ -235,6 +236,9 @@ impl Partitions {
             debug!(%topic, partition = key.partition, "a replica's log directory is offline");
             return;
         };
+        if self.awaits_empty_start(image, key, state, dir) {
+            return;
+        }
         let log = match dir.log(key, &topic, self.log_config(image, config)) {
             Ok(log) => log,
             Err(error) if error.is_resource_shortage() => {

@@ -13,6 +13,7 @@ use super::flusher::Flusher;
 use super::future_logs::FutureLogs;
 use super::housekeeping::Housekeeper;
 use super::meta::{self, MetaProperties};
+use super::missing_logs::take_entries_without_logs;
 use super::writer::Writer;
 use super::{Inner, LogDir, OPENING_STRIPES};
 use crate::config::{LogConfig, LogDirConfig};
@@ -56,14 +57,15 @@ impl LogDir {
         let on_disk = contents.partitions;
         let futures = FutureLogs::read(&*storage, path)?;
         let journal = EpochJournal::read(&*storage, path)?;
-        let (checkpoint, lost) = read_checkpoint(&*storage, path, !on_disk.is_empty())?;
+        let (mut checkpoint, lost) = read_checkpoint(&*storage, path, !on_disk.is_empty())?;
         let clean_epoch = marker
             .filter(|(_, seq)| *seq == checkpoint.seq && !lost)
             .map(|(epoch, _)| epoch);
         if clean_epoch.is_some() {
             storage.found_synced();
         }
-        let durable_offsets = DurableOffsetMarks::open(&*storage, path, &on_disk)?;
+        let durable_offsets = DurableOffsetMarks::open(&*storage, path)?;
+        let removed = take_entries_without_logs(&mut checkpoint, &on_disk, &durable_offsets)?;
         let shared = Arc::new(DirShared::new(
             path.to_owned(),
             storage,
@@ -82,12 +84,12 @@ impl LogDir {
             housekeeper: Housekeeper::new(shared.clone(), contents.trash, contents.strays),
             logs: RwLock::default(),
             checkpoint: Mutex::new(checkpoint),
-            removed: Mutex::default(),
+            checkpoint_stale: AtomicBool::new(!removed.is_empty()),
+            removed: Mutex::new(removed),
             checkpoint_file: Mutex::default(),
             on_disk: Mutex::new(on_disk),
             lent_before: Mutex::default(),
             trash_names: AtomicU64::new(0),
-            checkpoint_stale: AtomicBool::new(false),
         });
         inner.writer.check_space(false);
         let dir = LogDir {
@@ -113,8 +115,8 @@ impl LogDir {
 
     /// Returns the log of a partition. A new log takes a few hundred bytes of memory, and nothing on the disk before
     /// its first append. After a clean stop, the files of an existing log are read at first use. After a crash, the end
-    /// of the log is checked here, and a damaged log is returned quarantined ([`Log::quarantined`]). An error means
-    /// that its files could not be read.
+    /// of the log is checked here, and a damaged log is returned quarantined ([`Log::quarantined`]). So is a
+    /// [missing](Self::is_missing) one. An error means that its files could not be read.
     pub fn log(&self, id: TopicIdPartition, topic: &str, config: LogConfig) -> Result<Arc<Log>, LogError> {
         if let Some(log) = self.get(id) {
             return Ok(log);
@@ -146,7 +148,10 @@ impl LogDir {
         lazily: bool,
     ) -> Result<Arc<Log>, LogError> {
         self.inner.flusher.close_idle_files();
-        let exists = self.inner.on_disk.lock().contains_key(&id);
+        if self.is_missing(id) {
+            self.recreate_missing(id, topic)?;
+        }
+        let exists = self.holds(id);
         if !exists {
             // Otherwise, after a crash, the new log would be mixed up with an old one that had the same id.
             if self.inner.removed.lock().contains(&id) {

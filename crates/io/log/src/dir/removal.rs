@@ -102,6 +102,7 @@ impl LogDir {
     /// written without holding any log's lock.
     fn move_out(&self, moves: &[(TopicIdPartition, PathBuf)]) -> Result<MoveOutcome, LogError> {
         let (mut renames, mut forgotten) = (Vec::new(), Vec::new());
+        let mut had_marks = false;
         for (id, to) in moves {
             let log = self.inner.logs.write().remove(id);
             let known = self.inner.on_disk.lock().remove(id);
@@ -110,7 +111,7 @@ impl LogDir {
             }
             let ended = log.map(|log| log.mark_deleted());
             self.shared.journal.forget(*id);
-            self.shared.durable_offsets.forget(*id);
+            had_marks |= self.shared.durable_offsets.forget(*id);
             if ended.as_ref().map_or(known.is_some(), |ended| ended.has_dir) {
                 renames.push((*id, known.flatten(), to));
             }
@@ -118,11 +119,14 @@ impl LogDir {
                 forgotten.push(*id);
             }
         }
-        if !forgotten.is_empty() {
-            // Until the renames are durable, a power loss can restore the directories, but not the bytes in the
-            // write-ahead log.
+        if had_marks || !forgotten.is_empty() {
+            // A mark that outlasts its directory would show a missing log. And until the renames are durable, a power
+            // loss can restore the directories, but not the bytes in the write-ahead log.
             let lowered = self.shared.durable_offsets.sync_lowered();
-            let forgotten = lowered.and_then(|()| self.shared.wal.forget(&forgotten));
+            lowered.map_err(|error| self.shared.fail_with(error))?;
+        }
+        if !forgotten.is_empty() {
+            let forgotten = self.shared.wal.forget(&forgotten);
             forgotten.map_err(|error| self.shared.fail_with(error))?;
         }
         let mut moved = Vec::with_capacity(renames.len());

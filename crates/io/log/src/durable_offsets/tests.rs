@@ -7,10 +7,9 @@ fn id(n: u8) -> TopicIdPartition {
     TopicIdPartition::new(TopicId::from_bytes([n; 16]), i32::from(n))
 }
 
-fn on(disk: &FaultStorage, ids: impl IntoIterator<Item = u8>) -> DurableOffsetMarks {
-    let on_disk = ids.into_iter().map(|n| (id(n), None)).collect();
+fn on(disk: &FaultStorage) -> DurableOffsetMarks {
     disk.create_dir(Path::new("/data")).unwrap();
-    DurableOffsetMarks::open(disk, Path::new("/data"), &on_disk).unwrap()
+    DurableOffsetMarks::open(disk, Path::new("/data")).unwrap()
 }
 
 fn size(disk: &FaultStorage) -> u64 {
@@ -23,13 +22,13 @@ fn size(disk: &FaultStorage) -> u64 {
 #[test]
 fn marks_are_read_back_and_damaged_ones_are_ignored() {
     let disk = FaultStorage::default();
-    let ends = on(&disk, []);
+    let ends = on(&disk);
     for n in 1..=100 {
         ends.record(id(n), i64::from(n) * 10);
     }
     ends.record(id(7), 77);
     ends.write();
-    let after = on(&disk.after_kill(), 1..=100);
+    let after = on(&disk.after_kill());
     assert_eq!(
         (after.end_of(id(7)), after.end_of(id(100))),
         (Some(77), Some(1000))
@@ -37,16 +36,15 @@ fn marks_are_read_back_and_damaged_ones_are_ignored() {
     for byte in 0..SLOT_BYTES {
         let disk = disk.after_kill();
         disk.rot(&Path::new("/data").join(FILE), 2 * SLOT_BYTES + byte, 1);
-        let ends = on(&disk, 1..=100);
+        let ends = on(&disk);
         assert_eq!((ends.end_of(id(3)), ends.end_of(id(4))), (None, Some(40)));
     }
-    assert_eq!(on(&disk, [1]).end_of(id(2)), Some(0), "a deleted log has no mark");
 }
 
 #[test]
 fn lowered_marks_survive_any_power_loss() {
     let disk = FaultStorage::default();
-    let ends = on(&disk, []);
+    let ends = on(&disk);
     disk.sync_all().unwrap();
     for n in 1..=3 {
         ends.record(id(n), 100);
@@ -62,7 +60,7 @@ fn lowered_marks_survive_any_power_loss() {
     ends.write();
     ends.record(id(3), 5);
     for seed in 0..50 {
-        let after = on(&disk.after_power_loss(seed), 1..=3);
+        let after = on(&disk.after_power_loss(seed));
         assert!([None, Some(40), Some(60)].contains(&after.end_of(id(1))));
         assert_eq!(after.end_of(id(2)), Some(100));
         assert!([None, Some(0)].contains(&after.end_of(id(3))), "{seed}");
@@ -72,7 +70,7 @@ fn lowered_marks_survive_any_power_loss() {
 #[test]
 fn slots_of_deleted_logs_are_reused_after_a_sync() {
     let disk = FaultStorage::default();
-    let ends = on(&disk, []);
+    let ends = on(&disk);
     for n in 1..=10 {
         ends.record(id(n), 1);
         ends.write();

@@ -59,6 +59,11 @@ impl Partitions {
                 }
                 continue;
             }
+            let mut missing = dir.missing_logs();
+            missing.retain(|key| !belongs_here(key));
+            if let Err(error) = dir.delete_logs(&missing) {
+                warn!(%error, logs = missing.len(), "cannot forget missing logs that belong to no replica");
+            }
             if let Err(error) = dir.set_aside(&strays, delay) {
                 error!(%error, logs = strays.len(), "cannot set stray logs aside; they are kept");
             }

@@ -460,3 +460,23 @@ fn a_partial_log_is_not_reported_as_restored() {
     broker.partitions.complete_restored_logs(&[first.log]).unwrap();
     assert!(open().is_complete, "the controllers may have made it the leader");
 }
+
+#[test]
+fn a_missing_log_is_quarantined_unless_it_is_a_stray_or_the_only_replica() {
+    let disk = used_disk();
+    let mut life = RunningBroker::begin(&disk, 20, 0);
+    life.dir.close(BrokerEpoch(20)).unwrap();
+    let disk = disk.after_kill();
+    for topic in [KEPT, DELETED, MOVED] {
+        let path = Path::new("/data").join(key(topic).to_string());
+        disk.remove_dir_all(&path).unwrap();
+    }
+    life = RunningBroker::begin(&disk, 30, 0);
+    let topics: &[(u8, &[i32])] = &[(KEPT, &[1, 2]), (MOVED, &[1])];
+    life.apply_image(image(CLUSTER, 25, topics));
+    assert!(life.partitions.get(key(MOVED)).is_none(), "the metadata is old");
+    life.apply_image(image(CLUSTER, 30, topics));
+    let quarantined = |topic| life.partitions.get(key(topic)).unwrap().log().quarantined();
+    assert!(quarantined(KEPT).is_some() && quarantined(MOVED).is_none());
+    assert!(life.dir.missing_logs().is_empty());
+}
