@@ -64,6 +64,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Replication/ReadRange", &[Broker]),
     ("BrokerControl/CollectRestorePoint", &[Broker]),
     ("BrokerControl/AwaitRelease", &[Broker]),
+    ("BrokerControl/FindManifest", &[Broker]),
     // Brokers and gateways test their links. The node at the end of a tunnel checks the caller itself.
     ("Links/Ping", &[Broker, Gateway]),
     ("Links/Tunnel", &[Broker, Gateway]),

@@ -5,7 +5,7 @@ mod storage;
 
 use strom_config::{RemoteLogMode, TopicConfig};
 use strom_locks::Mutex;
-use strom_remote_log::{Config, RemoteLog, RemoteMode};
+use strom_remote_log::{Config, ManifestId, RemoteLog, RemoteMode};
 use strom_replication::RemoteEnd;
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset};
 
@@ -34,6 +34,25 @@ pub struct LedRemoteLog {
     pub local: LocalLogPosition,
     /// The scheduled tick.
     pub next_tick: Option<Mono>,
+    pub copies: ConfirmedCopies,
+}
+
+impl LedRemoteLog {
+    /// Whether an operator may have to repair the object store.
+    pub fn is_waiting(&self) -> bool {
+        self.log.is_waiting() || (self.copies.is_store_disputed && self.config.mode.is_tiered())
+    }
+}
+
+/// What other brokers have found in their object store.
+#[derive(Clone, Copy, Default)]
+pub struct ConfirmedCopies {
+    /// The local copies below this offset need no further confirmation by them.
+    pub end: Offset,
+    /// The last one that they have found.
+    pub manifest: Option<ManifestId>,
+    /// Another broker lacks a manifest that this one has.
+    pub is_store_disputed: bool,
 }
 
 /// What has to change before more of the local log can be uploaded.
@@ -132,6 +151,13 @@ impl RemotePartition {
             Some(led) if Some(led.config.mode) == state.wanted => led.log.local_deletion_end(),
             _ => 0,
         }
+    }
+
+    /// Local copies of tiered records must stay from this offset on, because other brokers may use another store.
+    pub(crate) fn confirmed_copies_end(&self) -> Offset {
+        let state = self.state.lock();
+        let led = state.led.as_ref().filter(|led| led.config.has_witness);
+        led.map_or(Offset::MAX, |led| led.copies.end)
     }
 
     /// What the replica's state machine has to know.

@@ -125,7 +125,13 @@ impl App {
 
     /// The broker's services, for a gRPC server or for callers in this process.
     pub fn routes(&self) -> Routes {
-        let control = Control::new(self.broker.clone(), self.backup.clone(), self.mirrors.clone());
+        let logs = self.remote_logs.as_ref().map(|(logs, _)| logs.clone());
+        let control = Control::new(
+            self.broker.clone(),
+            self.backup.clone(),
+            self.mirrors.clone(),
+            logs,
+        );
         let control = BrokerControlServer::new(control)
             .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(CONTROL_MESSAGE_BYTES_MAX);

@@ -6,10 +6,10 @@ mod local_changes;
 mod local_copies;
 mod local_log;
 mod manifests;
-mod recorded_manifests;
 mod remote_ends;
 mod removed_topics;
 mod requests;
+mod shared_store;
 mod upload;
 mod witnesses;
 
@@ -24,6 +24,7 @@ use strom_broker_core::partition::{Partition, TICK};
 use strom_broker_core::remote_log::RemoteStorage;
 use strom_broker_core::tick_queue::TickQueue;
 use strom_config::TieredStorageConfig;
+use strom_grpc_client::Peers;
 use strom_locks::Mutex;
 use strom_object_store::ObjectStore;
 use strom_remote_log::{Alarm, Effect, Event, LeaderTime, ManifestWitness, PartitionFolder};
@@ -37,7 +38,6 @@ use tracing::error;
 
 use confirmed_metadata::ConfirmedMetadata;
 use manifests::ManifestReader;
-pub(crate) use recorded_manifests::RecordedManifests;
 use remote_ends::RemoteEndSearch;
 use requests::RequestSender;
 use upload::UploadLimits;
@@ -57,6 +57,7 @@ struct Inner {
     broker: Broker,
     storage: Arc<RemoteStorage>,
     images: Images,
+    peers: Peers,
     /// Partitions to compare with their remote logs.
     changed: Mutex<Vec<PartitionChange>>,
     /// Searches that have not begun yet.
@@ -87,12 +88,13 @@ fn remote_log_changed(partition: &Partition) {
 
 impl RemoteLogs {
     /// `None` if the broker has no object store.
-    pub(crate) fn new(broker: Broker, images: Images) -> Option<Self> {
+    pub(crate) fn new(broker: Broker, images: Images, peers: Peers) -> Option<Self> {
         let storage = broker.context().remote_storage()?.clone();
         let inner = Inner {
             broker,
             storage,
             images,
+            peers,
             changed: Mutex::default(),
             searches: Mutex::default(),
             metadata: Mutex::default(),
@@ -141,7 +143,6 @@ impl RemoteLogs {
         self.inner.runtime.get_or_init(Handle::current);
         tokio::spawn(self.clone().delete_removed_topics());
         tokio::spawn(self.clone().record_manifests());
-        tokio::spawn(RecordedManifests::new(self.clone()).run());
         let mut every = interval(TICK);
         every.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let compare_every = self.settings().task_interval;
@@ -205,8 +206,7 @@ impl RemoteLogs {
 
     fn is_waiting(&self, key: TopicIdPartition, leader_epoch: LeaderEpoch) -> bool {
         let partition = self.inner.broker.partitions().get(key);
-        partition
-            .is_some_and(|one| one.remote().change(leader_epoch, |led| led.log.is_waiting()) == Some(true))
+        partition.is_some_and(|one| one.remote().change(leader_epoch, |led| led.is_waiting()) == Some(true))
     }
 
     /// Shows the cause in the broker's status, as long as the remote log waits.

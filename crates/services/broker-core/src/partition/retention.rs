@@ -25,6 +25,8 @@ struct RetentionLimits {
     keep: Retention,
     /// Only records below this offset are deleted.
     end: Offset,
+    /// What `end` becomes once another broker has found the uploaded records.
+    unconfirmed_end: Offset,
     /// What is deleted even if it is not uploaded for a backup yet.
     keep_at_most: Option<Retention>,
     /// Only complete segments can be uploaded, so the active one is completed when all its records are due.
@@ -86,9 +88,14 @@ impl RetentionLimits {
         let can_wait = store_works && !log.local().tiered().disk_is_full();
         let backed_up_end = log.remote().backed_up_end().filter(|_| can_wait);
         let remote_end = backed_up_end.unwrap_or_else(|| log.remote().local_deletion_end());
+        let unconfirmed_end = high_watermark.min(remote_end);
         RetentionLimits {
             keep,
-            end: high_watermark.min(remote_end),
+            end: match is_tiered {
+                true => unconfirmed_end.min(log.remote().confirmed_copies_end()),
+                false => unconfirmed_end,
+            },
+            unconfirmed_end,
             keep_at_most: backed_up_end.map(|_| with_backup_delay(keep)),
             needs_upload: is_tiered || backed_up_end.is_some(),
             last_write_ms_max: keep.ms.filter(|_| is_tiered),
@@ -100,7 +107,7 @@ impl RetentionLimits {
     fn has_expired_copies(&self, log: &Log, now: WallMs) -> Result<bool, LogError> {
         let is_tiered = self.needs_upload && self.keep_at_most.is_none();
         Ok(is_tiered
-            && log.log_start_offset() < self.end
+            && log.log_start_offset() < self.unconfirmed_end
             && (log.may_be_due(self.keep, now)? || self.expired_by_last_write(log, now)?.is_some()))
     }
 

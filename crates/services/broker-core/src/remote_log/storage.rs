@@ -33,8 +33,6 @@ pub struct RemoteStorage {
     failure: Mutex<Failure>,
     /// Why leaders cannot use their objects yet.
     waiting_leaders: Mutex<BTreeMap<(TopicIdPartition, LeaderEpoch), String>>,
-    /// Describes a manifest that another broker has recorded, and that this store lacks.
-    missing_manifest: Mutex<Option<String>>,
     uploads: Throttle,
 }
 
@@ -55,7 +53,6 @@ impl RemoteStorage {
             other_run: watch::Sender::default(),
             failure: Mutex::default(),
             waiting_leaders: Mutex::default(),
-            missing_manifest: Mutex::default(),
             uploads: Throttle::default(),
         }
     }
@@ -98,18 +95,7 @@ impl RemoteStorage {
     pub fn problem(&self) -> Option<String> {
         self.failure()
             .or_else(|| Some(self.store.write_failure()?.to_string()))
-            .or_else(|| self.partition_problem())
-    }
-
-    /// Why a leader waits, or what a follower cannot find, for operators.
-    pub fn partition_problem(&self) -> Option<String> {
-        self.waiting_leader()
-            .or_else(|| self.missing_manifest.lock().clone())
-    }
-
-    /// Returns the previous description.
-    pub fn set_missing_manifest(&self, description: Option<String>) -> Option<String> {
-        std::mem::replace(&mut *self.missing_manifest.lock(), description)
+            .or_else(|| self.waiting_leader())
     }
 
     /// Why a leader cannot use its objects yet, for operators.
@@ -177,15 +163,5 @@ mod tests {
         assert_eq!(storage.failure(), Some(denied.to_string()));
         storage.succeeded();
         assert_eq!(storage.failure(), None);
-    }
-
-    #[test]
-    fn a_missing_manifest_is_a_problem_although_requests_succeed() {
-        let storage = RemoteStorage::new(ObjectStore::in_memory(), "c", RemoteLimits::default());
-        storage.set_missing_manifest(Some("missing".to_owned()));
-        storage.succeeded();
-        assert_eq!(storage.problem().as_deref(), Some("missing"));
-        storage.set_missing_manifest(None);
-        assert_eq!(storage.problem(), None);
     }
 }

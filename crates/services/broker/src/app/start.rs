@@ -154,7 +154,7 @@ impl OpenedBroker {
         });
         let ends = EndOffsets::new(images.clone(), peers.clone());
         let mirrors = BrokerMirrors::new(broker.clone(), ends.clone(), &environment.metrics);
-        let remote_logs = remote_logs(&broker, images.clone())?;
+        let remote_logs = remote_logs(&broker, images.clone(), peers.clone())?;
         let backup = backup(&broker, images, peers.clone(), &remote_logs);
         let app = App {
             group_sampler: GroupSampler::new(broker.clone(), ends.clone()),
@@ -230,8 +230,12 @@ fn open_object_store(config: &BrokerConfig) -> Result<Option<ObjectStore>, Broke
 }
 
 /// `None` without an object store.
-fn remote_logs(broker: &Broker, images: Images) -> Result<Option<(RemoteLogs, RemoteRuntime)>, BrokerError> {
-    let logs = RemoteLogs::new(broker.clone(), images);
+fn remote_logs(
+    broker: &Broker,
+    images: Images,
+    peers: Peers,
+) -> Result<Option<(RemoteLogs, RemoteRuntime)>, BrokerError> {
+    let logs = RemoteLogs::new(broker.clone(), images, peers);
     logs.map(|logs| Ok((logs, RemoteRuntime::start()?))).transpose()
 }
 

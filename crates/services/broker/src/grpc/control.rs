@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Request, Response, Status};
 
 use super::{log_dirs, txn_markers};
+use crate::tiering::RemoteLogs;
 
 /// Time limit for AwaitMetadata and AwaitRelease.
 const AWAIT_METADATA_MAX: Duration = Duration::from_secs(10);
@@ -35,6 +36,8 @@ pub(crate) struct Control {
     broker: Broker,
     backup: Backup,
     mirrors: BrokerMirrors,
+    /// Only with an object store.
+    remote_logs: Option<RemoteLogs>,
     /// Permits for requests that may read from disk.
     permits: Arc<Semaphore>,
     backup_topics: BackupTopics,
@@ -65,12 +68,18 @@ impl PreparedDeletion {
 type Reply<T> = Result<Response<T>, Status>;
 
 impl Control {
-    pub(crate) fn new(broker: Broker, backup: Backup, mirrors: BrokerMirrors) -> Self {
+    pub(crate) fn new(
+        broker: Broker,
+        backup: Backup,
+        mirrors: BrokerMirrors,
+        remote_logs: Option<RemoteLogs>,
+    ) -> Self {
         Control {
             backup_topics: BackupTopics::of(&broker, backup.peers().clone()),
             broker,
             backup,
             mirrors,
+            remote_logs,
             permits: Arc::new(Semaphore::new(BLOCKING_MAX)),
         }
     }
@@ -351,6 +360,14 @@ impl BrokerControl for Control {
                 "this broker has not released its partitions yet",
             )),
         }
+    }
+
+    async fn find_manifest(&self, request: Request<v1::FindManifestRequest>) -> Reply<v1::FindManifestReply> {
+        let Some(logs) = &self.remote_logs else {
+            return Err(Status::failed_precondition("this broker has no object store"));
+        };
+        let found = logs.find_manifest(request.into_inner()).await?;
+        Ok(Response::new(v1::FindManifestReply { found }))
     }
 
     async fn find_backup_topic(

@@ -42,7 +42,7 @@ fn disk_trouble(broker: &Broker) -> Option<String> {
 fn store_trouble(broker: &Broker) -> Option<String> {
     let storage = broker.context().remote_storage()?;
     let Some(failure) = storage.failure() else {
-        return storage.partition_problem();
+        return storage.waiting_leader();
     };
     Some(format!(
         "{failure}; tiered records stay on the disks, and older ones cannot be read"

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use strom_backup::BackupUse;
 use strom_broker_core::partition::Partition;
-use strom_broker_core::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode};
+use strom_broker_core::remote_log::{ConfirmedCopies, LedRemoteLog, LocalLogPosition, remote_mode};
 use strom_config::TopicConfig;
 use strom_log::LogError;
 use strom_metadata::SAFE_MODE_LEVEL;
@@ -148,6 +148,7 @@ impl RemoteLogs {
             config,
             local,
             next_tick: None,
+            copies: ConfirmedCopies::default(),
         };
         if partition.begin_remote_log(led) {
             self.step(partition, leader_epoch, Event::Tick);

@@ -1,15 +1,20 @@
 //! Confirms that the object store still has a partition's records, right before retention deletes their local copies.
+//! From feature level 10 on, another broker must find them, too.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use strom_broker_core::partition::Partition;
+use strom_broker_core::remote_log::ConfirmedCopies;
+use strom_remote_log::{ObjectId, RemoteMode};
 use strom_types::WallMs;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+use tracing::error;
 
 use super::RemoteLogs;
 use super::requests::RequestSender;
+use super::shared_store::Answer;
 
 /// The retention of other partitions waits at most this long for the object store.
 const CONFIRMATION_MAX: Duration = Duration::from_secs(10);
@@ -49,9 +54,60 @@ impl RemoteLogs {
         };
         let confirm = async {
             let _permit = self.inner.requests.acquire().await;
-            sender.confirm_objects().await
+            sender.confirm_copies().await
         };
-        timeout(CONFIRMATION_MAX, confirm).await.ok()?.ok()?;
+        timeout(CONFIRMATION_MAX, confirm).await.ok()??;
         Some(sender.partition)
+    }
+}
+
+impl RequestSender {
+    /// `None` if no local copy may be deleted now.
+    async fn confirm_copies(&self) -> Option<()> {
+        let (remote, key) = (self.partition.remote(), self.partition.key());
+        let (is_needed, end, newest, before) = remote.change(self.leader_epoch, |led| {
+            let newest = led.log.newest_objects().iter().find_map(|object| match object {
+                ObjectId::Manifest(id) => Some(*id),
+                ObjectId::Segment(_) => None,
+            });
+            let is_needed = led.config.has_witness && led.config.mode == RemoteMode::Enabled;
+            (is_needed, led.log.local_deletion_end(), newest, led.copies)
+        })?;
+        if !is_needed || end <= before.end {
+            return self.confirm_objects().await.ok();
+        }
+        let manifest = newest.or_else(|| Some(self.logs.witness(key)?.id))?;
+        let answer = match before.manifest == Some(manifest) {
+            true => Answer::NotNeeded,
+            false => self.logs.ask_other_brokers(key, manifest).await,
+        };
+        // This comes first, because a manifest that all brokers lack is lost, and is no sign of a copy.
+        let found = (answer == Answer::Found).then_some(ObjectId::Manifest(manifest));
+        self.confirm_objects_except(found).await.ok()?;
+        match answer {
+            Answer::Found | Answer::NotNeeded => remote.change(self.leader_epoch, |led| {
+                led.copies = ConfirmedCopies {
+                    end,
+                    manifest: found.map_or(before.manifest, |_| Some(manifest)),
+                    is_store_disputed: false,
+                };
+            }),
+            Answer::Missing(broker) => {
+                let alarm = format!(
+                    "broker {} cannot find {}, which is in {}, so local copies stay. Check that all brokers use the \
+                     same store and not a copy. Keep both, because each may have the only copy of some records",
+                    broker.get(),
+                    self.folder().name(manifest.into()),
+                    self.logs.inner.storage.store
+                );
+                remote.change(self.leader_epoch, |led| led.copies.is_store_disputed = true)?;
+                if !before.is_store_disputed {
+                    error!(topic = %self.partition.topic(), partition = key.partition, alarm, "alarm of tiered storage");
+                }
+                self.logs.report_wait(&self.partition, self.leader_epoch, &alarm);
+                None
+            }
+            Answer::Unknown => None,
+        }
     }
 }

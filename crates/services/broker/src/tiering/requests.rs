@@ -116,9 +116,15 @@ impl RequestSender {
 
     /// Fails unless the store still has the objects that were written last. The remote log learns of a missing one.
     pub(super) async fn confirm_objects(&self) -> Result<(), RequestError> {
+        self.confirm_objects_except(None).await
+    }
+
+    /// Leaves out an object that another broker has just found.
+    pub(super) async fn confirm_objects_except(&self, found: Option<ObjectId>) -> Result<(), RequestError> {
         let remote = self.partition.remote();
         let objects = remote.change(self.leader_epoch, |led| led.log.newest_objects().to_vec());
-        for object in objects.ok_or(RequestError::UnconfirmedLeadership)? {
+        let objects = objects.ok_or(RequestError::UnconfirmedLeadership)?;
+        for object in objects.into_iter().filter(|object| Some(*object) != found) {
             let name = self.folder().name(object);
             match self.store().size(&name).await {
                 Ok(_) => {}

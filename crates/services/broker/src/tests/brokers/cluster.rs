@@ -45,6 +45,7 @@ pub(super) struct Settings {
     pub(super) share_coordinator: FakeShareCoordinator,
     /// Enables tiered storage.
     pub(super) object_store: Option<ObjectStore>,
+    pub(super) store_of_broker_1: Option<ObjectStore>,
 }
 
 impl Default for Settings {
@@ -63,6 +64,7 @@ impl Default for Settings {
             with_coordinators: false,
             share_coordinator: FakeShareCoordinator::default(),
             object_store: None,
+            store_of_broker_1: None,
         }
     }
 }

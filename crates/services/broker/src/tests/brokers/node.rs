@@ -129,7 +129,8 @@ impl Node {
         let dir = Arc::new(dir);
         let dirs = Arc::new(LogDirs::from(dir.clone()));
         let checkpointed = dir.high_watermarks().unwrap().into_iter().collect();
-        let remote_storage = cluster.object_store.clone();
+        let copy = cluster.store_of_broker_1.clone().filter(|_| id.0 == 1);
+        let remote_storage = copy.or_else(|| cluster.object_store.clone());
         let remote_storage =
             remote_storage.map(|store| Arc::new(RemoteStorage::new(store, CLUSTER, config.remote_limits())));
         let (context, partition_events) =
@@ -212,7 +213,7 @@ impl Node {
             id,
             disk,
             dir,
-            remote_logs: RemoteLogs::new(broker.clone(), images.clone()),
+            remote_logs: RemoteLogs::new(broker.clone(), images.clone(), peers.clone()),
             _remote_cache: remote_cache,
             replication: Replication::new(ReplicationParts {
                 id,
@@ -267,6 +268,7 @@ impl Node {
                 self.broker.clone(),
                 backup,
                 mirrors,
+                self.remote_logs.clone(),
             )))
             .add_service(TransactionCoordinatorServer::new(transactions))
             .add_service(ShareGroupCoordinatorServer::new(self.share_coordinator.clone()))

@@ -5,18 +5,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use strom_broker_core::partition::Partition;
 use strom_log::LogDirs;
-use strom_metadata::TIERED_STORAGE_LEVEL;
+use strom_metadata::{SAFE_MODE_LEVEL, TIERED_STORAGE_LEVEL};
 use strom_object_store::{Error, Fault, ObjectStore, RequestKind};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1::{self, metadata_record::Record};
-use strom_remote_log::{ManifestId, ManifestWitness, PartitionFolder, topic_folder};
+use strom_remote_log::{ManifestId, PartitionFolder, topic_folder};
 use strom_replication::Acks;
-use strom_types::Offset;
+use strom_types::{LeaderEpoch, Offset};
 
 use super::cluster::{CLUSTER, Cluster, Settings, eventually, key, read_all};
 use super::writing::Writer;
 use crate::tasks::check_retention;
-use crate::tiering::RecordedManifests;
 
 /// A record is 100 kB, so a segment has ten.
 const RECORD_BYTES: usize = 100_000;
@@ -88,7 +87,19 @@ pub(super) async fn uploaded(partition: &Partition, end: Offset) {
     eventually(|| format!("uploaded up to {}", stored_end(partition)), uploaded).await;
 }
 
+/// As if other brokers had found all uploaded records.
 pub(super) fn check_local_retention(cluster: &Cluster, id: i32) {
+    for partition in cluster.node(id).partitions.all() {
+        if let Some(epoch) = partition.remote().leader_epoch() {
+            partition
+                .remote()
+                .change(epoch, |led| led.copies.end = Offset::MAX);
+        }
+    }
+    delete_confirmed_copies(cluster, id);
+}
+
+fn delete_confirmed_copies(cluster: &Cluster, id: i32) {
     let node = cluster.node(id);
     let now = node.context.expiry_clock().now();
     check_retention(&LogDirs::from(node.dir.clone()), &node.partitions.all(), now);
@@ -301,40 +312,55 @@ async fn local_copies_stay_if_the_object_store_has_lost_the_manifest() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_names_a_recorded_manifest_that_its_store_lacks() {
-    let store = ObjectStore::in_memory();
-    let cluster = start(&store, &[]);
-    // The leader has written it to a copy of the store.
-    let witness = v1::ManifestWitness {
-        sequence: 100,
-        ..Default::default()
+async fn local_copies_stay_until_another_broker_finds_the_manifest() {
+    let outage = StoreOutage::default();
+    let store = outage.store();
+    let cluster = Cluster::start(Settings {
+        topic_configs: TIERED.to_vec(),
+        object_store: Some(store.clone()),
+        store_of_broker_1: Some(ObjectStore::in_memory()),
+        ..Settings::with_stable_isr()
+    });
+    cluster.finalize_features(SAFE_MODE_LEVEL);
+    write(&cluster, 1, 25).await;
+    let (node, leader) = (cluster.node(1), cluster.partition(1, 0));
+    let is_recorded = || {
+        if let Some(witness) = leader.remote().led(|log| log.unrecorded()).flatten() {
+            let topics = vec![v1::TopicManifests {
+                topic_id: topic_id_bytes(key(0).topic_id),
+                partitions: vec![witness.to_proto(0)],
+            }];
+            cluster.commit(|_| (vec![Record::Manifests(v1::ManifestsRecord { topics })], ()));
+        }
+        leader.remote().led(|log| log.local_deletion_end()) >= Some(20)
     };
-    let topics = vec![v1::TopicManifests {
-        topic_id: topic_id_bytes(key(0).topic_id),
-        partitions: vec![witness],
-    }];
-    let record = Record::Manifests(v1::ManifestsRecord { topics });
-    cluster.commit(|_| (vec![record], ()));
-    let folder = PartitionFolder::new(CLUSTER, key(0));
-    let id = ManifestWitness::from(witness).id;
-    let mut recorded = RecordedManifests::new(cluster.node(2).remote_logs.clone().unwrap());
-    let name = folder.name(id.into());
-    let deadline = tokio::time::Instant::now() + super::cluster::PATIENCE;
-    while !recorded
-        .check()
-        .await
-        .is_some_and(|problem| problem.contains(&name))
-    {
-        assert!(tokio::time::Instant::now() < deadline, "nothing is reported");
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-    }
+    eventually(|| "the manifest is recorded".into(), is_recorded).await;
+    let (logs, now) = (
+        node.remote_logs.clone().unwrap(),
+        node.context.expiry_clock().now(),
+    );
+    let storage = node.context.remote_storage().unwrap();
+    let confirm = || logs.confirm_copies(vec![leader.clone()], now);
 
-    // The follower's metadata may lag behind a leader that has replaced the manifest.
-    let later = folder.name(ManifestId { sequence: 101, ..id }.into());
+    outage.set(true);
+    assert!(confirm().await.is_empty());
+    assert_eq!(storage.problem(), None, "the others do not know");
+    outage.set(false);
+    assert!(confirm().await.is_empty());
+    assert!(storage.problem().unwrap().contains("Keep both"));
+    delete_confirmed_copies(&cluster, 1);
+    assert_eq!(leader.log().log_start_offset(), 0);
+
+    let later = ManifestId {
+        leader_epoch: LeaderEpoch(1),
+        sequence: 1_000,
+    };
+    let later = PartitionFolder::new(CLUSTER, key(0)).name(later.into());
     store.put(&later, "x".into()).await.unwrap();
-    assert_eq!(recorded.check().await, None);
-    store.delete(vec![later]).await.unwrap();
-    assert_eq!(recorded.check().await, None, "it does not ask again");
+    assert_eq!(confirm().await.len(), 1);
+    delete_confirmed_copies(&cluster, 1);
+    assert!(leader.log().log_start_offset() >= 20);
+    eventually(|| "the problem ends".into(), || storage.problem().is_none()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

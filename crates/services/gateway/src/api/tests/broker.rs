@@ -263,6 +263,13 @@ impl BrokerControl for FakeBroker {
         Err(Status::unimplemented("only brokers call it"))
     }
 
+    async fn find_manifest(
+        &self,
+        _: Request<v1::FindManifestRequest>,
+    ) -> Result<Response<v1::FindManifestReply>, Status> {
+        Err(Status::unimplemented("only brokers call it"))
+    }
+
     async fn init_producer_id(
         &self,
         _: Request<v1::InitProducerIdRequest>,
