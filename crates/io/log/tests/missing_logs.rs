@@ -86,7 +86,8 @@ fn a_missing_log_that_is_deleted_leaves_nothing_behind() {
 
 #[test]
 fn a_removed_log_is_not_missing_after_a_crash() {
-    let removals: [fn(&LogDir) -> Result<(), LogError>; 4] = [
+    type Removal = fn(&LogDir) -> Result<(), LogError>;
+    let removals: [Removal; 4] = [
         |dir| dir.delete_logs(&[id(0)]),
         |dir| dir.set_aside(&[id(0)], Duration::ZERO),
         |dir| dir.damaged().set_aside(id(0), LeaderEpoch(1)),

@@ -27,7 +27,7 @@ impl Partitions {
             match dir.delete_logs(&[key]) {
                 Ok(()) => return false,
                 Err(error) => {
-                    warn!(partition = %key, %error, "cannot forget a missing log; its replica waits")
+                    warn!(partition = %key, %error, "cannot forget a missing log; its replica waits");
                 }
             }
         }

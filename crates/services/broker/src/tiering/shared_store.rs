@@ -49,7 +49,7 @@ impl RemoteLogs {
                 Ok(true) => return Answer::Found,
                 Ok(false) => answer = Answer::Missing(other.id),
                 Err(reason) => {
-                    debug!(broker = %other.id, partition = %key, reason, "a broker cannot look for a manifest")
+                    debug!(broker = %other.id, partition = %key, reason, "a broker cannot look for a manifest");
                 }
             }
         }
