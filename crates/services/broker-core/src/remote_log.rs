@@ -40,7 +40,8 @@ pub struct LedRemoteLog {
 impl LedRemoteLog {
     /// Whether an operator may have to repair the object store.
     pub fn is_waiting(&self) -> bool {
-        self.log.is_waiting() || (self.copies.is_store_disputed && self.config.mode.is_tiered())
+        let is_unconfirmed = self.copies.is_store_disputed || self.copies.is_overdue();
+        self.log.is_waiting() || (is_unconfirmed && self.config.mode.is_tiered())
     }
 }
 
@@ -53,6 +54,15 @@ pub struct ConfirmedCopies {
     pub manifest: Option<ManifestId>,
     /// Another broker lacks a manifest that this one has.
     pub is_store_disputed: bool,
+    /// How often in a row no other broker could look for the manifest.
+    pub unanswered: u32,
+}
+
+impl ConfirmedCopies {
+    /// A few requests may fail while brokers restart.
+    pub fn is_overdue(&self) -> bool {
+        self.unanswered >= 3
+    }
 }
 
 /// What has to change before more of the local log can be uploaded.

@@ -15,6 +15,7 @@ mod witnesses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
+use std::sync::atomic::AtomicI32;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -58,6 +59,8 @@ struct Inner {
     storage: Arc<RemoteStorage>,
     images: Images,
     peers: Peers,
+    /// The id of the last broker that could not look for a manifest.
+    failed_witness: AtomicI32,
     /// Partitions to compare with their remote logs.
     changed: Mutex<Vec<PartitionChange>>,
     /// Searches that have not begun yet.
@@ -95,6 +98,7 @@ impl RemoteLogs {
             storage,
             images,
             peers,
+            failed_witness: AtomicI32::new(-1),
             changed: Mutex::default(),
             searches: Mutex::default(),
             metadata: Mutex::default(),

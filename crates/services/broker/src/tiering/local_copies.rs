@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use strom_broker_core::partition::Partition;
 use strom_broker_core::remote_log::ConfirmedCopies;
-use strom_remote_log::{ObjectId, RemoteMode};
-use strom_types::WallMs;
+use strom_remote_log::{ManifestId, ObjectId, RemoteMode};
+use strom_types::{BrokerId, WallMs};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::error;
@@ -78,36 +78,60 @@ impl RequestSender {
         }
         let manifest = newest.or_else(|| Some(self.logs.witness(key)?.id))?;
         let answer = match before.manifest == Some(manifest) {
-            true => Answer::NotNeeded,
+            true => Answer::FoundEarlier,
             false => self.logs.ask_other_brokers(key, manifest).await,
         };
         // This comes first, because a manifest that all brokers lack is lost, and is no sign of a copy.
         let found = (answer == Answer::Found).then_some(ObjectId::Manifest(manifest));
         self.confirm_objects_except(found).await.ok()?;
         match answer {
-            Answer::Found | Answer::NotNeeded => remote.change(self.leader_epoch, |led| {
-                led.copies = ConfirmedCopies {
-                    end,
-                    manifest: found.map_or(before.manifest, |_| Some(manifest)),
-                    is_store_disputed: false,
-                };
-            }),
+            // Without a dispute, the disks of the last running broker must not fill up.
+            Answer::AllFenced if before.is_store_disputed => None,
+            Answer::Found | Answer::FoundEarlier | Answer::AllFenced => {
+                remote.change(self.leader_epoch, |led| {
+                    led.copies = ConfirmedCopies {
+                        end,
+                        manifest: found.map_or(before.manifest, |_| Some(manifest)),
+                        ..ConfirmedCopies::default()
+                    };
+                })
+            }
             Answer::Missing(broker) => {
-                let alarm = format!(
-                    "broker {} cannot find {}, which is in {}, so local copies stay. Check that all brokers use the \
-                     same store and not a copy. Keep both, because each may have the only copy of some records",
-                    broker.get(),
-                    self.folder().name(manifest.into()),
-                    self.logs.inner.storage.store
-                );
-                remote.change(self.leader_epoch, |led| led.copies.is_store_disputed = true)?;
-                if !before.is_store_disputed {
-                    error!(topic = %self.partition.topic(), partition = key.partition, alarm, "alarm of tiered storage");
-                }
-                self.logs.report_wait(&self.partition, self.leader_epoch, &alarm);
+                self.report_dispute(broker, manifest, before.is_store_disputed);
                 None
             }
-            Answer::Unknown => None,
+            Answer::Unknown(reason) => {
+                self.report_unanswered(&reason);
+                None
+            }
+        }
+    }
+
+    fn report_dispute(&self, broker: BrokerId, manifest: ManifestId, is_known: bool) {
+        let alarm = format!(
+            "broker {} cannot find {}, which is in {}, so local copies stay. Check that all brokers use the same store and \
+             not a copy. Keep both, because each may have the only copy of some records",
+            broker.get(),
+            self.folder().name(manifest.into()),
+            self.logs.inner.storage.store
+        );
+        let (partition, remote) = (self.partition.key().partition, self.partition.remote());
+        remote.change(self.leader_epoch, |led| led.copies.is_store_disputed = true);
+        if !is_known {
+            error!(topic = %self.partition.topic(), partition, alarm, "alarm of tiered storage");
+        }
+        self.logs.report_wait(&self.partition, self.leader_epoch, &alarm);
+    }
+
+    fn report_unanswered(&self, reason: &str) {
+        let is_due = self.partition.remote().change(self.leader_epoch, |led| {
+            led.copies.unanswered = led.copies.unanswered.saturating_add(1);
+            led.copies.is_overdue() && !led.copies.is_store_disputed
+        });
+        if is_due == Some(true) {
+            let wait =
+                format!("local copies stay, because no other broker can confirm their upload ({reason})");
+            self.logs.report_wait(&self.partition, self.leader_epoch, &wait);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Brokers look for each other's manifests in their own object store. A copy of the store has its marker, so only later
 //! objects show that two brokers use different ones.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strom_metadata::BrokerImage;
@@ -11,45 +12,40 @@ use strom_remote_log::ManifestId;
 use strom_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 use tokio::time::timeout;
 use tonic::Status;
-use tracing::debug;
 
 use super::RemoteLogs;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-const ASKED_BROKERS_MAX: usize = 3;
 
 /// What the other brokers say about a manifest.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) enum Answer {
     Found,
-    /// One has found it before, or all are fenced. The disks of the last broker must not fill up.
-    NotNeeded,
-    /// None has found it, and the store of this one lacks it.
+    /// One has found it before.
+    FoundEarlier,
+    AllFenced,
+    /// The store of this one lacks it.
     Missing(BrokerId),
-    Unknown,
+    /// None could look for it. This is why the last one could not.
+    Unknown(String),
 }
 
 impl RemoteLogs {
-    /// Asks one after the other, the partition's replicas first, until one finds the manifest.
+    /// Asks one after the other until one answers. The one that failed last is asked last, because it may hang.
     pub(super) async fn ask_other_brokers(&self, key: TopicIdPartition, manifest: ManifestId) -> Answer {
         let (image, own) = ((self.inner.images)(), self.inner.broker.id());
         let others = image.brokers().filter(|other| other.id != own && !other.fenced);
         let mut others: Vec<_> = others.cloned().collect();
-        if others.is_empty() {
-            return Answer::NotNeeded;
-        }
-        others.sort_by_key(|other| {
-            image
-                .partition(key)
-                .is_none_or(|state| !state.replicas.contains(&other.id))
-        });
-        let mut answer = Answer::Unknown;
-        for other in others.into_iter().take(ASKED_BROKERS_MAX) {
+        let failed = self.inner.failed_witness.load(Ordering::Relaxed);
+        others.sort_by_key(|other| (other.id.get() <= failed, other.id));
+        let mut answer = Answer::AllFenced;
+        for other in others {
             match self.ask_broker(&other, key, manifest).await {
                 Ok(true) => return Answer::Found,
-                Ok(false) => answer = Answer::Missing(other.id),
+                Ok(false) => return Answer::Missing(other.id),
                 Err(reason) => {
-                    debug!(broker = %other.id, partition = %key, reason, "a broker cannot look for a manifest");
+                    self.inner.failed_witness.store(other.id.get(), Ordering::Relaxed);
+                    answer = Answer::Unknown(format!("broker {}: {reason}", other.id.get()));
                 }
             }
         }

@@ -345,6 +345,8 @@ async fn local_copies_stay_until_another_broker_finds_the_manifest() {
     outage.set(true);
     assert!(confirm().await.is_empty());
     assert_eq!(storage.problem(), None, "the others do not know");
+    assert!(confirm().await.is_empty() && confirm().await.is_empty());
+    assert!(storage.problem().unwrap().contains("no other broker can confirm"));
     outage.set(false);
     assert!(confirm().await.is_empty());
     assert!(storage.problem().unwrap().contains("Keep both"));
