@@ -276,7 +276,9 @@ impl Partitions {
     /// applied.
     pub fn retry_unopened(&self, image: &Image) {
         let mut gone = Vec::new();
-        for key in std::mem::take(&mut *self.unopened.lock()) {
+        // The lock must not last for the loop, which may add keys again.
+        let unopened = std::mem::take(&mut *self.unopened.lock());
+        for key in unopened {
             match self.assigned(image, key) {
                 Some(state) => {
                     let config = self.topic_config(image, key.topic_id);

@@ -41,7 +41,8 @@ pub(super) enum RemoteEndSearch {
 
 impl RemoteLogs {
     pub(super) fn start_searches(&self) {
-        for search in take(&mut *self.inner.searches.lock()) {
+        let searches = take(&mut *self.inner.searches.lock());
+        for search in searches {
             let (this, stopped) = (self.clone(), self.inner.stopped.clone());
             tokio::spawn(async move {
                 tokio::select! {

@@ -53,7 +53,7 @@ fn image(cluster: &str, index: u64, topics: &[(u8, &[i32])]) -> Image {
             topic_id: id,
             replicas: replicas.to_vec(),
             isr: replicas.to_vec(),
-            leader: 2,
+            leader: if replicas.contains(&2) { 2 } else { 1 },
             leader_epoch: 1,
             partition_epoch: 1,
             min_isr: 1,
