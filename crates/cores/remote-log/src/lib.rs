@@ -6,6 +6,7 @@
 mod cleanup;
 mod compaction;
 mod config;
+mod confirmed_copies;
 mod deletions;
 mod effect;
 pub mod epochs;
@@ -41,6 +42,7 @@ mod model_tests;
 mod rule_tests;
 
 pub use config::{Config, NeededSegments, RemoteMode};
+pub use confirmed_copies::{ConfirmedCopies, ManifestSearch};
 pub use effect::{Alarm, Effect, StoredRange};
 pub use event::{Event, LeaderTime, ListedObject, RequestKind};
 pub use footer::{AbortedTransaction, IndexEntry, SegmentFooter};

@@ -5,7 +5,7 @@ mod storage;
 
 use strom_config::{RemoteLogMode, TopicConfig};
 use strom_locks::Mutex;
-use strom_remote_log::{Config, ManifestId, RemoteLog, RemoteMode};
+use strom_remote_log::{Config, ConfirmedCopies, RemoteLog, RemoteMode};
 use strom_replication::RemoteEnd;
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset};
 
@@ -40,28 +40,7 @@ pub struct LedRemoteLog {
 impl LedRemoteLog {
     /// Whether an operator may have to repair the object store.
     pub fn is_waiting(&self) -> bool {
-        let is_unconfirmed = self.copies.is_store_disputed || self.copies.is_overdue();
-        self.log.is_waiting() || (is_unconfirmed && self.config.mode.is_tiered())
-    }
-}
-
-/// What other brokers have found in their object store.
-#[derive(Clone, Copy, Default)]
-pub struct ConfirmedCopies {
-    /// The local copies below this offset need no further confirmation by them.
-    pub end: Offset,
-    /// The last one that they have found.
-    pub manifest: Option<ManifestId>,
-    /// Another broker lacks a manifest that this one has.
-    pub is_store_disputed: bool,
-    /// How often in a row no other broker could look for the manifest.
-    pub unanswered: u32,
-}
-
-impl ConfirmedCopies {
-    /// A few requests may fail while brokers restart.
-    pub fn is_overdue(&self) -> bool {
-        self.unanswered >= 3
+        self.log.is_waiting() || (self.copies.is_stalled() && self.config.mode.is_tiered())
     }
 }
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use strom_backup::BackupUse;
 use strom_broker_core::partition::Partition;
-use strom_broker_core::remote_log::{ConfirmedCopies, LedRemoteLog, LocalLogPosition, remote_mode};
+use strom_broker_core::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode};
 use strom_config::TopicConfig;
 use strom_log::LogError;
 use strom_metadata::SAFE_MODE_LEVEL;
-use strom_remote_log::{Config, Event, Leadership, RemoteLog, RemoteMode};
+use strom_remote_log::{Config, ConfirmedCopies, Event, Leadership, RemoteLog, RemoteMode};
 use strom_tasks::{Shutdown, random_id};
 use strom_types::{LeaderEpoch, Offset, WallMs};
 use tracing::{debug, warn};

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_broker_core::partition::Partition;
-use strom_broker_core::remote_log::ConfirmedCopies;
-use strom_remote_log::{ManifestId, ObjectId, RemoteMode};
+use strom_remote_log::{ManifestId, ManifestSearch, ObjectId, RemoteMode};
 use strom_types::{BrokerId, WallMs};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -14,7 +13,6 @@ use tracing::error;
 
 use super::RemoteLogs;
 use super::requests::RequestSender;
-use super::shared_store::Answer;
 
 /// The retention of other partitions waits at most this long for the object store.
 const CONFIRMATION_MAX: Duration = Duration::from_secs(10);
@@ -77,34 +75,28 @@ impl RequestSender {
             return self.confirm_objects().await.ok();
         }
         let manifest = newest.or_else(|| Some(self.logs.witness(key)?.id))?;
-        let answer = match before.manifest == Some(manifest) {
-            true => Answer::FoundEarlier,
-            false => self.logs.ask_other_brokers(key, manifest).await,
+        let is_new = !before.has_found(manifest);
+        let search = match is_new {
+            true => self.logs.ask_other_brokers(key, manifest).await,
+            false => ManifestSearch::Found,
         };
         // This comes first, because a manifest that all brokers lack is lost, and is no sign of a copy.
-        let found = (answer == Answer::Found).then_some(ObjectId::Manifest(manifest));
+        let found = (is_new && search == ManifestSearch::Found).then_some(ObjectId::Manifest(manifest));
         self.confirm_objects_except(found).await.ok()?;
-        match answer {
-            // Without a dispute, the disks of the last running broker must not fill up.
-            Answer::AllFenced if before.is_store_disputed => None,
-            Answer::Found | Answer::FoundEarlier | Answer::AllFenced => {
-                remote.change(self.leader_epoch, |led| {
-                    led.copies = ConfirmedCopies {
-                        end,
-                        manifest: found.map_or(before.manifest, |_| Some(manifest)),
-                        ..ConfirmedCopies::default()
-                    };
-                })
+        let copies = remote.change(self.leader_epoch, |led| {
+            led.copies.record(manifest, end, &search);
+            led.copies
+        })?;
+        match search {
+            ManifestSearch::Missing(broker) => self.report_dispute(broker, manifest, before.is_disputed()),
+            ManifestSearch::Failed(reason) if copies.is_stalled() && !copies.is_disputed() => {
+                let wait =
+                    format!("local copies stay, because no other broker can confirm their upload ({reason})");
+                self.logs.report_wait(&self.partition, self.leader_epoch, &wait);
             }
-            Answer::Missing(broker) => {
-                self.report_dispute(broker, manifest, before.is_store_disputed);
-                None
-            }
-            Answer::Unknown(reason) => {
-                self.report_unanswered(&reason);
-                None
-            }
+            _ => {}
         }
+        (copies.end >= end).then_some(())
     }
 
     fn report_dispute(&self, broker: BrokerId, manifest: ManifestId, is_known: bool) {
@@ -115,23 +107,10 @@ impl RequestSender {
             self.folder().name(manifest.into()),
             self.logs.inner.storage.store
         );
-        let (partition, remote) = (self.partition.key().partition, self.partition.remote());
-        remote.change(self.leader_epoch, |led| led.copies.is_store_disputed = true);
         if !is_known {
+            let partition = self.partition.key().partition;
             error!(topic = %self.partition.topic(), partition, alarm, "alarm of tiered storage");
         }
         self.logs.report_wait(&self.partition, self.leader_epoch, &alarm);
-    }
-
-    fn report_unanswered(&self, reason: &str) {
-        let is_due = self.partition.remote().change(self.leader_epoch, |led| {
-            led.copies.unanswered = led.copies.unanswered.saturating_add(1);
-            led.copies.is_overdue() && !led.copies.is_store_disputed
-        });
-        if is_due == Some(true) {
-            let wait =
-                format!("local copies stay, because no other broker can confirm their upload ({reason})");
-            self.logs.report_wait(&self.partition, self.leader_epoch, &wait);
-        }
     }
 }

@@ -1,5 +1,4 @@
-//! Brokers look for each other's manifests in their own object store. A copy of the store has its marker, so only later
-//! objects show that two brokers use different ones.
+//! Both sides of `FindManifest`, with which brokers look for each other's manifests in their own object store.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,8 +7,8 @@ use strom_metadata::BrokerImage;
 use strom_proto::convert::{partition_key, topic_id_partition};
 use strom_proto::v1;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
-use strom_remote_log::ManifestId;
-use strom_types::{BrokerId, LeaderEpoch, TopicIdPartition};
+use strom_remote_log::{ManifestId, ManifestSearch};
+use strom_types::{LeaderEpoch, TopicIdPartition};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -17,35 +16,26 @@ use super::RemoteLogs;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the other brokers say about a manifest.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) enum Answer {
-    Found,
-    /// One has found it before.
-    FoundEarlier,
-    AllFenced,
-    /// The store of this one lacks it.
-    Missing(BrokerId),
-    /// None could look for it. This is why the last one could not.
-    Unknown(String),
-}
-
 impl RemoteLogs {
     /// Asks one after the other until one answers. The one that failed last is asked last, because it may hang.
-    pub(super) async fn ask_other_brokers(&self, key: TopicIdPartition, manifest: ManifestId) -> Answer {
+    pub(super) async fn ask_other_brokers(
+        &self,
+        key: TopicIdPartition,
+        manifest: ManifestId,
+    ) -> ManifestSearch {
         let (image, own) = ((self.inner.images)(), self.inner.broker.id());
-        let others = image.brokers().filter(|other| other.id != own && !other.fenced);
+        let others = image.brokers().filter(|other| other.id != own);
         let mut others: Vec<_> = others.cloned().collect();
         let failed = self.inner.failed_witness.load(Ordering::Relaxed);
         others.sort_by_key(|other| (other.id.get() <= failed, other.id));
-        let mut answer = Answer::AllFenced;
+        let mut answer = ManifestSearch::NoOtherBroker;
         for other in others {
             match self.ask_broker(&other, key, manifest).await {
-                Ok(true) => return Answer::Found,
-                Ok(false) => return Answer::Missing(other.id),
+                Ok(true) => return ManifestSearch::Found,
+                Ok(false) => return ManifestSearch::Missing(other.id),
                 Err(reason) => {
                     self.inner.failed_witness.store(other.id.get(), Ordering::Relaxed);
-                    answer = Answer::Unknown(format!("broker {}: {reason}", other.id.get()));
+                    answer = ManifestSearch::Failed(format!("broker {}: {reason}", other.id.get()));
                 }
             }
         }
@@ -58,6 +48,9 @@ impl RemoteLogs {
         key: TopicIdPartition,
         manifest: ManifestId,
     ) -> Result<bool, String> {
+        if other.fenced {
+            return Err("it is fenced. Start it, or unregister it if it will not return".to_owned());
+        }
         let request = v1::FindManifestRequest {
             cluster_id: self.inner.storage.cluster_id.to_string(),
             broker_id: other.id.get(),

@@ -1,0 +1,99 @@
+//! Decides up to which offset a leader may delete local copies, from what other brokers find in their object store. A copy
+//! of the store has its marker, so only later objects show that two brokers use different ones.
+
+use strom_types::{BrokerId, Offset};
+
+use crate::names::ManifestId;
+
+/// A few searches may fail while brokers restart.
+const FAILURES_MAX: u32 = 3;
+
+/// The result of other brokers' search for a manifest.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ManifestSearch {
+    Found,
+    /// No other broker is registered, so none can have another store.
+    NoOtherBroker,
+    /// The store of this broker lacks it.
+    Missing(BrokerId),
+    /// None could search. This is why the last one could not.
+    Failed(String),
+}
+
+/// What other brokers have found during one leader epoch.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct ConfirmedCopies {
+    /// The local copies below this offset need no further confirmation.
+    pub end: Offset,
+    found: Option<ManifestId>,
+    is_disputed: bool,
+    failures: u32,
+}
+
+impl ConfirmedCopies {
+    /// `manifest` lists the records below `end`.
+    pub fn record(&mut self, manifest: ManifestId, end: Offset, search: &ManifestSearch) {
+        match search {
+            ManifestSearch::Found | ManifestSearch::NoOtherBroker => {
+                *self = ConfirmedCopies {
+                    end,
+                    found: (*search == ManifestSearch::Found).then_some(manifest),
+                    ..ConfirmedCopies::default()
+                };
+            }
+            ManifestSearch::Missing(_) => self.is_disputed = true,
+            ManifestSearch::Failed(_) => self.failures = self.failures.saturating_add(1),
+        }
+    }
+
+    pub fn has_found(&self, manifest: ManifestId) -> bool {
+        self.found == Some(manifest)
+    }
+
+    /// Whether another broker lacks a manifest that this one has.
+    pub fn is_disputed(&self) -> bool {
+        self.is_disputed
+    }
+
+    /// Whether an operator should know that local copies stay.
+    pub fn is_stalled(&self) -> bool {
+        self.is_disputed || self.failures >= FAILURES_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_types::LeaderEpoch;
+
+    use super::ManifestSearch::{Failed, Found, Missing, NoOtherBroker};
+    use super::*;
+
+    #[test]
+    fn local_copies_stay_until_another_broker_finds_them_or_none_is_registered() {
+        let failed = || Failed("it is fenced".to_owned());
+        let steps = [
+            (Found, 10, false),
+            (failed(), 10, false),
+            (failed(), 10, false),
+            (failed(), 10, true),
+            (Found, 50, false),
+            (Missing(BrokerId(2)), 50, true),
+            (failed(), 50, true),
+            (NoOtherBroker, 80, false),
+        ];
+        let mut copies = ConfirmedCopies::default();
+        for (step, (search, end, is_stalled)) in (1..=u8::MAX).zip(steps) {
+            let manifest = ManifestId {
+                leader_epoch: LeaderEpoch(0),
+                sequence: step.into(),
+            };
+            copies.record(manifest, Offset::from(step) * 10, &search);
+            assert_eq!(
+                (copies.end, copies.is_stalled()),
+                (end, is_stalled),
+                "step {step}"
+            );
+            assert_eq!(copies.has_found(manifest), search == Found, "step {step}");
+        }
+    }
+}
