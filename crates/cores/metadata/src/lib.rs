@@ -17,6 +17,7 @@ mod liveness;
 mod log_levels;
 mod partition_change;
 mod placement;
+mod range_repair;
 mod reassignment;
 mod sessions;
 #[cfg(test)]
@@ -54,6 +55,7 @@ pub use liveness::{replica_is_online, restoring_broker};
 pub use log_levels::log_directives_of;
 pub use partition_change::{ChangedPartition, PartitionChange, change_partition};
 pub use placement::{Placement, PlacementError, SizedPartition};
+pub use range_repair::{QuarantineAttempts, RangeCopies};
 pub use reassignment::Assignment;
 pub use sessions::BrokerSessions;
 pub use strom_java_regex::NameFilter;

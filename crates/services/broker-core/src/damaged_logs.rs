@@ -65,7 +65,7 @@ impl DamagedLogs {
         });
         replicas.insert(replica.key, replica);
         if known != Some(replica) {
-            self.found.send_replace(());
+            self.report_now();
         }
     }
 
@@ -79,14 +79,14 @@ impl DamagedLogs {
     /// Requests that a quarantined log be opened again.
     pub(crate) fn mark_repaired(&self, key: TopicIdPartition) {
         self.repaired.lock().insert(key);
-        self.found.send_replace(());
+        self.report_now();
     }
 
     pub(crate) fn take_repaired(&self) -> BTreeSet<TopicIdPartition> {
         std::mem::take(&mut self.repaired.lock())
     }
 
-    /// Triggers a heartbeat at once, although no further log is damaged.
+    /// Triggers a heartbeat at once.
     pub(crate) fn report_now(&self) {
         self.found.send_replace(());
     }

@@ -27,13 +27,9 @@ const PATH: &str = "/strom.v1.Replication/ReadRange";
 const RANGE_BYTES_MAX: u64 = 64 << 20;
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What a replica has at the offsets of a damaged range.
-pub(super) enum RangeCopy {
-    /// All its batches. There are none if compaction has removed them.
-    Records(Bytes),
-    /// It has more bytes than can be written there, or it runs a release before 0.5, which serves only whole logs.
-    Unsuitable,
-}
+/// All batches that a replica has at the offsets of a damaged range. They are empty if compaction has removed them. `None` if
+/// it has more bytes than can be written there, or if it runs a release before 0.5, which serves only whole logs.
+type RangeCopy = Option<Bytes>;
 
 /// The error says why the source has no intact copy, or has not answered.
 pub(super) async fn fetch(
@@ -80,7 +76,7 @@ pub(super) async fn fetch(
 /// A broker that is starting returns UNIMPLEMENTED, too. So only the levels that it has registered show an old release.
 fn refused(status: &Status, level_max: i32) -> Result<RangeCopy, String> {
     match status.code() {
-        Code::Unimplemented if level_max < SAFE_MODE_LEVEL => Ok(RangeCopy::Unsuitable),
+        Code::Unimplemented if level_max < SAFE_MODE_LEVEL => Ok(None),
         _ => Err(status.to_string()),
     }
 }
@@ -96,9 +92,9 @@ async fn collect(
         if !head.error.is_empty() {
             return Err(head.error);
         } else if len == 0 {
-            return Ok(RangeCopy::Records(records.into()));
+            return Ok(Some(records.into()));
         } else if (records.len() + len) as u64 > bytes_max {
-            return Ok(RangeCopy::Unsuitable);
+            return Ok(None);
         }
         records.extend_from_slice(&payload.take_bytes(len).map_err(|error| error.to_string())?);
     }
@@ -203,9 +199,6 @@ mod tests {
     fn a_broker_that_does_not_serve_yet_is_no_copy() {
         let status = Status::unimplemented("");
         assert!(refused(&status, SAFE_MODE_LEVEL).is_err());
-        assert!(matches!(
-            refused(&status, SAFE_MODE_LEVEL - 1),
-            Ok(RangeCopy::Unsuitable)
-        ));
+        assert_eq!(refused(&status, SAFE_MODE_LEVEL - 1), Ok(None));
     }
 }

@@ -11,23 +11,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use strom_log::{DamagedRange, Log};
+use strom_metadata::{QuarantineAttempts, RangeCopies};
 use strom_tasks::join;
-use strom_types::{BrokerId, Offset, TopicIdPartition};
+use strom_types::{Offset, TopicIdPartition};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, warn};
 
 use super::ReplicationParts;
-use super::range_reads::{self, RangeCopy};
+use super::range_reads;
 use crate::partition::Partition;
 
 /// Also limits how often readers can cause a segment to be checked.
 const ROUND_EVERY: Duration = Duration::from_secs(1);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// A quarantined log leaves the ISR after this many repairs that a running replica has not helped with, so that an unclean
-/// election becomes possible.
-const QUARANTINE_ATTEMPTS_MAX: u32 = 12;
 
 /// The ranges of a log that have yet to be repaired.
 struct KnownDamage {
@@ -35,7 +32,7 @@ struct KnownDamage {
     log: Arc<Log>,
     ranges: Vec<DamagedRange>,
     due: Instant,
-    attempts: u32,
+    attempts: QuarantineAttempts,
 }
 
 /// Runs until it is dropped.
@@ -122,7 +119,7 @@ async fn check(parts: &ReplicationParts, key: TopicIdPartition, offset: Offset) 
         log,
         ranges,
         due: Instant::now(),
-        attempts: 0,
+        attempts: QuarantineAttempts::default(),
     })
 }
 
@@ -157,16 +154,11 @@ async fn repair(parts: &ReplicationParts, damage: &mut KnownDamage) {
     }
 }
 
-/// Called after a quarantined log could not be repaired. It keeps its place in the ISR only while that delays no clean election.
+/// Called after a quarantined log could not be repaired.
 fn review_quarantine(parts: &ReplicationParts, damage: &mut KnownDamage) {
     let (image, key) = ((parts.images)(), damage.partition.key());
     let Some(state) = image.partition(key) else { return };
-    let is_running =
-        |id: &&BrokerId| **id != parts.id && image.broker(**id).is_some_and(|broker| !broker.fenced);
-    let running = Vec::from_iter(state.replicas.iter().filter(is_running));
-    damage.attempts += u32::from(!running.is_empty());
-    let has_successor = running.iter().any(|id| state.may_lead(**id));
-    if has_successor || state.replicas.len() == 1 || damage.attempts >= QUARANTINE_ATTEMPTS_MAX {
+    if damage.attempts.record_failure(&image, state, parts.id) {
         parts.context.damaged_logs().give_up(key);
     }
 }
@@ -184,39 +176,38 @@ async fn repair_range(parts: &ReplicationParts, damage: &KnownDamage, range: &Da
     let Some(state) = image.partition(key) else {
         return Outcome::NoCopy;
     };
-    let (mut outcome, mut last_copy, mut agreeing) = (Outcome::NoCopy, Bytes::new(), 0);
+    let mut copies = RangeCopies::new(state);
     let others = state.replicas.iter().filter_map(|id| image.broker(*id));
     for source in Vec::from_iter(others.filter(|broker| broker.id != parts.id && !broker.fenced)) {
-        match range_reads::fetch(parts, source, key, range).await {
+        let copy = match range_reads::fetch(parts, source, key, range).await {
+            Ok(copy) => copy,
             Err(reason) => {
                 debug!(%topic, partition = key.partition, source = %source.id, reason, "a replica lacks a damaged range");
                 continue;
             }
-            Ok(RangeCopy::Unsuitable) => {}
-            Ok(RangeCopy::Records(records)) => {
-                agreeing = if records == last_copy { agreeing + 1 } else { 1 };
-                last_copy = records.clone();
-                let is_unanimous = agreeing + 1 == state.replicas.len();
-                let confirmed = range.confirmed_by_all_replicas().filter(|_| is_unanimous);
-                let (log, hole) = (damage.log.clone(), confirmed.unwrap_or_else(|| range.clone()));
-                let overwrite = move || log.repair().overwrite(&hole, &records);
-                match join(parts.threads.spawn_blocking(overwrite)).await {
-                    Ok(true) => {
-                        let (source, offsets) = (source.id, &range.offsets);
-                        warn!(%topic, partition = key.partition, ?offsets, %source, "repaired damaged records");
-                        return Outcome::Repaired;
-                    }
-                    Ok(false) if !damage.log.repair().has(range) => return Outcome::NoCopy,
-                    Ok(false) => {}
-                    Err(error) => {
-                        warn!(%topic, partition = key.partition, %error, "cannot overwrite damaged records");
-                    }
-                }
+        };
+        copies.add(source.id, copy.clone());
+        let Some(records) = copy else { continue };
+        let confirmed = range
+            .confirmed_by_all_replicas()
+            .filter(|_| copies.are_unanimous());
+        let (log, hole) = (damage.log.clone(), confirmed.unwrap_or_else(|| range.clone()));
+        let overwrite = move || log.repair().overwrite(&hole, &records);
+        match join(parts.threads.spawn_blocking(overwrite)).await {
+            Ok(true) => {
+                let (source, offsets) = (source.id, &range.offsets);
+                warn!(%topic, partition = key.partition, ?offsets, %source, "repaired damaged records");
+                return Outcome::Repaired;
+            }
+            Ok(false) if !damage.log.repair().has(range) => return Outcome::NoCopy,
+            Ok(false) => {}
+            Err(error) => {
+                warn!(%topic, partition = key.partition, %error, "cannot overwrite damaged records")
             }
         }
-        if state.isr.contains(&source.id) {
-            outcome = Outcome::OtherCopy;
-        }
     }
-    outcome
+    match copies.allow_replacement() {
+        true => Outcome::OtherCopy,
+        false => Outcome::NoCopy,
+    }
 }
