@@ -89,7 +89,7 @@ impl Tail {
                     bytes_max: usize::MAX,
                     min_one: true,
                 };
-                let kept = select(&batches.body, read_range);
+                let kept = select(&batches.body, read_range, 0);
                 if !kept.range.is_empty() {
                     bytes += batches.body.len() - kept.range.len();
                     batches.body.truncate(kept.range.end);
@@ -146,6 +146,7 @@ impl Tail {
                     min_one,
                     ..read_range
                 },
+                0,
             );
             if !chosen.range.is_empty() {
                 if picked.pieces.is_empty() {

@@ -41,9 +41,15 @@ pub(crate) struct Selection {
     pub(crate) base_offset: Offset,
     pub(crate) next_offset: Offset,
     pub(crate) stop: Stop,
+    /// The batch after `range` must begin at this offset or later.
+    pub(crate) floor: Offset,
+    /// Where the last selected batch begins, if a gap comes before it.
+    pub(crate) gap_end: Option<Offset>,
 }
 
-pub(crate) fn select(buffer: &[u8], read_range: ReadRange) -> Selection {
+/// No batch may begin before `floor`.
+pub(crate) fn select(buffer: &[u8], read_range: ReadRange, mut floor: Offset) -> Selection {
+    let mut gap_end = None;
     let (mut start, mut at) = (0, 0);
     let (mut base_offset, mut next_offset) = (read_range.from, read_range.from);
     let stop = loop {
@@ -62,6 +68,9 @@ pub(crate) fn select(buffer: &[u8], read_range: ReadRange) -> Selection {
             Err(error) => break Stop::Bad(error),
         };
         let (len, last_offset) = (header.total_len(), header.last_offset());
+        if header.base_offset < floor {
+            break Stop::OutOfOrder(header.base_offset);
+        }
         let nothing_yet = start == at;
         if last_offset < read_range.from && nothing_yet {
             if rest.len() < len {
@@ -71,11 +80,8 @@ pub(crate) fn select(buffer: &[u8], read_range: ReadRange) -> Selection {
                 };
             }
             at += len;
-            start = at;
+            (start, floor) = (at, header.next_offset());
             continue;
-        }
-        if !nothing_yet && header.base_offset < next_offset {
-            break Stop::OutOfOrder(header.base_offset);
         }
         if last_offset >= read_range.bound {
             break Stop::Bound;
@@ -92,7 +98,8 @@ pub(crate) fn select(buffer: &[u8], read_range: ReadRange) -> Selection {
         if nothing_yet {
             base_offset = header.base_offset;
         }
-        next_offset = header.next_offset();
+        gap_end = Some(header.base_offset).filter(|base| *base > floor);
+        (next_offset, floor) = (header.next_offset(), header.next_offset());
         at += len;
     };
     Selection {
@@ -100,5 +107,7 @@ pub(crate) fn select(buffer: &[u8], read_range: ReadRange) -> Selection {
         base_offset,
         next_offset,
         stop,
+        floor,
+        gap_end,
     }
 }

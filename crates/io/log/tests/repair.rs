@@ -86,6 +86,33 @@ fn any_changed_byte_of_any_segment_is_repaired_durably() {
 }
 
 #[test]
+fn a_changed_offset_makes_no_reader_skip_or_repeat_records() {
+    let intact = Replica::filled(0, 50);
+    let batch_bytes = intact.records(&(0..1)).len();
+    for (index, bit) in (0..8).flat_map(|index| [1, 2, 4, 8].map(|bit| (index, bit))) {
+        let replica = Replica::filled(0, 50);
+        let (base, path, _) = replica.segments().swap_remove(1);
+        replica.disk.rot(&path, index * batch_bytes + 7, bit);
+        let damaged = base + Offset::try_from(index).unwrap();
+        // In reverse order, no read continues at the position of another.
+        for from in (0..END).rev().chain(0..END) {
+            for bytes_max in [1, 3 * batch_bytes, usize::MAX] {
+                let case = format!("bit {bit} of batch {damaged}, from {from}");
+                match replica.log.read(from, bytes_max, END, true) {
+                    Ok(chunk) => assert_eq!(
+                        chunk.records,
+                        intact.records(&(from..chunk.next_offset)),
+                        "{case}"
+                    ),
+                    Err(_) => assert!(from >= damaged || bytes_max > 1, "{case}"),
+                }
+            }
+        }
+        assert!(!replica.ear.0.lock().damaged.is_empty());
+    }
+}
+
+#[test]
 fn damage_fails_only_its_own_reads() {
     let replica = Replica::filled(0, 50);
     let (_, path, size) = replica.segments().swap_remove(0);

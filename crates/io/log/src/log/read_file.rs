@@ -1,5 +1,6 @@
 //! One read from a segment's file. It is planned with the log's lock held and done without it.
 
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -15,6 +16,8 @@ use crate::walk::{ReadRange, Selection, Stop, select};
 
 /// Largest single read, whatever the consumer requests.
 const READ_BYTES_MAX: usize = 64 << 20;
+/// How far the wanted batch usually lies behind its index entry.
+const INDEX_SLACK_BYTES: usize = 2 * HEADER_LEN + 4_096;
 
 /// A read from a file, to be done without the lock.
 pub(super) struct Plan {
@@ -64,17 +67,17 @@ pub(super) enum ReadOutcome {
 impl LogFiles {
     /// Reads until the wanted batch is found, usually once.
     pub(super) fn execute(&self, plan: &Plan) -> Result<ReadOutcome, LogError> {
-        let at_entry = |entry: Option<OffsetEntry>| (entry.map_or(0, |entry| entry.position), entry);
-        let inexact = 2 * HEADER_LEN + 4_096;
-        let ((mut position, mut hint), slack) = match plan.start {
-            PlanStart::Exact(position) => ((position, None), 0),
-            PlanStart::Entry(entry) => (at_entry(entry), inexact),
+        let (mut hint, mut floor, slack) = match plan.start {
+            PlanStart::Exact(_) => (None, plan.read_range.from, 0),
+            PlanStart::Entry(entry) => (entry, plan.segment_base, INDEX_SLACK_BYTES),
             PlanStart::IndexFile => {
                 let entry = self.find_in_index_file(plan.segment_base, plan.read_range.from);
-                (at_entry(entry), inexact)
+                (entry, plan.segment_base, INDEX_SLACK_BYTES)
             }
         };
+        let mut position = hint.map_or(plan.start.position(), |entry| entry.position);
         let mut want = plan.read_range.bytes_max.clamp(HEADER_LEN, READ_BYTES_MAX) + slack;
+        let failed = |error| self.io_error("read", plan.segment_base, error);
         loop {
             let left = usize::try_from(plan.end.saturating_sub(position)).unwrap_or(usize::MAX);
             if left == 0 {
@@ -82,22 +85,20 @@ impl LogFiles {
                 let from = plan.read_range.from;
                 return Ok(bad(plan, format!("the segment ends before offset {from}")));
             }
-            let buffer = plan
-                .file
-                .read_at(position, want.min(left))
-                .map_err(|error| self.io_error("read", plan.segment_base, error))?;
+            let buffer = plan.file.read_at(position, want.min(left)).map_err(failed)?;
             if buffer.len() < want.min(left) {
                 return Ok(ReadOutcome::Damaged(format!(
                     "file ends before byte {}",
                     plan.end
                 )));
             }
-            if let Some(entry) = hint.take()
-                && !BatchHeader::parse(&buffer).is_ok_and(|header| header.last_offset() == entry.offset)
-            {
-                return Ok(ReadOutcome::BadIndex);
+            if let Some(entry) = hint.take() {
+                match BatchHeader::parse(&buffer) {
+                    Ok(header) if header.last_offset() == entry.offset => floor = header.base_offset,
+                    _ => return Ok(ReadOutcome::BadIndex),
+                }
             }
-            let chosen = select(&buffer, plan.read_range);
+            let chosen = plan.select_in_order(&buffer, position, floor).map_err(failed)?;
             if let Some(reached) = plan.reached_too_far(&buffer, &chosen) {
                 return Ok(bad(plan, format!("a batch reaches {reached}")));
             }
@@ -107,7 +108,7 @@ impl LogFiles {
                 let records = Bytes::from(buffer).slice(chosen.range.clone());
                 return Ok(ReadOutcome::Chunk(records, chosen, end));
             }
-            position += chosen.range.end as u64;
+            (position, floor) = (position + chosen.range.end as u64, chosen.floor);
             match chosen.stop {
                 Stop::End => {}
                 Stop::Bound | Stop::Full => return Ok(ReadOutcome::Nothing),
@@ -123,7 +124,7 @@ impl LogFiles {
                     need,
                     last_offset: Some(last),
                 } if last < plan.read_range.from => {
-                    position += need as u64;
+                    (position, floor) = (position + need as u64, last + 1);
                 }
                 Stop::Cut { need, .. } => want = want.max(need),
             }
@@ -132,6 +133,30 @@ impl LogFiles {
 }
 
 impl Plan {
+    /// No CRC covers a batch's offset, and one that is too high would make readers skip records. So a batch that follows a
+    /// gap is selected only if the next one does not contradict it.
+    fn select_in_order(&self, buffer: &[u8], position: u64, floor: Offset) -> io::Result<Selection> {
+        let chosen = select(buffer, self.read_range, floor);
+        let end = position + chosen.range.end as u64;
+        let Some(bound) = chosen.gap_end.filter(|_| end < self.end) else {
+            return Ok(chosen);
+        };
+        Ok(match BatchHeader::parse(&self.file.read_at(end, HEADER_LEN)?) {
+            Ok(next) if next.base_offset < chosen.floor => Selection {
+                stop: Stop::OutOfOrder(next.base_offset),
+                ..select(
+                    buffer,
+                    ReadRange {
+                        bound,
+                        ..self.read_range
+                    },
+                    floor,
+                )
+            },
+            _ => chosen,
+        })
+    }
+
     /// How far the last batch claims to reach, if that lies in the next segment. A batch's CRC does not cover its
     /// offset.
     fn reached_too_far(&self, buffer: &[u8], chosen: &Selection) -> Option<Offset> {

@@ -129,7 +129,7 @@ fn a_lent_range_has_the_requested_batches() {
             bytes_max,
             min_one,
         };
-        let expected = select(&rest, wanted);
+        let expected = select(&rest, wanted, 0);
         assert!(bytes_of(&chunk) == rest[expected.range], "{wanted:?}");
         assert_eq!(chunk.next_offset, expected.next_offset);
         lent += 1;
