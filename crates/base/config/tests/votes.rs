@@ -111,6 +111,18 @@ fn without_an_earlier_agreement_the_safest_vote_applies_in_any_order() {
             "cleanup.policy",
             "compact",
         ),
+        (
+            "log.message.timestamp.type=LogAppendTime",
+            "",
+            "message.timestamp.type",
+            "LogAppendTime",
+        ),
+        (
+            "log.message.timestamp.before.max.ms=5",
+            "",
+            "message.timestamp.before.max.ms",
+            "5",
+        ),
         ("log.flush.interval.ms=5", "", "flush.ms", "5"),
         ("min.insync.replicas=2", "", "min.insync.replicas", "2"),
     ] {
@@ -206,5 +218,5 @@ fn a_new_cluster_setting_needs_a_new_feature_level() {
     let settings = registry()
         .broker_keys()
         .filter(|key| key.cluster_setting.is_some());
-    assert_eq!(settings.count(), 23);
+    assert_eq!(settings.count(), 25);
 }
