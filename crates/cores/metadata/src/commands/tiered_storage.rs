@@ -3,6 +3,7 @@
 use strom_config::{
     BrokerLayers, ConfigError, ConfigMap, Effective, compacts_by_default, validate_topic_defaults,
 };
+use strom_types::TopicId;
 
 use crate::features::{STROM_VERSION, TIERED_STORAGE_LEVEL};
 use crate::image::{ConfigResource, Image, REMOTE_STORAGE, is_tiered};
@@ -26,7 +27,10 @@ pub(super) fn check(
         },
     };
     match resource {
-        ConfigResource::Topic(_) => check_level(image, before, after),
+        ConfigResource::Topic(id) => {
+            check_level(image, before, after)?;
+            check_disabling(image, *id, before, after)
+        }
         ConfigResource::Broker(_) | ConfigResource::BrokerDefault => {
             check_defaults(image, with(before), with(after))
         }
@@ -34,9 +38,44 @@ pub(super) fn check(
     }
 }
 
+fn enables(own: &ConfigMap) -> bool {
+    Effective::topic(own, BrokerLayers::default()).bool(REMOTE_STORAGE)
+}
+
+/// A follower that has skipped tiered records must leave the ISR to copy them. If the min ISR never allows that, it stays
+/// electable without them.
+fn check_disabling(
+    image: &Image,
+    id: TopicId,
+    before: &ConfigMap,
+    after: &ConfigMap,
+) -> Result<(), ConfigError> {
+    let disables = enables(before) && !enables(after);
+    let Some(topic) = image
+        .topic(id)
+        .filter(|topic| disables && topic.may_have_remote_data)
+    else {
+        return Ok(());
+    };
+    for (number, state) in &topic.partitions {
+        let replicas = state
+            .replicas
+            .iter()
+            .filter(|id| !state.removing.contains(id))
+            .count();
+        if replicas > 1 && usize::try_from(state.min_isr).is_ok_and(|min_isr| min_isr >= replicas) {
+            return Err(ConfigError::Conflict(format!(
+                "Cannot disable tiered storage: min.insync.replicas needs all {replicas} replicas of partition {number}, so \
+                 none can leave the ISR to copy the records that it has skipped. Add a replica or lower \
+                 min.insync.replicas first"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Checks the feature level if a topic gets `remote.storage.enable=true`. Topics of older versions may already have it.
 pub(super) fn check_level(image: &Image, before: &ConfigMap, own: &ConfigMap) -> Result<(), ConfigError> {
-    let enables = |own: &ConfigMap| Effective::topic(own, BrokerLayers::default()).bool(REMOTE_STORAGE);
     let level = image.feature_level();
     if level >= TIERED_STORAGE_LEVEL || !enables(own) || enables(before) {
         return Ok(());

@@ -90,7 +90,9 @@ class StopTiering(Reconfiguration):
     def change(self) -> None:
         run = self.run
         with run.reconfiguring:
-            for topic in self.at_most_one([topic for topic in run.ledger.shared_topics() if is_tiered(topic)]):
+            # The change is refused if min.insync.replicas needs all replicas.
+            allowed = [topic for topic in run.ledger.shared_topics() if topic.replicas != 2]
+            for topic in self.at_most_one([topic for topic in allowed if is_tiered(topic)]):
                 self.set(topic, NO_LOCAL_RETENTION)
                 run.calm.wait(2 * run.seconds("log.retention.check.interval.ms"))
                 deletions = [Change(start) for start in self.local_starts(topic)]

@@ -275,6 +275,19 @@ fn topics_of_older_versions_are_marked_when_the_level_is_raised() {
 }
 
 #[test]
+fn tiering_is_disabled_only_if_a_follower_can_leave_the_isr() {
+    let (mut world, min_isr) = (cluster(SAFE_MODE_LEVEL), ("min.insync.replicas", "2"));
+    world.create("one", &[&[1]], &[TIERED, min_isr]);
+    world.create("two", &[&[1, 2]], &[TIERED, min_isr]);
+    world.create("three", &[&[1, 2, 3]], &[TIERED, min_isr]);
+    let disable = |name| replace(&mut world, Type::Topic, name, &[DELETE_ON_DISABLE, min_isr]).0;
+    assert_eq!(
+        ["one", "two", "three"].map(disable),
+        [ErrorCode::None, ErrorCode::InvalidConfig, ErrorCode::None]
+    );
+}
+
+#[test]
 fn new_defaults_must_suit_tiered_topics() {
     let mut world = cluster(TIERED_STORAGE_LEVEL);
     world.create("t", &[&[1]], &[TIERED]);
