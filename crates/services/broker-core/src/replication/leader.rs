@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use strom_proto::convert::{error_code, service_error};
+use strom_log::LogError;
+use strom_proto::convert::service_error;
 use strom_proto::splice::{Payload, SplicedMessage, SplicedSender, SplicedStream};
 use strom_proto::v1::{
     FollowerHead, FollowerHello, FollowerPosition, LeaderHead, LeaderPartition, follower_head::Message,
@@ -219,13 +221,35 @@ impl CountedProducers {
         })
     }
 
-    /// Returns the unused room to the budget. The result is empty if the snapshot is too large.
-    fn fill(mut self, mut snapshot: Vec<u8>) -> Bytes {
+    /// Returns the unused room to the budget. The result is empty if the log knows no earlier producers.
+    fn fill_from(mut self, read: Result<Option<Vec<u8>>, LogError>) -> Result<Bytes, ProducersError> {
+        let mut snapshot = read?.unwrap_or_default();
         let Some(permit) = self.permit.split(snapshot.len()) else {
-            return Bytes::new();
+            return Err(ProducersError::TooLarge(snapshot.len()));
         };
         snapshot.shrink_to_fit();
-        Bytes::from_owner(CountedProducers { snapshot, permit })
+        Ok(Bytes::from_owner(CountedProducers { snapshot, permit }))
+    }
+}
+
+/// Why a follower gets no producers. It waits only if a retry can help, since the partition lacks a replica meanwhile.
+#[derive(Debug, thiserror::Error)]
+enum ProducersError {
+    #[error(transparent)]
+    Transient(LogError),
+    #[error(transparent)]
+    Damaged(LogError),
+    #[error("their snapshot of {0} bytes is too large to send")]
+    TooLarge(usize),
+}
+
+impl From<LogError> for ProducersError {
+    fn from(error: LogError) -> Self {
+        match &error {
+            LogError::Io { source, .. } if source.kind() == ErrorKind::InvalidData => Self::Damaged(error),
+            LogError::Corrupt { .. } | LogError::Malformed { .. } => Self::Damaged(error),
+            _ => Self::Transient(error),
+        }
     }
 }
 
@@ -292,18 +316,22 @@ impl Reader<'_> {
     /// replay of a whole segment, so other partitions do not wait for it.
     fn answer(&mut self, key: TopicIdPartition, mut answer: LeaderPartition) -> Result<(), Refusal> {
         let parts = &self.replication.parts;
-        if error_code(answer.error) == ErrorCode::OffsetOutOfRange
-            && let Some(partition) = parts.partitions.get(key).filter(|one| one.remote().is_tiered())
+        if wire::restarts_log(&answer)
+            && let Some(partition) = parts.partitions.get(key)
+            && (partition.remote().is_tiered() || partition.remote().was_tiered())
         {
             let queue = self.queue.clone();
             let replay = move |room: CountedProducers| {
                 let (log, now) = (partition.log(), partition.clock().wall());
-                let snapshot = log
-                    .tiered()
-                    .producers_at_start(answer.log_start_offset, now)
-                    .ok()
-                    .flatten();
-                answer.producers = room.fill(snapshot.unwrap_or_default());
+                let read = log.tiered().producers_at_start(answer.log_start_offset, now);
+                match room.fill_from(read) {
+                    Ok(producers) => answer.producers = producers,
+                    Err(ProducersError::Transient(error)) => {
+                        warn!(partition = %key, %error, "cannot read the producers for a follower, which will retry");
+                        answer.error = ErrorCode::KafkaStorageError as i32;
+                    }
+                    Err(error) => partition.report_missing_producers(&error),
+                }
                 queue.answer(key, answer);
             };
             let (permits, threads) = (self.replication.replay_permits.clone(), parts.threads.clone());
@@ -415,10 +443,40 @@ mod tests {
     const LARGEST: usize = PRODUCERS_BYTES_MAX as usize;
 
     /// `None` if the snapshot would have to wait.
-    fn counted(budget: &Arc<Semaphore>, len: usize) -> Option<Bytes> {
+    fn room(budget: &Arc<Semaphore>) -> Option<CountedProducers> {
         let (_cancel, cancelled) = oneshot::channel();
-        let room = CountedProducers::reserve(budget.clone(), cancelled).now_or_never()??;
-        Some(room.fill(vec![0; len]))
+        CountedProducers::reserve(budget.clone(), cancelled).now_or_never()?
+    }
+
+    fn counted(budget: &Arc<Semaphore>, len: usize) -> Option<Bytes> {
+        Some(
+            room(budget)?
+                .fill_from(Ok(Some(vec![0; len])))
+                .unwrap_or_default(),
+        )
+    }
+
+    #[test]
+    fn producers_that_cannot_be_sent_are_an_error() {
+        let budget = Arc::new(Semaphore::new(PRODUCERS_BUDGET_BYTES));
+        let error = |read| room(&budget).unwrap().fill_from(read).unwrap_err();
+        let failed = |kind: ErrorKind| {
+            error(Err(LogError::Io {
+                action: "read",
+                path: "snapshot".into(),
+                source: Arc::new(kind.into()),
+            }))
+        };
+        assert!(matches!(
+            failed(ErrorKind::TimedOut),
+            ProducersError::Transient(_)
+        ));
+        assert!(matches!(
+            failed(ErrorKind::InvalidData),
+            ProducersError::Damaged(_)
+        ));
+        let large = error(Ok(Some(vec![0; LARGEST + 1])));
+        assert!(matches!(large, ProducersError::TooLarge(_)));
     }
 
     #[test]

@@ -133,6 +133,14 @@ pub(super) fn answer(
     }
 }
 
+/// Whether this answer makes a follower restart at the leader's log start (rules F5 and F7).
+pub(super) fn restarts_log(part: &v1::LeaderPartition) -> bool {
+    matches!(
+        error_code(part.error),
+        ErrorCode::OffsetOutOfRange | ErrorCode::OffsetMovedToTieredStorage
+    )
+}
+
 /// Converts one partition of a leader's message, and checks its records.
 pub(super) fn reply(part: &v1::LeaderPartition, records: &Bytes) -> Result<FetchReply, MalformedMessage> {
     let body = match (error_code(part.error), &part.diverging_epoch) {

@@ -76,7 +76,7 @@ impl LeaderMessage {
             let Some(partition) = partition else {
                 continue;
             };
-            if error_code(part.error) == ErrorCode::OffsetOutOfRange {
+            if wire::restarts_log(part) {
                 partition.expect_restart(reply.log_start, &part.producers);
             }
             let span =
