@@ -87,6 +87,20 @@ pub fn misplaced_keys(configured: &BTreeMap<Role, BTreeSet<&str>>, is_voting: bo
     names.into_iter().filter_map(misplaced).collect()
 }
 
+/// Returns `file`, in which the keys that `role` applies are replaced by those in `of_role`, the file of such a node.
+pub fn with_values_of(file: &ConfigMap, role: Role, of_role: &ConfigMap) -> ConfigMap {
+    let applies = |name: &str| {
+        registry().get(Scope::Broker, name).is_some_and(|key| match role {
+            // If another role reads the key too, that role enforces it.
+            Role::Gateway => key.roles == [role],
+            Role::Broker | Role::Controller => key.roles.contains(&role),
+        })
+    };
+    let kept = file.iter().filter(|(name, _)| !applies(name));
+    let all = kept.chain(of_role.iter().filter(|(name, _)| applies(name)));
+    all.map(|(name, text)| (name.clone(), text.clone())).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use strom_types::Role::{Broker, Controller, Gateway};

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use strom_config::ConfigMap;
 use strom_grpc_client::{
     CallError, FetchStreams, Peers, ProduceClient, ShareClient, StreamLimits, Transport,
 };
@@ -22,7 +25,7 @@ use strom_proto::v1::share_group_coordinator_client::ShareGroupCoordinatorClient
 use strom_proto::v1::share_leader_client::ShareLeaderClient;
 use strom_proto::v1::streams_group_coordinator_client::StreamsGroupCoordinatorClient;
 use strom_proto::v1::transaction_coordinator_client::TransactionCoordinatorClient;
-use strom_proto::v1::{DescribeGroupProgressReply, DescribeGroupProgressRequest};
+use strom_proto::v1::{DescribeConfigRequest, DescribeGroupProgressReply, DescribeGroupProgressRequest};
 use strom_tasks::Clock;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, Mono};
 use tonic::{Code, Response, Status};
@@ -33,6 +36,9 @@ const CONTROL_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Each client always uses the same stream, which keeps its batches in order. Its large requests only delay clients on
 /// the same stream.
 const PRODUCE_STREAMS: usize = 4;
+const STATIC_CONFIG_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a broker may take to return its static configuration before the next one is asked too.
+const NEXT_BROKER_DELAY: Duration = Duration::from_millis(50);
 
 /// The connections to one broker. Cheap to clone.
 #[derive(Clone)]
@@ -46,6 +52,8 @@ pub(crate) struct Broker {
     fetch: FetchStreams,
     share: ShareClient,
     clock: Arc<PeerClock>,
+    /// It cannot change within an epoch.
+    static_config: Arc<OnceLock<ConfigMap>>,
 }
 
 /// All brokers contacted so far.
@@ -87,6 +95,7 @@ impl Brokers {
             fetch: FetchStreams::new(&self.peers, &endpoint, self.limits),
             share: ShareClient::new(&self.peers, &endpoint, self.limits),
             clock: Arc::new(PeerClock::new(self.clock.clone())),
+            static_config: Arc::default(),
         };
         let mut contacted = self.contacted.write();
         let slot = contacted.entry(id).or_insert_with(|| broker.clone());
@@ -94,6 +103,27 @@ impl Brokers {
             *slot = broker;
         }
         Some(slot.clone())
+    }
+
+    /// Returns the static configuration of one live broker, or `None` if none answers in time.
+    pub(crate) async fn any_static_config(&self, image: &Image) -> Option<ConfigMap> {
+        let live: Vec<Broker> = image
+            .live_brokers()
+            .filter_map(|broker| self.get(image, broker.id))
+            .collect();
+        if let Some(cached) = live.iter().find_map(|broker| broker.static_config.get()) {
+            return Some(cached.clone());
+        }
+        let mut lookups = FuturesUnordered::new();
+        for (turn, broker) in (0_u32..).zip(live) {
+            lookups.push(broker.load_static_config(NEXT_BROKER_DELAY * turn));
+        }
+        while let Some(answer) = lookups.next().await {
+            if answer.is_some() {
+                return answer;
+            }
+        }
+        None
     }
 
     /// Returns the leader of a partition. The error code makes clients refresh their metadata.
@@ -106,6 +136,16 @@ impl Brokers {
 }
 
 impl Broker {
+    async fn load_static_config(self, delay: Duration) -> Option<ConfigMap> {
+        let limit = STATIC_CONFIG_TIMEOUT.checked_sub(delay)?;
+        tokio::time::sleep(delay).await;
+        let reply = self.control(limit, |mut stub| async move {
+            stub.describe_config(DescribeConfigRequest {}).await
+        });
+        let values = reply.await.ok()?.static_values;
+        Some(self.static_config.get_or_init(|| values).clone())
+    }
+
     /// Returns the produce stream for a client number.
     pub(crate) fn produce(&self, client: u64) -> &ProduceClient {
         let [first, ..] = &*self.produce;

@@ -1,8 +1,8 @@
 //! The layers of the configuration on this gateway: dynamic values override static ones.
 
-use strom_config::{BrokerLayers, ConfigMap, Effective, Entry, describe_topic};
+use strom_config::{BrokerLayers, ConfigMap, Effective, Entry, describe_topic, with_values_of};
 use strom_metadata::{ConfigResource, Image, TopicImage};
-use strom_types::BrokerId;
+use strom_types::{BrokerId, Role};
 
 use super::Call;
 
@@ -28,13 +28,22 @@ impl Layers {
         }
     }
 
-    /// The layers of one broker. `static_broker` are the values that it was started with.
-    pub(super) fn of_broker(image: &Image, id: BrokerId, static_broker: ConfigMap) -> Self {
+    /// Like [`Self::of_cluster`], with a broker's values for the keys that brokers read, unless no broker answers.
+    pub(super) async fn in_force(call: &Call, image: &Image) -> Self {
+        let mut layers = Self::of_cluster(call, image);
+        if let Some(file) = call.gateway.brokers().any_static_config(image).await {
+            layers.static_broker = with_values_of(&layers.static_broker, Role::Broker, &file);
+        }
+        layers
+    }
+
+    /// The layers of one broker, which was started with `file`. Keys that only gateways read keep this gateway's values.
+    pub(super) fn for_broker(&self, image: &Image, id: BrokerId, file: &ConfigMap) -> Self {
         Layers {
             dynamic_broker: image.config_map(&ConfigResource::Broker(id)),
             dynamic_default: image.config_map(&ConfigResource::BrokerDefault),
             voted: image.voted_settings_of(id).cloned(),
-            static_broker,
+            static_broker: with_values_of(file, Role::Gateway, &self.static_broker),
         }
     }
 

@@ -147,14 +147,23 @@ async fn create(
         let created: Vec<&str> = created.map(|result| result.name.as_str()).collect();
         await_leaders(call, deadline, changed.reply.metadata_offset, &created).await;
     }
+    let image = call.gateway.metadata().image();
+    let layers = Layers::in_force(call, &image).await;
     let answers = topics.iter().zip(results).map(|(topic, result)| {
         let outcome = changed.outcome(result.error.as_ref());
-        outcome.ok(()).map(|()| created_topic(call, topic, result))
+        outcome
+            .ok(())
+            .map(|()| created_topic(call, &layers, topic, result))
     });
     Ok(answers.collect())
 }
 
-fn created_topic(call: &Call, topic: &v1::NewTopic, created: &v1::CreateTopicResult) -> CreatableTopicResult {
+fn created_topic(
+    call: &Call,
+    layers: &Layers,
+    topic: &v1::NewTopic,
+    created: &v1::CreateTopicResult,
+) -> CreatableTopicResult {
     let names = topic.configs.keys().map(String::as_str);
     call.gateway
         .ignored_configs()
@@ -173,17 +182,16 @@ fn created_topic(call: &Call, topic: &v1::NewTopic, created: &v1::CreateTopicRes
         error_message: None,
         num_partitions: created.partitions,
         replication_factor: i16::try_from(created.replication_factor).unwrap_or(-1),
-        configs: Some(configs(call, topic, id)),
+        configs: Some(configs(call, layers, topic, id)),
         ..Default::default()
     }
 }
 
-fn configs(call: &Call, topic: &v1::NewTopic, id: TopicId) -> Vec<CreatableTopicConfigs> {
+fn configs(call: &Call, layers: &Layers, topic: &v1::NewTopic, id: TopicId) -> Vec<CreatableTopicConfigs> {
     if call.version < CONFIGS_SINCE_VERSION {
         return Vec::new();
     }
     let image = call.gateway.metadata().image();
-    let layers = Layers::of_cluster(call, &image);
     let entries = match image.topic(id) {
         Some(created) => layers.describe_topic(&image, created),
         None => describe_topic(&topic.configs, layers.view()),

@@ -39,7 +39,8 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
 
 async fn handle(call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let image = call.gateway.metadata().image();
-    let layers = Layers::of_cluster(&call, &image);
+    let mut layers = Layers::of_cluster(&call, &image);
+    let mut has_asked_brokers = false;
     let static_configs = match call.may_on_cluster(Operation::DescribeConfigs) {
         true => static_configs_of(&call, &image, &request.resources).await,
         false => StaticConfigs::new(),
@@ -47,14 +48,23 @@ async fn handle(call: Call, request: DescribeConfigsRequest) -> DescribeConfigsR
     let mut unbacked = 0;
     let mut results = Vec::new();
     // A resource that is requested twice is described once, because descriptions are much larger than names.
-    let named = request.resources.into_iter();
-    for resource in named.unique_by(|one| (one.resource_type, one.resource_name.clone())) {
+    let named: Vec<_> = request
+        .resources
+        .into_iter()
+        .unique_by(|one| (one.resource_type, one.resource_name.clone()))
+        .collect();
+    for resource in named {
         unbacked += usize::from(matches!(resource.resource_type, GROUP | CLIENT_METRICS));
         let entries = if unbacked > UNBACKED_RESOURCES_MAX {
             Err(invalid("Too many groups or subscriptions in one request."))
         } else {
             let (resource_type, name) = acl_resource(resource.resource_type, &resource.resource_name);
-            call.check(Operation::DescribeConfigs, resource_type, name)
+            let allowed = call.check(Operation::DescribeConfigs, resource_type, name);
+            if allowed.is_ok() && !has_asked_brokers && matches!(resource.resource_type, TOPIC | GROUP) {
+                layers = Layers::in_force(&call, &image).await;
+                has_asked_brokers = true;
+            }
+            allowed
                 .map_err(|code| ApiError::refused(code, code.name()))
                 .and_then(|()| entries(&image, &layers, &static_configs, &resource))
         };
@@ -143,7 +153,7 @@ fn entries(
         BROKER => {
             let id = broker(image, name)?;
             let values = static_config(id)?;
-            Ok(describe_broker(Layers::of_broker(image, id, values).view()))
+            Ok(describe_broker(layers.for_broker(image, id, &values).view()))
         }
         BROKER_LOGGER => {
             let id = broker(image, name)?;

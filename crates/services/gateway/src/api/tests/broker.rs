@@ -23,6 +23,8 @@ pub(super) struct Script {
     pub(super) leave_out_last: bool,
     /// Joining members wait forever.
     pub(super) parks_joins: bool,
+    /// More values of the static configuration.
+    pub(super) file: Vec<(&'static str, &'static str)>,
     /// The names of the calls, in order.
     pub(super) calls: Vec<&'static str>,
     pub(super) transaction_requests: TransactionRequests,
@@ -236,8 +238,13 @@ impl BrokerControl for FakeBroker {
             ("log.dirs", format!("/data-{id}")),
             ("ssl.keystore.location", format!("/keystore-{id}")),
         ];
+        let file = self.script.lock().file.clone();
+        let all = file
+            .into_iter()
+            .map(|(name, value)| (name, value.to_owned()))
+            .chain(values);
         Ok(Response::new(v1::DescribeConfigReply {
-            static_values: values.map(|(name, value)| (name.to_owned(), value)).into(),
+            static_values: all.map(|(name, value)| (name.to_owned(), value)).collect(),
         }))
     }
 

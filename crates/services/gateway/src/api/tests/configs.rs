@@ -58,6 +58,9 @@ async fn altered(cluster: &Cluster, request: &IncrementalAlterConfigsRequest) ->
 #[tokio::test]
 async fn a_topics_value_comes_from_the_highest_layer() {
     let cluster = Cluster::empty(&[("log.retention.hours", "2")]).await;
+    for broker in &cluster.brokers {
+        broker.script(|script| script.file = vec![("log.retention.hours", "2")]);
+    }
     let topics = CreateTopicsRequest {
         topics: vec![create_topics_request::CreatableTopic {
             name: "t".into(),
@@ -100,6 +103,23 @@ async fn a_topics_value_comes_from_the_highest_layer() {
     );
     let result = described(&cluster, &request).await;
     assert_eq!(only(&result).1, 3);
+}
+
+#[tokio::test]
+async fn a_default_comes_from_the_role_that_reads_it() {
+    let cluster = Cluster::with_topics().await;
+    for broker in &cluster.brokers {
+        broker
+            .script(|script| script.file = vec![("message.max.bytes", "5000"), ("fetch.max.bytes", "5000")]);
+    }
+    let of_broker = described(&cluster, &describe(4, "2", Some(&["fetch.max.bytes"]))).await;
+    assert_eq!(only(&of_broker).1, 5, "the gateway has the default");
+    // The first answer is cached, so it outlasts the failure of all brokers.
+    for broker in &cluster.brokers {
+        broker.script(|script| script.status = Some(tonic::Status::unavailable("gone")));
+        let of_topic = described(&cluster, &describe(2, "orders", Some(&["max.message.bytes"]))).await;
+        assert_eq!(only(&of_topic).0, Some("5000"));
+    }
 }
 
 #[tokio::test]
