@@ -1,5 +1,7 @@
 //! `strom features`: shows and changes the finalized feature levels of a cluster.
 
+mod setting_changes;
+
 use std::str::FromStr;
 
 use clap::{Args, Subcommand};
@@ -10,6 +12,7 @@ use strom_kafka_codec::messages::{
     ApiVersionsRequest, ApiVersionsResponse, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
+use self::setting_changes::setting_changes;
 use crate::args::{CLIENT_ID, Confirmation, ConnectionArgs};
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
@@ -18,6 +21,9 @@ use crate::output::{Block, Output, View, or_dash};
 
 /// The feature that gates changes in Strom's own formats and protocols.
 pub(super) const STROM_VERSION: &str = "strom.version";
+
+/// From this level on, the nodes' files vote on the cluster settings.
+const CLUSTER_SETTINGS_LEVEL: i16 = 10;
 
 /// Kafka's codes for the type of a change.
 const UPGRADE: i8 = 1;
@@ -220,9 +226,14 @@ struct LevelChange {
 
 impl LevelChange {
     async fn run(&self, client: &Client, dry_run: bool, yes: bool, output: &mut Output) -> Result<(), Error> {
+        let warning = self.settings_warning(client).await?;
         if output.is_attended() && !dry_run && !yes {
             self.send(client, true).await?;
-            output.confirm_at_terminal(&self.plan(&describe(client).await?), yes)?;
+            let mut plan = vec![self.plan(&describe(client).await?)];
+            plan.extend(warning);
+            output.confirm_at_terminal(&plan.join("\n"), yes)?;
+        } else if let Some(warning) = warning {
+            output.note(&warning);
         }
         self.send(client, dry_run).await?;
         let mut outcomes = Outcomes::default();
@@ -231,6 +242,22 @@ impl LevelChange {
             outcomes.add(&level.name, &format!("{done} {}", level.level), Ok(()));
         }
         outcomes.finish(output)
+    }
+
+    /// Names the values in force that this change can affect.
+    async fn settings_warning(&self, client: &Client) -> Result<Option<String>, KafkaError> {
+        let mut levels = self.levels.iter();
+        if !levels.any(|new| new.name == STROM_VERSION && new.level >= CLUSTER_SETTINGS_LEVEL) {
+            return Ok(None);
+        }
+        let mut features = describe(client).await?.features.into_iter();
+        if !features.any(|old| old.name == STROM_VERSION && old.finalized < Some(CLUSTER_SETTINGS_LEVEL)) {
+            return Ok(None);
+        }
+        let lines = setting_changes(client).await.join("\n  ");
+        Ok((!lines.is_empty()).then(|| {
+            format!("From level {CLUSTER_SETTINGS_LEVEL} on, the safest value in the nodes' files applies to all nodes:\n  {lines}")
+        }))
     }
 
     fn plan(&self, features: &Features) -> String {
