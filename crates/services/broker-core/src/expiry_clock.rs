@@ -145,10 +145,11 @@ impl ExpiryClock {
         Some(WallMs(ahead_ms.saturating_add(mono_ms(self.clock.mono()))))
     }
 
-    /// The time for new data. It is that of this broker's clock, unless most clocks have another one.
+    /// The time for new data. It is that of this broker's clock, unless most clocks have another one. Without a
+    /// majority, the later time applies, because data with an early timestamp expires too soon.
     pub fn timestamp(&self) -> WallMs {
         match self.read() {
-            (_, Some((time, cluster))) if cluster.is_agreed => time,
+            (own, Some((time, cluster))) if cluster.is_agreed || time > own => time,
             (own, _) => own,
         }
     }
@@ -200,7 +201,11 @@ mod tests {
             );
             assert_eq!((expiry.timestamp(), expiry.skew_ms()), (now, Some(skew_ms)));
             expiry.follow_cluster(TIME, false);
-            assert_eq!(expiry.timestamp(), clock.wall(), "it may be the only right clock");
+            assert_eq!(
+                expiry.timestamp(),
+                clock.wall().max(WallMs(TRUE_MS)),
+                "the later time, without a majority"
+            );
         }
     }
 
