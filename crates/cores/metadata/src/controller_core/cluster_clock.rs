@@ -118,8 +118,16 @@ impl ClusterClock {
     pub(super) fn restart(&mut self, image: &Image, now: Mono) {
         let committed = image.safeguards.cluster_time.as_ref();
         let jumps = committed.into_iter().flat_map(|time| &time.jumps);
+        let offset = committed.map(|time| {
+            // A restore point may be newer than the record. If it is much newer, its clock was not confirmed.
+            let point_ms = image.restore_point().map(|point| point.time.0);
+            let point_ms = point_ms.filter(|ms| ms.abs_diff(time.time_ms) <= RECORD_INTERVAL_MS);
+            offset_of(WallMs(point_ms.unwrap_or(time.time_ms).max(time.time_ms)), now)
+        });
         *self = ClusterClock {
-            offset: committed.map(|time| offset_of(WallMs(time.time_ms), now)),
+            offset,
+            // Nothing is corrected until the first update has read this controller's clock.
+            own_vote: offset.unwrap_or(0),
             jumps: jumps.map(|jump| Jump::from_record(jump, now)).collect(),
             ..ClusterClock::new(self.own_node, self.session_timeout)
         };
@@ -223,10 +231,15 @@ impl ClusterClock {
         self.is_agreed
     }
 
-    /// The time for records. It is that of this controller's clock, unless the majority has another one.
+    /// The time for records. It is that of this controller's clock, unless the majority has another one. Without a
+    /// majority, it is never before the cluster time, because new restore points would hide those of that time.
     pub(super) fn correct(&self, wall: WallMs) -> WallMs {
+        let overrules = |offset: ClockOffset| match self.is_agreed {
+            true => !agree(offset, self.own_vote),
+            false => offset > self.own_vote,
+        };
         match self.offset {
-            Some(offset) if self.is_agreed && !agree(offset, self.own_vote) => {
+            Some(offset) if overrules(offset) => {
                 WallMs(wall.0.saturating_sub(self.own_vote).saturating_add(offset))
             }
             _ => wall,

@@ -186,3 +186,24 @@ fn a_dead_broker_delays_only_the_first_time() {
     );
     assert!(!cluster.clock.is_agreed());
 }
+
+#[test]
+fn a_clock_that_is_behind_dates_no_record_without_a_majority() {
+    for (point_ms, continued_ms) in [(0, 10_000), (40_000, 40_000), (DAY_MS, 10_000)] {
+        let mut cluster = Cluster::of(&[1, 2, 3]);
+        cluster.pass(10, &[0, 0, 0]);
+        cluster.pass(30, &[0, 0, 0]);
+        cluster.image.apply_restore_point(&v1::RestorePointRecord {
+            time_ms: START_MS + point_ms,
+            ..Default::default()
+        });
+        cluster.restart();
+        let wall = WallMs(START_MS + 40_000);
+        assert_eq!(cluster.clock.correct(wall), wall, "before the first update");
+        for (own_ms, expected_ms) in [(-DAY_MS, continued_ms), (-5_000, continued_ms), (DAY_MS, DAY_MS)] {
+            let wall = WallMs(START_MS + own_ms);
+            cluster.clock.update(&cluster.image, cluster.now, wall);
+            assert_eq!(cluster.clock.correct(wall), WallMs(START_MS + expected_ms));
+        }
+    }
+}
