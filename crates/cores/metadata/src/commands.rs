@@ -73,7 +73,7 @@ pub enum Command {
     CreateTopics(v1::CreateTopicsRequest),
     DeleteTopics(v1::DeleteTopicsRequest),
     /// Deletes topics whose deletion is pending, and no longer has to wait for a restore point.
-    CompleteDeletions(Vec<TopicId>),
+    CompleteDeletions(Vec<TopicId>, Option<v1::StoredRestorePoint>),
     CreatePartitions(v1::CreatePartitionsRequest),
     AlterConfigs(v1::AlterConfigsRequest),
     ElectLeaders(v1::ElectLeadersRequest),
@@ -316,7 +316,9 @@ fn dispatch(
         }
         Command::CreateTopics(request) => create_topics::create_topics(builder, context, &request),
         Command::DeleteTopics(request) => delete_topics::delete_topics(builder, context, &request),
-        Command::CompleteDeletions(topics) => delete_topics::complete_deletions(builder, context, &topics),
+        Command::CompleteDeletions(topics, stored) => {
+            delete_topics::complete_deletions(builder, context, &topics, stored)
+        }
         Command::CreatePartitions(request) => {
             create_partitions::create_partitions(builder, context, &request)
         }

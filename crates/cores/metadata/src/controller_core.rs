@@ -386,7 +386,8 @@ impl ControllerCore {
         };
         let topics = self.deletions.due(&at, self.restore_points.stored());
         if !topics.is_empty() {
-            self.run(Command::CompleteDeletions(topics), None, work, next);
+            let stored = self.restore_points.stored().last();
+            self.run(Command::CompleteDeletions(topics, stored), None, work, next);
         }
     }
 

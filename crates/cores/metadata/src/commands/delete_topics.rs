@@ -43,7 +43,7 @@ pub(super) fn delete_topics(
                 result.name = topic.name.to_string();
                 result.topic_id = topic_id_bytes(topic.id);
                 let written = if !needs_restore_point(&base, has_backups, topic) {
-                    remove(builder, context, has_backups, topic)
+                    remove(builder, context, has_backups, topic, None)
                 } else if base.is_deletion_pending(topic.id) {
                     Ok(())
                 } else {
@@ -66,11 +66,13 @@ pub(super) fn complete_deletions(
     builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,
     topics: &[TopicId],
+    stored: Option<v1::StoredRestorePoint>,
 ) -> Result<Reply, CommandError> {
     let base = builder.image.clone();
     let has_backups = context.configs(&base).broker_bool(BACKUP_ENABLE);
     for topic in topics.iter().filter_map(|id| base.topic(*id)) {
-        remove(builder, context, has_backups, topic).map_err(|error| broken(&error))?;
+        let final_point = stored.filter(|_| needs_restore_point(&base, has_backups, topic));
+        remove(builder, context, has_backups, topic, final_point).map_err(|error| broken(&error))?;
     }
     Ok(Reply::Change(v1::ChangeReply::default()))
 }
@@ -90,6 +92,7 @@ fn remove(
     context: &Context<'_>,
     has_backups: bool,
     topic: &TopicImage,
+    final_point: Option<v1::StoredRestorePoint>,
 ) -> Result<(), ImageError> {
     let topic_id = topic_id_bytes(topic.id);
     builder.push(Record::RemoveTopic(v1::RemoveTopicRecord { topic_id }))?;
@@ -98,7 +101,7 @@ fn remove(
         || builder.image.restore_point().is_some()
         || has_backups && builder.image.feature_level() >= BACKUP_LEVEL;
     if may_have_objects {
-        let removed = RemovedTopicImage::of(topic, context.wall);
+        let removed = RemovedTopicImage::of(topic, context.wall, final_point);
         builder.push(Record::RemovedTopic(removed.to_record()))?;
     }
     Ok(())

@@ -26,15 +26,18 @@ pub struct RemovedTopicImage {
     pub name: Arc<str>,
     pub partitions: i32,
     pub removed_at: WallMs,
+    /// The restore point for which the deletion has waited. Earlier ones may lack records.
+    pub final_point: Option<v1::StoredRestorePoint>,
 }
 
 impl RemovedTopicImage {
-    pub(crate) fn of(topic: &TopicImage, now: WallMs) -> Self {
+    pub(crate) fn of(topic: &TopicImage, now: WallMs, final_point: Option<v1::StoredRestorePoint>) -> Self {
         RemovedTopicImage {
             id: topic.id,
             name: Arc::clone(&topic.name),
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
             removed_at: now,
+            final_point,
         }
     }
 
@@ -44,6 +47,7 @@ impl RemovedTopicImage {
             name: Arc::from(record.name.as_str()),
             partitions: record.partitions,
             removed_at: WallMs(record.removed_ms),
+            final_point: record.final_point,
         })
     }
 
@@ -53,6 +57,7 @@ impl RemovedTopicImage {
             name: self.name.to_string(),
             partitions: self.partitions,
             removed_ms: self.removed_at.0,
+            final_point: self.final_point,
         }
     }
 

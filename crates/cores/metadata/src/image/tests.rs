@@ -39,6 +39,7 @@ fn removed_topic(n: u128) -> v1::RemovedTopicRecord {
         name: "gone".into(),
         partitions: 2,
         removed_ms: 5,
+        final_point: None,
     }
 }
 

@@ -154,7 +154,8 @@ impl BackupTopics {
     ) -> Reply<RestorePoint> {
         let (name, allows_missing) = (request.topic.as_str(), request.allow_missing);
         let backup = self.backup()?;
-        let found = search(backup, name, wanted)
+        let known = self.broker.metadata().image();
+        let found = search(backup, &known, name, wanted)
             .await
             .map_err(|error| unreadable(&error))?;
         let LastPoint {
@@ -174,8 +175,8 @@ impl BackupTopics {
         }
         if let Some(damaged) = damaged.filter(|_| !allows_missing) {
             return Err(refuse(format!(
-                "Cannot restore the topic: the restore point of {} is damaged, and earlier ones may lack the last \
-                 records. Restore an earlier one with --time {}.",
+                "Cannot restore the topic: the restore point of {} is damaged or missing, and earlier ones may lack \
+                 the last records. Restore an earlier one with --time {}.",
                 rfc3339(damaged.time.0),
                 rfc3339(id.time.0)
             )));
@@ -345,6 +346,7 @@ fn latest_deletions(image: &Image) -> Vec<&RemovedTopicImage> {
 
 async fn search(
     backup: &Backup,
+    image: &Image,
     name: &str,
     wanted: Option<TopicId>,
 ) -> Result<Option<LastPoint>, BackupError> {
@@ -352,6 +354,14 @@ async fn search(
     // This fails if there are no restore points.
     timeline.find(None)?;
     let mut search = TopicSearch::new(timeline.points().to_vec(), wanted);
+    if let Some(stored) = image.restore_point().and_then(|point| point.stored) {
+        search.expect_point(stored.into());
+    }
+    for topic in image.removed_topics().filter(|topic| *topic.name == *name) {
+        if let Some(id) = topic.final_point {
+            search.expect_final_point(topic.id, id.into());
+        }
+    }
     let mut damaged = 0;
     loop {
         let id = match search.outcome() {

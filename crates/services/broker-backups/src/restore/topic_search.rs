@@ -58,6 +58,8 @@ pub(super) struct TopicSearch {
     /// By index, without the damaged ones.
     points: Vec<RestorePointId>,
     damaged: Vec<RestorePointId>,
+    /// Those for which the deletion of a topic with the name has waited.
+    final_points: Vec<RestorePointId>,
     read: BTreeMap<RestorePointId, NamedTopics>,
     /// `None` = the last topic that had the name, except those whose restore was not finished.
     wanted: Option<TopicId>,
@@ -69,12 +71,29 @@ impl TopicSearch {
         TopicSearch {
             points,
             damaged: Vec::new(),
+            final_points: Vec::new(),
             read: BTreeMap::new(),
             wanted,
         }
     }
 
-    /// `None` = the restore point is damaged.
+    /// Adds a restore point that the metadata knows, because the listing may lack it. One that is older than all listed
+    /// ones has probably expired, and no listed one could be mistaken for it.
+    pub(super) fn expect_point(&mut self, id: RestorePointId) {
+        if let Err(at @ 1..) = self.points.binary_search_by_key(&id.index, |point| point.index) {
+            self.points.insert(at, id);
+        }
+    }
+
+    /// The same for the restore point for which the deletion of a topic with the name has waited.
+    pub(super) fn expect_final_point(&mut self, topic: TopicId, id: RestorePointId) {
+        if self.wanted.is_none_or(|wanted| wanted == topic) {
+            self.expect_point(id);
+            self.final_points.push(id);
+        }
+    }
+
+    /// `None` = the restore point is damaged or missing.
     pub(super) fn add(&mut self, id: RestorePointId, topics: Option<NamedTopics>) {
         let Some(mut topics) = topics else {
             self.points.retain(|point| *point != id);
@@ -97,11 +116,13 @@ impl TopicSearch {
             let topics = self.topics_at(*last)?;
             if let Some(topic) = topics.live {
                 let next = self.points.get(points.len());
-                let is_between = |id: &&RestorePointId| *id > last && next.is_none_or(|next| *id < next);
+                let may_have_more = |id: &&RestorePointId| {
+                    *id > last && (next.is_none_or(|next| *id < next) || self.final_points.contains(id))
+                };
                 let found = LastPoint {
                     id: *last,
                     topic,
-                    damaged: self.damaged.iter().filter(is_between).max().copied(),
+                    damaged: self.damaged.iter().filter(may_have_more).max().copied(),
                     unfinished_copy: copy.as_ref().map(|copy| copy.id),
                 };
                 if !topics.is_restoring || self.wanted.is_some() {

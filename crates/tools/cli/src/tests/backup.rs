@@ -52,6 +52,7 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
             name: "customers".into(),
             partitions: 3,
             removed_ms: 105 * SECOND,
+            final_point: None,
         }),
     ];
     let metadata_index = MetadataOffset(1);

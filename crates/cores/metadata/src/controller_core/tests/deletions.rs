@@ -387,3 +387,14 @@ fn the_level_can_be_lowered_once_no_deletion_is_pending() {
     cluster.run(40_000);
     assert_eq!(lower(&mut cluster), BACKUP_LEVEL);
 }
+
+#[test]
+fn a_deleted_topic_remembers_its_final_restore_point() {
+    let mut cluster = Cluster::start(PENDING_DELETIONS_LEVEL, Uploads::Succeed);
+    cluster.delete("a");
+    cluster.run(10);
+    let image = &cluster.node.image;
+    let snapshot = Image::from_records(image.index, image.to_records()).expect("a snapshot");
+    let point = snapshot.removed_topics().find_map(|topic| topic.final_point);
+    assert_eq!(point.unwrap().index, image.restore_point().unwrap().index.get());
+}

@@ -72,7 +72,10 @@ impl History {
 
     /// The outcome, and the number of restore points that were read.
     fn search(&self, wanted: Option<TopicId>) -> (Option<LastPoint>, usize) {
-        let mut search = TopicSearch::new((0..POINTS).map(point).collect(), wanted);
+        self.finish(TopicSearch::new((0..POINTS).map(point).collect(), wanted))
+    }
+
+    fn finish(&self, mut search: TopicSearch) -> (Option<LastPoint>, usize) {
         let mut reads = 0;
         loop {
             match search.outcome() {
@@ -216,4 +219,33 @@ fn a_copy_has_grown_if_a_partition_ends_later_than_its_source() {
         );
     }
     assert!(!has_grown(&origin, topic(1), None), "other topics do not count");
+}
+
+#[test]
+fn a_listing_without_the_final_restore_point_is_not_believed() {
+    for (unlisted, damaged, wanted, last, doubt) in [
+        (890..900, 0..0, None, 899, None),
+        (890..900, 890..900, None, 889, Some(899)),
+        (890..POINTS, 890..POINTS, None, 889, Some(899)),
+        // The older topic does not replace the newer one, but can still be chosen.
+        (80..900, 80..900, None, 69, Some(899)),
+        (80..900, 80..900, Some(topic(0)), 69, None),
+        // The older topic has expired.
+        (0..75, 0..75, None, 899, None),
+    ] {
+        let history = History {
+            damaged,
+            ..History::of(&[(5, 70), (80, 900)])
+        };
+        let listed = (0..POINTS).filter(|index| !unlisted.contains(index));
+        let mut search = TopicSearch::new(listed.map(point).collect(), wanted);
+        search.expect_final_point(topic(0), point(69));
+        search.expect_final_point(topic(1), point(899));
+        let found = history.finish(search).0.unwrap();
+        assert_eq!(
+            (found.id, found.damaged),
+            (point(last), doubt.map(point)),
+            "{unlisted:?}"
+        );
+    }
 }

@@ -449,6 +449,7 @@ async fn objects_of_removed_topics_are_deleted() {
             name: "t".into(),
             partitions: 1,
             removed_ms: cluster.node(1).context.clock().wall().0,
+            final_point: None,
         });
         let remove = Record::RemoveTopic(v1::RemoveTopicRecord { topic_id });
         (vec![remove, removed], ())
