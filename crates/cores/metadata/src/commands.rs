@@ -316,9 +316,7 @@ fn dispatch(
         }
         Command::CreateTopics(request) => create_topics::create_topics(builder, context, &request),
         Command::DeleteTopics(request) => delete_topics::delete_topics(builder, context, &request),
-        Command::CompleteDeletions(topics, stored) => {
-            delete_topics::complete_deletions(builder, context, &topics, stored)
-        }
+        Command::CompleteDeletions(ids, point) => delete_topics::complete(builder, context, &ids, point),
         Command::CreatePartitions(request) => {
             create_partitions::create_partitions(builder, context, &request)
         }

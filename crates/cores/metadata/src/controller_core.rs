@@ -384,9 +384,8 @@ impl ControllerCore {
             wall: work.wall,
             is_awaited: self.deletions.awaits_point(),
         };
-        let topics = self.deletions.due(&at, self.restore_points.stored());
+        let (topics, stored) = self.deletions.due(&at, self.restore_points.stored());
         if !topics.is_empty() {
-            let stored = self.restore_points.stored().last();
             self.run(Command::CompleteDeletions(topics, stored), None, work, next);
         }
     }

@@ -62,7 +62,7 @@ pub(super) fn delete_topics(
     }))
 }
 
-pub(super) fn complete_deletions(
+pub(super) fn complete(
     builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,
     topics: &[TopicId],

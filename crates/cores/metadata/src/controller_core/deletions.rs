@@ -104,10 +104,14 @@ impl PendingDeletions {
         Some(self.last_point)
     }
 
-    /// The topics to delete now.
-    pub(super) fn due(&self, at: &RestorePointContext<'_>, stored: &StoredPoints) -> Vec<TopicId> {
+    /// The topics to delete now, and the last stored restore point.
+    pub(super) fn due(
+        &self,
+        at: &RestorePointContext<'_>,
+        stored: &StoredPoints,
+    ) -> (Vec<TopicId>, Option<v1::StoredRestorePoint>) {
         if at.image.pending_deletions().next().is_none() {
-            return Vec::new();
+            return (Vec::new(), None);
         }
         let is_enabled = ClusterConfigs::of(at.image, &at.settings.static_configs).broker_bool(BACKUP_ENABLE);
         let is_due = |topic: &&TopicImage| {
@@ -116,6 +120,7 @@ impl PendingDeletions {
             is_stored || !needs_restore_point(at.image, is_enabled, topic)
         };
         let due = at.image.pending_deletions().filter(is_due);
-        due.map(|topic| topic.id).take(TOPICS_PER_BATCH).collect()
+        let topics = due.map(|topic| topic.id).take(TOPICS_PER_BATCH).collect();
+        (topics, stored.last())
     }
 }
