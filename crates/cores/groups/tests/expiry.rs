@@ -1,4 +1,4 @@
-//! Offsets of groups whose log does not show when they became empty.
+//! Offsets of groups whose log does not show when they became empty, and holds of their expiry.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_groups::{
     Config, ConsumerGroupRecord, GroupEpoch, OffsetCommitValue, OffsetKey, Record, TargetEpoch,
 };
-use strom_types::{LeaderEpoch, TopicId, WallMs};
+use strom_types::{ExpiryHold, LeaderEpoch, TopicId, WallMs};
 
 use crate::harness::{LogEntry, Shell};
 
@@ -62,4 +62,26 @@ fn offsets_stay_for_the_retention_time_from_the_first_look_on() {
     assert_eq!(advance(Duration::from_secs(3_600)), 1);
     assert_eq!(advance(RETENTION - Duration::from_secs(2 * 3_600)), 1);
     assert_eq!(advance(Duration::from_secs(2 * 3_600)), 0);
+}
+
+#[test]
+fn safe_mode_and_a_jump_of_the_clocks_delay_the_expiry_of_offsets() {
+    let jump = ExpiryHold::Jump {
+        from: WallMs(0),
+        length_ms: 14 * 86_400_000,
+    };
+    for (hold, later) in [(ExpiryHold::All, ExpiryHold::None), (jump, jump)] {
+        let mut shell = Shell::new(Config::default());
+        shell.log = log_of_an_empty_group();
+        shell.reload();
+        let mut advance = |hold, by| {
+            shell.coordinator.hold_expiry(hold);
+            shell.advance(by);
+            shell.append_all();
+            shell.coordinator.fetch_all_offsets("g", false).len()
+        };
+        assert_eq!(advance(hold, Duration::from_secs(3_600)), 1);
+        assert_eq!(advance(hold, 2 * RETENTION), 1, "{hold:?}");
+        assert_eq!(advance(later, RETENTION), 0, "{hold:?}");
+    }
 }

@@ -11,6 +11,8 @@ use strom_kafka_codec::messages::AlterSafeModeRequest;
 use strom_records::{BatchBuilder, NewRecord};
 use strom_testkit::{Cluster, Wiring};
 
+use crate::command_line::succeeds;
+
 in_both_wirings!(
     old_records_are_deleted_and_consumers_continue,
     a_partition_stays_within_its_retention_size,
@@ -116,6 +118,14 @@ async fn nothing_expires_in_safe_mode(wiring: Wiring) {
     create_topic(&mut raw, "aged", 1, &[("retention.bytes", "1")]).await;
     let old = written_at(now_ms() - 8 * DAY_MS, b"old");
     assert_eq!(produce(&mut raw, "aged", 0, old).await.error_code, NONE);
+    create_topic(&mut raw, "fresh", 1, &[]).await;
+    produce_values(&mut raw, "fresh", 0, &["new"]).await;
+    let preview = succeeds(&cluster, "cluster safe-mode off --dry-run").await;
+    let is_overdue = |line: &str| line.split_whitespace().take(2).eq(["aged", "1"]);
+    assert!(
+        preview.lines().any(is_overdue) && !preview.contains("fresh"),
+        "{preview}"
+    );
     // Nothing shows that a check has passed. On a slow machine, this only proves less.
     for _ in 0..5 {
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;

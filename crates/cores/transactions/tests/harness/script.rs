@@ -7,7 +7,8 @@
 //! [state= id= longer= pattern=]`, `ok` (commit the oldest append), `fail ERROR`, `auto [markers]` (commit all appends
 //! immediately from now on), `after MS`, `reload`, `unload`, `given ID STATE by=P topic:partition …` (add a record to
 //! the log, then reload), `ids N` (allocate N producer ids now, and none automatically from now on), `config k=v`. WHO
-//! is the label of the reply. P is a producer id and epoch, such as `1000/0`.
+//! is the label of the reply. P is a producer id and epoch, such as `1000/0`. `hold all|none|MS` holds the expiry,
+//! with MS for a jump of the clocks that begins now.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use strom_transactions::{
     MarkerOutcome, Producer, RequestId, TopicPartition, TransactionFilter, TransactionState,
     TransactionVersion, TxnMarker,
 };
-use strom_types::{ProducerEpoch, ProducerId};
+use strom_types::{ExpiryHold, ProducerEpoch, ProducerId};
 
 use super::print::{print_effect, print_partitions, print_reply};
 use super::{Shell, partitions_of, record};
@@ -67,12 +68,25 @@ impl Runner {
         }
     }
 
+    fn hold_expiry(&mut self, hold: &str) {
+        let hold = match hold {
+            "all" => ExpiryHold::All,
+            "none" => ExpiryHold::None,
+            ms => ExpiryHold::Jump {
+                from: self.shell.wall(),
+                length_ms: ms.parse().expect("milliseconds"),
+            },
+        };
+        self.shell.coordinator.hold_expiry(hold);
+    }
+
     pub(crate) fn run(&mut self, line: &str) -> Vec<String> {
         self.shell.effects.clear();
         let command = Command::parse(line, &FLAGS);
         let mut out = Vec::new();
         match command.arguments.as_slice() {
             ["config"] => self.configure(&command),
+            ["hold", hold] => self.hold_expiry(hold),
             ["auto", rest @ ..] => {
                 self.auto = true;
                 self.auto_markers = !rest.is_empty();

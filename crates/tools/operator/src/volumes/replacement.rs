@@ -251,7 +251,7 @@ mod tests {
     #[test]
     fn each_broken_condition_keeps_the_claim_and_restarts_the_delay() {
         type Change = fn(&mut Case);
-        let changes: [(Change, &str); 13] = [
+        let changes: [(Change, &str); 14] = [
             (|case| case.pods[2].unscheduled_pod = None, ""),
             (|case| case.pods[2].node = None, "bound to a single node"),
             (
@@ -270,6 +270,10 @@ mod tests {
                 "still holds it",
             ),
             (|case| case.is_known = false, "no answer"),
+            (
+                |case| case.replicas.may_be_safe_mode = true,
+                "in safe mode, or has not reported that it is not",
+            ),
             (|case| case.replicas.fenced_brokers.clear(), "broker 2 as fenced"),
             (
                 |case| case.partition(0).isr.push(2),

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use super::cluster::{CAPACITY, Cluster, GIB};
 use crate::balancer::BalancerMove;
 use crate::commands::{BrokerChange, Command};
+use crate::features::SAFE_MODE_LEVEL;
 use crate::testing::ids;
 
 fn four_brokers(mode: &str) -> (Cluster, TopicIdPartition) {
@@ -362,4 +363,18 @@ fn a_replica_that_is_larger_than_the_others_does_not_use_up_their_room() {
     cluster.set_up(3, false);
     cluster.run(60);
     assert!(cluster.is_whole() && cluster.replicas_on(3) == 0);
+}
+
+#[test]
+fn nothing_moves_until_safe_mode_ends() {
+    let (mut cluster, _) = four_brokers("repair");
+    cluster.world = cluster.world.at_level(SAFE_MODE_LEVEL);
+    let switch = |is_on| Command::AlterSafeMode(v1::AlterSafeModeRequest { is_on });
+    cluster.world.run(switch(true)).unwrap();
+    cluster.set_up(3, false);
+    cluster.run(60);
+    assert_eq!((cluster.started.len(), cluster.reasons()), (0, vec!["safe_mode"]));
+    cluster.world.run(switch(false)).unwrap();
+    cluster.run(60);
+    assert_eq!(cluster.replicas_on(3), 0);
 }

@@ -5,6 +5,7 @@ use strom_proto::v1::safe_mode::Cause;
 use strom_types::MetadataPosition;
 
 use super::*;
+use crate::commands::BrokerChange;
 use crate::features::{SAFE_MODE_LEVEL, STROM_VERSION, SUPPORTED};
 use crate::image::Delta;
 use crate::testing::World;
@@ -305,4 +306,22 @@ fn a_restore_point_with_a_used_index_is_recognized_by_its_position() {
     for given_up in [other, found(index.get() + 50, None)] {
         assert!(!node.image.lacks_restore_point(&given_up));
     }
+}
+
+#[test]
+fn an_automatic_unclean_election_waits_for_the_end_of_safe_mode() {
+    let mut world = World::with_active(&[1, 2]).at_level(SAFE_MODE_LEVEL);
+    let topic = world.create("loose", &[&[1, 2]], &[("unclean.leader.election.enable", "true")]);
+    let switch = |is_on| Command::AlterSafeMode(v1::AlterSafeModeRequest { is_on });
+    world.run(switch(true)).unwrap();
+    for (id, fenced) in [(2, true), (1, true), (2, false)] {
+        let change = BrokerChange {
+            fenced,
+            ..BrokerChange::fence(BrokerId(id), world.epoch(id))
+        };
+        world.run(Command::ChangeBroker(change)).unwrap();
+    }
+    assert_eq!(world.state(topic, 0), (-1, vec![], vec![1]));
+    world.run(switch(false)).unwrap();
+    assert_eq!(world.state(topic, 0), (2, vec![2], vec![]));
 }
