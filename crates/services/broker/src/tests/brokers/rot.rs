@@ -12,8 +12,9 @@ use strom_types::WallMs;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, PATIENCE, Settings, eventually, key};
+use super::node::Node;
 use super::writing::Writer;
-use crate::tasks::{Cleaner, compact};
+use crate::tasks::{Cleaner, compact, scrub};
 
 /// Five segments with one record each, on three brokers.
 async fn five_segments() -> (Cluster, Writer) {
@@ -228,4 +229,25 @@ async fn logs_that_cannot_be_opened_repair_each_other() {
         assert_eq!(cluster.partition(id, 0).log().log_end_offset(), 5);
         await_repair(&cluster, id, id.into()).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_scrub_keeps_its_position_while_a_restarted_broker_has_no_logs_open() {
+    let (cluster, _writer) = five_segments().await;
+    let mut scrubber = Scrubber::new(cluster.node(1).dir.clone(), WallMs(0));
+    scrubber.step(Duration::from_millis(1), WallMs(1));
+    scrubber.save();
+    let disk = cluster.node(1).disk.after_kill();
+    let position = || {
+        let file = disk.open("/data/scrub-position".as_ref(), false).unwrap();
+        file.read_at(0, usize::try_from(file.size().unwrap()).unwrap())
+            .unwrap()
+    };
+    let saved = position();
+    let (node, _events) = Node::new(1, 1_000, disk.clone(), &Settings::default());
+    // A scrub that has begun takes one step before it stops.
+    node.stop.trigger("the node ends");
+    scrub(node.broker.clone(), node.stop.clone()).await;
+    assert_eq!(position(), saved);
+    Arc::new(node).end();
 }
