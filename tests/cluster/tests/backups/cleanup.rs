@@ -4,12 +4,14 @@ use std::os::unix::fs::FileExt;
 
 use strom_cluster::codes::NONE;
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{create_topic, delete_records, delete_topic, produce_values};
+use strom_cluster::requests::{
+    alter_config, create_topic, delete_records, delete_topic, now_ms, produce_values,
+};
 use strom_cluster::until;
 use strom_testkit::{Cluster, ClusterBuilder, Member};
 use tempfile::TempDir;
 
-use super::{BROKEN, files, next_restore_point, single};
+use super::{BROKEN, RESTORED_ID, files, next_restore_point, single, url};
 
 fn node(store: &TempDir) -> ClusterBuilder {
     single(store)
@@ -27,6 +29,16 @@ async fn with_restore_points(cluster: &Cluster, store: &TempDir, what: &str, hol
         holds().then_some(())
     })
     .await;
+}
+
+fn damage_precious_records(store: &TempDir) {
+    for file in [files(store, "increments"), files(store, "segments")].concat() {
+        let content = std::fs::read(&file).unwrap_or_default();
+        if let Some(at) = content.windows(8).position(|bytes| bytes == b"precious") {
+            let file = std::fs::File::options().write(true).open(file).unwrap();
+            file.write_all_at(b"x", u64::try_from(at).unwrap()).unwrap();
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,13 +113,7 @@ async fn the_writer_notices_damaged_records() {
     }
     // A new process has not used up its share yet.
     cluster.stop_all().await;
-    for file in [files(&store, "increments"), files(&store, "segments")].concat() {
-        let content = std::fs::read(&file).unwrap_or_default();
-        if let Some(at) = content.windows(8).position(|bytes| bytes == b"precious") {
-            let file = std::fs::File::options().write(true).open(file).unwrap();
-            file.write_all_at(b"x", u64::try_from(at).unwrap()).unwrap();
-        }
-    }
+    damage_precious_records(&store);
     cluster.restart_all().await;
     with_restore_points(&cluster, &store, "a check reads the records", || {
         let logs = cluster.logs();
@@ -141,6 +147,59 @@ async fn a_missing_segment_is_uploaded_again() {
     std::fs::remove_file(&lost).unwrap();
     with_restore_points(&cluster, &store, "it is uploaded again", || {
         first().is_some_and(|file| base(&file) == base(&lost))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_point_stays_while_another_cluster_is_restored_from_it() {
+    let store = TempDir::new().unwrap();
+    let mut old = node(&store).start().await;
+    next_restore_point(&old, &store).await;
+    let mut raw = RawClient::connect(&old.bootstrap()).await;
+    create_topic(&mut raw, "orders", 1, &[]).await;
+    produce_values(&mut raw, "orders", 0, &["precious"]).await;
+    let time = next_restore_point(&old, &store).await;
+    for _ in 0..3 {
+        next_restore_point(&old, &store).await;
+    }
+    old.stop_all().await;
+    let (points, expired_ms) = (files(&store, "points"), now_ms() + 1_000);
+    // This keeps the restore from finishing.
+    damage_precious_records(&store);
+    let mut new = single(&store)
+        .setting("strom.cluster.id", RESTORED_ID)
+        .setting("strom.restore.from", &url(&store))
+        .setting("strom.restore.time", &time)
+        .allow_log("expiry are paused")
+        .allow_log("cannot restore a partition yet")
+        .allow_log(BROKEN)
+        .start()
+        .await;
+    let pin = until("there is a pin", || async { files(&store, "pins").pop() }).await;
+    new.stop_all().await;
+    drop(new);
+    let index = pin.file_name().unwrap().to_string_lossy()[..20].to_owned();
+    let pinned = points
+        .iter()
+        .find(|file| file.to_string_lossy().ends_with(&index))
+        .unwrap();
+
+    old.restart_all().await;
+    with_restore_points(&old, &store, "all could expire", || now_ms() > expired_ms).await;
+    let mut raw = RawClient::connect(&old.bootstrap()).await;
+    assert_eq!(
+        alter_config(&mut raw, (4, ""), "strom.backup.retention.ms", "500").await,
+        NONE
+    );
+    let first = points.iter().min().unwrap();
+    with_restore_points(&old, &store, "earlier ones expire", || !first.exists()).await;
+    next_restore_point(&old, &store).await;
+    assert!(pinned.exists());
+    let file = std::fs::File::options().write(true).open(&pin).unwrap();
+    file.set_modified(std::time::UNIX_EPOCH).unwrap();
+    with_restore_points(&old, &store, "the pin lapses", || {
+        !pin.exists() && !pinned.exists()
     })
     .await;
 }

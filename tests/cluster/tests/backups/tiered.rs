@@ -1,17 +1,21 @@
-//! Restores a tiered topic: its old records stay in the object store.
+//! Restores a tiered topic, or deletes its backup: its old records stay in the object store.
 
 use std::collections::BTreeSet;
 
 use rdkafka::consumer::Consumer;
 use rdkafka::producer::{FutureRecord, Producer};
+use strom_cli::ExitCode;
 use strom_cluster::codes::NONE;
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{create_topic, list_offset, list_offsets_request, produce_values, wait_served};
+use strom_cluster::requests::{
+    alter_config, create_topic, list_offset, list_offsets_request, produce_values, wait_served,
+};
 use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_testkit::{Cluster, ClusterBuilder};
 use tempfile::TempDir;
 
-use super::{RESTORED_ID, files, next_restore_point, single, url};
+use super::{BROKEN, RESTORED_ID, files, next_restore_point, single, url};
+use crate::command_line::strom;
 
 const TOPIC: &str = "events";
 const RECORDS: usize = 60;
@@ -52,11 +56,9 @@ fn node(store: &TempDir) -> ClusterBuilder {
         .setting("log.retention.check.interval.ms", "100")
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn old_records_of_a_tiered_topic_do_not_return_to_the_disk() {
-    let store = TempDir::new().unwrap();
-    let mut old = node(&store).start().await;
-    let bootstrap = old.bootstrap();
+/// Creates the topic, and returns its keys once the old records have left the disk.
+async fn fill(cluster: &Cluster) -> Vec<Option<String>> {
+    let bootstrap = cluster.bootstrap();
     let mut raw = RawClient::connect(&bootstrap).await;
     let configs = [
         ("remote.storage.enable", "true"),
@@ -73,9 +75,17 @@ async fn old_records_of_a_tiered_topic_do_not_return_to_the_disk() {
         producer.send(record, PATIENCE).await.unwrap();
     }
     drop(producer);
-    wait_for_short_local_log(&old).await;
+    wait_for_short_local_log(cluster).await;
     let expected = keys(&bootstrap, "before").await;
     assert_eq!(expected.iter().collect::<BTreeSet<_>>().len(), RECORDS);
+    expected
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_records_of_a_tiered_topic_do_not_return_to_the_disk() {
+    let store = TempDir::new().unwrap();
+    let mut old = node(&store).start().await;
+    let expected = fill(&old).await;
     let time = next_restore_point(&old, &store).await;
     old.stop_all().await;
     drop(old);
@@ -143,4 +153,39 @@ async fn a_transaction_that_commits_after_the_restore_point_is_aborted_in_all_se
     let consumer = librdkafka::consumer_with(&new.bootstrap(), "after", &committed);
     consumer.subscribe(&[TOPIC]).unwrap();
     assert_eq!(librdkafka::take(&consumer, 1).await[0].offset, offset);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_disabled_backup_is_deleted_without_the_tiered_records() {
+    let store = TempDir::new().unwrap();
+    let mut cluster = node(&store).allow_log(BROKEN).start().await;
+    let expected = fill(&cluster).await;
+    next_restore_point(&cluster, &store).await;
+    // The first segment is no longer on the disk, but a cache may have it.
+    let segments = files(&store, "segments").into_iter();
+    let large = segments.filter(|file| file.metadata().is_ok_and(|file| file.len() > 100_000));
+    let first = large.min().unwrap();
+    let line = format!("backup delete --yes --from {}", url(&store));
+    let (code, text) = strom(&cluster, &line).await;
+    assert!(
+        code == ExitCode::Failed && text.contains("still takes restore points"),
+        "{text}"
+    );
+    assert!(!files(&store, "points").is_empty());
+
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    assert_eq!(
+        alter_config(&mut raw, (4, ""), "strom.backup.enable", "false").await,
+        NONE
+    );
+    // After a restart, no restore point is on its way.
+    cluster.stop_all().await;
+    cluster.restart_all().await;
+    until("the backup is deleted", || async {
+        (strom(&cluster, &line).await.0 == ExitCode::Ok).then_some(())
+    })
+    .await;
+    assert!(files(&store, "points").is_empty() && files(&store, "increments").is_empty());
+    assert!(first.exists());
+    assert_eq!(keys(&cluster.bootstrap(), "after").await, expected);
 }
