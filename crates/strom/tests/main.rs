@@ -2,6 +2,7 @@
 
 mod command_line;
 mod node;
+mod package;
 mod slow_requests;
 mod start;
 mod telemetry;
