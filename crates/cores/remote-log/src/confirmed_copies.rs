@@ -20,11 +20,13 @@ pub enum ManifestSearch {
     Failed(String),
 }
 
-/// What other brokers have found during one leader epoch.
+/// What this broker and others have found during one leader epoch.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct ConfirmedCopies {
-    /// The local copies below this offset need no further confirmation.
+    /// The local copies below this offset need no further confirmation by another broker.
     pub end: Offset,
+    /// This broker has found the segments below this offset with their sizes, since their local copies expired.
+    pub segments_end: Offset,
     found: Option<ManifestId>,
     is_disputed: bool,
     failures: u32,
@@ -37,12 +39,21 @@ impl ConfirmedCopies {
             ManifestSearch::Found | ManifestSearch::NoOtherBroker => {
                 *self = ConfirmedCopies {
                     end,
+                    segments_end: self.segments_end,
                     found: (*search == ManifestSearch::Found).then_some(manifest),
                     ..ConfirmedCopies::default()
                 };
             }
             ManifestSearch::Missing(_) => self.is_disputed = true,
             ManifestSearch::Failed(_) => self.failures = self.failures.saturating_add(1),
+        }
+    }
+
+    /// Local copies must stay from this offset on. Other brokers confirm nothing until manifests have witnesses.
+    pub fn deletable_end(&self, has_witness: bool) -> Offset {
+        match has_witness {
+            true => self.segments_end.min(self.end),
+            false => self.segments_end,
         }
     }
 

@@ -23,7 +23,7 @@ pub enum Effect {
     Upload(Upload),
     /// Write the manifest to the object `Manifest::id`, and report
     /// [`Event::ManifestWritten`](crate::Event::ManifestWritten). The request fails unless the
-    /// [`newest_objects`](crate::RemoteLog::newest_objects) exist before and after the write.
+    /// [`newest_objects`](crate::RemoteLog::newest_objects) exist before the write, and the last of them after it.
     WriteManifest(Arc<Manifest>),
     /// List all objects of the partition, and report them in one or more [`Event::Listed`](crate::Event::Listed).
     List,

@@ -55,8 +55,8 @@ pub enum Event {
         is_last: bool,
     },
     Deleted,
-    /// The store has answered that one of the [`newest_objects`](crate::RemoteLog::newest_objects) does not exist. This
-    /// answers no request.
+    /// The store has answered that one of the [`newest_objects`](crate::RemoteLog::newest_objects) does not exist, or
+    /// that a segment of the log is missing or has the wrong size. This answers no request.
     ObjectMissing(ObjectId),
     /// The request has failed, or its outcome is unknown.
     Failed(RequestKind),
@@ -78,6 +78,7 @@ pub enum RequestKind {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ListedObject {
     pub id: ObjectId,
+    pub bytes: u64,
     /// When the object was written, by the store's clock.
     pub modified: WallMs,
 }

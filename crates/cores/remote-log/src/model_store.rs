@@ -67,8 +67,15 @@ impl Store {
             }
             Request::List => {
                 let objects = self.objects.iter();
-                let objects = objects.map(|(id, (_, modified))| ListedObject {
+                let objects = objects.map(|(id, (content, modified))| ListedObject {
                     id: *id,
+                    bytes: match (*id, content) {
+                        (ObjectId::Segment(id), Content::Records(records)) => {
+                            let end_offset = id.base_offset + Offset::try_from(records.len()).unwrap_or(0);
+                            uploaded(Upload { id, end_offset }, records).segment.object_len
+                        }
+                        _ => 0,
+                    },
                     modified: *modified,
                 });
                 Event::Listed {

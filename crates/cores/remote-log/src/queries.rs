@@ -86,6 +86,13 @@ impl RemoteLog {
         &self.part.manifest().segments
     }
 
+    /// The segments with records from `from` up to `end`, which is exclusive.
+    pub fn segments_between(&self, from: Offset, end: Offset) -> Vec<RemoteSegment> {
+        let overlaps =
+            |segment: &&RemoteSegment| segment.id.base_offset.max(from) < segment.end_offset.min(end);
+        self.segments().iter().filter(overlaps).copied().collect()
+    }
+
     /// The leader epoch of a record, remote or local. [`LeaderEpoch::NONE`] if it is unknown.
     pub fn epoch_at(&self, offset: Offset) -> LeaderEpoch {
         epochs::epoch_at(&self.leader_epochs(), offset)

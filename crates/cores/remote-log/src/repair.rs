@@ -1,6 +1,6 @@
 //! What a leader knows of the objects that the object store has lost.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strom_types::Mono;
 
@@ -13,8 +13,8 @@ use crate::segment::RemoteSegment;
 pub(crate) struct Repair {
     /// A former leader misses the manifests that its successor has deleted. So the broker must still have led then.
     pub(crate) noticed_at: Mono,
-    /// The segments that the listing in flight has not shown yet.
-    pub(crate) unlisted: Option<BTreeSet<SegmentId>>,
+    /// The segments that the listing in flight has not shown yet, with the sizes that they must have.
+    pub(crate) unlisted: Option<BTreeMap<SegmentId, u64>>,
     /// The segments that the last complete listing lacked.
     pub(crate) missing: Option<BTreeSet<SegmentId>>,
 }
@@ -29,7 +29,7 @@ impl Repair {
     }
 
     pub(crate) fn end_listing(&mut self) -> Option<BTreeSet<SegmentId>> {
-        self.unlisted.take()
+        self.unlisted.take().map(|sizes| sizes.into_keys().collect())
     }
 
     pub(crate) fn lacks(&self, segment: &RemoteSegment) -> bool {

@@ -20,7 +20,11 @@ impl RemoteLog {
     }
 
     pub(crate) fn on_object_missing(&mut self, at: LeaderTime, object: ObjectId) {
-        if self.repair.is_none() && self.newest_objects().contains(&object) {
+        let is_in_log = self
+            .segments()
+            .iter()
+            .any(|segment| ObjectId::Segment(segment.id) == object);
+        if self.repair.is_none() && (is_in_log || self.newest_objects().contains(&object)) {
             self.manifests.forget_stored();
             self.repair = Some(Repair {
                 noticed_at: at.now,
@@ -54,7 +58,10 @@ impl RemoteLog {
             self.listing.begin(());
             effects.push(Effect::List);
             if let Some(repair) = &mut self.repair {
-                repair.unlisted = Some(self.part.manifest().segment_ids());
+                let manifest = self.part.manifest();
+                let retired = manifest.retired.iter().map(|retired| &retired.segment);
+                let named = manifest.segments.iter().chain(retired);
+                repair.unlisted = Some(named.map(|one| (one.id, one.object_len)).collect());
             }
         }
     }
@@ -70,7 +77,9 @@ impl RemoteLog {
             return;
         };
         for object in objects {
-            if let (ObjectId::Segment(id), Some(unlisted)) = (object.id, &mut repair.unlisted) {
+            if let (ObjectId::Segment(id), Some(unlisted)) = (object.id, &mut repair.unlisted)
+                && unlisted.get(&id) == Some(&object.bytes)
+            {
                 unlisted.remove(&id);
             }
         }

@@ -142,11 +142,12 @@ impl RemotePartition {
         }
     }
 
-    /// Local copies of tiered records must stay from this offset on, because other brokers may use another store.
+    /// Local copies of tiered records must stay from this offset on, because the store may have lost their segments, or
+    /// other brokers may use another store.
     pub(crate) fn confirmed_copies_end(&self) -> Offset {
         let state = self.state.lock();
-        let led = state.led.as_ref().filter(|led| led.config.has_witness);
-        led.map_or(Offset::MAX, |led| led.copies.end)
+        let led = state.led.as_ref();
+        led.map_or(0, |led| led.copies.deletable_end(led.config.has_witness))
     }
 
     /// What the replica's state machine has to know.

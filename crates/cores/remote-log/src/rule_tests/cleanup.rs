@@ -93,7 +93,11 @@ fn the_cleanup_finds_what_nobody_needs() {
         uuid: Uuid::from_u128(99),
         ..segment(0, 10).id
     };
-    let listed = |id: ObjectId, modified| ListedObject { id, modified };
+    let listed = |id: ObjectId, modified| ListedObject {
+        id,
+        bytes: 110,
+        modified,
+    };
     let old = WallMs(0);
     let page = |objects: &[ListedObject], is_last| Event::Listed {
         objects: objects.to_vec(),
@@ -136,6 +140,7 @@ fn the_cleanup_spares_uploads_and_segments_in_the_written_manifest() {
     assert!(written(&effects).is_some());
     let objects = [upload.id, segment(0, 10).id].map(|id| ListedObject {
         id: id.into(),
+        bytes: 110,
         modified: WallMs(0),
     });
     bench.step(Event::Listed {

@@ -22,6 +22,7 @@ fn listing(end: Offset, uploads: &[Upload]) -> Event {
     let ids = former.chain(uploads.iter().map(|upload| upload.id));
     let objects = ids.map(|id| ListedObject {
         id: id.into(),
+        bytes: 110,
         modified: WallMs(NOW_MS),
     });
     Event::Listed {

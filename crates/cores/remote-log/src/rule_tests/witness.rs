@@ -209,7 +209,11 @@ fn segments_before_a_new_manifest_stay_until_the_log_and_the_backup_have_passed_
     let is_deleted = |bench: &mut Bench| {
         assert!(bench.pass(DAY).contains(&Effect::List));
         let (id, modified) = (segment(0, 10).id.into(), WallMs(0));
-        let objects = vec![ListedObject { id, modified }];
+        let objects = vec![ListedObject {
+            id,
+            bytes: 110,
+            modified,
+        }];
         bench.step(Event::Listed {
             objects,
             is_last: true,

@@ -30,6 +30,7 @@ mod rot;
 mod schema_registry;
 mod share_groups;
 mod throttled;
+mod tiered_copies;
 mod tiered_reads;
 mod tiered_storage;
 mod tiered_topics;

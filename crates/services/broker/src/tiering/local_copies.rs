@@ -4,37 +4,50 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use strom_broker_core::partition::Partition;
 use strom_remote_log::{ManifestId, ManifestSearch, ObjectId, RemoteMode};
-use strom_types::{BrokerId, WallMs};
+use strom_types::{BrokerId, Offset, WallMs};
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
-use tracing::error;
+use tokio::time::{Instant, timeout_at};
+use tracing::{error, warn};
 
 use super::RemoteLogs;
-use super::requests::RequestSender;
+use super::requests::{RequestError, RequestSender};
 
 /// The retention of other partitions waits at most this long for the object store.
 const CONFIRMATION_MAX: Duration = Duration::from_secs(10);
+/// The segments of one partition get this part of it, so that a backlog leaves time for other partitions.
+const SEGMENTS_TIME_MAX: Duration = Duration::from_secs(5);
+/// Segments of one partition that are looked up at the same time.
+const LOOKUPS_MAX: usize = 8;
 
 impl RemoteLogs {
-    /// Leaves out the partitions that would delete local copies of records which the store may have lost.
+    /// Allows retention to delete the expired local copies whose segments are found. Leaves out the partitions with
+    /// expired copies whose manifest is not found.
     pub(crate) async fn confirm_copies(
         &self,
         partitions: Vec<Arc<Partition>>,
         now: WallMs,
     ) -> Vec<Arc<Partition>> {
-        let split = spawn_blocking(move || -> (Vec<Arc<Partition>>, Vec<Arc<Partition>>) {
-            // Retention reports the error itself.
-            partitions
-                .into_iter()
-                .partition(|one| one.has_expired_copies(now).unwrap_or(true))
+        let split = spawn_blocking(move || {
+            let (mut due, mut others) = (Vec::new(), Vec::new());
+            for one in partitions {
+                // Retention reports the error itself.
+                if let Ok(Some(end)) = one.expired_copies_end(now) {
+                    due.push((one, end));
+                } else {
+                    forget_found_segments(&one);
+                    others.push(one);
+                }
+            }
+            (due, others)
         });
         let (due, mut others) = split.await.unwrap_or_default();
         if let Some(runtime) = self.inner.runtime.get() {
             let checks: Vec<_> = due
                 .into_iter()
-                .map(|one| runtime.spawn(self.clone().confirm_partition(one)))
+                .map(|(one, end)| runtime.spawn(self.clone().confirm_partition(one, end)))
                 .collect();
             for check in checks {
                 others.extend(check.await.ok().flatten());
@@ -43,25 +56,64 @@ impl RemoteLogs {
         others
     }
 
-    async fn confirm_partition(self, partition: Arc<Partition>) -> Option<Arc<Partition>> {
+    async fn confirm_partition(self, partition: Arc<Partition>, end: Offset) -> Option<Arc<Partition>> {
         let leader_epoch = partition.remote().leader_epoch()?;
         let sender = RequestSender {
             logs: self.clone(),
             partition,
             leader_epoch,
         };
+        let deadline = Instant::now() + CONFIRMATION_MAX;
         let confirm = async {
-            let _permit = self.inner.requests.acquire().await;
-            sender.confirm_copies().await
+            let permit = self.inner.requests.acquire().await;
+            sender.confirm_manifest().await?;
+            Some(permit)
         };
-        timeout(CONFIRMATION_MAX, confirm).await.ok()??;
-        Some(sender.partition)
+        let Ok(Some(_permit)) = timeout_at(deadline, confirm).await else {
+            forget_found_segments(&sender.partition);
+            return None;
+        };
+        let deadline = deadline.min(Instant::now() + SEGMENTS_TIME_MAX);
+        let confirmed = timeout_at(deadline, sender.confirm_segments(end)).await;
+        if let Ok(Err(RequestError::Store(error))) = confirmed {
+            let (topic, partition) = (sender.partition.topic(), sender.partition.key().partition);
+            warn!(%topic, partition, %error, "cannot look up a segment in the object store, so its local copy stays");
+        }
+        Some(sender.partition.clone())
+    }
+}
+
+/// Nothing is deleted now, and the segments may be lost before the next deletion.
+fn forget_found_segments(partition: &Partition) {
+    let remote = partition.remote();
+    if let Some(leader_epoch) = remote.leader_epoch() {
+        remote.change(leader_epoch, |led| led.copies.segments_end = 0);
     }
 }
 
 impl RequestSender {
+    /// Looks up the segments of the local copies below `end`, oldest first. If it is cancelled, the progress counts.
+    async fn confirm_segments(&self, end: Offset) -> Result<(), RequestError> {
+        let (remote, start) = (self.partition.remote(), self.partition.log().log_start_offset());
+        let segments = remote.change(self.leader_epoch, |led| {
+            led.log.segments_between(start.max(led.copies.segments_end), end)
+        });
+        let segments = segments.ok_or(RequestError::UnconfirmedLeadership)?;
+        for group in segments.chunks(LOOKUPS_MAX) {
+            let lookups: Vec<_> = group
+                .iter()
+                .map(|one| self.confirm_object(one.id.into(), Some(one.object_len)))
+                .collect();
+            try_join_all(lookups).await?;
+            let found_end = group.last().map_or(start, |last| last.end_offset.min(end));
+            remote.change(self.leader_epoch, |led| led.copies.segments_end = found_end);
+        }
+        remote.change(self.leader_epoch, |led| led.copies.segments_end = end);
+        Ok(())
+    }
+
     /// `None` if no local copy may be deleted now.
-    async fn confirm_copies(&self) -> Option<()> {
+    async fn confirm_manifest(&self) -> Option<()> {
         let (remote, key) = (self.partition.remote(), self.partition.key());
         let (is_needed, end, newest, before) = remote.change(self.leader_epoch, |led| {
             let newest = led.log.newest_objects().iter().find_map(|object| match object {
@@ -72,7 +124,7 @@ impl RequestSender {
             (is_needed, led.log.local_deletion_end(), newest, led.copies)
         })?;
         if !is_needed || end <= before.end {
-            return self.confirm_objects().await.ok();
+            return self.confirm_newest_manifest(None).await;
         }
         let manifest = newest.or_else(|| Some(self.logs.witness(key)?.id))?;
         let is_new = !before.has_found(manifest);
@@ -82,7 +134,7 @@ impl RequestSender {
         };
         // This comes first, because a manifest that all brokers lack is lost, and is no sign of a copy.
         let found = (is_new && search == ManifestSearch::Found).then_some(ObjectId::Manifest(manifest));
-        self.confirm_objects_except(found).await.ok()?;
+        self.confirm_newest_manifest(found).await?;
         let copies = remote.change(self.leader_epoch, |led| {
             led.copies.record(manifest, end, &search);
             led.copies
@@ -97,6 +149,18 @@ impl RequestSender {
             _ => {}
         }
         (copies.end >= end).then_some(())
+    }
+
+    /// Sends no request if another broker has just `found` it.
+    async fn confirm_newest_manifest(&self, found: Option<ObjectId>) -> Option<()> {
+        let remote = self.partition.remote();
+        let objects = remote.change(self.leader_epoch, |led| led.log.newest_objects().to_vec())?;
+        for object in objects {
+            if matches!(object, ObjectId::Manifest(_)) && Some(object) != found {
+                self.confirm_object(object, None).await.ok()?;
+            }
+        }
+        Some(())
     }
 
     fn report_dispute(&self, broker: BrokerId, manifest: ManifestId, is_known: bool) {

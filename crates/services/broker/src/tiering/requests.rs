@@ -32,7 +32,7 @@ pub(super) enum RequestError {
     Index(#[from] IndexError),
     #[error("this broker may no longer lead the partition")]
     UnconfirmedLeadership,
-    #[error("the object {0} no longer exists")]
+    #[error("the object {0} no longer exists, or has the wrong size")]
     MissingObject(String),
     #[error(
         "{0} was written after changes that the metadata lacks, so the cluster's disks may come from snapshots. Bring \
@@ -104,39 +104,43 @@ impl RequestSender {
 
     async fn write_manifest(&self, manifest: &Manifest) -> Result<Event, RequestError> {
         let _permit = self.logs.inner.requests.acquire().await;
-        self.confirm_objects().await?;
+        let newest = self
+            .partition
+            .remote()
+            .change(self.leader_epoch, |led| led.log.newest_objects().to_vec());
+        let newest = newest.ok_or(RequestError::UnconfirmedLeadership)?;
+        for id in &newest {
+            self.confirm_object(*id, None).await?;
+        }
         let mut object = self.store().upload(&self.folder().name(manifest.id.into()));
         let position = (self.logs.inner.images)().position();
         object.write(Bytes::from(manifest.encode_at(position))).await?;
         object.finish().await?;
-        // After a rollback during the write, this manifest would exist without its segments.
-        self.confirm_objects().await?;
+        // After a rollback during the write, this manifest would exist without its segments. A rollback that removes any
+        // of them removes the last one.
+        if let Some(last) = newest.last() {
+            self.confirm_object(*last, None).await?;
+        }
         Ok(Event::ManifestWritten)
     }
 
-    /// Fails unless the store still has the objects that were written last. The remote log learns of a missing one.
-    pub(super) async fn confirm_objects(&self) -> Result<(), RequestError> {
-        self.confirm_objects_except(None).await
-    }
-
-    /// Leaves out an object that another broker has just found.
-    pub(super) async fn confirm_objects_except(&self, found: Option<ObjectId>) -> Result<(), RequestError> {
-        let remote = self.partition.remote();
-        let objects = remote.change(self.leader_epoch, |led| led.log.newest_objects().to_vec());
-        let objects = objects.ok_or(RequestError::UnconfirmedLeadership)?;
-        for object in objects.into_iter().filter(|object| Some(*object) != found) {
-            let name = self.folder().name(object);
-            match self.store().size(&name).await {
-                Ok(_) => {}
-                Err(StoreError::NotFound { .. }) => {
-                    self.logs
-                        .step(&self.partition, self.leader_epoch, Event::ObjectMissing(object));
-                    return Err(RequestError::MissingObject(name));
-                }
-                Err(error) => return Err(error.into()),
+    /// Fails unless the store has the object, with this size if one is given. The remote log learns of a missing one.
+    pub(super) async fn confirm_object(
+        &self,
+        object: ObjectId,
+        bytes: Option<u64>,
+    ) -> Result<(), RequestError> {
+        let name = self.folder().name(object);
+        let size = self.store().size(&name).await;
+        match size {
+            Ok(size) if bytes.is_none_or(|bytes| bytes == size) => Ok(()),
+            Ok(_) | Err(StoreError::NotFound { .. }) => {
+                self.logs
+                    .step(&self.partition, self.leader_epoch, Event::ObjectMissing(object));
+                Err(RequestError::MissingObject(name))
             }
+            Err(error) => Err(error.into()),
         }
-        Ok(())
     }
 
     async fn list(&self) -> Result<Event, RequestError> {
@@ -147,6 +151,7 @@ impl RequestSender {
             let objects = page.iter().filter_map(|object| {
                 Some(ListedObject {
                     id: folder.parse(&object.name)?,
+                    bytes: object.bytes,
                     modified: object.modified,
                 })
             });

@@ -87,19 +87,20 @@ pub(super) async fn uploaded(partition: &Partition, end: Offset) {
     eventually(|| format!("uploaded up to {}", stored_end(partition)), uploaded).await;
 }
 
-/// As if other brokers had found all uploaded records.
+/// As if all brokers had found all uploaded records.
 pub(super) fn check_local_retention(cluster: &Cluster, id: i32) {
     for partition in cluster.node(id).partitions.all() {
         if let Some(epoch) = partition.remote().leader_epoch() {
-            partition
-                .remote()
-                .change(epoch, |led| led.copies.end = Offset::MAX);
+            partition.remote().change(epoch, |led| {
+                led.copies.end = Offset::MAX;
+                led.copies.segments_end = Offset::MAX;
+            });
         }
     }
     delete_confirmed_copies(cluster, id);
 }
 
-fn delete_confirmed_copies(cluster: &Cluster, id: i32) {
+pub(super) fn delete_confirmed_copies(cluster: &Cluster, id: i32) {
     let node = cluster.node(id);
     let now = node.context.expiry_clock().now();
     check_retention(&LogDirs::from(node.dir.clone()), &node.partitions.all(), now);
