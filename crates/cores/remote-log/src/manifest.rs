@@ -143,6 +143,13 @@ impl Manifest {
         self.segments.iter().chain(retired).map(|one| one.id).collect()
     }
 
+    /// Where the first segment begins that is missing or has the wrong size. `Offset::MAX` if all are intact.
+    pub fn intact_end(&self, stored_bytes: impl Fn(SegmentId) -> Option<u64>) -> Offset {
+        let mut segments = self.segments.iter();
+        let damaged = segments.find(|segment| stored_bytes(segment.id) != Some(segment.object_len));
+        damaged.map_or(Offset::MAX, |segment| segment.id.base_offset)
+    }
+
     /// Whether the topic was not tiered when the manifest was written, or at some later time.
     pub fn predates_tiering(&self, history: TopicHistory) -> bool {
         self.is_backup_only || history.was_untiered_after(self.provenance.tiered_since)

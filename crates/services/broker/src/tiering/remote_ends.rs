@@ -1,6 +1,7 @@
 //! Finds out where a log restarts after the records in the object store. A new replica need not copy them from the
 //! leader, and an uncleanly elected leader must not give their offsets to other records.
 
+use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
@@ -106,9 +107,13 @@ impl RemoteLogs {
         let manifests = self.manifests(store, key);
         match self.newest_manifest(&manifests).await? {
             NewestManifest::Read(Some(manifest)) if !manifest.is_backup_only => {
+                let ends = match start {
+                    Some(start) => start..=start,
+                    // The leader's disk may have the only copy of a lost segment, and this replica may replace it.
+                    None => 0..=intact_end(&manifests, &manifest).await?,
+                };
                 let segments = manifest.segments.iter().rev();
-                let segments =
-                    segments.filter(|segment| start.is_none_or(|start| segment.end_offset == start));
+                let segments = segments.filter(|segment| ends.contains(&segment.end_offset));
                 first_producers(&manifests, segments).await
             }
             _ => Ok(None),
@@ -198,6 +203,13 @@ impl RemoteLogs {
 
 fn is_under_min_isr(state: &PartitionState) -> bool {
     usize::try_from(state.min_isr_in_force()).is_ok_and(|min_isr| state.isr.len() < min_isr)
+}
+
+/// If the listing is incomplete, the replica only copies more records.
+async fn intact_end(manifests: &ManifestReader, manifest: &Manifest) -> Result<Offset, RequestError> {
+    let listed = manifests.store.list_all(manifests.folder.as_str()).await?;
+    let sizes: BTreeMap<String, u64> = listed.into_iter().map(|one| (one.name, one.bytes)).collect();
+    Ok(manifest.intact_end(|id| sizes.get(&manifests.folder.name(id.into())).copied()))
 }
 
 /// The end of the first of `segments` with a readable producer snapshot, and that snapshot.

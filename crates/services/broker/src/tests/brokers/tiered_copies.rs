@@ -42,3 +42,21 @@ async fn a_missing_or_truncated_segment_is_uploaded_again_before_its_local_copy_
         assert_eq!(remote_records(&store, &leader).await, records);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_replica_copies_the_records_of_a_missing_segment() {
+    let store = ObjectStore::in_memory();
+    let cluster = start(&store, &[]);
+    write(&cluster, 1, 35).await;
+    let leader = cluster.partition(1, 0);
+    uploaded(&leader, 30).await;
+    let lost = leader.remote().led(|log| log.segments()[1].id).unwrap();
+    let name = PartitionFolder::new(CLUSTER, key(0)).name(lost.into());
+    store.delete(vec![name]).await.unwrap();
+
+    cluster.kill(3, None);
+    cluster.restart_empty(3);
+    let new = cluster.partition(3, 0);
+    eventually(|| "it has caught up".into(), || new.high_watermark() == 35).await;
+    assert!(new.log().log_start_offset() <= lost.base_offset);
+}
