@@ -48,6 +48,7 @@ def run():
     both = [(check, case) for case in CASES] + [(txn_selftest.check, case) for case in txn_selftest.CASES]
     both += [(restore_selftest.check, case) for case in restore_selftest.CASES]
     both += [(everything_selftest.check, case) for case in everything_selftest.CASES]
+    everything_selftest.check_predecessors()
     everything_selftest.check_shrinking()
     for run_checker, (anomaly, bad, good) in both:
         verdict = run_checker(bad)

@@ -2,15 +2,16 @@
 
 import dataclasses
 import datetime
+import functools
 import json
 import random
 import subprocess
 import time
-from collections.abc import Set
+from collections.abc import Iterable
 from typing import Any
 
 from chaos.cluster import ScenarioFailed, wait_for
-from chaos.everything.client import FAILURES, UNKNOWN_TOPIC, Refused
+from chaos.everything.client import FAILURES, UNKNOWN_TOPIC, Log, Refused
 from chaos.everything.features import knows_key
 from chaos.everything.ledger import Topic
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs
@@ -20,11 +21,12 @@ from chaos.restore import milliseconds
 from chaos.s3_server import OBSERVER
 from harness.nodes import environment
 
-DAY_MS = 86_400_000
+HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 # A restored topic stays as it is while it is read.
 UNCHANGING = {"min.compaction.lag.ms": str(30 * DAY_MS)}
 ALLOW_OUTDATED = "strom.restore.allow.outdated"
-Leaderless = Set[tuple[str, int]]
+# A restore point reads the previous one at most this long after its own moment.
+STORING_S_MAX = 10
 
 
 class CommandFailed(Exception):
@@ -61,6 +63,54 @@ class RestorePoint:
 
     def __str__(self) -> str:
         return f"restore point {self.time} in {self.backup.url}"
+
+    @functools.cached_property
+    def backed_up_at(self) -> float:
+        """The moment of an earlier restore point whose logs the outdated partitions continue. 0 if none is known."""
+        backup, run = self.backup, self.backup.run
+        if not self.leaderless:
+            return self.moment
+        folder = f"{backup.prefix}/{run.nodes.cluster_id}/restore/points/"
+        names = [name.removeprefix(folder) for name in run.store.objects(backup.bucket) if name.startswith(folder)]
+        times = predecessors(names, milliseconds(self.time))
+        # Each step runs a command, so the steps double.
+        for time_ms in [times[2**n - 1] for n in range(len(times).bit_length())] + times[-1:]:
+            try:
+                earlier = backup.verify(time_ms)
+            except CommandFailed:  # it has just expired
+                break
+            # A backup begins again if its last restore point is missing.
+            breaks = run.backup_changes + run.old_buckets + run.ledger.abandoned
+            if any(period.start < self.moment + STORING_S_MAX and period.end > earlier.moment for period in breaks):
+                break
+            if milliseconds(earlier.time) == time_ms and earlier.moment < self.moment and earlier.leaderless.isdisjoint(self.leaderless):
+                return earlier.moment
+        return 0.0
+
+    def restored(self, topic: Topic, partition: int, log: Log, allows_outdated: bool = True) -> PartitionLog:
+        is_outdated = (topic.name, partition) in self.leaderless
+        has_outdated_coordinator = allows_outdated and any(name == "__transaction_state" for name, _ in self.leaderless)
+        return PartitionLog(topic, partition, log, is_outdated, self.backed_up_at if is_outdated else 0.0, has_outdated_coordinator)
+
+    def is_incomplete(self, topic: Topic) -> bool:
+        return topic.name in self.torn or any(name == topic.name for name, _ in self.leaderless)
+
+
+def predecessors(names: Iterable[str], time_ms: int) -> list[int]:
+    """The times of the restore points that this one continues, the newest first. The bucket also has those that the cluster has
+    given up. Each name is TIME-PREVIOUS_UNTIL-INDEX."""
+    points = sorted(([int(field) for field in name.split("-")] for name in names), key=lambda point: -point[2])
+    times, until = [], None
+    for at, previous_until, _ in points:
+        if at == time_ms if until is None else at <= until:
+            # Where a clock has jumped, the names prove nothing.
+            if not 0 <= time_ms - at < HOUR_MS:
+                break
+            times.append(at)
+            if previous_until >= at:
+                break
+            until = previous_until
+    return times[1:]
 
 
 class Backup:
@@ -99,10 +149,13 @@ class Backup:
         except CommandFailed:  # it has just expired
             return None
 
-    def wait_for_point(self, after: float) -> RestorePoint:
+    def wait_for_point(self, after: float, is_complete: bool = False) -> RestorePoint:
         def new_point() -> RestorePoint | None:
             time.sleep(0.5)
-            return point if (point := self.verify()).moment > after else None
+            point = self.verify()
+            if is_complete and point.leaderless:
+                raise RuntimeError(f"{point} has outdated partitions: {point.leaderless}")
+            return point if point.moment > after else None
 
         return wait_for(f"a new restore point in {self.url}", new_point, DEADLINE_S, every=0.5)
 
@@ -155,7 +208,7 @@ class TopicRestore:
 
     def from_point(self, point: RestorePoint) -> bool:
         config = {"strom.restore.topic": f"{self.topic.name}@{point.time}", **UNCHANGING}
-        if self.topic.name in point.torn or any(name == self.topic.name for name, _ in point.leaderless):
+        if point.is_incomplete(self.topic):
             config[allow_outdated(self.run)] = "true"
         try:
             self.nodes.client.create_topic(self.name, -1, -1, config)
@@ -163,11 +216,11 @@ class TopicRestore:
             self.run.log(f"cannot restore {self.topic.name} from {point}: {failure!r}")
             self.run.figures["topic_restores_refused"] += 1
             return False
-        anomalies = self._compare(point.moment, point.leaderless, self._has_expired(point.moment))
+        anomalies = self._compare(point.moment, point, self._has_expired(point.moment))
         self.run.report("restore", anomalies or [], f"topic from {point}: ")
         return anomalies == []
 
-    def after_deletion(self, deleted_at: float, moment: float, leaderless: Leaderless = frozenset()) -> bool:
+    def after_deletion(self, deleted_at: float, moment: float, origin: RestorePoint | None = None) -> bool:
         """`strom topic restore NAME` brings back what the topic had at `moment`. Faults can only delay it."""
         run, deadline = self.run, time.monotonic() + DEADLINE_S
         configs = [f"--config={key}={value}" for key, value in UNCHANGING.items()]
@@ -185,7 +238,7 @@ class TopicRestore:
                     run.violation("restore.deleted-topic", str(failure))
                     return False
                 time.sleep(1)
-        anomalies = self._compare(moment, leaderless, self._has_expired(deleted_at))
+        anomalies = self._compare(moment, origin, self._has_expired(deleted_at))
         for kind, text in anomalies or []:
             run.violation("restore.deleted-topic", f"{self.name}: {kind}: {text}")
         return anomalies == []
@@ -202,7 +255,7 @@ class TopicRestore:
     def _is_left_behind(self) -> bool:
         return any(period.end > self.began for period in self.run.backup_changes)
 
-    def _compare(self, moment: float, leaderless: Leaderless, was_expired: bool) -> list[Anomaly] | None:
+    def _compare(self, moment: float, origin: RestorePoint | None, was_expired: bool) -> list[Anomaly] | None:
         """None if the restore may never end. It keeps its restore point, unless that had expired before it began."""
         run, nodes, topic = self.run, self.nodes, self.topic
         keys = [(self.name, partition) for partition in range(topic.partitions)]
@@ -218,7 +271,10 @@ class TopicRestore:
                 wait_until_stable(nodes, keys)
                 logs = run.read(nodes, self.name, topic.partitions)
                 run.figures["topic_restores"] += 1
-                restored = [PartitionLog(topic, n, log, (topic.name, n) in leaderless) for n, log in logs.items()]
+                restored = [
+                    origin.restored(topic, n, log, origin.is_incomplete(topic)) if origin else PartitionLog(topic, n, log)
+                    for n, log in logs.items()
+                ]
                 return list(check_logs(run.ledger, restored, moment))
         except ScenarioFailed as failure:
             if not was_expired and not self._is_left_behind():

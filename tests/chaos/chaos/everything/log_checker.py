@@ -1,6 +1,7 @@
 """Compares logs and committed offsets with the ledger at a moment: now, or the moment of a restore point."""
 
 import dataclasses
+import functools
 import hashlib
 import struct
 import sys
@@ -25,8 +26,31 @@ class PartitionLog:
     topic: Topic
     partition: int
     log: Log
-    # It had no leader at the restore point, so it may lack its last records and their transactions.
+    # It had no leader or was postponed at the restore point, so it is the log of an earlier one.
     is_outdated: bool = False
+    # That restore point is not older than this.
+    backed_up_at: float = 0.0
+    has_outdated_coordinator: bool = False
+
+    @functools.cached_property
+    def last_offset(self) -> int:
+        return max((entry.offset for entry in self.log.entries), default=-1)
+
+    @functools.cached_property
+    def last_records(self) -> dict[str, Record]:
+        """By producer."""
+        stored = {entry.id for entry in self.log.entries}
+        return {record.producer: record for record in list(self.topic.records[self.partition]) if record.producer and record.id in stored}
+
+    def may_end_before(self, record: Record) -> bool:
+        return self.is_outdated and record.acked_at >= self.backed_up_at and (record.offset is None or record.offset > self.last_offset)
+
+    def may_have_aborted(self, record: Record) -> bool:
+        """A restore aborts an open transaction whose outcome is unknown. Only a producer's last one can be open."""
+        if not record.transaction or not (self.is_outdated or self.has_outdated_coordinator):
+            return False
+        last = self.last_records.get(record.producer or "", record)
+        return last.id < record.id or last.transaction is record.transaction
 
     def describe(self, record: Record, offset: int | None = None) -> str:
         at = record.offset if offset is None else offset
@@ -41,6 +65,11 @@ def check_logs(ledger: Ledger, logs: Iterable[PartitionLog], moment: float) -> I
         yield from _entries(ledger, each, moment)
         if any(moment in period for period in each.topic.left_out):
             continue
+        if each.is_outdated and any(period.start < moment and period.end > each.backed_up_at for period in each.topic.left_out):
+            # It may be the empty log of a topic that was left out.
+            if not each.log.entries:
+                continue
+            each = dataclasses.replace(each, backed_up_at=0.0)
         yield from _start(each, moment)
         yield from (_last_values if each.topic.may_be_compacted else _lost)(each, moment)
         for record, is_visible in _transactional_records(each):
@@ -82,9 +111,8 @@ def _is_copy(entry: Entry, record: Record, each: PartitionLog) -> bool:
 def _start(each: PartitionLog, moment: float) -> Iterator[Anomaly]:
     """Only retention and DeleteRecords move the start of a log."""
     topic, deletions = each.topic, list(each.topic.deletions[each.partition])
-    if each.is_outdated:
-        return
-    deleted = max((deletion.offset for deletion in deletions if deletion.acked_at < moment), default=0)
+    known_until = each.backed_up_at if each.is_outdated else moment
+    deleted = max((deletion.offset for deletion in deletions if deletion.acked_at < known_until), default=0)
     if any(entry.offset < deleted for entry in each.log.entries):
         yield "deleted-read", f"{topic.name}-{each.partition} starts at {each.log.start} after a deletion up to {deleted}"
     retention_s = int(topic.config.get("retention.ms", -1)) / 1000
@@ -113,23 +141,20 @@ def _acknowledged(each: PartitionLog, moment: float) -> list[Record]:
 
 def _lost(each: PartitionLog, moment: float) -> Iterator[Anomaly]:
     entries = {entry.id: entry for entry in each.log.entries}
-    last = max((entry.offset for entry in each.log.entries), default=-1)
     for record in list(each.topic.records[each.partition]):
         is_retained = record.offset >= each.log.start if record.offset is not None else each.log.start == 0
-        may_lack = each.is_outdated and (record.offset is None or record.offset > last or record.transaction)
-        if record.must_be_visible(moment) and is_retained and not may_lack:
+        if record.must_be_visible(moment) and is_retained and not each.may_end_before(record):
             if record.id not in entries:
                 yield "lost", f"{each.describe(record)} is missing"
-            elif not entries[record.id].is_visible:
+            elif not entries[record.id].is_visible and not each.may_have_aborted(record):
                 yield "lost", f"{each.describe(record)} was committed, but read_committed skips it"
 
 
 def _last_values(each: PartitionLog, moment: float) -> Iterator[Anomaly]:
     """Each key has its last acknowledged value, or a later one."""
-    if each.is_outdated:
-        return
+    certain = [record for record in _acknowledged(each, moment) if not each.may_end_before(record) and not each.may_have_aborted(record)]
     latest = {entry.key: entry for entry in each.log.entries if entry.is_visible}
-    wanted = {record.key: record for record in sorted(_acknowledged(each, moment), key=lambda record: record.offset)}
+    wanted = {record.key: record for record in sorted(certain, key=lambda record: record.offset)}
     tombstones = defaultdict(list)
     for record in list(each.topic.records[each.partition]):
         if record.size is None and record.may_be_visible(moment):
@@ -154,7 +179,7 @@ def _transactional_records(each: PartitionLog) -> Iterator[tuple[Record, bool]]:
         entry = entries.get(record.id)
         if entry and entry.is_visible:
             yield record, True
-        elif not each.is_outdated:
+        elif not (each.may_have_aborted(record) if entry else each.may_end_before(record)):
             first_kept = each.log.end if each.topic.may_be_compacted else each.log.start
             if entry or (record.offset is not None and record.offset >= first_kept):
                 yield record, False

@@ -67,6 +67,8 @@ class Run:
         self.outage: Outage | None = None
         # When the operator has left a backup behind, by a new prefix or a rollback. Restores from it may never end.
         self.backup_changes: list[Period] = []
+        # When the bucket lacked its newest objects.
+        self.old_buckets: list[Period] = []
         # A fault holds it while an object in the bucket is damaged.
         self.bucket_damage = threading.Lock()
         # Held during changes of the cleanup policy and of tiering, which exclude each other.

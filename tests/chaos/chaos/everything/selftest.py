@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from chaos.everything import campaign, outage_checker, schema_checker
+from chaos.everything.backup import predecessors
 from chaos.everything.checks.cost import Usage, Work, check_usage
 from chaos.everything.checks.wrong_store import check_wrong_store
 from chaos.everything.client import Entry, Log
@@ -36,7 +37,8 @@ COMMITTED_LATER = {"commit_sent_at": AFTER, "committed_at": AFTER}
 
 def logs(
     read: list[int], second: dict[str, Any] | None = None, hidden: tuple[int, ...] = (), start: int = 0,
-    transaction: dict[str, float] | None = None, is_outdated: bool = False, **topic_fields: Any,
+    transaction: dict[str, float] | None = None, is_outdated: bool = False, backed_up_at: float = 0.0,
+    has_outdated_coordinator: bool = False, **topic_fields: Any,
 ) -> list[Anomaly]:
     """Records 0 and 1 were acknowledged at these offsets before the moment, unless `second` changes record 1. The
     log has the records `read` from `start` on, and read_committed skips those in `hidden`."""
@@ -49,7 +51,8 @@ def logs(
     for offset, number in enumerate(read, start):
         record = ledger.records.get(number, first)
         entries += [Entry(offset, number, record.key, record.value, number not in hidden)] if number >= 0 else []
-    return list(check_logs(ledger, [PartitionLog(topic, 0, Log(start, start + len(read), entries), is_outdated)], MOMENT))
+    log = PartitionLog(topic, 0, Log(start, start + len(read), entries), is_outdated, backed_up_at, has_outdated_coordinator)
+    return list(check_logs(ledger, [log], MOMENT))
 
 
 def deleted(*changes: Change) -> dict[str, Any]:
@@ -157,6 +160,8 @@ ACKED = {"sent_at": BEFORE, "acked_at": BEFORE}
 GAP = -1
 UNKNOWN = {"acked_at": NEVER, "offset": None}
 COMPACTED = {"may_be_compacted": True}
+OUTDATED = {"is_outdated": True, "backed_up_at": 15}
+UNDECIDED = {"has_outdated_coordinator": True, "transaction": COMMITTED}
 TOMBSTONE = {"size": None}
 BATCH = wire.batch([b"value"])
 
@@ -167,6 +172,15 @@ CASES = [
     ("out-of-order", logs([0, 1, 0], UNKNOWN), logs([0, 1], UNKNOWN)),
     ("lost", logs([0]), logs([0], {"acked_at": AFTER})),
     ("lost", logs([GAP, 1], is_outdated=True), logs([0], is_outdated=True)),
+    ("lost", logs([1], start=1, is_outdated=True), logs([1], start=1, **OUTDATED, **deleted(Change(1, 16)))),
+    ("lost", logs([0], **OUTDATED), logs([0], {"acked_at": 16}, **OUTDATED)),
+    ("lost", logs([], **OUTDATED, left_out=[Period(1, 2)]), logs([], start=2, **OUTDATED, left_out=[Period(1, 16)])),
+    ("lost", logs([], **OUTDATED, **COMPACTED), logs([], is_outdated=True, **COMPACTED)),
+    ("lost", logs([], **UNDECIDED), logs([0, 1], hidden=(0, 1), **UNDECIDED)),
+    ("lost", logs([0, 1], {"transaction": Transaction(**COMMITTED)}, hidden=(0,), **UNDECIDED),
+     logs([0, 1], {"transaction": Transaction(**COMMITTED)}, hidden=(1,), **UNDECIDED)),
+    ("stale-value", logs([0], **OUTDATED, **COMPACTED), logs([0], {"acked_at": 16}, **OUTDATED, **COMPACTED)),
+    ("deleted-read", logs([0, 1], **OUTDATED, **deleted(Change(1, 11, 12))), logs([0, 1], **OUTDATED, **deleted(Change(1, 11, 16)))),
     ("lost", logs([], start=2), logs([], start=2, left_out=[Period(BEFORE, AFTER)])),
     ("lost", logs([1], start=1, **deleted(Change(1, AFTER))), logs([1], start=1, **deleted(Change(1, BEFORE)))),
     ("lost", logs([1], start=1, config={"retention.ms": "15000"}), logs([1], start=1, config={"retention.ms": "5000"})),
@@ -256,6 +270,12 @@ CASES = [
 
 def check(anomalies: Iterable[Anomaly]) -> dict[str, Any]:
     return {"counts": collections.Counter(kind for kind, _ in anomalies)}
+
+
+def check_predecessors() -> None:
+    """The cluster has given up the restore point at 30."""
+    found = predecessors(["10-0-1", "20-10-2", "30-20-3", "40-25-4", "50-40-5"], 40)
+    assert found == [20, 10], f"the restore point continues {found}"
 
 
 def check_shrinking() -> None:

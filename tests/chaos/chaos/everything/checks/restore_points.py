@@ -41,7 +41,7 @@ class RestorePoints(Check):
         # A cluster without changes takes no restore points.
         for topic in run.ledger.shared_topics()[:1]:
             run.retry("change a topic", lambda: run.client.configure(TOPIC, topic.name, {"max.message.bytes": "999999"}))
-            Backup(run).wait_for_point(now)
+            Backup(run).wait_for_point(now, is_complete=True)
 
     def steady_begins(self) -> None:
         self.began = time.time()

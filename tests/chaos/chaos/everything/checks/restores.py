@@ -17,7 +17,7 @@ from chaos.everything.backup import (
 )
 from chaos.everything.client import FAILURES
 from chaos.everything.ledger import Topic
-from chaos.everything.log_checker import PartitionLog, check_logs, check_offset, check_spread
+from chaos.everything.log_checker import check_logs, check_offset, check_spread
 from chaos.everything.nodes import BROKERS, DEADLINE_S, Nodes
 from chaos.everything.run import BUCKET, Check, Run
 from chaos.s3_server import OBSERVER
@@ -206,15 +206,10 @@ class Restores(Check):
         except ScenarioFailed as failure:
             run.violation("restore.open-transaction", f"cluster from {point}: {failure}")
             return
-        # Without the last state of a coordinator, the outcome of recent transactions is unknown.
-        outdated = {name for name, _ in point.leaderless if name.startswith("__")}
-        logs = [
-            PartitionLog(topic, n, log, (topic.name, n) in point.leaderless or "__transaction_state" in outdated)
-            for topic in topics for n, log in run.read(nodes, topic.name, topic.partitions).items()
-        ]
+        logs = [point.restored(topic, n, log) for topic in topics for n, log in run.read(nodes, topic.name, topic.partitions).items()]
         for kind, text in check_logs(run.ledger, logs, point.moment):
             run.violation(f"restore.{kind}", f"cluster from {point}: {text}")
-        if not outdated:
+        if not any(name.startswith("__") for name, _ in point.leaderless):
             self.compare_offsets(nodes, point, ("__consumer_offsets", 0) in partitions)
 
     def compare_offsets(self, nodes: Nodes, point: RestorePoint, has_offsets: bool) -> None:

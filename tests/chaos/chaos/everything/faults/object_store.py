@@ -5,6 +5,7 @@ import time
 import zlib
 
 from chaos import s3_server
+from chaos.everything.ledger import Period
 from chaos.everything.nodes import BROKERS
 from chaos.everything.run import BUCKET, Fault
 from chaos.s3_server import Bucket
@@ -67,10 +68,12 @@ class OldBucket(Fault):
         run.calm.wait(3)
         with run.bucket_damage:
             run.log(f"the bucket returns to a snapshot, and broker-{node[1]} restarts")
+            run.old_buckets.append(period := Period())
             newest = run.store.exchange(BUCKET, lambda _: old)
             time.sleep(2)
             restart_meanwhile(self, node)
             run.store.exchange(BUCKET, lambda current: newest | current)
+            period.end = time.time()
         run.nodes.wait_until_ready(node)
 
 

@@ -77,5 +77,5 @@ class TopicRestores(Workload):
             return
         # The copy has a backup like any other topic.
         if restore.from_point(point) and self.rng.random() < 0.4:
-            restore.after_deletion(restore.delete(), point.moment, point.leaderless)
+            restore.after_deletion(restore.delete(), point.moment, point)
         restore.delete()
