@@ -25,9 +25,15 @@ class StoredBatch:
     def offset(self) -> int:
         return int.from_bytes(self.data[:8])
 
-    def damaged(self, rng: random.Random) -> "StoredBatch":
-        """Overwrites the batch with zeros, or changes a bit that only its CRC reveals."""
-        data = rng.choice([bytes(len(self.data)), self.data.replace(PADDING, b"," + PADDING[1:], 1)])
+    def damaged(self, rng: random.Random, may_have_gaps: bool) -> "StoredBatch":
+        """Overwrites the batch with zeros, or changes a bit that only its CRC reveals. In a log without gaps, it may
+        change a bit of the base offset instead, which only the neighbouring batches reveal."""
+        choices = [bytes(len(self.data)), self.data.replace(PADDING, b"," + PADDING[1:], 1)]
+        if not may_have_gaps:
+            # A low bit gives a plausible offset.
+            bit = 1 << rng.randrange(rng.choice([4, 64]))
+            choices.append((self.offset ^ bit).to_bytes(8) + self.data[8:])
+        data = rng.choice(choices)
         # Retention or compaction may have removed the file.
         with contextlib.suppress(FileNotFoundError), open(self.file, "r+b") as file:
             file.seek(self.position)

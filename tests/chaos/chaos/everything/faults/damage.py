@@ -54,7 +54,7 @@ class DamagedDisks(Fault):
         victims = [("broker", n) for n in self.choose_brokers([placement for _, _, placement in places])]
         self.set_default(SCRUB_INTERVAL, "1000")
         found = [(topic, batch) for topic, n, placement in places for batch in self.choose_batches((topic.name, n), placement, victims)]
-        damaged = [batch.damaged(self.rng) for _, batch in found]
+        damaged = [batch.damaged(self.rng, topic.may_be_compacted) for topic, batch in found]
         run.log(f"{len(damaged)} batches are damaged on the brokers {[n for _, n in victims]}")
         run.figures["batches_damaged"] += len(damaged)
         self.begin_repair(victims)
