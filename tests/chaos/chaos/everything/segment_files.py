@@ -62,12 +62,13 @@ def log_files(cluster_dir: pathlib.Path) -> Iterator[pathlib.Path]:
 
 
 def log_folders(data_dir: pathlib.Path) -> dict[tuple[str, int], pathlib.Path]:
-    """The folders of a broker's logs by topic and partition, without those that it has set aside."""
+    """The folders of a broker's logs by topic and partition, without those that it has set aside, and those whose
+    partition.metadata is missing or cut off."""
     found = {}
     for folder in (data_dir / "broker").iterdir():
         if folder.is_dir() and (text := read(folder / "partition.metadata").decode()):
-            fields = dict(line.split(": ") for line in text.splitlines())
-            if folder.name == f"{fields['topic_id']}-{fields['partition']}":
+            fields = dict(line.split(": ") for line in text.splitlines() if ": " in line)
+            if folder.name == f"{fields.get('topic_id')}-{fields.get('partition')}":
                 found[fields["topic"], int(fields["partition"])] = folder
     return found
 

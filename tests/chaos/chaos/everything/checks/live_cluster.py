@@ -18,7 +18,7 @@ class LiveCluster(Check):
             wait_until_stable(run.nodes, list(run.retry("metadata", run.client.placements)))
         self.check_leaders()
         # Replicas that were copied again may differ from their leaders.
-        for _, broker in BROKERS if run.features & {"damage", "double-damage", "late-compaction", "stop-tiering"} else []:
+        for _, broker in BROKERS if run.features & {"damage", "double-damage", "wrong-files", "late-compaction", "stop-tiering"} else []:
             self.make_leader(broker)
             self.check_leaders(f"while broker-{broker} leads: ")
 
