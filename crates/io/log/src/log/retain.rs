@@ -71,6 +71,11 @@ impl Log {
         }
     }
 
+    /// The new log start that [`retain`](Self::retain) would request.
+    pub fn due_end(&self, keep: Retention, high_watermark: Offset, now: WallMs) -> Option<Offset> {
+        new_log_start(self.state.lock().facts(), keep, high_watermark, now).ok()?
+    }
+
     /// Requests the log start that `keep` demands and returns it, or `None` if there is nothing to do. Must be called
     /// while the high watermark cannot fall. Returns the current log start if only segments below it have to be
     /// removed, as on followers and after DeleteRecords. If the active segment has to be removed, a new one begins.

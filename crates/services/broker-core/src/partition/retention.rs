@@ -2,7 +2,7 @@
 //! offset. The leader of a tiered partition deletes only local copies here. The whole log expires in the object store.
 
 use strom_config::{RemoteLogMode, TopicConfig};
-use strom_log::{Log, LogError, LogSegments, Retention};
+use strom_log::{Log, LogError, Retention};
 use strom_types::{ExpiryHold, Offset, WallMs};
 
 use super::{Inner, Partition, UnifiedLog};
@@ -64,20 +64,7 @@ impl Partition {
     /// The end of the local copies of tiered records that retention would delete now, if there are any. Reads files.
     pub fn expired_copies_end(&self, now: WallMs) -> Result<Option<Offset>, LogError> {
         let limits = RetentionLimits::of(&self.inner.lock(), &self.log, &self.context);
-        let log = self.log();
-        if !limits.has_expired_copies(&log, now)? {
-            return Ok(None);
-        }
-        let local = log.tiered().segments_after(0)?;
-        let by_timestamp = limits.keep.ms.and_then(|ms| {
-            let oldest_ms = now.0.saturating_sub(ms);
-            let kept = self
-                .remote()
-                .led(|remote| remote.find_timestamp(oldest_ms, local.log_start))?;
-            Some(kept.map_or(Offset::MAX, |segment| segment.id.base_offset))
-        });
-        let by_time = by_timestamp.max(limits.expired_by_last_write(&log, now)?);
-        Ok(limits.expired_copies_end(&local, by_time.unwrap_or(0)))
+        limits.expired_copies_end(&self.log(), now)
     }
 }
 
@@ -117,28 +104,21 @@ impl RetentionLimits {
         }
     }
 
-    fn has_expired_copies(&self, log: &Log, now: WallMs) -> Result<bool, LogError> {
+    fn expired_copies_end(&self, log: &Log, now: WallMs) -> Result<Option<Offset>, LogError> {
         let is_tiered = self.needs_upload && self.keep_at_most.is_none();
-        Ok(is_tiered
-            && log.log_start_offset() < self.unconfirmed_end
-            && (log.may_be_due(self.keep, now)? || self.expired_by_last_write(log, now)?.is_some()))
-    }
-
-    /// The first segment is known to be due, and the records below `old_end` are too old. The result only selects the
-    /// segments to confirm. If it is too low, the next check deletes the remaining ones.
-    fn expired_copies_end(&self, local: &LogSegments, old_end: Offset) -> Option<Offset> {
-        let complete = local.complete.iter().map(|one| (one.end_offset, one.size_bytes));
-        let segments = complete.chain([(local.log_end, local.active_bytes)]);
-        let mut later_bytes: u64 = segments.clone().map(|(_, bytes)| bytes).sum();
-        let mut expired_end = None;
-        for (end, bytes) in segments.take_while(|(end, _)| *end <= self.unconfirmed_end) {
-            later_bytes -= bytes;
-            let is_excess = self.keep.bytes.is_some_and(|limit| later_bytes >= limit);
-            if expired_end.is_none() || end <= old_end || is_excess {
-                expired_end = Some(end);
-            }
+        if !is_tiered || log.log_start_offset() >= self.unconfirmed_end {
+            return Ok(None);
         }
-        expired_end
+        let by_records = log
+            .may_be_due(self.keep, now)?
+            .then_some((self.keep, Offset::MAX));
+        let by_last_write = self
+            .expired_by_last_write(log, now)?
+            .map(|end| (KEEP_NOTHING, end));
+        let due = by_records.into_iter().chain(by_last_write);
+        Ok(due
+            .filter_map(|(keep, end)| log.due_end(keep, end.min(self.unconfirmed_end), now))
+            .max())
     }
 
     /// Whether records may be due for deletion. Reads and writes files, so that [`retain`](Self::retain) need not.
