@@ -84,10 +84,39 @@ pub(crate) fn sync_topic(storage: &dyn Storage, partition: &Path) -> io::Result<
 
 /// The topic's name from the partition's own file. `None` if the file is missing or damaged.
 pub(crate) fn read_topic(storage: &dyn Storage, path: &Path, id: TopicIdPartition) -> Option<Arc<str>> {
-    let path = path.join(id.to_string()).join(PARTITION_METADATA);
-    let bytes = read_file(storage, &path, PARTITION_METADATA_BYTES_MAX).ok()??;
-    let text = std::str::from_utf8(&bytes).ok()?;
-    let topic = text.lines().find_map(|line| line.strip_prefix("topic: "))?;
+    let text = read_metadata(storage, &path.join(id.to_string()))?;
+    let topic = field(&text, "topic: ")?;
     strom_types::validate_topic_name(topic).ok()?;
     Some(topic.into())
+}
+
+/// Fails if the directory of `id` has the files of another partition. A file that is missing or incomplete shows nothing,
+/// because it is synced late.
+pub(crate) fn check_owner(
+    storage: &dyn Storage,
+    partition: &Path,
+    id: TopicIdPartition,
+) -> Result<(), String> {
+    let owner = || {
+        let text = read_metadata(storage, partition).filter(|text| text.ends_with('\n'))?;
+        let name = format!("{}-{}", field(&text, "topic_id: ")?, field(&text, "partition: ")?);
+        name.parse::<TopicIdPartition>().ok()
+    };
+    match owner() {
+        Some(owner) if owner != id => Err(format!("the {PARTITION_METADATA} in {id} belongs to {owner}")),
+        _ => Ok(()),
+    }
+}
+
+fn read_metadata(storage: &dyn Storage, partition: &Path) -> Option<String> {
+    let bytes = read_file(
+        storage,
+        &partition.join(PARTITION_METADATA),
+        PARTITION_METADATA_BYTES_MAX,
+    );
+    String::from_utf8(bytes.ok()??).ok()
+}
+
+fn field<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
+    text.lines().find_map(|line| line.strip_prefix(prefix))
 }

@@ -105,3 +105,20 @@ fn a_removed_log_is_not_missing_after_a_crash() {
         }
     }
 }
+
+#[test]
+fn a_log_with_the_directory_of_another_partition_is_quarantined_and_left_alone() {
+    let disk = FaultStorage::default();
+    let _dir = filled(&disk, manual());
+    let swapped = |disk: FaultStorage| {
+        for (from, to) in [(0, 2), (1, 0), (2, 1)] {
+            let [from, to] = [from, to].map(|n| root().join(id(n).to_string()));
+            disk.rename(&from, &to).unwrap();
+        }
+        disk
+    };
+    let disk = swapped(disk.after_kill());
+    assert!(is_quarantined(&on(&disk, manual()).0));
+    let (dir, _) = on(&swapped(disk.after_kill()), manual());
+    assert_eq!(dir.log(id(0), "t", small()).unwrap().log_end_offset(), 3);
+}

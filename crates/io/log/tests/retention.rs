@@ -125,6 +125,29 @@ fn a_log_of_old_records_is_emptied_and_keeps_its_end_offset() {
 }
 
 #[test]
+fn a_time_index_without_its_end_deletes_no_new_records() {
+    let config = LogConfig {
+        index_interval_bytes: 0,
+        ..LogConfig::default()
+    };
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = dir.log(id(0), "t", config).unwrap();
+    for timestamp in [1_000, 2_000, 20_000, 3_000] {
+        log.append_as_leader(batch(1, 100, timestamp, 1), lead(0))
+            .unwrap();
+        write_and_flush(&dir);
+    }
+    dir.close(BrokerEpoch(1)).unwrap();
+    let path = root().join(format!("{}/{:020}.timeindex", id(0), 0));
+    disk.open(&path, false).unwrap().set_len(12).unwrap();
+    let (dir, _) = on(&disk.after_kill(), manual());
+    let log = dir.log(id(0), "t", config).unwrap();
+    log.preload().unwrap();
+    assert!(!log.may_be_due(BY_AGE, WallMs(20_100)).unwrap());
+}
+
+#[test]
 fn a_damaged_time_index_neither_keeps_old_records_nor_deletes_new_ones() {
     let config = LogConfig {
         index_interval_bytes: 200,

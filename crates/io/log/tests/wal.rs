@@ -63,6 +63,30 @@ fn entries(disk: &FaultStorage) -> (PathBuf, Vec<usize>) {
 }
 
 #[test]
+fn an_old_copy_does_not_overwrite_newer_records() {
+    let disk = FaultStorage::default();
+    let (dir, log) = prepared(&disk);
+    append(&log, 2, 10).unwrap();
+    dir.write_round();
+    let (path, _) = entries(&disk);
+    let old = disk.open(&path, false).unwrap().read_at(0, 1 << 20).unwrap();
+    log.truncate_to(1).unwrap();
+    append(&log, 3, 50).unwrap();
+    write_and_flush(&dir);
+    let records = read_all(&log, 4, 1_000);
+    dir.close(BrokerEpoch(1)).unwrap();
+    let disk = disk.after_kill();
+    disk.create_dir(path.parent().unwrap()).unwrap();
+    let file = disk.open(&path, true).unwrap();
+    assert_eq!(
+        file.write_at(&[std::io::IoSlice::new(&old)], 0).unwrap(),
+        old.len()
+    );
+    let (_dir, log) = reopened(&disk);
+    assert_eq!(read_all(&log, 4, 1_000), records);
+}
+
+#[test]
 fn a_damaged_entry_quarantines_only_its_own_log() {
     let disk = FaultStorage::default();
     let (dir, _) = on(&disk, with_large_wal());

@@ -48,16 +48,19 @@ impl LogDir {
             .create_dir(path)
             .map_err(|error| LogError::io("create", path, error))?;
         let lock = lock(&*storage, path, Duration::from_millis(config.lock_wait_ms))?;
-        wal::replay(&*storage, path)?;
         let node = (config.node_id, config.directory_index);
         let meta = MetaProperties::open(&*storage, path, config.cluster_id.as_deref(), node)?;
+        let checkpoint = read_checkpoint(&*storage, path)?;
+        let is_damaged = checkpoint.is_none();
+        let mut checkpoint = checkpoint.unwrap_or_default();
+        wal::replay(&*storage, path, &checkpoint)?;
         let marker = meta::take_clean_marker(&*storage, path)?;
         let position = super::metadata_position::read(&*storage, path)?;
         let contents = list_partitions(&*storage, path)?;
         let on_disk = contents.partitions;
         let futures = FutureLogs::read(&*storage, path)?;
         let journal = EpochJournal::read(&*storage, path)?;
-        let (mut checkpoint, lost) = read_checkpoint(&*storage, path, !on_disk.is_empty())?;
+        let lost = is_damaged && !on_disk.is_empty();
         let clean_epoch = marker
             .filter(|(_, seq)| *seq == checkpoint.seq && !lost)
             .map(|(epoch, _)| epoch);
@@ -66,18 +69,13 @@ impl LogDir {
         }
         let durable_offsets = DurableOffsetMarks::open(&*storage, path)?;
         let removed = take_entries_without_logs(&mut checkpoint, &on_disk, &durable_offsets)?;
-        let shared = Arc::new(DirShared::new(
-            path.to_owned(),
-            storage,
-            config,
-            listener,
-            StoredDirState {
-                checkpoint_seq: checkpoint.seq,
-                checkpoint_lost: lost,
-                durable_offsets,
-                journal,
-            },
-        ));
+        let stored = StoredDirState {
+            checkpoint_seq: checkpoint.seq,
+            checkpoint_lost: lost,
+            durable_offsets,
+            journal,
+        };
+        let shared = Arc::new(DirShared::new(path.to_owned(), storage, config, listener, stored));
         let inner = Arc::new(Inner {
             writer: Writer::new(shared.clone()),
             flusher: Flusher::new(shared.clone()),

@@ -99,21 +99,18 @@ fn decode_entry(line: &str) -> Option<(TopicIdPartition, CheckpointEntry)> {
     (sane && fields.next().is_none()).then_some((id, entry))
 }
 
-/// Reads the checkpoint. Also returns whether it is damaged although the directory has logs.
-pub(crate) fn read_checkpoint(
-    storage: &dyn Storage,
-    path: &Path,
-    needed: bool,
-) -> Result<(Checkpoint, bool), LogError> {
+/// Returns `None` if the checkpoint is damaged, and an empty one if there is no file.
+pub(crate) fn read_checkpoint(storage: &dyn Storage, path: &Path) -> Result<Option<Checkpoint>, LogError> {
     let path = path.join(CHECKPOINT_FILE);
     let bytes = read_file(storage, &path, CHECKPOINT_BYTES_MAX)
         .map_err(|error| LogError::io("read", &path, error))?;
-    let checkpoint = bytes.as_deref().map(Checkpoint::decode);
-    let lost = matches!(checkpoint, Some(None)) && needed;
-    if lost {
+    let checkpoint = bytes
+        .as_deref()
+        .map_or(Some(Checkpoint::default()), Checkpoint::decode);
+    if checkpoint.is_none() {
         tracing::warn!(path = %path.display(), "the log checkpoint is damaged: every log is checked in full");
     }
-    Ok((checkpoint.flatten().unwrap_or_default(), lost))
+    Ok(checkpoint)
 }
 
 /// The contents are not those of Kafka's file with this name: they have topic ids instead of names.

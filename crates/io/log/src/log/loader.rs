@@ -22,6 +22,7 @@ use crate::format::leader_epoch_checkpoint::{
     EPOCH_FILE, EPOCH_FILE_BYTES_MAX, EpochFileUpdate, LeaderEpochCheckpoint,
 };
 use crate::format::log_checkpoint::CheckpointEntry;
+use crate::partition_dirs::check_owner;
 use crate::producers::encode_snapshot;
 use crate::segment::{LogPosition, Segment, SegmentFile, offset_of_name, snapshot_path};
 use crate::storage::{read_file, replace_file};
@@ -37,8 +38,10 @@ impl LogLoader<'_> {
         state: &mut LogState,
         entry: Option<&CheckpointEntry>,
     ) -> Result<(), LogError> {
-        let (bases, snapshots) = self.list_files()?;
         state.partition_dir.exists = true;
+        check_owner(&*self.files.dir.storage, &self.files.path, self.files.id)
+            .map_err(|what| self.files.corrupt(state.offsets.start, what))?;
+        let (bases, snapshots) = self.list_files()?;
         state.partition_dir.is_durable = entry.is_some();
         state.snapshots.offsets = snapshots;
         let (update, epochs_lost) = self.load_epoch_file(state)?;

@@ -141,10 +141,10 @@ impl Storage for DiskStorage {
         for entry in std::fs::read_dir(dir)? {
             let entry = entry?;
             if let Ok(name) = entry.file_name().into_string() {
-                entries.push(DirEntry {
-                    name,
-                    is_dir: entry.file_type()?.is_dir(),
-                });
+                let kind = entry.file_type()?;
+                // An operator may have moved a log to another disk, and left a link.
+                let is_dir = kind.is_dir() || (kind.is_symlink() && entry.path().is_dir());
+                entries.push(DirEntry { name, is_dir });
             }
         }
         Ok(entries)

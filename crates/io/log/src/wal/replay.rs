@@ -1,7 +1,7 @@
 //! Replays the write-ahead log after a crash: copies bytes into the segments that only the write-ahead log has, before
 //! any log is opened.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,9 +14,11 @@ use super::files::first_seq_of;
 use super::{DIR, ENTRIES_MAX, SUFFIX};
 use crate::durable_offsets;
 use crate::error::LogError;
+use crate::format::leader_epoch_checkpoint::{EPOCH_FILE, EPOCH_FILE_BYTES_MAX, LeaderEpochCheckpoint};
+use crate::format::log_checkpoint::Checkpoint;
 use crate::partition_dirs::{self, TRASH_SUFFIX};
 use crate::segment::SegmentFile;
-use crate::storage::{Storage, StorageFile, write_all_at};
+use crate::storage::{Storage, StorageFile, read_file, write_all_at};
 
 /// An entry on the disk, with the position of its parts' bytes and its end.
 struct FoundEntry {
@@ -34,7 +36,7 @@ struct EntryFile {
 
 /// Copies the bytes of valid entries into the segments, syncs them, and removes the write-ahead log. After a crash in
 /// between, it can be repeated.
-pub(crate) fn replay(storage: &dyn Storage, root: &Path) -> Result<(), LogError> {
+pub(crate) fn replay(storage: &dyn Storage, root: &Path, checkpoint: &Checkpoint) -> Result<(), LogError> {
     let dir = root.join(DIR);
     let failed = |error| LogError::io("replay", &dir, error);
     let files = open_files(storage, &dir).map_err(failed)?;
@@ -58,7 +60,8 @@ pub(crate) fn replay(storage: &dyn Storage, root: &Path) -> Result<(), LogError>
         storage,
         root,
         forgotten,
-        named: HashSet::new(),
+        checkpoint,
+        synced: HashMap::new(),
         ends: HashMap::new(),
     };
     let mut bytes = 0;
@@ -178,8 +181,9 @@ struct Replay<'a> {
     root: &'a Path,
     /// For each log, the entry before which its parts are no longer valid.
     forgotten: HashMap<TopicIdPartition, u64>,
-    /// Partitions whose directories are known to be complete.
-    named: HashSet<TopicIdPartition>,
+    checkpoint: &'a Checkpoint,
+    /// The recovery points of the logs whose directories are prepared.
+    synced: HashMap<TopicIdPartition, Offset>,
     /// The ends of the logs, according to what was written to the segments.
     ends: HashMap<TopicIdPartition, Offset>,
 }
@@ -198,23 +202,43 @@ impl Replay<'_> {
             }
             let len = usize::try_from(place.len).map_err(|_| io::ErrorKind::InvalidData)?;
             let bytes = entry.file.read_at(from, len)?;
-            let segment = self.segment(*id, place)?;
-            write_all_at(&*segment, &bytes, place.position)?;
+            let (synced, end) = (self.prepare(*id, place)?, end_of(&bytes));
+            // If the write-ahead log is an old copy, these positions may have other records by now.
+            if end.is_some_and(|end| end <= synced) {
+                continue;
+            }
+            let path = SegmentFile::Log.path(&self.root.join(id.to_string()), place.segment_base);
+            write_all_at(&*self.storage.open(&path, true)?, &bytes, place.position)?;
             written += len;
-            self.ends.extend(end_of(&bytes).map(|end| (*id, end)));
+            self.ends.extend(end.map(|end| (*id, end)));
         }
         Ok(written)
     }
 
-    /// Opens the segment's file. A power loss may have removed its name, or the partition's directory with the file
-    /// that names the topic. These are created again.
-    fn segment(&mut self, id: TopicIdPartition, place: &BatchLocation) -> io::Result<Arc<dyn StorageFile>> {
+    /// Returns the log's recovery point. A power loss may have removed the partition's directory with the file that names
+    /// the topic. These are created again.
+    fn prepare(&mut self, id: TopicIdPartition, place: &BatchLocation) -> io::Result<Offset> {
+        if let Some(synced) = self.synced.get(&id) {
+            return Ok(*synced);
+        }
         let dir = self.root.join(id.to_string());
-        if self.named.insert(id) && partition_dirs::read_topic(self.storage, self.root, id).is_none() {
+        partition_dirs::check_owner(self.storage, &dir, id).map_err(io::Error::other)?;
+        if partition_dirs::read_topic(self.storage, self.root, id).is_none() {
             partition_dirs::create_partition(self.storage, &dir, id, &place.topic)?;
         }
-        self.storage
-            .open(&SegmentFile::Log.path(&dir, place.segment_base), true)
+        let synced = self.recovery_point(id, &dir).unwrap_or(0);
+        self.synced.insert(id, synced);
+        Ok(synced)
+    }
+
+    /// `None` unless the epoch file shows that the log was not cut after the checkpoint.
+    fn recovery_point(&self, id: TopicIdPartition, dir: &Path) -> Option<Offset> {
+        let entry = self.checkpoint.logs.get(&id)?;
+        let bytes = read_file(self.storage, &dir.join(EPOCH_FILE), EPOCH_FILE_BYTES_MAX).ok()??;
+        let file = LeaderEpochCheckpoint::decode(&bytes)?;
+        let is_cut =
+            file.checkpoint_seq >= self.checkpoint.seq && file.recovery_cap.or(file.reset_at).is_some();
+        (!is_cut).then_some(entry.recovery.offset)
     }
 }
 

@@ -195,7 +195,11 @@ impl LogLoader<'_> {
                 .read_at(entry.position, HEADER_LEN)
                 .map_err(|error| self.files.io_error("read", base, error))?;
             match BatchHeader::parse(&head) {
-                Ok(header) if header.last_offset() == entry.offset => {
+                // A later timestamp shows that the time index has lost its end, and retention would come too early.
+                Ok(header)
+                    if header.last_offset() == entry.offset
+                        && header.max_timestamp <= index.max_timestamp =>
+                {
                     start = LogPosition {
                         offset: header.base_offset,
                         segment_base: base,
