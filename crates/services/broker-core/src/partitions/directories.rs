@@ -24,18 +24,29 @@ impl Partitions {
         let dir = self.assigned_dir(state)?;
         // Without an id, the log comes from a backup.
         let Some(source) = dir.future_source(key).filter(|source| !source.is_nil()) else {
-            // The lost metadata may have assigned the log to another directory.
-            let is_elsewhere =
-                |other: &&Arc<LogDir>| dir.keeps_strays() && !dir.holds(key) && other.holds(key);
+            // An operator may have moved the log, or lost metadata may have assigned it to another directory.
+            let is_elsewhere = |other: &&Arc<LogDir>| {
+                !dir.holds(key) && other.holds(key) && other.future_source(key).is_none()
+            };
             return self.dirs.online().find(is_elsewhere).or(Some(dir));
         };
         // The log was being copied to this directory when the broker stopped.
-        let has_log = self.dirs.online().find(|other| other.directory_id() == source);
-        if has_log.is_none() {
-            warn!(partition = %key, "the log directory of a replica is offline, and its copy in another directory is incomplete");
-            self.context.damaged_logs().add(key, state.leader_epoch);
+        match self.dirs.online().find(|other| other.directory_id() == source) {
+            Some(source) if source.holds(key) || source.is_missing(key) => Some(source),
+            // A log is deleted only after its copy has replaced it, so the list of copies is outdated.
+            Some(_) => {
+                let ended = dir.end_future(key);
+                ended
+                    .inspect_err(|error| warn!(partition = %key, %error, "cannot finish the move of a log"))
+                    .ok()?;
+                Some(dir)
+            }
+            None => {
+                warn!(partition = %key, "the log directory of a replica is offline, and its copy in another directory is incomplete");
+                self.context.damaged_logs().add(key, state.leader_epoch);
+                None
+            }
         }
-        has_log
     }
 
     /// Takes the replicas in a failed directory out of service, and triggers a heartbeat that reports the directory.

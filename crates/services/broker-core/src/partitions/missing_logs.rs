@@ -3,14 +3,14 @@
 
 use strom_log::LogDir;
 use strom_metadata::{Image, PartitionState};
-use strom_types::TopicIdPartition;
+use strom_types::{LeaderEpoch, TopicIdPartition};
 use tracing::{error, warn};
 
 use super::Partitions;
 
 impl Partitions {
-    /// Lets the missing log of a partition's only replica begin empty, as in Kafka. Returns whether the replica has to
-    /// wait for that. Call this before its log is opened.
+    /// The missing log of a partition's only replica begins empty after an unclean election. Until then, nothing changes on
+    /// the disk, so its directory can be put back. Returns whether the replica has to wait. Call this before its log is opened.
     pub(super) fn awaits_empty_start(
         &self,
         image: &Image,
@@ -21,11 +21,19 @@ impl Partitions {
         if state.replicas.len() > 1 || !dir.is_missing(key) {
             return false;
         }
+        let damaged = self.context.damaged_logs();
         // Metadata from before this process's registration may lack replicas that were added since.
-        if self.broker_epoch.is_registered_by(image.index) {
-            error!(partition = %key, "the directory of a partition's only replica is missing; its log begins empty");
+        let is_current = self.broker_epoch.is_registered_by(image.index);
+        if !damaged.contains(key) {
+            error!(partition = %key, "the directory of a partition's only replica is missing; it stays offline until an unclean election");
+            damaged.add(key, LeaderEpoch::NONE);
+        } else if is_current && state.recovering && state.leader.is_some() {
+            warn!(partition = %key, "a missing log begins empty after an unclean election");
             match dir.delete_logs(&[key]) {
-                Ok(()) => return false,
+                Ok(()) => {
+                    damaged.forget(key);
+                    return false;
+                }
                 Err(error) => {
                     warn!(partition = %key, %error, "cannot forget a missing log; its replica waits");
                 }

@@ -37,13 +37,15 @@ impl Partitions {
         let delay = Duration::from_millis(u64::try_from(delay).unwrap_or(0));
         for dir in self.dirs.online() {
             // The old log of a replica that moved to another directory is a stray log, too, unless the new directory
-            // is offline.
+            // is offline or its log is damaged.
             let belongs_here = |key: &TopicIdPartition| {
                 let ours = image
                     .partition(*key)
                     .filter(|state| state.replicas.contains(&self.config.broker_id));
                 ours.is_some_and(|state| {
-                    let home = self.home(*key, state);
+                    let home = self
+                        .home(*key, state)
+                        .filter(|_| !self.context.damaged_logs().contains(*key));
                     dir.future_source(*key).is_some() || home.is_none_or(|home| Arc::ptr_eq(home, dir))
                 })
             };

@@ -188,6 +188,36 @@ fn a_replica_waits_for_its_disk() {
 }
 
 #[test]
+fn a_log_in_another_directory_than_the_assigned_one_is_used_and_moved() {
+    let disks = used_disks();
+    let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 20);
+    life.apply_image(image(20, &[1, 1]));
+    assert_eq!(life.location(0), Some((path(0), 1)));
+    life.apply_image(image(21, &[1, 1]));
+    assert_eq!(life.partitions.pending_dir_moves(), [(key(0), DirectoryIndex(1))]);
+}
+
+#[test]
+fn a_copy_whose_source_was_deleted_is_the_log() {
+    let disks = used_disks();
+    let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 20);
+    life.apply_image(image(20, &[0, 1]));
+    life.partitions
+        .alter_log_dir(&life.current, key(0), &path(1))
+        .unwrap();
+    let partition = life.partitions.get(key(0)).unwrap();
+    let copy = life.partitions.future_log(&partition, &life.dirs.all()[1]);
+    copy_all(&mut FutureLog::new(copy.unwrap()), &partition);
+    life.flush();
+    life.dirs.all()[0].delete_logs(&[key(0)]).unwrap();
+    let disks = disks.map(|disk| disk.after_kill());
+    let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 30);
+    life.apply_image(image(30, &[1, 1]));
+    assert_eq!(life.location(0), Some((path(1), 1)));
+    assert_eq!(life.partitions.pending_dir_moves(), []);
+}
+
+#[test]
 fn the_broker_runs_until_its_last_disk_has_failed() {
     let disks = used_disks();
     let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 20);

@@ -38,6 +38,10 @@ fn key(topic: u8) -> TopicIdPartition {
 
 /// Topics of one partition each, with their replicas.
 fn image(cluster: &str, index: u64, topics: &[(u8, &[i32])]) -> Image {
+    elected(cluster, index, topics, false)
+}
+
+fn elected(cluster: &str, index: u64, topics: &[(u8, &[i32])], is_unclean: bool) -> Image {
     let mut records = vec![Record::Cluster(v1::ClusterRecord {
         cluster_id: cluster.into(),
         ..Default::default()
@@ -57,6 +61,7 @@ fn image(cluster: &str, index: u64, topics: &[(u8, &[i32])]) -> Image {
             leader_epoch: 1,
             partition_epoch: 1,
             min_isr: 1,
+            recovery_state: is_unclean.into(),
             ..Default::default()
         }));
     }
@@ -462,7 +467,7 @@ fn a_partial_log_is_not_reported_as_restored() {
 }
 
 #[test]
-fn a_missing_log_is_quarantined_unless_it_is_a_stray_or_the_only_replica() {
+fn a_missing_log_begins_empty_only_if_its_only_replica_is_elected_uncleanly() {
     let disk = used_disk();
     let mut life = RunningBroker::begin(&disk, 20, 0);
     life.dir.close(BrokerEpoch(20)).unwrap();
@@ -473,9 +478,11 @@ fn a_missing_log_is_quarantined_unless_it_is_a_stray_or_the_only_replica() {
     }
     life = RunningBroker::begin(&disk, 30, 0);
     let topics: &[(u8, &[i32])] = &[(KEPT, &[1, 2]), (MOVED, &[1])];
-    life.apply_image(image(CLUSTER, 25, topics));
+    life.apply_image(elected(CLUSTER, 25, topics, true));
     assert!(life.partitions.get(key(MOVED)).is_none(), "the metadata is old");
     life.apply_image(image(CLUSTER, 30, topics));
+    assert_eq!(life.dir.missing_logs(), [key(MOVED)]);
+    life.apply_image(elected(CLUSTER, 31, topics, true));
     let quarantined = |topic| life.partitions.get(key(topic)).unwrap().log().quarantined();
     assert!(quarantined(KEPT).is_some() && quarantined(MOVED).is_none());
     assert!(life.dir.missing_logs().is_empty());
