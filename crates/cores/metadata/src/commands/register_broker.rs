@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
-use strom_types::{BrokerEpoch, DirectoryIndex, ErrorCode, MetadataOffset, PartitionEpoch};
+use strom_proto::v1::safe_mode::Cause;
+use strom_types::{
+    BrokerEpoch, BrokerId, DirectoryIndex, ErrorCode, MetadataOffset, PartitionEpoch, TopicIdPartition,
+};
 use uuid::Uuid;
 
 use super::setting_votes::{self, SettingVote};
@@ -48,6 +51,7 @@ pub(super) fn register_broker(
             ));
         }
     }
+    check_safe_mode(&builder.image)?;
     let broker_exit = broker_exit(before.as_deref(), &new);
     let replaced = match (&before, broker_exit) {
         (Some(before), BrokerExit::DiskKept | BrokerExit::Crashed) => {
@@ -55,6 +59,7 @@ pub(super) fn register_broker(
         }
         _ => Vec::new(),
     };
+    let returned = returned_replicas(&builder.image, &new, &stored);
     let vote = request
         .setting_vote
         .as_ref()
@@ -70,6 +75,7 @@ pub(super) fn register_broker(
             if broker_exit == BrokerExit::DiskLost {
                 move_to_first_directory(builder, &new)?;
             }
+            prefer_returned(builder, new.id, &returned)?;
             setting_votes::count(builder, context, vote.as_ref())
         })
         .map_err(|error| broken(&error))?;
@@ -102,17 +108,30 @@ fn check_cluster(image: &Image, cluster_id: &str) -> Result<(), CommandError> {
 /// Refuses a broker that has seen newer metadata. With this one, it would delete logs, and lead with outdated ones.
 fn check_lineage(image: &Image, new: &BrokerImage, stored: &DirectoryPositions) -> Result<(), CommandError> {
     let lineage = &image.safeguards.lineage;
-    let Some(seen) = stored.0.values().find(|seen| lineage.contradicts(**seen)) else {
-        return Ok(());
-    };
-    Err(refuse(
+    let lost = stored.0.values().find(|seen| lineage.contradicts(**seen));
+    lost.map_or(Ok(()), |seen| Err(lost_entry(new.id, seen.index)))
+}
+
+/// A broker that was down during the lost entries contradicts nothing. But it may have left ISRs meanwhile, and would give
+/// the offsets of acknowledged records to new ones.
+fn check_safe_mode(image: &Image) -> Result<(), CommandError> {
+    match image.safeguards.safe_mode {
+        Some(safe_mode) if safe_mode.cause() == Cause::LostMetadata => Err(lost_entry(
+            BrokerId(safe_mode.broker_id),
+            MetadataOffset(safe_mode.index),
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn lost_entry(seen_by: BrokerId, index: MetadataOffset) -> CommandError {
+    refuse(
         ErrorCode::PolicyViolation,
         format!(
-            "Broker {} has seen entry {} of the metadata log, which the controllers lack. Their disks are empty or old \
-             copies. Bring back the newest disks, or give up the missing changes with: strom controller recover",
-            new.id, seen.index
+            "Broker {seen_by} has seen entry {index} of the metadata log, which the controllers lack. Their disks are empty or \
+             old copies. Bring back the newest disks, or give up the missing changes with: strom controller recover"
         ),
-    ))
+    )
 }
 
 /// The directories that are behind a position which they had stored. They are old copies, and lack records.
@@ -122,6 +141,52 @@ fn outdated_directories(image: &Image, new: &BrokerImage, stored: &DirectoryPosi
     let online = new.directories.iter().filter(|dir| dir.online);
     let outdated = online.filter(|dir| index(stored, &dir.id) < index(reported, &dir.id));
     outdated.copied().collect()
+}
+
+/// The replicas in directories that have another id than at the last start, but are not new. Either the broker ran with an
+/// empty mount point in their place, or they have lost only their `meta.properties`.
+fn returned_replicas(image: &Image, new: &BrokerImage, stored: &DirectoryPositions) -> Vec<TopicIdPartition> {
+    let Some(before) = image.broker(new.id) else {
+        return Vec::new();
+    };
+    let (known, mut keys) = (directory_ids(before), Vec::new());
+    for dir in new.directories.iter().filter(|dir| !known.contains(&dir.id)) {
+        let Some(position) = stored.0.get(&dir.id) else {
+            continue;
+        };
+        let was_in_use = before.epoch.is_registered_by(position.index);
+        let has_log = |state: &PartitionState| {
+            // The log is in the directory of the last start, unless the replica was empty there.
+            state.directory_of(new.id) == dir.index && state.started_empty.contains(&new.id) != was_in_use
+        };
+        keys.extend(
+            image
+                .partitions()
+                .filter(|(_, state)| has_log(state))
+                .map(|(key, _)| key),
+        );
+    }
+    keys
+}
+
+/// An unclean election takes empty replicas last. It would drop the records that only a returned one has.
+fn prefer_returned(
+    builder: &mut MetadataBatchBuilder,
+    id: BrokerId,
+    keys: &[TopicIdPartition],
+) -> Result<(), ImageError> {
+    for key in keys {
+        let state = builder.image.partition(*key);
+        if let Some(state) = state
+            .filter(|state| state.leader.is_none() && !state.restoring && state.last_known_elr.contains(&id))
+        {
+            let mut state = PartitionState::clone(state);
+            state.started_empty.retain(|other| *other != id);
+            state.partition_epoch = PartitionEpoch(state.partition_epoch.get() + 1);
+            builder.put_partition(*key, state)?;
+        }
+    }
+    Ok(())
 }
 
 fn new_record(request: &v1::RegisterBrokerRequest) -> v1::BrokerRecord {

@@ -94,6 +94,10 @@ impl ControllerCore {
 
     /// A broker registers with these log directories.
     pub(super) fn check_directories(&mut self, registration: &v1::RegisterBrokerRequest) {
+        // The disk of another cluster says nothing about this one. Its registration is refused.
+        if !["", self.image.cluster_id()].contains(&registration.cluster_id.as_str()) {
+            return;
+        }
         self.safeguards.directories.record_soon();
         let stored = registration.directory_positions.iter();
         self.check_positions(

@@ -41,9 +41,17 @@ fn submit(node: &mut Node, command: Command) -> Result<Reply, v1::ServiceError> 
 
 /// Broker 1 starts again. Returns whether its directory is an old copy.
 fn register(node: &mut Node, position: Option<MetadataPosition>) -> Result<bool, i32> {
-    let request = v1::RegisterBrokerRequest {
+    let request = registration(&node.image, position);
+    match submit(node, Command::RegisterBroker(request)) {
+        Ok(Reply::RegisterBroker(reply)) => Ok(!reply.outdated_directory_ids.is_empty()),
+        other => Err(other.unwrap_err().code),
+    }
+}
+
+fn registration(image: &Image, position: Option<MetadataPosition>) -> v1::RegisterBrokerRequest {
+    v1::RegisterBrokerRequest {
         broker_id: 1,
-        incarnation: uuid_bytes(node.image.index.get().into()),
+        incarnation: uuid_bytes(image.index.get().into()),
         endpoint: "h:1".into(),
         directories: vec![v1::LogDirectory {
             directory_id: uuid_bytes(1),
@@ -53,10 +61,6 @@ fn register(node: &mut Node, position: Option<MetadataPosition>) -> Result<bool,
         features: Some(SUPPORTED.to_proto()),
         directory_positions: stored(position),
         ..Default::default()
-    };
-    match submit(node, Command::RegisterBroker(request)) {
-        Ok(Reply::RegisterBroker(reply)) => Ok(!reply.outdated_directory_ids.is_empty()),
-        other => Err(other.unwrap_err().code),
     }
 }
 
@@ -85,6 +89,58 @@ fn a_broker_that_has_seen_lost_entries_cannot_register() {
         Image::from_records(node.image.index, node.image.to_records()).unwrap(),
         node.image
     );
+}
+
+#[test]
+fn no_broker_registers_once_entries_are_known_to_be_lost() {
+    let (mut node, lost) = rolled_back();
+    node.heartbeat(2, 1, |request| request.position = lost.map(Into::into));
+    node.commit_all(1);
+    assert_eq!(register(&mut node, None), Err(ErrorCode::PolicyViolation as i32));
+}
+
+#[test]
+fn the_disk_of_another_cluster_begins_no_safe_mode() {
+    let (mut node, lost) = rolled_back();
+    let mut request = registration(&node.image, lost);
+    request.cluster_id = "another".into();
+    let refusal = submit(&mut node, Command::RegisterBroker(request)).unwrap_err();
+    assert_eq!(
+        (refusal.code, cause(&node)),
+        (ErrorCode::InconsistentClusterId as i32, None)
+    );
+}
+
+#[test]
+fn a_disk_that_returns_after_a_start_without_it_does_not_count_as_empty() {
+    let mut world = World::with_active(&[1]).at_level(SAFE_MODE_LEVEL);
+    let topic = world.create("t", &[&[1]], &[]);
+    world.image = started(&world.image, 100).image;
+    let mut positions = std::collections::BTreeMap::from([(1, world.image.position())]);
+    // Disk 7 is the empty mount point. At the last start, disk 1 has lost its id.
+    for (disk, id, is_empty) in [
+        (7, 7, true),
+        (1, 1, false),
+        (7, 7, true),
+        (1, 1, false),
+        (1, 8, false),
+    ] {
+        let mut request = registration(&world.image, positions.get(&disk).copied().flatten());
+        request.directories[0].directory_id = uuid_bytes(id);
+        for stored in &mut request.directory_positions {
+            stored.directory_id = uuid_bytes(id);
+        }
+        world.now = world.now + std::time::Duration::from_secs(600);
+        world.run(Command::RegisterBroker(request)).unwrap();
+        positions.insert(disk, world.image.position());
+        let state = world.partition(topic, 0);
+        assert_eq!(
+            state.started_empty.contains(&BrokerId(1)),
+            is_empty,
+            "{disk} as {id}"
+        );
+        assert!(!state.may_lead(BrokerId(1)));
+    }
 }
 
 #[test]
