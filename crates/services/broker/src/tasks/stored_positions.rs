@@ -1,4 +1,5 @@
-//! Stores the position of the metadata in the log directories: every second, and before logs are created or removed.
+//! Stores the position of the metadata in the log directories: every second, when brokers change, and before logs are
+//! created or removed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +78,9 @@ impl StoredPositions {
             self.requests.send_replace(());
             let mut attempted = self.attempted.subscribe();
             let _ = timeout(WAIT_MAX, attempted.wait_for(|index| *index >= position.index)).await;
+        } else if !delta.brokers.is_empty() {
+            // The whole cluster may be stopping. Only a position that is reported before that shows a recent snapshot.
+            self.requests.send_replace(());
         }
     }
 }
