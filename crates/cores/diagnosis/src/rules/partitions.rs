@@ -95,8 +95,12 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
 fn without_known_cause(facts: &Facts, broker: Option<i32>) -> Finding {
     let Some(id) = broker else {
         return Finding::new(Failure, NoLeader, Subject::Cluster, "Partitions have no leader")
-            .evidence("Their brokers are up. The reason is unknown.")
-            .advice("Unless their topics are being restored, read the logs of their brokers and of the active controller.")
+            .evidence("Their brokers are up, but no replica is known to have all records.")
+            .advice(
+                "If their topics are being restored, wait. Otherwise, search the brokers' logs for a missing, old or damaged \
+                 directory. Bring back the right one, and restart that broker. Then run `strom topic elect-leader TOPIC --unclean`, \
+                 which gives up the records that the new leader lacks.",
+            )
             .command("strom cluster health -o json");
     };
     let finding = |severity, kind, problem: &str| {
