@@ -27,6 +27,9 @@ pub struct ConfirmedCopies {
     pub end: Offset,
     /// This broker has found the segments below this offset with their sizes, since their local copies expired.
     pub segments_end: Offset,
+    /// This leader has not looked up the segments below this offset, because its disk lacked them when it was elected.
+    /// Followers may still have their local copies.
+    pub unchecked_end: Offset,
     found: Option<ManifestId>,
     is_disputed: bool,
     failures: u32,
@@ -40,6 +43,7 @@ impl ConfirmedCopies {
                 *self = ConfirmedCopies {
                     end,
                     segments_end: self.segments_end,
+                    unchecked_end: self.unchecked_end,
                     found: (*search == ManifestSearch::Found).then_some(manifest),
                     ..ConfirmedCopies::default()
                 };
@@ -55,6 +59,12 @@ impl ConfirmedCopies {
             true => self.segments_end.min(self.end),
             false => self.segments_end,
         }
+    }
+
+    /// Whether a replica that begins at `start` may have the last copy of records, and so must not take over the leader's
+    /// log start. The records below `deleted_end` are no longer part of the log.
+    pub fn may_have_last_copy(&self, start: Offset, deleted_end: Offset) -> bool {
+        start.max(deleted_end) < self.unchecked_end
     }
 
     pub fn has_found(&self, manifest: ManifestId) -> bool {

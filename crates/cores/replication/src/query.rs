@@ -246,6 +246,14 @@ impl Replica {
         }
     }
 
+    /// The lowest log start of this replica and the followers that it has served in this epoch, including fenced ones.
+    pub fn earliest_known_start(&self) -> Offset {
+        match &self.role {
+            Role::Leader(leader) => leader.earliest_known_start(&self.core),
+            _ => self.core.log.start,
+        }
+    }
+
     /// The leader and the position to fetch from, if this replica is a follower and its log is not being changed.
     pub fn fetch_position(&self) -> Option<(BrokerId, FetchPosition)> {
         match &self.role {

@@ -108,6 +108,13 @@ impl Leader {
         }
     }
 
+    pub(crate) fn earliest_known_start(&self, core: &ReplicaCore) -> Offset {
+        let starts = self.followers.iter().map(|follower| follower.log_start);
+        starts
+            .filter(|start| *start != UNSEEN)
+            .fold(core.log.start, Offset::min)
+    }
+
     /// The lowest log start of the leader and all live followers. A follower that has not fetched yet may have records
     /// from offset 0 on, so it counts as -1.
     pub(crate) fn low_watermark(&self, core: &ReplicaCore) -> Offset {

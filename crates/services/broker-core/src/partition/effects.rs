@@ -34,10 +34,7 @@ impl Partition {
         let view = inner.view(&log).with_remote(self.log.remote());
         let at = self.now_with_lease();
         inner.replica.step(&at, &view, event, &mut effects);
-        let Inner {
-            replica, followers, ..
-        } = &mut **inner;
-        followers.wake(replica);
+        inner.wake_followers(self.log.remote());
         self.schedule_tick(inner, at.now);
         inner.complete_deletions(self.log.remote());
         effects

@@ -7,7 +7,7 @@ use strom_replication::{Event, RoleKind};
 use strom_types::{LeaderEpoch, Offset};
 use tracing::{error, info, warn};
 
-use super::Partition;
+use super::{Inner, Partition};
 use crate::broker_context::PartitionEvent;
 use crate::remote_log::{LedRemoteLog, RemotePartition};
 
@@ -26,11 +26,17 @@ impl Partition {
         leads.then(|| inner.replica.leader().1)
     }
 
+    /// Where the followers' local copies begin, if they stay until this leader has found their segments.
+    pub fn unchecked_copies_start(&self) -> Option<Offset> {
+        self.inner.lock().unchecked_copies_start(self.log.remote())
+    }
+
     /// Returns `false` if the leadership has ended.
-    pub fn begin_remote_log(&self, led: LedRemoteLog) -> bool {
+    pub fn begin_remote_log(&self, mut led: LedRemoteLog) -> bool {
         let inner = self.inner.lock();
         let leads = inner.replica.role() == RoleKind::Leader && inner.replica.leader().1 == led.leader_epoch;
         if leads {
+            led.copies.unchecked_end = led.local.start;
             self.log.remote().begin_leadership(led);
         }
         leads
@@ -121,5 +127,17 @@ impl Partition {
         let records = read?.records;
         indexer.push(&records)?;
         Ok((indexer, records))
+    }
+}
+
+impl Inner {
+    pub(super) fn unchecked_copies_start(&self, remote: &RemotePartition) -> Option<Offset> {
+        let start = self.replica.earliest_known_start();
+        if !self.config.remote_log.is_readable() || start >= self.replica.log_position().start {
+            return None;
+        }
+        let copies = remote.change(self.replica.leader().1, |led| led.copies);
+        let must_stay = copies.is_none_or(|copies| copies.may_have_last_copy(start, remote.deleted_end()));
+        must_stay.then_some(start)
     }
 }

@@ -8,7 +8,7 @@ use strom_locks::MutexGuard;
 use strom_log::{AppendError, FollowerAppend, LogError, Mutation, ReadChunk, ReadError};
 use strom_records::BatchIter;
 use strom_replication::{
-    Event, FetchAnswer, FetchPosition, FetchReply, FollowerFetch, FollowerRead, Replica, ReplyBody, RoleKind,
+    Event, FetchAnswer, FetchPosition, FetchReply, FollowerFetch, FollowerRead, ReplyBody, RoleKind,
     Watermarks,
 };
 use strom_types::{BrokerId, ErrorCode, LeaderEpoch, Offset};
@@ -16,6 +16,7 @@ use tracing::warn;
 
 use super::fetched_records::check_records;
 use super::{Inner, Partition};
+use crate::remote_log::RemotePartition;
 
 /// Records for a follower, in one or more buffers.
 pub struct FollowerRecords {
@@ -42,10 +43,26 @@ pub(super) struct Followers {
     watermarks: Watermarks,
 }
 
+impl Inner {
+    /// Call this after each step. Followers that may have the last copy of tiered records drop only deleted records.
+    pub(super) fn wake_followers(&mut self, remote: &RemotePartition) {
+        let mut watermarks = self.replica.watermarks();
+        if self.unchecked_copies_start(remote).is_some() {
+            watermarks.log_start = watermarks.log_start.min(remote.deleted_end());
+        }
+        self.followers.wake(self.replica.log_position().end, watermarks);
+    }
+
+    /// The log end and the watermarks to send. `None` if this replica no longer leads in `epoch`.
+    fn bounds_for_followers(&self, epoch: LeaderEpoch) -> Option<(Offset, Watermarks)> {
+        let (end, _) = self.replica.bounds_for_followers(epoch)?;
+        Some((end, self.followers.watermarks))
+    }
+}
+
 impl Followers {
     /// Wakes the streams when there is more to send. The log end can also move back between two leaderships.
-    pub(super) fn wake(&mut self, replica: &Replica) {
-        let (end, watermarks) = (replica.log_position().end, replica.watermarks());
+    fn wake(&mut self, end: Offset, watermarks: Watermarks) {
         if end != self.end {
             self.streams.iter().for_each(|stream| stream.mark_records());
         } else if watermarks != self.watermarks {
@@ -104,7 +121,7 @@ impl Partition {
         bytes_max: usize,
     ) -> Option<FollowerRead<FollowerRecords>> {
         let inner = self.inner.lock();
-        let Some((end, watermarks)) = inner.replica.bounds_for_followers(epoch) else {
+        let Some((end, watermarks)) = inner.bounds_for_followers(epoch) else {
             return Some(FollowerRead::NotLeader);
         };
         if from >= end {
@@ -138,9 +155,6 @@ impl Partition {
     ) -> FollowerRead<FollowerRecords> {
         let end = self.inner.lock().replica.log_position().end;
         let read = self.log.local().read(from, bytes_max, end, true);
-        // The follower would reject them again and again, and only this replica can have them repaired.
-        let is_damaged =
-            |chunk: &ReadChunk| !chunk.records.is_empty() && check_records(&chunk.records).is_none();
         let read = match read {
             Ok(chunk) if is_damaged(&chunk) => {
                 self.suspect_damage(from);
@@ -154,7 +168,7 @@ impl Partition {
         };
         // If this replica still leads in the same epoch, it has led without an interruption.
         let inner = self.inner.lock();
-        let Some((_, watermarks)) = inner.replica.bounds_for_followers(epoch) else {
+        let Some((_, watermarks)) = inner.bounds_for_followers(epoch) else {
             return FollowerRead::NotLeader;
         };
         match read {
@@ -178,8 +192,7 @@ impl Partition {
 
     /// The watermarks for a follower in `epoch`, if this replica leads in it.
     pub fn watermarks_in(&self, epoch: LeaderEpoch) -> Option<Watermarks> {
-        let bounds = self.inner.lock().replica.bounds_for_followers(epoch);
-        bounds.map(|(_, watermarks)| watermarks)
+        Some(self.inner.lock().bounds_for_followers(epoch)?.1)
     }
 
     fn unreadable(&self, error: &ReadError, watermarks: Watermarks) -> FollowerRead<FollowerRecords> {
@@ -287,6 +300,11 @@ impl Partition {
         self.context.fetch_outbox().retry(self.key, refused);
         Some(Event::LogMutated)
     }
+}
+
+/// A follower would reject damaged records again and again, and only the leader can have them repaired.
+fn is_damaged(chunk: &ReadChunk) -> bool {
+    !chunk.records.is_empty() && check_records(&chunk.records).is_none()
 }
 
 /// The batches from `offset` on, with the epoch of the first. `None` if a batch begins before `offset` and ends after

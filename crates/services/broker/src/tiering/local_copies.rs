@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use strom_broker_core::partition::Partition;
-use strom_remote_log::{ManifestId, ManifestSearch, ObjectId, RemoteMode};
+use strom_remote_log::{ManifestId, ManifestSearch, ObjectId, RemoteMode, RemoteSegment};
 use strom_types::{BrokerId, Offset, WallMs};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 use tracing::{error, warn};
 
-use super::RemoteLogs;
 use super::requests::{RequestError, RequestSender};
+use super::{RemoteLogs, remote_log_changed};
 
 /// The retention of other partitions waits at most this long for the object store.
 const CONFIRMATION_MAX: Duration = Duration::from_secs(10);
@@ -35,6 +35,11 @@ impl RemoteLogs {
             for one in partitions {
                 // Retention reports the error itself.
                 if let Ok(Some(end)) = one.expired_copies_end(now) {
+                    due.push((one, end));
+                } else if one.unchecked_copies_start().is_some() {
+                    // Only followers have copies to delete.
+                    forget_found_segments(&one);
+                    let end = one.log().log_start_offset();
                     due.push((one, end));
                 } else {
                     forget_found_segments(&one);
@@ -74,7 +79,11 @@ impl RemoteLogs {
             return None;
         };
         let deadline = deadline.min(Instant::now() + SEGMENTS_TIME_MAX);
-        let confirmed = timeout_at(deadline, sender.confirm_segments(end)).await;
+        let lookups = async {
+            sender.confirm_segments(end).await?;
+            sender.confirm_followers_segments().await
+        };
+        let confirmed = timeout_at(deadline, lookups).await;
         if let Ok(Err(RequestError::Store(error))) = confirmed {
             let (topic, partition) = (sender.partition.topic(), sender.partition.key().partition);
             warn!(%topic, partition, %error, "cannot look up a segment in the object store, so its local copy stays");
@@ -100,15 +109,44 @@ impl RequestSender {
         });
         let segments = segments.ok_or(RequestError::UnconfirmedLeadership)?;
         for group in segments.chunks(LOOKUPS_MAX) {
-            let lookups: Vec<_> = group
-                .iter()
-                .map(|one| self.confirm_object(one.id.into(), Some(one.object_len)))
-                .collect();
-            try_join_all(lookups).await?;
+            self.confirm_sizes(group).await?;
             let found_end = group.last().map_or(start, |last| last.end_offset.min(end));
             remote.change(self.leader_epoch, |led| led.copies.segments_end = found_end);
         }
         remote.change(self.leader_epoch, |led| led.copies.segments_end = end);
+        Ok(())
+    }
+
+    /// Looks up the segments of the copies that only followers have, newest first. If it is cancelled, the progress counts.
+    async fn confirm_followers_segments(&self) -> Result<(), RequestError> {
+        let Some(start) = self.partition.unchecked_copies_start() else {
+            return Ok(());
+        };
+        let remote = self.partition.remote();
+        let segments = remote.change(self.leader_epoch, |led| {
+            let is_known =
+                led.config.mode.is_tiered() && !led.log.is_waiting() && led.log.confirmed_end().is_some();
+            is_known.then(|| led.log.segments_between(start, led.copies.unchecked_end))
+        });
+        let segments = segments.flatten().ok_or(RequestError::UnconfirmedLeadership)?;
+        for group in segments.rchunks(LOOKUPS_MAX) {
+            self.confirm_sizes(group).await?;
+            let found_start = group
+                .first()
+                .map_or(start, |first| first.id.base_offset.max(start));
+            remote.change(self.leader_epoch, |led| led.copies.unchecked_end = found_start);
+        }
+        remote.change(self.leader_epoch, |led| led.copies.unchecked_end = start);
+        remote_log_changed(&self.partition);
+        Ok(())
+    }
+
+    async fn confirm_sizes(&self, segments: &[RemoteSegment]) -> Result<(), RequestError> {
+        let lookups: Vec<_> = segments
+            .iter()
+            .map(|one| self.confirm_object(one.id.into(), Some(one.object_len)))
+            .collect();
+        try_join_all(lookups).await?;
         Ok(())
     }
 

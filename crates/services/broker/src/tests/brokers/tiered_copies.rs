@@ -4,7 +4,7 @@ use strom_object_store::ObjectStore;
 use strom_remote_log::PartitionFolder;
 
 use super::cluster::{CLUSTER, eventually, key, read_all};
-use super::tiered_storage::{delete_confirmed_copies, remote_records, start, uploaded, write};
+use super::tiered_storage::{delete_confirmed_copies, elect, remote_records, start, uploaded, write};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_or_truncated_segment_is_uploaded_again_before_its_local_copy_is_deleted() {
@@ -59,4 +59,53 @@ async fn a_new_replica_copies_the_records_of_a_missing_segment() {
     let new = cluster.partition(3, 0);
     eventually(|| "it has caught up".into(), || new.high_watermark() == 35).await;
     assert!(new.log().log_start_offset() <= lost.base_offset);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_keep_the_records_that_their_leader_has_skipped_until_it_finds_their_segments() {
+    for is_lost in [false, true] {
+        let store = ObjectStore::in_memory();
+        let cluster = start(&store, &[("local.retention.ms", "-1")]);
+        write(&cluster, 1, 35).await;
+        let follower = cluster.partition(1, 0);
+        uploaded(&follower, 30).await;
+        cluster.kill(3, None);
+        cluster.restart_empty(3);
+        let (node, leader) = (cluster.node(3), cluster.partition(3, 0));
+        eventually(|| "it has caught up".into(), || leader.high_watermark() == 35).await;
+        assert_eq!(leader.log().log_start_offset(), 30);
+
+        elect(&cluster, 3).await;
+        uploaded(&leader, 30).await;
+        eventually(
+            || "a follower fetches".into(),
+            || leader.unchecked_copies_start() == Some(0),
+        )
+        .await;
+        let sent_start = || {
+            leader
+                .watermarks_in(leader.led_epoch().unwrap())
+                .unwrap()
+                .log_start
+        };
+        assert_eq!(sent_start(), 0);
+        let _deletion = leader.delete_records(5).unwrap();
+        eventually(|| "deleted".into(), || follower.log().log_start_offset() == 5).await;
+
+        if is_lost {
+            let lost = leader.remote().led(|log| log.segments()[1].id).unwrap();
+            let name = PartitionFolder::new(CLUSTER, key(0)).name(lost.into());
+            store.delete(vec![name]).await.unwrap();
+        }
+        let logs = node.remote_logs.clone().unwrap();
+        logs.confirm_copies(vec![leader.clone()], node.context.expiry_clock().now())
+            .await;
+        let expected = if is_lost { 5 } else { 30 };
+        assert!(sent_start() <= expected);
+        eventually(
+            || format!("it begins at {expected}"),
+            || follower.log().log_start_offset() == expected,
+        )
+        .await;
+    }
 }
