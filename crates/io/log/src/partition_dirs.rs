@@ -91,7 +91,7 @@ pub(crate) fn read_topic(storage: &dyn Storage, path: &Path, id: TopicIdPartitio
 }
 
 /// Fails if the directory of `id` has the files of another partition. A file that is missing or incomplete shows nothing,
-/// because it is synced late.
+/// because it is synced late. It has no checksum, so it must also name a partition that exists beside this one.
 pub(crate) fn check_owner(
     storage: &dyn Storage,
     partition: &Path,
@@ -102,8 +102,11 @@ pub(crate) fn check_owner(
         let name = format!("{}-{}", field(&text, "topic_id: ")?, field(&text, "partition: ")?);
         name.parse::<TopicIdPartition>().ok()
     };
+    let exists = |other: TopicIdPartition| storage.list(&partition.with_file_name(other.to_string())).is_ok();
     match owner() {
-        Some(owner) if owner != id => Err(format!("the {PARTITION_METADATA} in {id} belongs to {owner}")),
+        Some(owner) if owner != id && exists(owner) => {
+            Err(format!("the {PARTITION_METADATA} in {id} belongs to {owner}"))
+        }
         _ => Ok(()),
     }
 }

@@ -122,3 +122,34 @@ fn a_log_with_the_directory_of_another_partition_is_quarantined_and_left_alone()
     let (dir, _) = on(&swapped(disk.after_kill()), manual());
     assert_eq!(dir.log(id(0), "t", small()).unwrap().log_end_offset(), 3);
 }
+
+#[test]
+fn a_changed_bit_in_the_name_of_the_partition_is_harmless() {
+    let disk = FaultStorage::default();
+    let _dir = filled(&disk, with_wal());
+    let path = root().join(format!("{}/partition.metadata", id(0)));
+    for at in 0..disk.open(&path, false).unwrap().size().unwrap() {
+        let disk = disk.after_kill();
+        disk.rot(&path, usize::try_from(at).unwrap(), 2);
+        assert!(!is_quarantined(&on(&disk, with_wal()).0), "byte {at}");
+    }
+}
+
+#[test]
+fn an_old_checkpoint_does_not_make_deleted_segments_look_missing() {
+    let disk = FaultStorage::default();
+    let dir = filled(&disk, manual());
+    let (path, old) = (root().join("log-checkpoint"), root().join("old"));
+    disk.rename(&path, &old).unwrap();
+    let log = dir.get(id(0)).unwrap();
+    for _ in 0..30 {
+        append(&log, 1, 100).unwrap();
+        write_and_flush(&dir);
+    }
+    log.set_log_start_offset(30).unwrap();
+    dir.housekeep().unwrap();
+    log.truncate_to(32).unwrap();
+    dir.close(BrokerEpoch(1)).unwrap();
+    disk.rename(&old, &path).unwrap();
+    assert!(!is_quarantined(&on(&disk.after_kill(), manual()).0));
+}

@@ -6,7 +6,7 @@ use std::path::Path;
 use strom_types::{MetadataOffset, MetadataPosition};
 
 use super::LogDir;
-use crate::checksummed_text::{number, verified_lines, with_checksum};
+use crate::checksummed_text::{number, value, verified_lines, with_checksum};
 use crate::error::LogError;
 use crate::storage::{Storage, read_file, replace_file};
 
@@ -16,8 +16,12 @@ const VERSION_LINE: &str = "strom-metadata-position 1";
 const BYTES_MAX: u64 = 4 << 10;
 
 /// The later position of the intact files. Fails only if there is none, and a file cannot be read.
-pub(super) fn read(storage: &dyn Storage, dir: &Path) -> Result<Option<MetadataPosition>, LogError> {
-    match FILES.map(|name| read_one(storage, &dir.join(name))) {
+pub(super) fn read(
+    storage: &dyn Storage,
+    dir: &Path,
+    cluster_id: Option<&str>,
+) -> Result<Option<MetadataPosition>, LogError> {
+    match FILES.map(|name| read_one(storage, &dir.join(name), cluster_id)) {
         [Ok(first), Ok(second)] => Ok(first
             .into_iter()
             .chain(second)
@@ -30,23 +34,29 @@ pub(super) fn read(storage: &dyn Storage, dir: &Path) -> Result<Option<MetadataP
     }
 }
 
-/// A damaged file counts as missing.
-fn read_one(storage: &dyn Storage, path: &Path) -> Result<Option<MetadataPosition>, LogError> {
+/// A file that is damaged or belongs to another cluster counts as missing.
+fn read_one(
+    storage: &dyn Storage,
+    path: &Path,
+    cluster_id: Option<&str>,
+) -> Result<Option<MetadataPosition>, LogError> {
     let bytes = read_file(storage, path, BYTES_MAX).map_err(|error| LogError::io("read", path, error))?;
-    let position = bytes.as_deref().and_then(parse);
+    let position = bytes.as_deref().and_then(|bytes| parse(bytes, cluster_id));
     if bytes.is_some() && position.is_none() {
         tracing::warn!(path = %path.display(), "a copy of the metadata position is damaged, and is ignored");
     }
     Ok(position)
 }
 
-fn parse(bytes: &[u8]) -> Option<MetadataPosition> {
+fn parse(bytes: &[u8], cluster_id: Option<&str>) -> Option<MetadataPosition> {
     let mut lines = verified_lines(bytes)?;
     lines.next().filter(|line| *line == VERSION_LINE)?;
-    Some(MetadataPosition {
+    let position = MetadataPosition {
         leadership: number(lines.next(), "leadership")?,
         index: MetadataOffset(number(lines.next(), "index")?),
-    })
+    };
+    let ids = value(lines.next(), "cluster").zip(cluster_id);
+    ids.is_none_or(|(stored, own)| stored == own).then_some(position)
 }
 
 impl LogDir {
@@ -62,7 +72,9 @@ impl LogDir {
             return;
         }
         let MetadataPosition { leadership, index } = position;
-        let text = format!("{VERSION_LINE}\nleadership {leadership}\nindex {index}\n");
+        let cluster_id = self.meta.lock().cluster_id.clone();
+        let cluster = cluster_id.map(|id| format!("cluster {id}\n")).unwrap_or_default();
+        let text = format!("{VERSION_LINE}\nleadership {leadership}\nindex {index}\n{cluster}");
         let bytes = with_checksum(text);
         let written = FILES.iter().try_for_each(|name| {
             let path = self.shared.path.join(name);
@@ -77,5 +89,17 @@ impl LogDir {
             }
             Err(error) => self.fail(&error),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_position_of_another_cluster_is_ignored() {
+        let bytes = with_checksum(format!("{VERSION_LINE}\nleadership 1\nindex 2\ncluster a\n"));
+        let is_used = [None, Some("a"), Some("b")].map(|own| parse(&bytes, own).is_some());
+        assert_eq!(is_used, [true, true, false]);
     }
 }

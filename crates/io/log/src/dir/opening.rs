@@ -50,12 +50,12 @@ impl LogDir {
         let lock = lock(&*storage, path, Duration::from_millis(config.lock_wait_ms))?;
         let node = (config.node_id, config.directory_index);
         let meta = MetaProperties::open(&*storage, path, config.cluster_id.as_deref(), node)?;
-        let checkpoint = read_checkpoint(&*storage, path)?;
+        let marker = meta::take_clean_marker(&*storage, path)?;
+        let checkpoint = read_checkpoint(&*storage, path, marker.map_or(0, |(_, seq)| seq))?;
         let is_damaged = checkpoint.is_none();
         let mut checkpoint = checkpoint.unwrap_or_default();
         wal::replay(&*storage, path, &checkpoint)?;
-        let marker = meta::take_clean_marker(&*storage, path)?;
-        let position = super::metadata_position::read(&*storage, path)?;
+        let position = super::metadata_position::read(&*storage, path, meta.cluster_id.as_deref())?;
         let contents = list_partitions(&*storage, path)?;
         let on_disk = contents.partitions;
         let futures = FutureLogs::read(&*storage, path)?;

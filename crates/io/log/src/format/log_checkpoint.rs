@@ -99,14 +99,19 @@ fn decode_entry(line: &str) -> Option<(TopicIdPartition, CheckpointEntry)> {
     (sane && fields.next().is_none()).then_some((id, entry))
 }
 
-/// Returns `None` if the checkpoint is damaged, and an empty one if there is no file.
-pub(crate) fn read_checkpoint(storage: &dyn Storage, path: &Path) -> Result<Option<Checkpoint>, LogError> {
+/// Returns `None` if the checkpoint is damaged or older than `seq_min`, and an empty one if there is no file.
+pub(crate) fn read_checkpoint(
+    storage: &dyn Storage,
+    path: &Path,
+    seq_min: u64,
+) -> Result<Option<Checkpoint>, LogError> {
     let path = path.join(CHECKPOINT_FILE);
     let bytes = read_file(storage, &path, CHECKPOINT_BYTES_MAX)
         .map_err(|error| LogError::io("read", &path, error))?;
-    let checkpoint = bytes
-        .as_deref()
-        .map_or(Some(Checkpoint::default()), Checkpoint::decode);
+    let Some(bytes) = bytes else {
+        return Ok(Some(Checkpoint::default()));
+    };
+    let checkpoint = Checkpoint::decode(&bytes).filter(|checkpoint| checkpoint.seq >= seq_min);
     if checkpoint.is_none() {
         tracing::warn!(path = %path.display(), "the log checkpoint is damaged: every log is checked in full");
     }

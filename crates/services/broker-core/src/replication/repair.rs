@@ -202,7 +202,7 @@ async fn repair_range(parts: &ReplicationParts, damage: &KnownDamage, range: &Da
             Ok(false) if !damage.log.repair().has(range) => return Outcome::NoCopy,
             Ok(false) => {}
             Err(error) => {
-                warn!(%topic, partition = key.partition, %error, "cannot overwrite damaged records")
+                warn!(%topic, partition = key.partition, %error, "cannot overwrite damaged records");
             }
         }
     }
