@@ -77,6 +77,13 @@ pub struct ClusterSetting {
     pub(crate) safest: Safest,
 }
 
+impl ClusterSetting {
+    /// Brokers that are no voters can still veto a value, because Kafka's users set all these keys on the brokers.
+    pub(crate) fn has_vote_or_veto(&self, role: Role) -> bool {
+        role == Role::Broker || self.voters.contains(&role)
+    }
+}
+
 /// One row of the key table.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Key {

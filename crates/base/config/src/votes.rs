@@ -45,7 +45,7 @@ pub fn vote_of(role: Role, file: &ConfigMap) -> ConfigMap {
             .filter(|key| key.name == name.as_str());
         key.is_some_and(|key| {
             let setting = key.cluster_setting.as_ref();
-            setting.is_some_and(|setting| setting.voters.contains(&role)) && key.parse(text).is_ok()
+            setting.is_some_and(|setting| setting.has_vote_or_veto(role)) && key.parse(text).is_ok()
         })
     };
     let votes = file.iter().filter(is_vote);
@@ -122,10 +122,11 @@ impl Poll {
     fn entitled<'v, 'a>(&self, votes: &'v [Vote<'a>]) -> impl Iterator<Item = &'v Vote<'a>> {
         votes
             .iter()
-            .filter(|vote| self.setting.voters.contains(&vote.role))
+            .filter(|vote| self.setting.has_vote_or_veto(vote.role))
     }
 
-    /// If one role sets the key and the other does not mention it, only the first one counts.
+    /// If one role sets the key and the other does not mention it, only the first one counts. A veto counts only if a
+    /// voter sets the key.
     fn counted<'a>(&self, votes: &[Vote<'a>]) -> Vec<(Vote<'a>, &'a ConfigMap)> {
         let cast = self
             .entitled(votes)
@@ -133,7 +134,12 @@ impl Poll {
         let mut cast: Vec<_> = cast.collect();
         let setters = cast.iter().filter(|(_, file)| !self.entries(file).is_empty());
         let roles: BTreeSet<Role> = setters.map(|(vote, _)| vote.role).collect();
-        cast.retain(|(vote, _)| roles.is_empty() || roles.contains(&vote.role));
+        let voters = &self.setting.voters;
+        let is_set = voters.iter().any(|role| roles.contains(role));
+        cast.retain(|(vote, _)| match is_set {
+            true => roles.contains(&vote.role),
+            false => voters.contains(&vote.role),
+        });
         cast
     }
 

@@ -172,6 +172,30 @@ fn a_role_that_does_not_mention_a_key_abstains() {
 }
 
 #[test]
+fn brokers_can_veto_a_value_of_the_only_controller_but_cannot_set_it() {
+    for (name, safe, risky) in [
+        ("unclean.leader.election.enable", "false", "true"),
+        ("strom.durability", "durable", "page_cache"),
+    ] {
+        let [safe_file, risky_file] = [safe, risky].map(|value| format!("{name}={value}"));
+        for (brokers, controller, wanted, disputed) in [
+            (safe_file.as_str(), risky_file.as_str(), safe, vec![name]),
+            (risky_file.as_str(), "", safe, vec![]),
+            (risky_file.as_str(), risky_file.as_str(), risky, vec![]),
+            ("", risky_file.as_str(), risky, vec![]),
+        ] {
+            let mut cluster = Cluster::of_brokers(&[brokers; 2]);
+            cluster.start(Controller, 9, &safe_file);
+            cluster.start(Controller, 9, controller);
+            assert_eq!(
+                (cluster.topic(name).as_str(), cluster.disputed()),
+                (wanted, disputed)
+            );
+        }
+    }
+}
+
+#[test]
 fn a_missing_vote_prevents_an_agreement() {
     let mut cluster = Cluster::default();
     cluster.files.push((Broker, 2, None));
