@@ -72,4 +72,4 @@ pub use validate::{
 };
 pub use value::{Secret, Value};
 pub use verdict::{Verdict, judge};
-pub use votes::{Dispute, Tally, Vote, disputes, tally, vote_of};
+pub use votes::{Dispute, DynamicVotes, Tally, Vote, disputes, tally, vote_of};

@@ -35,6 +35,8 @@ pub struct Dispute {
     pub in_force: String,
     /// The voters for each value.
     pub votes: BTreeMap<String, Vec<(Role, i32)>>,
+    /// The dynamic values of single brokers differ, not the files.
+    pub is_dynamic: bool,
 }
 
 /// The part of a node's static configuration with which it votes in this role.
@@ -88,9 +90,77 @@ pub fn disputes(in_force: &ConfigMap, votes: &[Vote<'_>]) -> Vec<Dispute> {
             name: poll.setting.name,
             in_force: poll.text(in_force),
             votes: by_value,
+            is_dynamic: false,
         })
     };
     Poll::all().filter_map(dispute).collect()
+}
+
+/// The dynamic values of single brokers. They have their own count, because its result overrides the dynamic defaults.
+#[derive(Clone, Debug)]
+pub struct DynamicVotes {
+    /// The dynamic configs of each registered broker.
+    pub brokers: BTreeMap<i32, ConfigMap>,
+    /// The vote of a broker without its own value: the dynamic defaults, and else the [`tally`] of the files.
+    pub inherited: ConfigMap,
+}
+
+impl DynamicVotes {
+    /// Whether the dynamic value of one broker is a vote. That is the case for the cluster settings that brokers read.
+    pub fn is_vote(name: &str) -> bool {
+        let key = registry().get(Scope::Broker, name);
+        key.is_some_and(|key| key.cluster_setting.is_some() && key.roles.contains(&Role::Broker))
+    }
+
+    /// The values that override the inherited ones on all brokers. While the votes differ, the result from `before`
+    /// stays. `None` = each broker has followed its own value so far, so the safest one applies.
+    pub fn tally(&self, before: Option<&ConfigMap>) -> ConfigMap {
+        let mut after = ConfigMap::new();
+        for poll in self.polls() {
+            let safest = poll.safest(self.brokers.values().map(|own| self.vote(&poll, own)));
+            let is_set_on_all = self.brokers.values().all(|own| own.contains_key(poll.key.name));
+            if let Some(before) = before.filter(|_| self.sides(&poll).len() > 1) {
+                after.extend(poll.entries(before));
+            } else if is_set_on_all || poll.text(&safest) != poll.text(&self.inherited) {
+                after.extend(safest);
+            }
+        }
+        after
+    }
+
+    /// The settings on which the votes differ. `in_force` is their [`Self::tally`].
+    pub fn disputes(&self, in_force: &ConfigMap) -> Vec<Dispute> {
+        let all = self.polls().map(|poll| Dispute {
+            name: poll.setting.name,
+            in_force: poll.text(self.vote(&poll, in_force)),
+            votes: self.sides(&poll),
+            is_dynamic: true,
+        });
+        all.filter(|dispute| dispute.votes.len() > 1).collect()
+    }
+
+    fn polls(&self) -> impl Iterator<Item = Poll> {
+        Poll::all().filter(move |poll| {
+            let name = poll.key.name;
+            Self::is_vote(name) && self.brokers.values().any(|own| own.contains_key(name))
+        })
+    }
+
+    fn vote<'a>(&'a self, poll: &Poll, own: &'a ConfigMap) -> &'a ConfigMap {
+        match own.contains_key(poll.key.name) {
+            true => own,
+            false => &self.inherited,
+        }
+    }
+
+    fn sides(&self, poll: &Poll) -> BTreeMap<String, Vec<(Role, i32)>> {
+        let mut sides: BTreeMap<String, Vec<(Role, i32)>> = BTreeMap::new();
+        for (id, own) in &self.brokers {
+            let value = poll.text(self.vote(poll, own));
+            sides.entry(value).or_default().push((Role::Broker, *id));
+        }
+        sides
+    }
 }
 
 /// The vote on one setting.

@@ -22,15 +22,23 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
 }
 
 fn disputed(dispute: &SettingDispute) -> Finding {
-    let cause = format!("The files of the nodes disagree on {}", dispute.name);
+    let (voters, advice) = match dispute.is_dynamic {
+        true => (
+            "dynamic configs of the brokers",
+            "Set the same value for each broker. Or set it as the default of all brokers, and delete it for each broker.",
+        ),
+        false => (
+            "files of the nodes",
+            "Give all these nodes the same value, and restart those whose file has changed. Unregister brokers that will not \
+             return. This is normal during a rolling restart.",
+        ),
+    };
+    let cause = format!("The {voters} disagree on {}", dispute.name);
     let mut finding = Finding::new(Warning, DisputedSetting, Subject::Cluster, cause);
     finding.evidence.extend(dispute.sides.iter().map(side));
     finding
         .evidence(format!("The value in force is {}.", shown(&dispute.in_force)))
-        .advice(
-            "Give all these nodes the same value, and restart those whose file has changed. Unregister brokers that will not \
-             return. This is normal during a rolling restart.",
-        )
+        .advice(advice)
 }
 
 fn side(side: &Side) -> String {
@@ -86,6 +94,7 @@ mod tests {
         let finding = disputed(&SettingDispute {
             name: "min.insync.replicas".to_owned(),
             in_force: "2".to_owned(),
+            is_dynamic: false,
             sides: vec![side("1", &[], &[2]), side("2", &[9], &[0, 1])],
         });
         assert_eq!(

@@ -11,7 +11,10 @@ use strom_proto::v1::ConfigResourceType;
 use strom_proto::v1::config_op::Kind;
 use strom_types::{BrokerId, ErrorCode, TRANSACTION_STATE_TOPIC};
 
-use super::{CommandError, Context, Reply, broken, refuse, schema_registry, tiered_storage, topic_history};
+use super::{
+    CommandError, Context, Reply, broken, refuse, schema_registry, setting_votes, tiered_storage,
+    topic_history,
+};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
 use crate::features::{JAVA_PATTERNS_LEVEL, LOG_LEVELS_LEVEL, STROM_VERSION};
@@ -84,6 +87,9 @@ pub(super) fn alter_one(
         Err(error) => return Ok(Err(error)),
     };
     write(builder, context, &resource, &before, &after).map_err(|error| broken(&error))?;
+    if scope(&resource) == Scope::Broker {
+        setting_votes::count(builder, context, None).map_err(|error| broken(&error))?;
+    }
     Ok(Ok(()))
 }
 

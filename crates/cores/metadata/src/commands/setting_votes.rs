@@ -50,7 +50,7 @@ pub(super) fn vote(
     Ok(Reply::Change(v1::ChangeReply::default()))
 }
 
-/// Call this with each new vote, and after a node has left the cluster.
+/// Call this with each new vote, after a change of dynamic broker configs, and after a node has left the cluster.
 pub(super) fn count(
     builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,
@@ -87,6 +87,9 @@ pub(super) fn count(
     };
     let Tally { values, agreed } = tally(&earlier, &image.votes(&record));
     (record.values, record.agreed) = (values, agreed.into_iter().collect());
+    let dynamic = record.was_complete.then_some(&record.dynamic_values);
+    record.dynamic_values = image.dynamic_votes(&record).tally(dynamic);
+    record.was_complete |= record.broker_votes.len() == image.brokers().count();
     if before == Some(&record) {
         return Ok(());
     }

@@ -71,7 +71,7 @@ fn default_compaction(images: [&Image; 2], controller_file: &ConfigMap) -> BTree
         let file = after.vote_of(Role::Broker, id.get()).or(after.voted_settings());
         images.map(|image| {
             compacts_by_default(BrokerLayers {
-                dynamic_broker: &image.config_map(&ConfigResource::Broker(id)),
+                dynamic_broker: &image.dynamic_layer_of(id),
                 dynamic_default: &image.config_map(&ConfigResource::BrokerDefault),
                 voted: image.voted_settings_of(id),
                 static_broker: file.unwrap_or(controller_file),

@@ -159,6 +159,10 @@ fn check(
 /// Refuses a level at which each node would follow its own file, while these differ.
 fn check_settings(image: &Image, level: i32) -> Result<(), String> {
     match image.setting_disputes().first() {
+        Some(dispute) if level < CLUSTER_SETTINGS_LEVEL && dispute.is_dynamic => Err(format!(
+            "the dynamic configs of the brokers disagree on {}. Set one value for each broker, or delete it for each.",
+            dispute.name
+        )),
         Some(dispute) if level < CLUSTER_SETTINGS_LEVEL => Err(format!(
             "the files of the nodes disagree on {}. Correct them, or set it as a dynamic default of all brokers.",
             dispute.name

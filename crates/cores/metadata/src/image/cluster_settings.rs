@@ -1,6 +1,6 @@
 //! The votes on the cluster settings, and their result.
 
-use strom_config::{ConfigMap, Dispute, Vote, disputes};
+use strom_config::{ConfigMap, Dispute, DynamicVotes, Vote, disputes};
 use strom_proto::v1;
 use strom_types::{BrokerId, Role};
 
@@ -19,6 +19,34 @@ impl Image {
             .and(self.voted_settings())
     }
 
+    /// The result of the votes that are dynamic values of single brokers.
+    pub fn voted_dynamic_settings(&self) -> ConfigMap {
+        let record = self.safeguards.settings.as_ref();
+        record
+            .map(|record| record.dynamic_values.clone())
+            .unwrap_or_default()
+    }
+
+    /// The dynamic configs that a broker applies: its own, with the result of the vote in place of its votes.
+    pub fn dynamic_layer_of(&self, broker: BrokerId) -> ConfigMap {
+        let mut layer = self.config_map(&ConfigResource::Broker(broker));
+        if self.voted_settings_of(broker).is_some() {
+            layer.retain(|name, _| !DynamicVotes::is_vote(name));
+            layer.extend(self.voted_dynamic_settings());
+        }
+        layer
+    }
+
+    pub(crate) fn dynamic_votes(&self, record: &v1::ClusterSettingsRecord) -> DynamicVotes {
+        let mut inherited = record.values.clone();
+        inherited.extend(self.config_map(&ConfigResource::BrokerDefault));
+        let own = |id: BrokerId| (id.get(), self.config_map(&ConfigResource::Broker(id)));
+        DynamicVotes {
+            brokers: self.brokers().map(|broker| own(broker.id)).collect(),
+            inherited,
+        }
+    }
+
     /// Whether a node with these values still has to vote.
     pub fn lacks_vote(&self, role: Role, node_id: i32, values: &ConfigMap) -> bool {
         self.feature_level() >= CLUSTER_SETTINGS_LEVEL && self.vote_of(role, node_id) != Some(values)
@@ -34,13 +62,16 @@ impl Image {
         Some(&votes.get(&node_id)?.values)
     }
 
-    /// The settings on which the votes differ, unless a dynamic default overrides them.
+    /// The settings on which the votes differ, without the files that a dynamic value overrides.
     pub fn setting_disputes(&self) -> Vec<Dispute> {
         let Some(record) = &self.safeguards.settings else {
             return Vec::new();
         };
         let mut all = disputes(&record.values, &self.votes(record));
-        all.retain(|dispute| !self.has_dynamic_default(dispute.name));
+        all.retain(|dispute| {
+            !self.has_dynamic_default(dispute.name) && !record.dynamic_values.contains_key(dispute.name)
+        });
+        all.extend(self.dynamic_votes(record).disputes(&record.dynamic_values));
         all
     }
 

@@ -37,6 +37,7 @@ pub(super) fn disputes(image: &Image) -> Vec<v1::SettingDispute> {
     let dispute = |dispute: Dispute| v1::SettingDispute {
         name: dispute.name.to_owned(),
         in_force: dispute.in_force,
+        is_dynamic: dispute.is_dynamic,
         sides: dispute.votes.into_iter().map(side).collect(),
     };
     image.setting_disputes().into_iter().map(dispute).collect()

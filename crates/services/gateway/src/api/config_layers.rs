@@ -18,10 +18,10 @@ pub(super) struct Layers {
 
 impl Layers {
     /// The defaults for topics and groups. They leave out the values of single brokers, because every broker must use
-    /// the same ones.
+    /// the same ones, but include the result of their vote.
     pub(super) fn of_cluster(call: &Call, image: &Image) -> Self {
         Layers {
-            dynamic_broker: ConfigMap::new(),
+            dynamic_broker: image.voted_dynamic_settings(),
             dynamic_default: image.config_map(&ConfigResource::BrokerDefault),
             voted: image.voted_settings().cloned(),
             static_broker: call.gateway.config().settings.static_layer().clone(),
@@ -39,8 +39,11 @@ impl Layers {
 
     /// The layers of one broker, which was started with `file`. Keys that only gateways read keep this gateway's values.
     pub(super) fn for_broker(&self, image: &Image, id: BrokerId, file: &ConfigMap) -> Self {
+        // The broker's votes stay visible, because Kafka's tools read a dynamic config before they delete it.
+        let mut dynamic_broker = image.dynamic_layer_of(id);
+        dynamic_broker.extend(image.config_map(&ConfigResource::Broker(id)));
         Layers {
-            dynamic_broker: image.config_map(&ConfigResource::Broker(id)),
+            dynamic_broker,
             dynamic_default: image.config_map(&ConfigResource::BrokerDefault),
             voted: image.voted_settings_of(id).cloned(),
             static_broker: with_values_of(file, Role::Gateway, &self.static_broker),

@@ -1,11 +1,12 @@
 //! Tests of the votes on cluster settings in the metadata.
 
 use strom_config::ConfigMap;
-use strom_types::{BrokerId, NodeId, Role};
+use strom_types::{BrokerId, ErrorCode, NodeId, Role};
 use uuid::Uuid;
 
 use super::super::{Command, ControllerChange, SettingVote};
 use super::brokers::registration;
+use super::configs::alter;
 use crate::features::{CLUSTER_SETTINGS_LEVEL, STROM_VERSION};
 use crate::image::{ConfigResource, ControllerId, ControllerImage, Delta, Image};
 use crate::testing::{TestBroker, World};
@@ -194,5 +195,74 @@ fn compaction_ends_with_the_vote_that_changes_the_policy_of_a_replica() {
         }
         let history = world.image.safeguards.witnesses.history(topic);
         assert_eq!(history.compaction_ended_at, world.image.index, "{votes:?}");
+    }
+}
+
+fn alter_retention(world: &mut World, broker: &str, value: Option<&str>) {
+    let kind = match value {
+        Some(_) => v1::config_op::Kind::Set,
+        None => v1::config_op::Kind::Delete,
+    };
+    let code = alter(
+        world,
+        v1::ConfigResourceType::Broker,
+        broker,
+        &[(RETENTION, kind, value)],
+    );
+    assert_eq!(code, ErrorCode::None);
+}
+
+#[track_caller]
+fn assert_dynamic_retention(world: &World, wanted: Option<&str>, disputes: usize) {
+    for broker in world.image.brokers() {
+        let layer = world.image.dynamic_layer_of(broker.id);
+        assert_eq!(layer.get(RETENTION).map(String::as_str), wanted);
+    }
+    assert_eq!(world.image.setting_disputes().len(), disputes);
+}
+
+#[test]
+fn a_dynamic_value_for_one_broker_is_its_vote() {
+    let mut world = World::with_active(&[1, 2]).at_level(CLUSTER_SETTINGS_LEVEL);
+    for id in [1, 2] {
+        vote(&mut world, Role::Broker, id, &[]);
+    }
+    for (broker, value, wanted, disputes) in [
+        ("1", Some("5"), None, 1),
+        ("", Some("900"), None, 1),
+        ("2", Some("5"), Some("5"), 0),
+        ("1", None, Some("5"), 1),
+        ("2", None, None, 0),
+    ] {
+        alter_retention(&mut world, broker, value);
+        assert_dynamic_retention(&world, wanted, disputes);
+    }
+}
+
+#[test]
+fn a_dynamic_value_for_the_only_broker_applies_at_once_and_stays_when_another_joins() {
+    let mut world = World::with_active(&[1]).at_level(CLUSTER_SETTINGS_LEVEL);
+    vote(&mut world, Role::Broker, 1, &[]);
+    alter_retention(&mut world, "", Some("900"));
+    alter_retention(&mut world, "1", Some("5"));
+    assert_dynamic_retention(&world, Some("5"), 0);
+    let request = v1::RegisterBrokerRequest {
+        setting_vote: Some(v1::SettingVote::default()),
+        ..registration(3, 3)
+    };
+    world.run(Command::RegisterBroker(request)).expect("registers");
+    assert_dynamic_retention(&world, Some("5"), 1);
+}
+
+#[test]
+fn the_safest_dynamic_value_applies_after_the_upgrade() {
+    for (own, wanted) in [("900", Some("900")), ("5", None)] {
+        let mut world = World::with_active(&[1, 2]).at_level(9);
+        alter_retention(&mut world, "2", Some(own));
+        set_level(&mut world, CLUSTER_SETTINGS_LEVEL).unwrap();
+        for id in [1, 2] {
+            vote(&mut world, Role::Broker, id, &[(RETENTION, "60")]);
+        }
+        assert_dynamic_retention(&world, wanted, 1);
     }
 }
