@@ -47,6 +47,10 @@ pub struct CoordinatorRetention {
 struct ClusterTime {
     /// How many milliseconds it is ahead of the monotonic clock.
     ahead_ms: i64,
+    /// The same for the last time that this broker got from a majority.
+    agreed_ahead_ms: Option<i64>,
+    /// The same for the time of new data.
+    stamp_ahead_ms: i64,
     is_agreed: bool,
     hold: ExpiryHold,
 }
@@ -96,21 +100,25 @@ impl ExpiryClock {
         });
         let (now, mut state) = (self.clock.mono(), self.state.write());
         state.disagreed_at = (!is_agreed).then_some(state.disagreed_at.unwrap_or(now));
+        let ahead_ms = time.time_ms.saturating_sub(mono_ms(now));
+        let agreed_before = state.cluster.and_then(|cluster| cluster.agreed_ahead_ms);
+        let agreed_ahead_ms = is_agreed.then_some(ahead_ms).or(agreed_before);
+        let latest_ahead_ms = time.latest_clock_ms.saturating_sub(mono_ms(now));
         state.cluster = Some(ClusterTime {
-            ahead_ms: time.time_ms.saturating_sub(mono_ms(now)),
+            ahead_ms,
+            agreed_ahead_ms,
+            stamp_ahead_ms: agreed_ahead_ms.unwrap_or(latest_ahead_ms).max(ahead_ms),
             is_agreed,
             hold,
         });
     }
 
     /// This broker's clock, and the cluster time if it differs.
-    fn read(&self) -> (WallMs, Option<(WallMs, ClusterTime)>) {
-        let (own, cluster) = (self.clock.wall(), self.state.read().cluster);
-        let time = |cluster: ClusterTime| WallMs(cluster.ahead_ms.saturating_add(mono_ms(self.clock.mono())));
-        let cluster = cluster.map(|cluster| (time(cluster), cluster));
+    fn read(&self) -> (WallMs, Option<WallMs>) {
+        let (own, cluster) = (self.clock.wall(), self.cluster_time());
         (
             own,
-            cluster.filter(|(time, _)| time.0.abs_diff(own.0) > CLOCK_SKEW_MS_MAX),
+            cluster.filter(|time| time.0.abs_diff(own.0) > CLOCK_SKEW_MS_MAX),
         )
     }
 
@@ -120,7 +128,7 @@ impl ExpiryClock {
             return self.local.now();
         }
         let (own, other) = self.read();
-        other.map_or(own, |(cluster, _)| cluster.min(own))
+        other.map_or(own, |cluster| cluster.min(own))
     }
 
     /// The data that does not expire by [`now`](Self::now) yet.
@@ -146,18 +154,21 @@ impl ExpiryClock {
     }
 
     /// The time for new data. It is that of this broker's clock, unless most clocks have another one. Without a
-    /// majority, the later time applies, because data with an early timestamp expires too soon.
+    /// majority, the latest time that may be right applies, because data with an early timestamp expires too soon.
     pub fn timestamp(&self) -> WallMs {
-        match self.read() {
-            (own, Some((time, cluster))) if cluster.is_agreed || time > own => time,
-            (own, _) => own,
+        let (own, cluster) = (self.clock.wall(), self.state.read().cluster);
+        let Some(cluster) = cluster else { return own };
+        let time = WallMs(cluster.stamp_ahead_ms.saturating_add(mono_ms(self.clock.mono())));
+        match time.0.abs_diff(own.0) > CLOCK_SKEW_MS_MAX && (cluster.is_agreed || time > own) {
+            true => time,
+            false => own,
         }
     }
 
     /// How many milliseconds this broker's clock is ahead of the cluster time, if they differ.
     pub fn skew_ms(&self) -> Option<i64> {
         let (own, other) = self.read();
-        other.map(|(cluster, _)| own.0.saturating_sub(cluster.0))
+        other.map(|cluster| own.0.saturating_sub(cluster.0))
     }
 
     /// For how many milliseconds the cluster time has lacked a majority, if that is longer than a restart takes.
@@ -183,7 +194,27 @@ mod tests {
     const TIME: v1::ClusterTimeReading = v1::ClusterTimeReading {
         time_ms: TRUE_MS,
         jump: None,
+        latest_clock_ms: TRUE_MS,
     };
+
+    #[test]
+    fn the_latest_clock_stamps_data_until_a_majority_has_agreed() {
+        let expiry = ExpiryClock::new(Clock::manual(Mono(0), WallMs(TRUE_MS - YEAR_MS)).0);
+        expiry.follow_metadata(true, false);
+        for (outage_ms, lead_ms, is_agreed) in [
+            (3_000_000, 0, false),
+            (0, YEAR_MS, true),
+            (3_000_000, YEAR_MS, false),
+        ] {
+            let time = v1::ClusterTimeReading {
+                time_ms: TRUE_MS - outage_ms,
+                jump: None,
+                latest_clock_ms: TRUE_MS + lead_ms,
+            };
+            expiry.follow_cluster(time, is_agreed);
+            assert_eq!(expiry.timestamp(), WallMs(TRUE_MS), "{time:?}");
+        }
+    }
 
     #[test]
     fn a_clock_that_is_wrong_from_the_start_neither_expires_nor_stamps_data() {
@@ -203,7 +234,7 @@ mod tests {
             expiry.follow_cluster(TIME, false);
             assert_eq!(
                 expiry.timestamp(),
-                clock.wall().max(WallMs(TRUE_MS)),
+                clock.wall().max(now),
                 "the later time, without a majority"
             );
         }

@@ -221,9 +221,11 @@ impl ClusterClock {
     }
 
     pub(super) fn time(&self, now: Mono) -> Option<v1::ClusterTimeReading> {
+        let votes = self.votes.values().map(|(vote, _)| *vote);
         Some(v1::ClusterTimeReading {
             time_ms: self.offset?.saturating_add(mono_ms(now)),
             jump: self.combined_jump().map(|jump| jump.to_record(now)),
+            latest_clock_ms: votes.fold(self.own_vote, i64::max).saturating_add(mono_ms(now)),
         })
     }
 
@@ -248,7 +250,7 @@ impl ClusterClock {
 
     /// The time, if the committed one is outdated.
     pub(super) fn due_record(&self, image: &Image, now: Mono) -> Option<v1::ClusterTimeRecord> {
-        let v1::ClusterTimeReading { time_ms, jump } = self.time(now)?;
+        let v1::ClusterTimeReading { time_ms, jump, .. } = self.time(now)?;
         let span = |jump: Option<v1::ClockJump>| jump.map(|jump| (jump.from_ms, jump.length_ms));
         let is_current = image.safeguards.cluster_time.as_ref().is_some_and(|committed| {
             committed.time_ms.abs_diff(time_ms) < RECORD_INTERVAL_MS && span(committed.jump) == span(jump)

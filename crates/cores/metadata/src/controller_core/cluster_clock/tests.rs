@@ -207,3 +207,15 @@ fn a_clock_that_is_behind_dates_no_record_without_a_majority() {
         }
     }
 }
+
+#[test]
+fn brokers_get_the_latest_clock_after_an_outage() {
+    for days in [[2, -365], [0, 2]] {
+        let mut cluster = Cluster::of(&[1, 2, 3]);
+        cluster.pass(10, &[0, 0, 0]);
+        cluster.restart();
+        assert_eq!(cluster.pass(10, &days), Some((0, 0)));
+        let time = cluster.clock.time(cluster.now).unwrap();
+        assert_eq!(time.latest_clock_ms, time.time_ms + 2 * DAY_MS);
+    }
+}
