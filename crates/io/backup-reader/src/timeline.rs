@@ -109,7 +109,7 @@ impl Timeline {
     ) -> Result<RestorePointId, NoRestorePoint> {
         let found = self.find(Some(time))?;
         let is_current = lag.is_some_and(|lag| lag <= self.interval * INTERVALS_MAX);
-        match is_current || time == found.time || self.points.last() != Some(&found) {
+        match is_current || time == found.time || !self.is_last(found) {
             true => Ok(found),
             false => Err(NoRestorePoint {
                 time: Some(time),
@@ -121,9 +121,51 @@ impl Timeline {
     /// Whether a time is so long after the last restore point that the backup cannot show whether the cluster was idle,
     /// or had no restore points.
     pub fn is_after_end(&self, time: WallMs) -> bool {
+        let found = self.find(Some(time)).ok().or(self.points.last().copied());
+        found.is_some_and(|id| self.is_last(id) && age(&id, time) > self.interval * INTERVALS_MAX)
+    }
+
+    /// Whether it is the last one by time or by index.
+    fn is_last(&self, id: RestorePointId) -> bool {
+        self.points.last() == Some(&id) || self.successor(id).is_none()
+    }
+
+    /// The next listed restore point by index.
+    pub(crate) fn successor(&self, id: RestorePointId) -> Option<RestorePointId> {
         self.points
-            .last()
-            .is_some_and(|last| age(last, time) > self.interval * INTERVALS_MAX)
+            .iter()
+            .filter(|next| next.index > id.index)
+            .min()
+            .copied()
+    }
+
+    /// Whether a restore point from before `time` still held then, if `next` follows it.
+    fn holds(&self, id: &RestorePointId, next: Option<&RestorePointId>, time: WallMs) -> bool {
+        match next {
+            // The restore point still held at the start of the gap.
+            Some(next) => time < next.time && self.gap(id, next).is_none_or(|gap| time <= gap.start),
+            None => age(id, time) <= NEWEST_MAX + self.interval * INTERVALS_MAX,
+        }
+    }
+
+    /// The newest restore point that held at this time according to its successor. Those of a clock that was ahead may
+    /// have times between the two.
+    fn find_by_index(&self, time: WallMs) -> Option<RestorePointId> {
+        // A new controller continues the last restore point but one, and knows nothing about the last one.
+        let bypasses = |next: &RestorePointId, id: &RestorePointId| {
+            self.points
+                .iter()
+                .any(|other| other.index < id.index && Some(other.time) == next.previous_until)
+        };
+        let mut points = self.points.clone();
+        points.sort_unstable();
+        let mut successor: Option<RestorePointId> = None;
+        points.into_iter().rev().find(|id| {
+            let next = successor.replace(*id);
+            id.time <= time
+                && self.holds(id, None, time)
+                && next.is_none_or(|next| self.holds(id, Some(&next), time) && !bypasses(&next, id))
+        })
     }
 
     /// The restore point that holds at this time. `None` = the newest one.
@@ -143,12 +185,12 @@ impl Timeline {
             next.checked_sub(1).and_then(|at| self.points.get(at)).copied(),
             self.points.get(next),
         );
-        let holds = |before: &RestorePointId| match after {
-            // The restore point still held at the start of the gap.
-            Some(after) => self.gap(before, after).is_none_or(|gap| time <= gap.start),
-            None => age(before, time) <= NEWEST_MAX + self.interval * INTERVALS_MAX,
-        };
-        before.filter(holds).ok_or_else(|| NoRestorePoint {
+        // Its exact time always names a restore point, also if its clock was wrong.
+        let found = before
+            .filter(|id| id.time == time)
+            .or_else(|| self.find_by_index(time))
+            .or_else(|| before.filter(|id| self.holds(id, after, time)));
+        found.ok_or_else(|| NoRestorePoint {
             time: Some(time),
             nearest: before.iter().chain(after).map(|id| id.time).collect(),
         })
@@ -256,6 +298,21 @@ mod tests {
         let gaps: Vec<_> = timeline.gaps().map(|gap| gap.start.0 / SECOND).collect();
         assert_eq!(gaps, [100, 300]);
         assert!(timeline.find(Some(WallMs(200 * SECOND))).is_ok());
+    }
+
+    #[test]
+    fn restore_points_of_a_wrong_clock_hide_no_others() {
+        let ahead = [(100, 0), (180, 100), (120, 180), (300, 290)];
+        let behind = [(500, 0), (600, 590), (100, 600), (620, 600)];
+        for (points, second, index) in [
+            (&ahead[..], 185, 3),
+            (&ahead[..3], 185, 3),
+            (&ahead[..], 180, 2),
+            (&behind[..], 550, 1),
+        ] {
+            let found = timeline(points).find(Some(WallMs(second * SECOND)));
+            assert_eq!(found.unwrap().index.get(), index, "{points:?} {second}");
+        }
     }
 
     #[test]

@@ -14,6 +14,10 @@ use crate::image::Image;
 
 /// Clocks that differ by no more than this agree.
 pub const CLOCK_SKEW_MS_MAX: u64 = 60_000;
+/// The controller's clock dates records unless it is behind by more than this.
+const OWN_LAG_MS_MAX: i64 = 1_000;
+/// The same if it is ahead. Slow heartbeats look like that too.
+const OWN_LEAD_MS_MAX: i64 = 5_000;
 /// A smaller step ahead counts at once.
 const JUMP_MS_MIN: i64 = 3_600_000;
 /// A wrong time server looks like a long shutdown. So a jump counts once the cluster has run for this long.
@@ -69,7 +73,11 @@ pub(super) struct ClusterClock {
     /// A vote counts for this time.
     session_timeout: Duration,
     votes: BTreeMap<BrokerId, (ClockOffset, Mono)>,
+    /// The highest vote of each broker, which is that of its fastest heartbeat.
+    highest_votes: BTreeMap<BrokerId, ClockOffset>,
     own_vote: ClockOffset,
+    /// Added to this controller's clock for the time of records.
+    correction_ms: i64,
     /// `None` until most nodes have reported for the first time, or until `silent_nodes_due`.
     offset: Option<ClockOffset>,
     /// When the first time no longer waits for silent nodes.
@@ -105,7 +113,9 @@ impl ClusterClock {
             own_node,
             session_timeout,
             votes: BTreeMap::new(),
+            highest_votes: BTreeMap::new(),
             own_vote: 0,
+            correction_ms: 0,
             offset: None,
             silent_nodes_due: None,
             is_agreed: false,
@@ -126,8 +136,6 @@ impl ClusterClock {
         });
         *self = ClusterClock {
             offset,
-            // Nothing is corrected until the first update has read this controller's clock.
-            own_vote: offset.unwrap_or(0),
             jumps: jumps.map(|jump| Jump::from_record(jump, now)).collect(),
             ..ClusterClock::new(self.own_node, self.session_timeout)
         };
@@ -135,6 +143,8 @@ impl ClusterClock {
 
     pub(super) fn report(&mut self, broker: BrokerId, wall: WallMs, now: Mono) {
         let vote = offset_of(wall, now);
+        let highest = self.highest_votes.entry(broker).or_insert(vote);
+        *highest = vote.max(*highest);
         let before = self.votes.insert(broker, (vote, now));
         if before.is_none_or(|(before, _)| !agree(before, vote)) {
             self.next_update = now;
@@ -145,12 +155,12 @@ impl ClusterClock {
     pub(super) fn update(&mut self, image: &Image, now: Mono, wall: WallMs) {
         if image.feature_level() < SAFE_MODE_LEVEL {
             (self.offset, self.jumps, self.is_agreed) = (None, Vec::new(), false);
-            self.silent_nodes_due = None;
+            (self.silent_nodes_due, self.correction_ms) = (None, 0);
             return;
         }
         let vote = offset_of(wall, now);
-        let has_stepped = !agree(std::mem::replace(&mut self.own_vote, vote), vote);
-        if now < self.next_update && !has_stepped {
+        let step_ms = std::mem::replace(&mut self.own_vote, vote).abs_diff(vote);
+        if now < self.next_update && step_ms <= OWN_LAG_MS_MAX.unsigned_abs() {
             return;
         }
         self.next_update = now + UPDATE_INTERVAL;
@@ -168,6 +178,24 @@ impl ClusterClock {
         if let Some(offset) = majority.or(first.copied()) {
             self.follow(offset, now);
         }
+        self.correction_ms = self.needed_correction_ms(&votes, voters).unwrap_or(0);
+    }
+
+    /// `None` unless this controller's clock is shown to be wrong, because only that clock is read without a delay.
+    fn needed_correction_ms(&self, votes: &[ClockOffset], voters: usize) -> Option<i64> {
+        let (cluster, own) = (self.offset?, self.own_vote);
+        // A tie goes to the later clock, because restore points with early times would hide older ones.
+        let median = cluster.max(*votes.get(votes.len() / 2)?);
+        let is_behind = |other: ClockOffset| other.saturating_sub(own) > OWN_LAG_MS_MAX;
+        let highest = self.highest_votes.values();
+        let earlier = highest
+            .filter(|vote| own.saturating_sub(**vote) > OWN_LEAD_MS_MAX)
+            .count();
+        let is_wrong = match self.is_agreed {
+            true => is_behind(median) || earlier > voters / 2 || !agree(median, own),
+            false => is_behind(cluster),
+        };
+        is_wrong.then_some(median.saturating_sub(own))
     }
 
     /// The votes in ascending order, and the number of nodes. Silent brokers count, so that the clock of one machine never
@@ -233,19 +261,9 @@ impl ClusterClock {
         self.is_agreed
     }
 
-    /// The time for records. It is that of this controller's clock, unless the majority has another one. Without a
-    /// majority, it is never before the cluster time, because new restore points would hide those of that time.
+    /// The time for records. It is that of this controller's clock, or the median of all clocks if that one is wrong.
     pub(super) fn correct(&self, wall: WallMs) -> WallMs {
-        let overrules = |offset: ClockOffset| match self.is_agreed {
-            true => !agree(offset, self.own_vote),
-            false => offset > self.own_vote,
-        };
-        match self.offset {
-            Some(offset) if overrules(offset) => {
-                WallMs(wall.0.saturating_sub(self.own_vote).saturating_add(offset))
-            }
-            _ => wall,
-        }
+        WallMs(wall.0.saturating_add(self.correction_ms))
     }
 
     /// The time, if the committed one is outdated.

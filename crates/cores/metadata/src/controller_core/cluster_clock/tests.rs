@@ -219,3 +219,35 @@ fn brokers_get_the_latest_clock_after_an_outage() {
         assert_eq!(time.latest_clock_ms, time.time_ms + 2 * DAY_MS);
     }
 }
+
+#[test]
+fn a_clock_that_is_seconds_wrong_is_corrected_but_slow_heartbeats_shift_nothing() {
+    for (own_ms, brokers, delays_ms) in [
+        (-20_000, 2..4, [0, 0]),
+        (-20_000, 2..3, [0, 0]),
+        (-70_000, 2..3, [0, 0]),
+        (20_000, 2..4, [0, 0]),
+        (0, 2..4, [3_000, 20_000]),
+    ] {
+        let mut cluster = Cluster::of(&[1, 2, 3]);
+        cluster.pass(10, &[0, 0, 0]);
+        cluster.now = cluster.now + Duration::from_secs(30);
+        cluster.restart();
+        for delay_ms in delays_ms {
+            cluster.now = cluster.now + UPDATE_INTERVAL;
+            let true_ms = START_MS + mono_ms(cluster.now);
+            for id in brokers.clone() {
+                cluster
+                    .clock
+                    .report(BrokerId(id), WallMs(true_ms - delay_ms), cluster.now);
+            }
+            let wall = WallMs(true_ms + own_ms);
+            cluster.clock.update(&cluster.image, cluster.now, wall);
+            assert_eq!(
+                cluster.clock.correct(wall),
+                WallMs(true_ms),
+                "{own_ms} {brokers:?}"
+            );
+        }
+    }
+}
