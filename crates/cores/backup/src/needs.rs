@@ -190,6 +190,7 @@ mod tests {
             kept_increments: Vec::new(),
             incomplete_times: crate::IncompleteTimes::default(),
             earlier_intervals: crate::EarlierIntervals::default(),
+            previous: None,
         }
     }
 

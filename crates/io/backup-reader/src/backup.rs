@@ -10,7 +10,7 @@ use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use crate::error::BackupError;
-use crate::timeline::Timeline;
+use crate::timeline::{NoRestorePoint, Timeline};
 
 /// The backup of a cluster in an object store. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -112,7 +112,28 @@ impl Backup {
 
     /// The restore point that holds at this time, or the newest one, even if partitions had no leader.
     pub async fn last_until(&self, time: Option<WallMs>) -> Result<RestorePoint, BackupError> {
-        let id = self.timeline().await?.find(time)?;
+        self.point_at(&self.timeline().await?, time).await
+    }
+
+    /// The same in a known timeline. Fails if its listing lacks a restore point that may hold at this time.
+    pub async fn point_at(
+        &self,
+        timeline: &Timeline,
+        time: Option<WallMs>,
+    ) -> Result<RestorePoint, BackupError> {
+        let id = timeline.find(time)?;
+        if let Some(next) = timeline.successor(id).filter(|_| time != Some(id.time)) {
+            let previous = match self.restore_point(next).await {
+                Ok(next) => next.previous,
+                // A damaged restore point must not hide the one before it.
+                Err(error) if error.is_unreadable() => None,
+                Err(error) => return Err(error),
+            };
+            if previous > Some(id.index) {
+                let nearest = vec![id.time, next.time];
+                return Err(NoRestorePoint { time, nearest }.into());
+            }
+        }
         self.restore_point(id).await
     }
 

@@ -74,7 +74,7 @@ impl Backup {
         allows_outdated: bool,
     ) -> Result<(RestorePoint, Option<String>), BackupError> {
         let timeline = self.timeline().await?;
-        let last = self.restore_point(timeline.find(time)?).await?;
+        let last = self.point_at(&timeline, time).await?;
         let newest = last.id;
         if time.is_some() || allows_outdated {
             let shortfall = time.filter(|time| timeline.is_after_end(*time)).map(|time| {

@@ -190,6 +190,7 @@ impl TestBackup {
             kept_increments: Vec::new(),
             incomplete_times: strom_backup::IncompleteTimes::default(),
             earlier_intervals: strom_backup::EarlierIntervals::default(),
+            previous: None,
         };
         let folder = &self.backup.folder;
         let store = &self.backup.store;
@@ -396,4 +397,28 @@ async fn a_damaged_restore_point_does_not_hide_the_others() {
     assert_eq!(backup.last_until(Some(intact.id.time)).await.unwrap(), intact);
     let error = backup.last_until(None).await.unwrap_err();
     assert!(error.to_string().contains(&name), "{error}");
+}
+
+#[tokio::test]
+async fn a_time_is_refused_if_the_listing_lacks_its_restore_point() {
+    for (previous, is_found) in [
+        (None, true),
+        (Some(49), true),
+        (Some(50), true),
+        (Some(51), false),
+    ] {
+        let TestBackup { backup, .. } = TestBackup::write(10).await;
+        let mut next = backup.last_until(None).await.unwrap();
+        next.id = RestorePointId {
+            index: MetadataOffset(52),
+            time: WallMs(9_000),
+            previous_until: Some(WallMs(8_000)),
+        };
+        next.previous = previous.map(MetadataOffset);
+        let name = backup.folder.name(next.id.into());
+        backup.store.put(&name, next.encode().into()).await.unwrap();
+        let found = backup.choose_point(Some(WallMs(5_000)), false).await;
+        assert_eq!(found.is_ok(), is_found, "{previous:?}");
+        assert!(backup.last_until(Some(WallMs(1_000))).await.is_ok());
+    }
 }

@@ -67,6 +67,7 @@ fn point(index: u64, first: [u64; 2], copy: Option<FullLogUploadId>) -> RestoreP
         kept_increments: Vec::new(),
         incomplete_times: crate::IncompleteTimes::default(),
         earlier_intervals: crate::EarlierIntervals::default(),
+        previous: None,
     }
 }
 

@@ -245,11 +245,11 @@ impl BackupTopics {
             )));
         }
         let lag = Some(lag).filter(|_| stored.is_none_or(|stored| stored.index <= found.index.get()));
-        let found = timeline
+        timeline
             .find_running(time, lag)
             .map_err(|error| unreadable(&error.into()))?;
         backup
-            .restore_point(found)
+            .point_at(&timeline, Some(time))
             .await
             .map_err(|error| unreadable(&error))
     }

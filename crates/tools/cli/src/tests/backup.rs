@@ -86,6 +86,7 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
             kept_increments: Vec::new(),
             incomplete_times: strom_backup::IncompleteTimes::default(),
             earlier_intervals: strom_backup::EarlierIntervals::default(),
+            previous: None,
         };
         write(root.path(), &folder.name(point.id.into()), &point.encode());
     }

@@ -56,6 +56,7 @@ async fn the_oldest_restore_point_advances_as_far_as_the_lock_allows() {
                 kept_increments: Vec::new(),
                 incomplete_times: strom_backup::IncompleteTimes::default(),
                 earlier_intervals: strom_backup::EarlierIntervals::default(),
+                previous: None,
             };
             let name = store.folder().name(BackupObjectId::RestorePoint(id));
             store

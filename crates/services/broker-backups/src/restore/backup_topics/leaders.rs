@@ -102,6 +102,7 @@ mod tests {
             kept_increments: Vec::new(),
             incomplete_times: strom_backup::IncompleteTimes::default(),
             earlier_intervals: strom_backup::EarlierIntervals::default(),
+            previous: None,
         }
     }
 

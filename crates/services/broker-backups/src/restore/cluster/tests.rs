@@ -72,6 +72,7 @@ fn point(index: u32, is_outdated: bool) -> RestorePoint {
         kept_increments: Vec::new(),
         incomplete_times: strom_backup::IncompleteTimes::default(),
         earlier_intervals: strom_backup::EarlierIntervals::default(),
+        previous: None,
     }
 }
 

@@ -201,6 +201,7 @@ fn a_copy_has_grown_if_a_partition_ends_later_than_its_source() {
         kept_increments: Vec::new(),
         incomplete_times: strom_backup::IncompleteTimes::default(),
         earlier_intervals: strom_backup::EarlierIntervals::default(),
+        previous: None,
     };
     let origin = with_ends(topic(0), &[5, 9]);
     for (ends, is_source_known, expected) in [
