@@ -142,6 +142,16 @@ impl ExpiryClock {
         }
     }
 
+    /// The same for a [`timestamp`](Self::timestamp). Nothing expires by one that is ahead of the cluster time.
+    pub(crate) fn hold_at(&self, time: WallMs) -> ExpiryHold {
+        match self.cluster_time() {
+            Some(cluster) if time.since(cluster) > Duration::from_millis(CLOCK_SKEW_MS_MAX) => {
+                ExpiryHold::All
+            }
+            _ => self.hold(),
+        }
+    }
+
     /// Whether nothing may be deleted automatically.
     pub fn holds_all(&self) -> bool {
         self.hold() == ExpiryHold::All
@@ -213,6 +223,7 @@ mod tests {
             };
             expiry.follow_cluster(time, is_agreed);
             assert_eq!(expiry.timestamp(), WallMs(TRUE_MS), "{time:?}");
+            assert_eq!(expiry.hold_at(expiry.timestamp()) == ExpiryHold::None, is_agreed);
         }
     }
 

@@ -218,7 +218,7 @@ impl<C: Core> Host<C> for LedLog {
             true => now.wall,
             false => clock.now(),
         };
-        (CurrentTime { wall, ..now }, clock.hold())
+        (CurrentTime { wall, ..now }, clock.hold_at(wall))
     }
 
     fn retention(&self) -> Option<CoordinatorRetention> {
