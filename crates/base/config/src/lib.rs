@@ -55,7 +55,9 @@ pub use loggers::{LOGGER_PREFIX, describe_loggers, log_directives, validate_logg
 pub use mirrored::{ConfigCopy, Omission, SourceConfig, copy_configs};
 pub use object_store::{ObjectStoreService, ObjectStoreUrl};
 pub use offset_reset::OffsetReset;
-pub use placement::{KeyPlacement, MisplacedKey, configured_keys, misplaced_keys, placement, with_values_of};
+pub use placement::{
+    KeyPlacement, MisplacedKey, configured_keys, is_controller_key, misplaced_keys, placement, with_values_of,
+};
 pub use registry::{Registry, registry};
 pub use remote_limits::RemoteLimits;
 pub use schemas::{SCHEMA_REGISTRY, SCHEMAS_TOPIC, SchemaValidation, SubjectNameStrategy, is_schema_config};

@@ -101,11 +101,28 @@ pub fn with_values_of(file: &ConfigMap, role: Role, of_role: &ConfigMap) -> Conf
     all.map(|(name, text)| (name.clone(), text.clone())).collect()
 }
 
+/// Whether the active controller's file decides this key: brokers do not read it, and there is no vote on it.
+pub fn is_controller_key(name: &str) -> bool {
+    registry().get(Scope::Broker, name).is_some_and(|key| {
+        key.roles.contains(&Role::Controller)
+            && !key.roles.contains(&Role::Broker)
+            && key.cluster_setting.is_none()
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use strom_types::Role::{Broker, Controller, Gateway};
 
     use super::*;
+
+    /// Controllers send the values of these keys to gateways.
+    #[test]
+    fn no_controller_key_is_secret() {
+        for key in registry().broker_keys().filter(|key| key.is_sensitive()) {
+            assert!(!is_controller_key(key.name), "{}", key.name);
+        }
+    }
 
     #[test]
     fn a_file_is_judged_by_the_roles_of_its_process() {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_config::configured_keys;
 use strom_metadata::{ControllerSettings, CoreConfig, RestorePointStatus};
 use strom_proto::v1::controller_server::ControllerServer;
 use strom_proto::v1::security_server::SecurityServer;
@@ -140,7 +139,7 @@ impl App {
             raft: raft.clone(),
             clock,
             configured: configured.clone(),
-            configured_keys: configured_keys(&settings.static_configs),
+            static_configs: settings.static_configs.clone(),
             tasks: tasks.clone(),
         });
         Ok(App {

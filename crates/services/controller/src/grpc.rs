@@ -32,6 +32,7 @@ pub use pings::ControllerPings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use strom_config::ConfigMap;
 use strom_locks::Mutex;
 use strom_metadata::{Command, Reply, RestorePointStatus};
 use strom_proto::convert::{error_code, service_error};
@@ -69,8 +70,7 @@ pub(crate) struct Inner {
     pub(crate) clock: Clock,
     /// Endpoints of the controllers from this controller's configuration.
     pub(crate) configured: BTreeMap<NodeId, String>,
-    /// The keys that this controller's configuration changes.
-    pub(crate) configured_keys: Vec<String>,
+    pub(crate) static_configs: ConfigMap,
     /// The tasks behind open streams.
     pub(crate) tasks: TaskGroup,
 }

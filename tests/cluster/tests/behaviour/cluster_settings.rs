@@ -2,7 +2,7 @@
 
 use prost::Message;
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{TOPIC_RESOURCE, create_topic};
+use strom_cluster::requests::{BROKER_RESOURCE, TOPIC_RESOURCE, create_topic};
 use strom_cluster::until;
 use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResource;
 use strom_kafka_codec::messages::{DescribeConfigsRequest, DescribeHealthRequest};
@@ -21,10 +21,19 @@ async fn disputes(cluster: &Cluster) -> Option<Vec<SettingDispute>> {
 }
 
 async fn described(cluster: &Cluster, key: &'static str) -> String {
+    described_for(cluster, TOPIC_RESOURCE, "orders", key).await
+}
+
+async fn described_for(
+    cluster: &Cluster,
+    resource_type: i8,
+    name: &'static str,
+    key: &'static str,
+) -> String {
     let request = DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
-            resource_type: TOPIC_RESOURCE,
-            resource_name: "orders".into(),
+            resource_type,
+            resource_name: name.into(),
             configuration_keys: Some(vec![key.into()]),
         }],
         ..Default::default()
@@ -78,5 +87,20 @@ async fn an_edit_applies_when_the_rolling_restart_ends() {
         ["unclean.leader.election.enable"; 2],
         "true",
     )
+    .await;
+}
+
+#[tokio::test]
+async fn a_broker_is_described_with_the_values_that_the_controller_applies() {
+    let builder = Cluster::builder().wiring(Wiring::Grpc);
+    let mut cluster = builder.controllers(1).brokers(2).start().await;
+    let key = "default.replication.factor";
+    cluster.set(key, "7");
+    cluster.stop(Member::Controller(0)).await;
+    cluster.restart(Member::Controller(0)).await;
+    cluster.wait_ready().await;
+    until("the controller's value is reported", || async {
+        (described_for(&cluster, BROKER_RESOURCE, "1", key).await == "7").then_some(())
+    })
     .await;
 }

@@ -154,8 +154,14 @@ impl Controller for Service {
         Ok(Response::new(v1::ChangeReply::default()))
     }
 
-    async fn describe_nodes(&self, _: Request<v1::DescribeNodesRequest>) -> Answer<v1::DescribeNodesReply> {
-        self.node_descriptions().map(Response::new)
+    async fn describe_nodes(
+        &self,
+        request: Request<v1::DescribeNodesRequest>,
+    ) -> Answer<v1::DescribeNodesReply> {
+        match request.into_inner().only_config {
+            true => self.config_description().map(Response::new),
+            false => self.node_descriptions().map(Response::new),
+        }
     }
 
     async fn alter_mirror(&self, request: Request<v1::AlterMirrorRequest>) -> Answer<v1::ChangeReply> {

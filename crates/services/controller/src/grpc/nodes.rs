@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use strom_config::{configured_keys, is_controller_key};
 use strom_history::{NodeHistory, NodeName};
 use strom_metadata::RestoredCluster;
 use strom_proto::v1;
@@ -92,6 +93,16 @@ impl Service {
         }
     }
 
+    pub(super) fn config_description(&self) -> Result<v1::DescribeNodesReply, Status> {
+        leading_term(&self.inner.raft.status()).ok_or_else(|| self.not_controller())?;
+        let mut values = self.inner.static_configs.clone();
+        values.retain(|name, _| is_controller_key(name));
+        Ok(v1::DescribeNodesReply {
+            controller_config: Some(v1::ControllerConfigValues { values }),
+            ..Default::default()
+        })
+    }
+
     pub(super) fn node_descriptions(&self) -> Result<v1::DescribeNodesReply, Status> {
         let term = leading_term(&self.inner.raft.status()).ok_or_else(|| self.not_controller())?;
         let (now, restore_points) = (
@@ -103,13 +114,15 @@ impl Service {
         let mut nodes = self.nodes.lock();
         let nodes = nodes.of_term(term, now);
         let mut described = nodes.history.describe(now);
-        let misplaced_keys = settings::misplaced(&image, &self.inner.configured_keys, &described);
+        let misplaced_keys =
+            settings::misplaced(&image, &configured_keys(&self.inner.static_configs), &described);
         for status in described.iter_mut().filter_map(|node| node.status.as_mut()) {
             status.configured_keys = None;
         }
         Ok(v1::DescribeNodesReply {
             nodes: described,
             misplaced_keys,
+            controller_config: None,
             setting_disputes: settings::disputes(&image),
             observed_ms: now.ms_since(nodes.began),
             demoted_brokers: demoted.map(|broker| broker.id.get()).collect(),

@@ -6,15 +6,16 @@ use std::time::Duration;
 use itertools::Itertools;
 use strom_config::{
     ConfigMap, Entry, Kind, Source, describe_broker, describe_client_metrics, describe_cluster_default,
-    describe_group, describe_loggers,
+    describe_group, describe_loggers, is_controller_key,
 };
+use strom_grpc_client::RetrySafety;
 use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResource;
 use strom_kafka_codec::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use strom_kafka_codec::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
-use strom_metadata::{ConfigResource, Image};
+use strom_metadata::{ConfigResource, HEALTH_LEVEL, Image};
 use strom_proto::v1;
 use strom_security::acl::Operation;
 use strom_telemetry::DEFAULT_FILTER;
@@ -32,6 +33,7 @@ use super::{Call, Start};
 const UNBACKED_RESOURCES_MAX: usize = 2_000;
 const SOURCES_SINCE_VERSION: i16 = 1;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn start(call: Call, body: Decoder) -> Start {
     unary(call, body, handle)
@@ -81,7 +83,7 @@ async fn handle(call: Call, request: DescribeConfigsRequest) -> DescribeConfigsR
     }
 }
 
-/// The static configurations of the requested brokers. Only the broker itself knows its own.
+/// The static configurations of the requested brokers. Keys that the active controller decides have its values.
 type StaticConfigs = BTreeMap<BrokerId, Result<ConfigMap, ApiError>>;
 
 async fn static_configs_of(
@@ -98,7 +100,28 @@ async fn static_configs_of(
     let lookups = ids
         .into_iter()
         .map(|id| async move { (id, static_config_of(call, image, id).await) });
-    join_all(lookups).await.into_iter().collect()
+    let mut files: StaticConfigs = join_all(lookups).await.into_iter().collect();
+    if files.values().any(Result::is_ok)
+        && image.feature_level() >= HEALTH_LEVEL
+        && let Some(of_controller) = controller_config(call).await
+    {
+        for file in files.values_mut().flatten() {
+            file.retain(|name, _| !is_controller_key(name));
+            file.extend(of_controller.clone());
+        }
+    }
+    files
+}
+
+/// `None` if the active controller does not answer, or runs an older release.
+async fn controller_config(call: &Call) -> Option<ConfigMap> {
+    let reply = call.gateway.controller().call(
+        CONTROLLER_TIMEOUT,
+        RetrySafety::Idempotent,
+        v1::DescribeNodesRequest { only_config: true },
+        |mut stub, request| async move { stub.describe_nodes(request).await },
+    );
+    Some(reply.await.ok()?.controller_config?.values)
 }
 
 /// Requests a broker's static configuration. Secrets have empty values.

@@ -55,7 +55,7 @@ async fn nodes(call: &Call) -> Option<v1::DescribeNodesReply> {
     let reply = call.gateway.controller().call(
         ANSWER_MAX,
         RetrySafety::Idempotent,
-        v1::DescribeNodesRequest {},
+        v1::DescribeNodesRequest::default(),
         |mut stub, request| async move { stub.describe_nodes(request).await },
     );
     let mut reply = reply.await.ok()?;

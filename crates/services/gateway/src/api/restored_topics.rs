@@ -93,7 +93,7 @@ async fn backup_lag_ms(call: &Call) -> Option<u64> {
     let reply = call.gateway.controller().call(
         CONTROLLER_ANSWER_MAX,
         RetrySafety::Idempotent,
-        v1::DescribeNodesRequest {},
+        v1::DescribeNodesRequest::default(),
         |mut stub, request| async move { stub.describe_nodes(request).await },
     );
     reply.await.ok()?.restore_point_age_ms
