@@ -202,6 +202,13 @@ impl NeededObjects<'_> {
         }
     }
 
+    /// Whether restore points can do without this object only because segments should have its records. Look for these
+    /// segments before you delete it.
+    pub fn is_replaced(&self, object: &BackupObjectId) -> bool {
+        matches!(object, BackupObjectId::Increments(id) if !id.compacted && id.index >= self.segmented)
+            && !self.contain(object)
+    }
+
     /// The partitions whose copies to list: those with other copies than in the `expired` restore point, and a random
     /// sample. The sample finds what a failed cleanup or a late upload has left.
     pub fn with_unneeded_copies(

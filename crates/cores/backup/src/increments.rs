@@ -55,6 +55,13 @@ impl IncrementSection {
             leader_epochs: epochs::covering(history, &offsets),
         }
     }
+
+    /// Whether it has none of these offsets.
+    pub fn is_outside(&self, ranges: &[Range<Offset>]) -> bool {
+        ranges
+            .iter()
+            .all(|range| range.end <= self.base_offset || self.end_offset <= range.start)
+    }
 }
 
 /// What an object contains.

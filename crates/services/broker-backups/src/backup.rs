@@ -14,6 +14,7 @@ mod increments;
 mod part;
 mod pins;
 mod record_deletions;
+mod replaced_increments;
 mod verification;
 mod writer;
 

@@ -17,6 +17,7 @@ use tracing::{debug, info, warn};
 
 use super::error::BackupError;
 use super::part::is_newer_format;
+use super::replaced_increments::found_in_segments;
 use super::verification::Verification;
 use super::{Backup, BackupStore};
 
@@ -28,6 +29,8 @@ const LISTING_PAUSE_FRACTION: u32 = 12;
 const DELETIONS_MAX: usize = 100;
 /// After this many groups with a locked object, the younger objects count as locked, too.
 const LOCKED_GROUPS_MAX: usize = 10;
+/// Increments whose segments are looked up together.
+const REPLACED_MAX: usize = 4_000;
 
 #[derive(Default)]
 pub(super) struct CleanupState {
@@ -110,7 +113,13 @@ impl Backup {
         let random = usize::from(random_id().as_fields().1);
         let partitions = needed.with_unneeded_copies(first_expired.as_ref(), random);
         unneeded.extend(unneeded_copies(store, &needed, partitions).await?);
-        let objects = delete_unlocked(&requests, unneeded).await?;
+        let (replaced, expired): (Vec<_>, Vec<_>) = unneeded.into_iter().partition(|object| {
+            folder
+                .parse(&object.name)
+                .is_some_and(|id| needed.is_replaced(&id))
+        });
+        let mut objects = delete_unlocked(&requests, expired).await?;
+        objects += delete_replaced(&store.reader(), newest, replaced).await?;
         if objects > 0 {
             info!(objects, "deleted expired objects of backups");
         }
@@ -178,6 +187,33 @@ async fn delete_expired(
         }
     }
     Ok((first_expired, Some(oldest)))
+}
+
+/// Deletes the increments whose records are found in segments. The others stay until their restore points expire.
+async fn delete_replaced(
+    backup: &strom_backup_reader::Backup,
+    newest: &RestorePoint,
+    mut objects: Vec<ObjectInfo>,
+) -> Result<usize, BackupError> {
+    objects.sort_by_key(|object| object.modified);
+    let mut total = 0;
+    for group in objects.chunks(REPLACED_MAX) {
+        let found = found_in_segments(backup, newest, group).await?;
+        let count = found.len();
+        if count < group.len() {
+            info!(
+                objects = group.len() - count,
+                "keeping increments whose records were not found in segments"
+            );
+        }
+        let deleted = delete_unlocked(backup.store(), found).await?;
+        total += deleted;
+        // The younger objects are locked, too.
+        if count - deleted >= DELETIONS_MAX * LOCKED_GROUPS_MAX {
+            break;
+        }
+    }
+    Ok(total)
 }
 
 /// Begins with the oldest objects, whose locks end first. Returns how many are certainly deleted.

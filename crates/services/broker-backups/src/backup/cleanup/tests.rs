@@ -1,6 +1,6 @@
-//! Tests of the deletions in a bucket that locks young objects.
+//! Tests of the deletions in a bucket that locks young objects, or has lost segments.
 
-use strom_backup::BackupObjectId;
+use strom_backup::{BackupObjectId, IncrementSection, IncrementsIndex};
 use strom_broker_core::remote_log::RemoteStorage;
 use strom_config::RemoteLimits;
 use strom_object_store::{Fault, RequestKind};
@@ -91,4 +91,28 @@ async fn old_objects_are_deleted_and_most_locked_ones_are_not_tried() {
     let deleted = delete_unlocked(&store, (0..5_000).rev().map(object).collect()).await;
     assert_eq!(deleted, Ok(300));
     assert_eq!(store.metrics().requests(RequestKind::Delete), 1_300);
+}
+
+#[tokio::test]
+async fn increments_stay_if_no_segment_has_their_records() {
+    let backup = strom_backup_reader::Backup::new(ObjectStore::in_memory(), "c");
+    let key = TopicIdPartition::new(TopicId::from_bytes([7; 16]), 0);
+    let section = IncrementSection::new(key, 0..5, 0..0, &[(strom_types::LeaderEpoch(1), 0)]);
+    for (name, sections) in [("i/needed", vec![section]), ("i/empty", Vec::new())] {
+        let index = IncrementsIndex { sections };
+        backup.store().put(name, index.encode()).await.unwrap();
+    }
+    let newest = RestorePoint {
+        position: None,
+        id: id(2),
+        metadata: MetadataOffset(1),
+        interval: Duration::from_secs(1),
+        partitions: BTreeMap::new(),
+        kept_increments: Vec::new(),
+        incomplete_times: strom_backup::IncompleteTimes::default(),
+        earlier_intervals: strom_backup::EarlierIntervals::default(),
+    };
+    let objects = backup.store().list_all("i").await.unwrap();
+    assert_eq!(delete_replaced(&backup, &newest, objects).await.unwrap(), 1);
+    assert!(backup.store().size("i/needed").await.is_ok());
 }
