@@ -15,6 +15,7 @@ mod part;
 mod pins;
 mod record_deletions;
 mod replaced_increments;
+mod rollback;
 mod verification;
 mod writer;
 
@@ -39,6 +40,7 @@ use cleanup::CleanupState;
 use error::BackupError;
 use first_point::FolderCheck;
 use hold::HeldPartitions;
+use rollback::RollbackCheck;
 
 pub use record_deletions::DeletableEnd;
 
@@ -84,6 +86,7 @@ struct State {
     /// The last restore point that this broker has written or read.
     last: Option<Arc<RestorePoint>>,
     folder: FolderCheck,
+    rollback: RollbackCheck,
 }
 
 impl Backup {
@@ -109,6 +112,7 @@ impl Backup {
             damaged: BTreeMap::new(),
             last: None,
             folder: FolderCheck::default(),
+            rollback: RollbackCheck::default(),
         };
         let inner = Inner {
             broker,

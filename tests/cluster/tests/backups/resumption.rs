@@ -126,3 +126,33 @@ async fn a_rolling_restart_with_another_address_gives_two_whole_backups() {
     assert_whole(&old).await;
     assert_whole(&new).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_begins_again_does_not_count_on_lost_segments() {
+    let store = TempDir::new().unwrap();
+    let cluster = single(&store)
+        .setting("remote.log.manager.task.interval.ms", "100")
+        .allow_log("tiered storage")
+        .allow_log("object store")
+        .allow_log(BROKEN)
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "orders", 1, &[("segment.bytes", "1048576")]).await;
+    let value = "v".repeat(600_000);
+    for _ in 0..2 {
+        produce_values(&mut raw, "orders", 0, &[&value]).await;
+    }
+    until("a segment is uploaded", || async {
+        files(&store, "segments").pop()
+    })
+    .await;
+    for end in 1..=3 {
+        next_restore_point(&cluster, &store).await;
+        restore_point_with(&store, "changes", end).await;
+    }
+    for file in [files(&store, "segments"), files(&store, "manifests")].concat() {
+        std::fs::remove_file(file).unwrap();
+    }
+    a_deleted_backup_begins_again(&cluster, &store).await;
+}

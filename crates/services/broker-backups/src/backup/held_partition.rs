@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strom_backup::{HeldLog, LogDetails, LogKind};
 use strom_broker_core::partition::{HeldEnd, Partition};
 use strom_log::{LogError, LogSegments, ProducerState};
-use strom_remote_log::RemoteLog;
+use strom_remote_log::{ObjectId, RemoteLog};
 use strom_types::{LeaderEpoch, MetadataOffset, Offset};
 
 use super::error::BackupError;
@@ -14,6 +14,8 @@ use super::error::BackupError;
 pub(super) struct HeldPartition {
     pub(super) partition: Arc<Partition>,
     pub(super) end: HeldEnd,
+    /// The store lacks it. While the remote log counts on it, increments get all records that are on the disk.
+    pub(super) lost_object: Option<ObjectId>,
 }
 
 impl HeldPartition {
@@ -67,7 +69,15 @@ impl LogDetails for HeldPartition {
 
     fn segments_reach(&self, from: Offset, at: MetadataOffset) -> Offset {
         let remote = self.partition.remote();
-        let reached = remote.change(self.end.log.leader_epoch, |led| led.log.segments_reach(from, at));
+        let reached = remote.change(self.end.log.leader_epoch, |led| {
+            let reached = led.log.segments_reach(from, at);
+            match self.lost_object {
+                Some(lost) if led.log.newest_objects().contains(&lost) => {
+                    reached.min(self.end.records.start().max(from))
+                }
+                _ => reached,
+            }
+        });
         reached.unwrap_or(from)
     }
 

@@ -83,7 +83,14 @@ impl Backup {
             let held = led.filter_map(|(key, _)| {
                 let partition = partitions.get(key)?;
                 let end = partition.held_end()?;
-                Some((key, HeldPartition { partition, end }))
+                Some((
+                    key,
+                    HeldPartition {
+                        partition,
+                        end,
+                        lost_object: None,
+                    },
+                ))
             });
             held.collect()
         };

@@ -54,6 +54,10 @@ impl Backup {
         let id = RestorePointId::from(taken.id.unwrap_or_default());
         let is_writer = BrokerId(taken.writer) == broker.id();
         let previous = self.previous(&partitions, is_writer).await?;
+        if matches!(previous, PreviousPoint::Missing) {
+            self.find_lost_objects(&partitions).await?;
+        }
+        self.mark_lost_objects(&mut partitions);
         let planner = self.inner.state.lock().participant.planner(id, previous.clone());
         let (planner, partitions) = join(spawn_blocking(move || {
             plan(planner, partitions, allows_postponing)
@@ -170,7 +174,7 @@ impl Backup {
     ) -> Result<(), BackupError> {
         let (store, deadline) = (self.store()?, Instant::now() + REPLICATION_MAX);
         let mut object = IncrementsObject::begin(&store.storage.requests(), &store.folder().name(id.into()));
-        for (HeldPartition { partition, end }, increment) in increments {
+        for (HeldPartition { partition, end, .. }, increment) in increments {
             // Otherwise, the next leader could lack some of these records, and would have to upload its whole log.
             while led_high_watermark(&partition, end.log.leader_epoch)? < end.log.end
                 && Instant::now() < deadline
