@@ -16,6 +16,7 @@ mod pins;
 mod record_deletions;
 mod replaced_increments;
 mod rollback;
+mod topic_deletions;
 mod verification;
 mod writer;
 
@@ -41,6 +42,7 @@ use error::BackupError;
 use first_point::FolderCheck;
 use hold::HeldPartitions;
 use rollback::RollbackCheck;
+use topic_deletions::DeletionChecks;
 
 pub use record_deletions::DeletableEnd;
 
@@ -64,6 +66,8 @@ struct Inner {
     copies: Semaphore,
     /// Locked while a cleanup runs.
     cleanup: Arc<tokio::sync::Mutex<CleanupState>>,
+    /// Locked while a check runs.
+    deletions: Arc<tokio::sync::Mutex<DeletionChecks>>,
 }
 
 /// The object store, and the runtime for requests to it.
@@ -123,6 +127,7 @@ impl Backup {
             part_collected: Notify::new(),
             copies: Semaphore::new(COPIES_MAX),
             cleanup: Arc::default(),
+            deletions: Arc::default(),
         };
         Backup {
             inner: Arc::new(inner),

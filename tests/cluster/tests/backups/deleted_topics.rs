@@ -15,7 +15,10 @@ use strom_types::datetime::rfc3339;
 use tempfile::TempDir;
 
 use super::history::{first_committed_value, log};
-use super::{backed_up, next_restore_point, open_transaction, transactional_producer};
+use super::{
+    BROKEN, backed_up, files, next_restore_point, open_transaction, restore_point_with, single,
+    transactional_producer,
+};
 
 const TOPIC: &str = "orders";
 
@@ -122,4 +125,32 @@ async fn a_deletion_waits_for_an_open_transaction(cluster: &Cluster, store: &Tem
     .await;
     create_topic(&mut raw, "payments-copy", 1, &[("strom.restore.topic", topic)]).await;
     assert_eq!(first_committed_value(&bootstrap, "payments-copy").await, "paid");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_waits_until_lost_increments_are_replaced() {
+    let store = TempDir::new().unwrap();
+    let cluster = single(&store).allow_log(BROKEN).start().await;
+    let bootstrap = cluster.bootstrap();
+    let mut raw = RawClient::connect(&bootstrap).await;
+    create_topic(&mut raw, TOPIC, 1, &[]).await;
+    wait_served(&mut raw, TOPIC, 0).await;
+    assert_eq!(
+        produce(&mut raw, TOPIC, 0, batch(&["precious"])).await.error_code,
+        NONE
+    );
+    restore_point_with(&store, TOPIC, 1).await;
+    for file in files(&store, "increments") {
+        std::fs::remove_file(file).unwrap();
+    }
+    let code = delete_topic(&mut raw, TOPIC).await;
+    assert!([NONE, REQUEST_TIMED_OUT].contains(&code), "{code}");
+    until("the topic is deleted", || async {
+        let mut raw = RawClient::connect(&bootstrap).await;
+        let code = describe_topic(&mut raw, TOPIC, false).await.error_code;
+        (code == UNKNOWN_TOPIC_OR_PARTITION).then_some(())
+    })
+    .await;
+    create_topic(&mut raw, "copy", 1, &[("strom.restore.topic", TOPIC)]).await;
+    assert_eq!(first_committed_value(&bootstrap, "copy").await, "precious");
 }

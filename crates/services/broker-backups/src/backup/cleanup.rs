@@ -56,7 +56,13 @@ impl Backup {
                 None
             });
             let is_damaged = state.verification.finds_damage(&reader, &newest, oldest).await;
-            this.inner.state.lock().damaged = state.verification.take_damaged();
+            {
+                let image = (this.inner.images)();
+                let damaged = &mut this.inner.state.lock().damaged;
+                // The checks before deletions add entries, too.
+                damaged.retain(|key, _| image.is_deletion_pending(key.topic_id));
+                damaged.extend(state.verification.take_damaged());
+            }
             if is_damaged {
                 this.inner.broker.metrics().backup_damaged();
             }

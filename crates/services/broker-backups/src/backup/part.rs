@@ -90,6 +90,10 @@ impl Backup {
                 info!(partition = %key, offset = log.offset, "trying to replace damaged records of the backup");
                 self.inner.state.lock().participant.note_damage(key);
                 self.inner.broker.context().request_repair(key, log.offset);
+                // A segment replaces lost increments. The deletion should not wait an hour for it.
+                if (self.inner.images)().is_deletion_pending(key.topic_id) {
+                    self.inner.broker.context().request_upload(key);
+                }
             }
         }
     }
