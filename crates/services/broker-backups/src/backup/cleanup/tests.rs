@@ -105,6 +105,7 @@ async fn increments_stay_if_no_segment_has_their_records() {
     let newest = RestorePoint {
         position: None,
         id: id(2),
+        previous: None,
         metadata: MetadataOffset(1),
         interval: Duration::from_secs(1),
         partitions: BTreeMap::new(),
