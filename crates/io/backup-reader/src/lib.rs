@@ -25,7 +25,7 @@ pub use completeness::{
 pub use error::BackupError;
 pub use footer::read_footer;
 pub use partition_log::PartitionLog;
-pub use partition_logs::PartitionLogs;
+pub use partition_logs::{PartitionLogs, read_index};
 pub use piece_reader::StoredRecords;
 pub use record_reader::RecordReader;
 pub use timeline::{NoRestorePoint, Timeline};

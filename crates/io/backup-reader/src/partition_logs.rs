@@ -163,7 +163,8 @@ impl PartitionLogs {
     }
 }
 
-async fn read_index(backup: &Backup, object: &ObjectInfo) -> Result<IncrementsIndex, BackupError> {
+/// Reads the index at the end of an object with increments.
+pub async fn read_index(backup: &Backup, object: &ObjectInfo) -> Result<IncrementsIndex, BackupError> {
     let damaged = |error| BackupError::Format {
         name: object.name.clone(),
         error,

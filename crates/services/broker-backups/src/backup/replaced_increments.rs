@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use strom_backup::{INDEX_TAIL_BYTES, IncrementSection, IncrementsIndex, PartitionEnd, RestorePoint};
-use strom_backup_reader::{Backup, BackupError, PartitionLogs};
+use strom_backup::{IncrementSection, PartitionEnd, RestorePoint};
+use strom_backup_reader::{Backup, BackupError, PartitionLogs, read_index};
 use strom_object_store::ObjectInfo;
 
 /// Indexes that are read at the same time.
@@ -65,24 +65,4 @@ async fn filter_by_sections(
         }
     }
     accepted
-}
-
-async fn read_index(backup: &Backup, object: &ObjectInfo) -> Result<IncrementsIndex, BackupError> {
-    let damaged = |error| BackupError::Format {
-        name: object.name.clone(),
-        error,
-    };
-    let tail_start = object.bytes.saturating_sub(INDEX_TAIL_BYTES);
-    let tail = backup
-        .store()
-        .get_range(&object.name, tail_start..object.bytes)
-        .await?;
-    let range = IncrementsIndex::locate(object.bytes, &tail).map_err(damaged)?;
-    let in_tail = |position: u64| usize::try_from(position.checked_sub(tail_start)?).ok();
-    let bounds = in_tail(range.start).zip(in_tail(range.end));
-    let index = match bounds.and_then(|(start, end)| tail.get(start..end)) {
-        Some(index) => tail.slice_ref(index),
-        None => backup.store().get_range(&object.name, range).await?,
-    };
-    IncrementsIndex::decode(&index).map_err(damaged)
 }

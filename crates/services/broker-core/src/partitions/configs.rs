@@ -190,7 +190,7 @@ impl Partitions {
     }
 
     pub fn with_layers<R>(&self, image: &Image, read: impl FnOnce(BrokerLayers<'_>) -> R) -> R {
-        let broker = image.config_map(&ConfigResource::Broker(self.config.broker_id));
+        let broker = image.dynamic_layer_of(self.config.broker_id);
         let default = image.config_map(&ConfigResource::BrokerDefault);
         read(BrokerLayers {
             dynamic_broker: &broker,
