@@ -154,6 +154,12 @@ impl BrokerContext {
         &self.metrics
     }
 
+    /// Raises an alarm: a log restarts, and no retry would bring it the producers before its start.
+    pub(crate) fn report_missing_producers(&self, key: TopicIdPartition, error: &dyn std::fmt::Display) {
+        self.metrics().alarm();
+        tracing::error!(partition = %key, %error, "a replica may lack the producers before its log start, and could append their retries twice");
+    }
+
     /// Positions that the followers on this broker have yet to send to their leaders.
     pub fn fetch_outbox(&self) -> &FetchOutbox {
         &self.fetch_outbox

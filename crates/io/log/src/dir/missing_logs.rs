@@ -17,7 +17,12 @@ impl LogDir {
     /// Whether the log had durable records, but has no directory. [`log`](Self::log) returns it quarantined until it is
     /// deleted or set aside.
     pub fn is_missing(&self, id: TopicIdPartition) -> bool {
-        !self.holds(id) && self.shared.durable_offsets.end_of(id).is_some_and(|end| end > 0)
+        !self.holds(id) && self.has_flushed(id)
+    }
+
+    /// Whether records of the log became durable in this directory. That is not so for a log that was moved here by hand.
+    pub fn has_flushed(&self, id: TopicIdPartition) -> bool {
+        self.shared.durable_offsets.end_of(id).is_some_and(|end| end > 0)
     }
 
     /// All logs that are [missing](Self::is_missing).

@@ -5,7 +5,7 @@ use strom_log::{ReadError, RecordHold};
 use strom_remote_log::{IndexError, SegmentIndexer};
 use strom_replication::{Event, RoleKind};
 use strom_types::{LeaderEpoch, Offset};
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 use super::{Inner, Partition};
 use crate::broker_context::PartitionEvent;
@@ -96,18 +96,14 @@ impl Partition {
         let (topic, number) = (&self.topic, self.key.partition);
         match self.log.local().tiered().adopt_uploaded_producers(&producers) {
             Ok(true) => {}
-            Ok(false) => self.report_missing_producers(&"their snapshot is damaged"),
+            Ok(false) => self
+                .context
+                .report_missing_producers(self.key, &"damaged snapshot"),
             // Either the log is out of service, or it has the producers in memory and its next checkpoint stores them.
             Err(error) => {
                 warn!(%topic, partition = number, %error, "cannot take over the producers before the log start");
             }
         }
-    }
-
-    /// Raises an alarm: a log restarts, and no retry would bring it the producers before its start.
-    pub(crate) fn report_missing_producers(&self, error: &dyn std::fmt::Display) {
-        self.context.metrics().alarm();
-        error!(topic = %self.topic, partition = self.key.partition, %error, "a replica may lack the producers before its log start, and could append their retries twice");
     }
 
     /// Reads and checks the next held records below `end`. There are none if the log has only a gap left. Reads files.

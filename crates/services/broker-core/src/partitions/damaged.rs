@@ -99,7 +99,10 @@ impl Partitions {
         if let Some(partition) = self.get(key) {
             partition.step(Event::Removed(Removal::Unassigned));
         }
-        if let Err(error) = dir.damaged().set_aside(key, state.leader_epoch) {
+        // The assigned directory comes first. It may have a partial copy, which must not outlast its source.
+        let others = self.dirs.online().filter(|other| other.holds(key));
+        let mut dirs = std::iter::once(dir).chain(others);
+        if let Err(error) = dirs.try_for_each(|dir| dir.damaged().set_aside(key, state.leader_epoch)) {
             error!(partition = %key, %error, "cannot set a damaged log aside; its replica stays out of service");
             return;
         }

@@ -26,7 +26,10 @@ impl Partitions {
         let Some(source) = dir.future_source(key).filter(|source| !source.is_nil()) else {
             // An operator may have moved the log, or lost metadata may have assigned it to another directory.
             let is_elsewhere = |other: &&Arc<LogDir>| {
-                !dir.holds(key) && other.holds(key) && other.future_source(key).is_none()
+                // If both directories have written the log, the other one has only what a move has left behind.
+                let is_partial =
+                    other.future_source(key).is_some() || dir.has_flushed(key) && other.has_flushed(key);
+                !dir.holds(key) && other.holds(key) && !is_partial
             };
             return self.dirs.online().find(is_elsewhere).or(Some(dir));
         };

@@ -320,7 +320,7 @@ impl Reader<'_> {
             && let Some(partition) = parts.partitions.get(key)
             && (partition.remote().is_tiered() || partition.remote().was_tiered())
         {
-            let queue = self.queue.clone();
+            let (queue, context) = (self.queue.clone(), parts.context.clone());
             let replay = move |room: CountedProducers| {
                 let (log, now) = (partition.log(), partition.clock().wall());
                 let read = log.tiered().producers_at_start(answer.log_start_offset, now);
@@ -330,7 +330,7 @@ impl Reader<'_> {
                         warn!(partition = %key, %error, "cannot read the producers for a follower, which will retry");
                         answer.error = ErrorCode::KafkaStorageError as i32;
                     }
-                    Err(error) => partition.report_missing_producers(&error),
+                    Err(error) => context.report_missing_producers(key, &error),
                 }
                 queue.answer(key, answer);
             };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use strom_log::{FaultStorage, LogDir, LogDirConfig, LogDirs, Mutation};
+use strom_log::{FaultStorage, LogDir, LogDirConfig, LogDirs, Mutation, Storage};
 use strom_metadata::Image;
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_replication::{MoveState, RoleKind};
@@ -197,9 +197,7 @@ fn a_log_in_another_directory_than_the_assigned_one_is_used_and_moved() {
     assert_eq!(life.partitions.pending_dir_moves(), [(key(0), DirectoryIndex(1))]);
 }
 
-#[test]
-fn a_copy_whose_source_was_deleted_is_the_log() {
-    let disks = used_disks();
+fn copied_to_second_disk(disks: &[FaultStorage; 2]) -> RunningBroker {
     let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 20);
     life.apply_image(image(20, &[0, 1]));
     life.partitions
@@ -209,12 +207,35 @@ fn a_copy_whose_source_was_deleted_is_the_log() {
     let copy = life.partitions.future_log(&partition, &life.dirs.all()[1]);
     copy_all(&mut FutureLog::new(copy.unwrap()), &partition);
     life.flush();
+    life
+}
+
+#[test]
+fn a_copy_whose_source_was_deleted_is_the_log() {
+    let disks = used_disks();
+    let life = copied_to_second_disk(&disks);
     life.dirs.all()[0].delete_logs(&[key(0)]).unwrap();
     let disks = disks.map(|disk| disk.after_kill());
     let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 30);
     life.apply_image(image(30, &[1, 1]));
     assert_eq!(life.location(0), Some((path(1), 1)));
     assert_eq!(life.partitions.pending_dir_moves(), []);
+}
+
+#[test]
+fn the_old_log_of_a_move_does_not_stand_in_for_a_missing_one() {
+    let disks = used_disks();
+    let life = copied_to_second_disk(&disks);
+    life.dirs.all()[1].end_future(key(0)).unwrap();
+    life.dirs.all()[1].close(BrokerEpoch(20)).unwrap();
+    let disks = disks.map(|disk| disk.after_kill());
+    disks[1]
+        .remove_dir_all(&path(1).join(key(0).to_string()))
+        .unwrap();
+    let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 30);
+    life.apply_image(image(30, &[1, 1]));
+    assert_eq!(life.location(0), None);
+    assert!(life.dirs.all()[0].holds(key(0)), "it is no stray log either");
 }
 
 #[test]
