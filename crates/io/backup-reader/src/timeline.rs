@@ -186,10 +186,26 @@ impl Timeline {
             self.points.get(next),
         );
         // Its exact time always names a restore point, also if its clock was wrong.
-        let found = before
-            .filter(|id| id.time == time)
-            .or_else(|| self.find_by_index(time))
-            .or_else(|| before.filter(|id| self.holds(id, after, time)));
+        if let Some(exact) = before.filter(|id| id.time == time) {
+            return Ok(exact);
+        }
+        let (by_index, by_time) = (
+            self.find_by_index(time),
+            before.filter(|id| self.holds(id, after, time)),
+        );
+        if let Some((last, other)) = by_index.zip(by_time).filter(|(last, other)| last != other)
+            && self
+                .points
+                .iter()
+                .any(|id| id.index < last.index && id.time > time)
+        {
+            // A clock has passed this time twice, and it is unknown when it was right.
+            return Err(NoRestorePoint {
+                time: Some(time),
+                nearest: vec![last.time, other.time],
+            });
+        }
+        let found = by_index.or(by_time);
         found.ok_or_else(|| NoRestorePoint {
             time: Some(time),
             nearest: before.iter().chain(after).map(|id| id.time).collect(),
@@ -313,6 +329,7 @@ mod tests {
             let found = timeline(points).find(Some(WallMs(second * SECOND)));
             assert_eq!(found.unwrap().index.get(), index, "{points:?} {second}");
         }
+        assert!(timeline(&behind[..3]).find(Some(WallMs(550 * SECOND))).is_err());
     }
 
     #[test]

@@ -78,6 +78,8 @@ pub(super) struct ClusterClock {
     own_vote: ClockOffset,
     /// Added to this controller's clock for the time of records.
     correction_ms: i64,
+    /// All nodes were heard since this controller's clock last stepped, and it needed no correction.
+    is_own_confirmed: bool,
     /// `None` until most nodes have reported for the first time, or until `silent_nodes_due`.
     offset: Option<ClockOffset>,
     /// When the first time no longer waits for silent nodes.
@@ -116,6 +118,7 @@ impl ClusterClock {
             highest_votes: BTreeMap::new(),
             own_vote: 0,
             correction_ms: 0,
+            is_own_confirmed: false,
             offset: None,
             silent_nodes_due: None,
             is_agreed: false,
@@ -160,7 +163,9 @@ impl ClusterClock {
         }
         let vote = offset_of(wall, now);
         let step_ms = std::mem::replace(&mut self.own_vote, vote).abs_diff(vote);
-        if now < self.next_update && step_ms <= OWN_LAG_MS_MAX.unsigned_abs() {
+        let has_stepped = step_ms > OWN_LAG_MS_MAX.unsigned_abs();
+        self.is_own_confirmed &= !has_stepped;
+        if now < self.next_update && !has_stepped {
             return;
         }
         self.next_update = now + UPDATE_INTERVAL;
@@ -179,13 +184,19 @@ impl ClusterClock {
             self.follow(offset, now);
         }
         self.correction_ms = self.needed_correction_ms(&votes, voters).unwrap_or(0);
+        if votes.len() == voters {
+            self.is_own_confirmed = self.correction_ms == 0;
+        }
     }
 
     /// `None` unless this controller's clock is shown to be wrong, because only that clock is read without a delay.
     fn needed_correction_ms(&self, votes: &[ClockOffset], voters: usize) -> Option<i64> {
         let (cluster, own) = (self.offset?, self.own_vote);
-        // A tie goes to the later clock, because restore points with early times would hide older ones.
-        let median = cluster.max(*votes.get(votes.len() / 2)?);
+        // A tie goes to the later clock, because restore points with early times would hide older ones. But one
+        // clock neither overrules a confirmed one, nor causes a jump.
+        let later = cluster.max(*votes.get(votes.len() / 2)?);
+        let is_doubtful = self.is_own_confirmed || later.saturating_sub(cluster) > JUMP_MS_MIN;
+        let median = if is_doubtful { cluster } else { later };
         let is_behind = |other: ClockOffset| other.saturating_sub(own) > OWN_LAG_MS_MAX;
         let highest = self.highest_votes.values();
         let earlier = highest

@@ -251,3 +251,19 @@ fn a_clock_that_is_seconds_wrong_is_corrected_but_slow_heartbeats_shift_nothing(
         }
     }
 }
+
+#[test]
+fn one_clock_that_is_ahead_dates_no_records_while_another_node_is_down() {
+    for (own_ms, other_ms) in [(0, 30_000), (-2_000, DAY_MS)] {
+        let mut cluster = Cluster::of(&[1, 2, 3]);
+        cluster.pass(10, &[0, 0, 0]);
+        cluster.now = cluster.now + Duration::from_secs(600);
+        let true_ms = START_MS + mono_ms(cluster.now);
+        cluster
+            .clock
+            .report(BrokerId(2), WallMs(true_ms + other_ms), cluster.now);
+        let wall = WallMs(true_ms + own_ms);
+        cluster.clock.update(&cluster.image, cluster.now, wall);
+        assert_eq!(cluster.clock.correct(wall), WallMs(true_ms), "{other_ms}");
+    }
+}
