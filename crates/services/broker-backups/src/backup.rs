@@ -67,7 +67,7 @@ struct Inner {
     /// Locked while a cleanup runs.
     cleanup: Arc<tokio::sync::Mutex<CleanupState>>,
     /// Locked while a check runs.
-    deletions: Arc<tokio::sync::Mutex<DeletionChecks>>,
+    deletion_check: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// The object store, and the runtime for requests to it.
@@ -91,6 +91,7 @@ struct State {
     last: Option<Arc<RestorePoint>>,
     folder: FolderCheck,
     rollback: RollbackCheck,
+    deletion_checks: DeletionChecks,
 }
 
 impl Backup {
@@ -117,6 +118,7 @@ impl Backup {
             last: None,
             folder: FolderCheck::default(),
             rollback: RollbackCheck::default(),
+            deletion_checks: DeletionChecks::new(),
         };
         let inner = Inner {
             broker,
@@ -127,7 +129,7 @@ impl Backup {
             part_collected: Notify::new(),
             copies: Semaphore::new(COPIES_MAX),
             cleanup: Arc::default(),
-            deletions: Arc::default(),
+            deletion_check: Arc::default(),
         };
         Backup {
             inner: Arc::new(inner),

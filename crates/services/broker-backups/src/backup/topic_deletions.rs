@@ -7,6 +7,7 @@ use std::time::Duration;
 use strom_backup::RestorePoint;
 use strom_backup_reader::PartitionLogs;
 use strom_metadata::Image;
+use strom_proto::v1;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, error};
@@ -36,58 +37,73 @@ fn end_of(point: &RestorePoint, key: TopicIdPartition) -> Option<(Offset, Leader
     point.partitions.get(&key).map(|log| (log.end, log.last_epoch))
 }
 
+/// Forgets all partitions but `keys`, and returns those that need a check.
+fn take_due(
+    checks: &mut DeletionChecks,
+    point: &RestorePoint,
+    keys: &BTreeSet<TopicIdPartition>,
+) -> Vec<TopicIdPartition> {
+    checks.retain(|key, _| keys.contains(key));
+    let is_due = |key: &TopicIdPartition| {
+        checks.get(key).is_none_or(|check| {
+            let has_changed = check.found_end.is_some() && check.found_end != end_of(point, *key);
+            has_changed || check.next_at <= Instant::now()
+        })
+    };
+    keys.iter().copied().filter(is_due).collect()
+}
+
 impl Backup {
-    /// The partitions with a pending deletion whose records were not all found in the object store.
-    pub(super) async fn unconfirmed_deletions(
+    /// The report on a stored restore point. It postpones the deletions of topics whose records were not all found.
+    pub(super) async fn checked_report(
         &self,
         store: &BackupStore,
         point: &Arc<RestorePoint>,
         image: &Image,
-    ) -> BTreeSet<TopicIdPartition> {
+    ) -> v1::RestorePointStored {
         let mut keys = BTreeSet::new();
         for (key, log) in &point.partitions {
             if image.is_deletion_pending(key.topic_id) && !log.is_outdated && log.log_start < log.end {
                 keys.insert(*key);
             }
         }
-        let Ok(mut checks) = self.inner.deletions.clone().try_lock_owned() else {
-            return keys;
-        };
-        checks.retain(|key, _| keys.contains(key));
-        if keys.is_empty() {
-            return keys;
-        }
-        let (this, reader, point, mut left) = (self.clone(), store.reader(), point.clone(), keys.clone());
-        let task = store.runtime.spawn(async move {
-            this.check_deletions(&reader, &point, &left, &mut checks).await;
-            left.retain(|key| {
-                checks
-                    .get(key)
-                    .is_none_or(|check| check.found_end != end_of(&point, *key))
+        let due = take_due(&mut self.inner.state.lock().deletion_checks, point, &keys);
+        if !due.is_empty()
+            && let Ok(running) = self.inner.deletion_check.clone().try_lock_owned()
+        {
+            let (this, reader, point) = (self.clone(), store.reader(), point.clone());
+            let task = store.runtime.spawn(async move {
+                this.check_deletions(&reader, &point, due).await;
+                drop(running);
             });
-            left
+            let _ = timeout(WAIT_MAX, task).await;
+        }
+        let checks = &self.inner.state.lock().deletion_checks;
+        keys.retain(|key| {
+            checks
+                .get(key)
+                .is_none_or(|check| check.found_end != end_of(point, *key))
         });
-        timeout(WAIT_MAX, task)
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .unwrap_or(keys)
+        // A check that is merely slow is no reason for a finding.
+        let mut failed = keys.clone();
+        failed.retain(|key| checks.get(key).is_some_and(|check| check.found_end.is_none()));
+        let report = |mut keys: BTreeSet<_>| {
+            keys.extend(point.outdated());
+            image.stored_report(keys.into_iter())
+        };
+        v1::RestorePointStored {
+            postponed: report(failed).postponed,
+            ..report(keys)
+        }
     }
 
     async fn check_deletions(
         &self,
         reader: &strom_backup_reader::Backup,
         point: &RestorePoint,
-        keys: &BTreeSet<TopicIdPartition>,
-        checks: &mut DeletionChecks,
+        due: Vec<TopicIdPartition>,
     ) {
-        let (mut due, mut first_missing) = (Vec::from_iter(keys.clone()), BTreeMap::new());
-        due.retain(|key| {
-            checks.get(key).is_none_or(|check| {
-                let has_changed = check.found_end.is_some() && check.found_end != end_of(point, *key);
-                has_changed || check.next_at <= Instant::now()
-            })
-        });
+        let mut first_missing = BTreeMap::new();
         let search = PartitionLogs::find_each(reader, point, due.clone().into(), |log| match log {
             Ok(log) => _ = first_missing.insert(log.partition, log.missing.first().map(|gap| gap.start)),
             Err(error) => debug!(%error, "cannot check a partition before its deletion"),
@@ -95,9 +111,9 @@ impl Backup {
         if let Err(error) = search.await {
             debug!(%error, "cannot check topics before their deletion");
         }
-        let now = Instant::now();
+        let (now, mut state) = (Instant::now(), self.inner.state.lock());
         for key in due {
-            let check = checks.entry(key).or_insert(DeletionCheck {
+            let check = state.deletion_checks.entry(key).or_insert(DeletionCheck {
                 found_end: None,
                 first_at: now,
                 next_at: now,
@@ -110,7 +126,7 @@ impl Backup {
                 Some(Some(offset)) if check.next_repair_at <= now => {
                     error!(partition = %key, offset, "a restore point cannot be restored completely, so the deletion of a topic waits");
                     check.next_repair_at = now + REPAIR_PAUSE;
-                    self.inner.state.lock().damaged.insert(key, offset);
+                    state.damaged.insert(key, offset);
                 }
                 _ => {}
             }

@@ -102,9 +102,7 @@ impl Backup {
         put(&requests, &folder.name(id.into()), point.encode()).await?;
         store.storage.succeeded();
         self.inner.state.lock().last = Some(point.clone());
-        let mut postponed = self.unconfirmed_deletions(store, &point, &image).await;
-        postponed.extend(point.outdated());
-        let report = image.stored_report(postponed.into_iter());
+        let report = self.checked_report(store, &point, &image).await;
         self.clean_up_if_due(store, point);
         Ok(report)
     }
