@@ -200,6 +200,7 @@ fn a_log_in_another_directory_than_the_assigned_one_is_used_and_moved() {
 fn copied_to_second_disk(disks: &[FaultStorage; 2]) -> RunningBroker {
     let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 20);
     life.apply_image(image(20, &[0, 1]));
+    life.flush();
     life.partitions
         .alter_log_dir(&life.current, key(0), &path(1))
         .unwrap();

@@ -61,7 +61,7 @@ fn elected(cluster: &str, index: u64, topics: &[(u8, &[i32])], is_unclean: bool)
             leader_epoch: 1,
             partition_epoch: 1,
             min_isr: 1,
-            recovery_state: is_unclean.into(),
+            recovery_state: (is_unclean && replicas.len() == 1).into(),
             ..Default::default()
         }));
     }
