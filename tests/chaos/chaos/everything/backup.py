@@ -39,6 +39,9 @@ def strom(run: Run, *arguments: str) -> dict[str, Any]:
         command, env=environment(OBSERVER), stdin=subprocess.DEVNULL, capture_output=True, text=True,
         timeout=2 * DEADLINE_S, check=False,
     )
+    # A command that changes something prints a list with an outcome for each item.
+    if done.returncode == 0 and done.stdout.startswith("["):
+        return {"outcomes": json.loads(done.stdout)}
     result = json.JSONDecoder().raw_decode(done.stdout)[0] if done.stdout.startswith("{") else {}
     if not result or "error" in result:
         raise CommandFailed(f"strom {' '.join(arguments[:2])}: {' '.join((done.stderr + done.stdout).split())[-400:]}")
