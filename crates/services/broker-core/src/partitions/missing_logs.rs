@@ -4,7 +4,7 @@
 use strom_log::LogDir;
 use strom_metadata::{Image, PartitionState};
 use strom_types::{LeaderEpoch, TopicIdPartition};
-use tracing::{error, warn};
+use tracing::warn;
 
 use super::Partitions;
 
@@ -24,16 +24,17 @@ impl Partitions {
         let damaged = self.context.damaged_logs();
         // Metadata from before this process's registration may lack replicas that were added since.
         let is_current = self.broker_epoch.is_registered_by(image.index);
-        if !damaged.contains(key) {
-            error!(partition = %key, "the directory of a partition's only replica is missing; it stays offline until an unclean election");
+        let is_elected = is_current && state.recovering && state.leader.is_some();
+        // The reports end before the election, because a late one would undo it.
+        if state.may_lead(self.config.broker_id) && !is_elected {
             damaged.add(key, LeaderEpoch::NONE);
-        } else if is_current && state.recovering && state.leader.is_some() {
+        } else {
+            damaged.forget(key);
+        }
+        if is_elected {
             warn!(partition = %key, "a missing log begins empty after an unclean election");
             match dir.delete_logs(&[key]) {
-                Ok(()) => {
-                    damaged.forget(key);
-                    return false;
-                }
+                Ok(()) => return false,
                 Err(error) => {
                     warn!(partition = %key, %error, "cannot forget a missing log; its replica waits");
                 }

@@ -37,7 +37,7 @@ impl Partitions {
         let delay = Duration::from_millis(u64::try_from(delay).unwrap_or(0));
         for dir in self.dirs.online() {
             // The old log of a replica that moved to another directory is a stray log, too, unless the new directory
-            // is offline or its log is damaged.
+            // is offline or its log is missing or damaged.
             let belongs_here = |key: &TopicIdPartition| {
                 let ours = image
                     .partition(*key)
@@ -45,7 +45,7 @@ impl Partitions {
                 ours.is_some_and(|state| {
                     let home = self
                         .home(*key, state)
-                        .filter(|_| !self.context.damaged_logs().contains(*key));
+                        .filter(|home| !home.is_missing(*key) && !self.context.damaged_logs().contains(*key));
                     dir.future_source(*key).is_some() || home.is_none_or(|home| Arc::ptr_eq(home, dir))
                 })
             };
@@ -62,7 +62,9 @@ impl Partitions {
                 continue;
             }
             let mut missing = dir.missing_logs();
-            missing.retain(|key| !belongs_here(key));
+            for key in missing.extract_if(.., |key| belongs_here(key)) {
+                error!(partition = %key, path = %dir.path().display(), "the directory of a log is missing, so its replica is offline");
+            }
             if let Err(error) = dir.delete_logs(&missing) {
                 warn!(%error, logs = missing.len(), "cannot forget missing logs that belong to no replica");
             }

@@ -482,6 +482,15 @@ fn a_missing_log_begins_empty_only_if_its_only_replica_is_elected_uncleanly() {
     assert!(life.partitions.get(key(MOVED)).is_none(), "the metadata is old");
     life.apply_image(image(CLUSTER, 30, topics));
     assert_eq!(life.dir.missing_logs(), [key(MOVED)]);
+    let is_reported = |life: &RunningBroker| life.partitions.context.damaged_logs().contains(key(MOVED));
+    assert!(is_reported(&life));
+    let mut offline = life.current.partition(key(MOVED)).unwrap().as_ref().clone();
+    (offline.leader, offline.isr) = (None, Vec::new());
+    assert!(
+        life.partitions
+            .awaits_empty_start(&life.current, key(MOVED), &offline, &life.dir)
+    );
+    assert!(!is_reported(&life), "a report would undo the election");
     life.apply_image(elected(CLUSTER, 31, topics, true));
     let quarantined = |topic| life.partitions.get(key(topic)).unwrap().log().quarantined();
     assert!(quarantined(KEPT).is_some() && quarantined(MOVED).is_none());
