@@ -602,6 +602,22 @@ fn damage_stops_a_pass_and_changes_nothing() {
     assert_eq!(files(&disk), before);
 }
 
+#[test]
+fn a_changed_offset_stops_a_pass() {
+    let disk = FaultStorage::default();
+    let (dir, log) = opened(&disk);
+    for value in ["a", "b", &long('x'), &long('x')] {
+        put(&log, &[(1, Some(value))]);
+    }
+    move_to_segments(&dir);
+    disk.rot(&root().join(format!("{}/{:020}.log", id(0), 0)), 7, 0x01);
+    let done = log.compact(&terms(&log), MEMORY, &Go);
+    assert!(
+        matches!(done, Err(CompactionError::Damaged { segment: 0, .. })),
+        "{done:?}"
+    );
+}
+
 /// Panics at its last call.
 struct Panics(Cell<u32>);
 

@@ -113,6 +113,27 @@ fn a_changed_offset_makes_no_reader_skip_or_repeat_records() {
 }
 
 #[test]
+fn no_changed_offset_is_taken_for_a_torn_tail() {
+    // Without a checkpoint, recovery scans all segments.
+    let replica = Replica::on(FaultStorage::default());
+    for _ in 0..END {
+        append(&replica.log, 1, 50).unwrap();
+        write_and_flush(&replica.dir);
+    }
+    let batch_bytes = replica.records(&(0..1)).len();
+    for (base, path, size) in replica.segments() {
+        for at in (0..size).step_by(batch_bytes) {
+            for bit in 0..8 {
+                let disk = replica.disk.after_kill();
+                disk.rot(&path, at + 7, 1 << bit);
+                let damage = Replica::on(disk).log.quarantined();
+                assert!(damage.is_some(), "bit {bit} at byte {at} of segment {base}");
+            }
+        }
+    }
+}
+
+#[test]
 fn damage_fails_only_its_own_reads() {
     let replica = Replica::filled(0, 50);
     let (_, path, size) = replica.segments().swap_remove(0);

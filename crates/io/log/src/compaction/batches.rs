@@ -49,6 +49,11 @@ impl<'a> SegmentBatches<'a> {
             Ok(read.into())
         });
         match next {
+            // No CRC covers an offset, and a changed one could make an old value the last of its key.
+            Ok(Some(batch)) if batch.header.base_offset < self.next_offset => {
+                let what = format!("offsets fall to {}", batch.header.base_offset);
+                Err(pass.damaged(source, self.batches.position(), what))
+            }
             Ok(Some(batch)) => {
                 self.next_offset = batch.header.next_offset();
                 Ok(Some(batch))

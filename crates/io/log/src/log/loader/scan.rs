@@ -102,6 +102,9 @@ impl LogLoader<'_> {
                         segment.index = Some(Box::new(ActiveIndex::new(base)));
                     }
                 }
+                Some(base) if base < scan.at.offset => {
+                    break Some(self.overlap(&scan, format!("a batch reaches into segment {base}"))?);
+                }
                 Some(base) => break Some(format!("the next segment begins at {base}")),
             }
         };
@@ -257,11 +260,7 @@ impl LogLoader<'_> {
                 return Ok(Some(format!("leader epoch {epoch} after epoch {known}")));
             }
             if let Err(what) = order.follow(&header) {
-                // This batch is intact, so the one before it may have moved.
-                return match scan.gap.filter(|gap| *gap < scan.known.fsynced) {
-                    Some(gap) => Err(self.files.corrupt(gap, what)),
-                    None => Ok(Some(what)),
-                };
+                return self.overlap(scan, what).map(Some);
             }
             if let Some(what) = scan.known.contradiction(scan.at.offset, &header, is_last_segment) {
                 return Ok(Some(what));
@@ -277,6 +276,14 @@ impl LogLoader<'_> {
             scan.epoch = epoch;
             scan.at.offset = header.next_offset();
             scan.at.position = batches.position();
+        }
+    }
+
+    /// The next batch or segment begins too early. That is no torn tail if the last batch may have moved from a durable offset.
+    fn overlap(&self, scan: &Scan, what: String) -> Result<String, LogError> {
+        match scan.gap.filter(|gap| *gap < scan.known.fsynced) {
+            Some(gap) => Err(self.files.corrupt(gap, what)),
+            None => Ok(what),
         }
     }
 
