@@ -30,17 +30,13 @@ async fn a_request_is_one_trace_through_all_services() {
         recorder.clear();
 
         create_topic(&mut raw, "other", 1, &[]).await;
-        let created = trace_of(&recorder, "CreateTopics", 2).await;
-        assert_child(&created, "/strom.v1.Controller/CreateTopics", "CreateTopics");
+        assert_trace(&recorder, &["CreateTopics", "/strom.v1.Controller/CreateTopics"]).await;
 
         produce_values(&mut raw, "traced", 0, &["second"]).await;
-        let produced = trace_of(&recorder, "Produce", 3).await;
-        assert_child(&produced, "produce", "Produce");
-        assert_child(&produced, "replicate", "produce");
+        assert_trace(&recorder, &["Produce", "produce", "replicate"]).await;
 
         fetch(&mut raw, "traced", 0, 0).await;
-        let fetched = trace_of(&recorder, "Fetch", 2).await;
-        assert_child(&fetched, "fetch", "Fetch");
+        assert_trace(&recorder, &["Fetch", "fetch"]).await;
 
         // Streams and background loops do not start traces.
         for span in recorder.spans().iter().filter(|span| is_root(span)) {
@@ -54,24 +50,28 @@ fn is_root(span: &SpanData) -> bool {
     span.parent_span_id == SpanId::INVALID
 }
 
-/// Waits until the newest request with this name has `count` spans, and returns them.
-async fn trace_of(recorder: &Recorder, name: &str, count: usize) -> Vec<SpanData> {
-    until(&format!("{count} spans of {name}"), || async {
+/// Waits until the newest request with the first name has all these spans. Each must be the child of the one before it.
+async fn assert_trace(recorder: &Recorder, names: &[&str]) {
+    let chain: Vec<SpanData> = until(&format!("the spans {names:?}"), || async {
         let spans = recorder.spans();
-        let root = spans.iter().rfind(|span| is_root(span) && span.name == name)?;
+        let root = spans
+            .iter()
+            .rfind(|span| is_root(span) && span.name == names[0])?;
         let trace = root.span_context.trace_id();
-        let mut found = spans.clone();
-        found.retain(|span| span.span_context.trace_id() == trace);
-        (found.len() >= count).then_some(found)
+        let named = |name: &&str| {
+            spans
+                .iter()
+                .find(|span| span.span_context.trace_id() == trace && span.name == *name)
+                .cloned()
+        };
+        names.iter().map(named).collect()
     })
-    .await
-}
-
-fn assert_child(trace: &[SpanData], child: &str, parent: &str) {
-    let named = |name: &str| {
-        let found = trace.iter().find(|span| span.name == name);
-        found.unwrap_or_else(|| panic!("no span {name} among {trace:?}"))
-    };
-    let (child, parent) = (named(child), named(parent));
-    assert_eq!(child.parent_span_id, parent.span_context.span_id(), "{trace:?}");
+    .await;
+    for pair in chain.windows(2) {
+        assert_eq!(
+            pair[1].parent_span_id,
+            pair[0].span_context.span_id(),
+            "{chain:?}"
+        );
+    }
 }
