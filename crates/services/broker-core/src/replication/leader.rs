@@ -1,12 +1,11 @@
 //! The leader's side of a follower stream: checks the hello message and handles the follower's positions.
 
+mod producer_snapshots;
+
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::io::ErrorKind;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use strom_log::LogError;
 use strom_proto::convert::service_error;
 use strom_proto::splice::{Payload, SplicedMessage, SplicedSender, SplicedStream};
 use strom_proto::v1::{
@@ -16,21 +15,18 @@ use strom_replication::{FetchAnswer, FollowerFetch};
 use strom_tasks::join;
 use strom_transport::Caller;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinHandle, consume_budget, yield_now};
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
+use self::producer_snapshots::{CountedProducers, PRODUCERS_BUDGET_BYTES, ProducersError};
 use super::follower_partition::{FollowerPartition, StreamQueue};
 use super::sender::ReplicationSender;
 use super::wire::{self, MalformedMessage};
 use super::{ANSWERS_MAX, HELLO_WITHIN, Replication};
 use crate::partition::Partition;
 
-/// The snapshot of about 200,000 producers.
-const PRODUCERS_BYTES_MAX: u32 = 32 << 20;
-/// Limits the snapshots of one stream that are being read or wait to be sent.
-const PRODUCERS_BUDGET_BYTES: usize = 4 * PRODUCERS_BYTES_MAX as usize;
 /// Number of positions to handle before yielding to other tasks.
 const POSITIONS_PER_TURN: usize = 64;
 /// Number of characters to log of another cluster's id.
@@ -199,64 +195,6 @@ struct Reader<'a> {
     /// Tasks that answer with the producers of a log. Dropping the sender ends a task's wait for the budget.
     replays: HashMap<TopicIdPartition, (oneshot::Sender<()>, JoinHandle<()>)>,
     producers_budget: Arc<Semaphore>,
-}
-
-/// A snapshot of producers that counts against the budget of its stream until it is sent or dropped.
-struct CountedProducers {
-    snapshot: Vec<u8>,
-    permit: OwnedSemaphorePermit,
-}
-
-impl CountedProducers {
-    /// Waits until the budget has room for the largest snapshot. `None` if it is cancelled before.
-    async fn reserve(budget: Arc<Semaphore>, cancelled: oneshot::Receiver<()>) -> Option<Self> {
-        let permit = tokio::select! {
-            biased;
-            permit = budget.acquire_many_owned(PRODUCERS_BYTES_MAX) => permit.ok()?,
-            _ = cancelled => return None,
-        };
-        Some(CountedProducers {
-            snapshot: Vec::new(),
-            permit,
-        })
-    }
-
-    /// Returns the unused room to the budget. The result is empty if the log knows no earlier producers.
-    fn fill_from(mut self, read: Result<Option<Vec<u8>>, LogError>) -> Result<Bytes, ProducersError> {
-        let mut snapshot = read?.unwrap_or_default();
-        let Some(permit) = self.permit.split(snapshot.len()) else {
-            return Err(ProducersError::TooLarge(snapshot.len()));
-        };
-        snapshot.shrink_to_fit();
-        Ok(Bytes::from_owner(CountedProducers { snapshot, permit }))
-    }
-}
-
-/// Why a follower gets no producers. It waits only if a retry can help, since the partition lacks a replica meanwhile.
-#[derive(Debug, thiserror::Error)]
-enum ProducersError {
-    #[error(transparent)]
-    Transient(LogError),
-    #[error(transparent)]
-    Damaged(LogError),
-    #[error("their snapshot of {0} bytes is too large to send")]
-    TooLarge(usize),
-}
-
-impl From<LogError> for ProducersError {
-    fn from(error: LogError) -> Self {
-        match &error {
-            LogError::Io { source, .. } if source.kind() == ErrorKind::InvalidData => Self::Damaged(error),
-            LogError::Corrupt { .. } | LogError::Malformed { .. } => Self::Damaged(error),
-            _ => Self::Transient(error),
-        }
-    }
-}
-
-impl AsRef<[u8]> for CountedProducers {
-    fn as_ref(&self) -> &[u8] {
-        &self.snapshot
-    }
 }
 
 impl Reader<'_> {
@@ -431,76 +369,5 @@ impl Drop for Reader<'_> {
     fn drop(&mut self) {
         self.followers.drain().for_each(|(_, follower)| follower.close());
         self.queue.clear();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-
-    use super::*;
-
-    const LARGEST: usize = PRODUCERS_BYTES_MAX as usize;
-
-    /// `None` if the snapshot would have to wait.
-    fn room(budget: &Arc<Semaphore>) -> Option<CountedProducers> {
-        let (_cancel, cancelled) = oneshot::channel();
-        CountedProducers::reserve(budget.clone(), cancelled).now_or_never()?
-    }
-
-    fn counted(budget: &Arc<Semaphore>, len: usize) -> Option<Bytes> {
-        Some(
-            room(budget)?
-                .fill_from(Ok(Some(vec![0; len])))
-                .unwrap_or_default(),
-        )
-    }
-
-    #[test]
-    fn producers_that_cannot_be_sent_are_an_error() {
-        let budget = Arc::new(Semaphore::new(PRODUCERS_BUDGET_BYTES));
-        let error = |read| room(&budget).unwrap().fill_from(read).unwrap_err();
-        let failed = |kind: ErrorKind| {
-            error(Err(LogError::Io {
-                action: "read",
-                path: "snapshot".into(),
-                source: Arc::new(kind.into()),
-            }))
-        };
-        assert!(matches!(
-            failed(ErrorKind::TimedOut),
-            ProducersError::Transient(_)
-        ));
-        assert!(matches!(
-            failed(ErrorKind::InvalidData),
-            ProducersError::Damaged(_)
-        ));
-        let large = error(Ok(Some(vec![0; LARGEST + 1])));
-        assert!(matches!(large, ProducersError::TooLarge(_)));
-    }
-
-    #[test]
-    fn snapshots_wait_until_earlier_ones_are_sent() {
-        let budget = Arc::new(Semaphore::new(PRODUCERS_BUDGET_BYTES));
-        let mut unsent = Vec::from_iter((0..5).map_while(|_| counted(&budget, LARGEST)));
-        assert_eq!(unsent.len(), 4);
-        unsent.truncate(3);
-        assert_eq!(counted(&budget, LARGEST).unwrap().len(), LARGEST);
-    }
-
-    #[test]
-    fn a_snapshot_counts_with_its_size_and_is_omitted_if_it_is_too_large() {
-        let budget = Arc::new(Semaphore::new(PRODUCERS_BUDGET_BYTES));
-        let unsent = [100, LARGEST + 1].map(|len| counted(&budget, len).unwrap());
-        assert_eq!(unsent.each_ref().map(Bytes::len), [100, 0]);
-        assert_eq!(budget.available_permits(), PRODUCERS_BUDGET_BYTES - 100);
-    }
-
-    #[test]
-    fn a_cancelled_replay_does_not_wait_for_the_budget() {
-        let (cancel, cancelled) = oneshot::channel();
-        drop(cancel);
-        let room = CountedProducers::reserve(Arc::new(Semaphore::new(0)), cancelled);
-        assert!(matches!(room.now_or_never(), Some(None)));
     }
 }
