@@ -7,7 +7,7 @@ use strom_broker_core::broker::Broker;
 use strom_metadata::{Image, PartitionState, replica_is_online};
 use strom_tasks::Shutdown;
 use strom_telemetry::Probes;
-use strom_types::BrokerId;
+use strom_types::{BrokerId, DirectoryIndex, TopicIdPartition};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -62,10 +62,36 @@ fn troubles(broker: &Broker) -> Option<String> {
         .reduce(|first, next| format!("{first}. Also, {next}"))
 }
 
+/// The faults that keep some of a broker's replicas from catching up.
+#[derive(Default)]
+struct CatchUpObstacles {
+    full_dirs: Vec<DirectoryIndex>,
+    is_store_failing: bool,
+}
+
+impl CatchUpObstacles {
+    fn of(broker: &Broker) -> Self {
+        let full = broker.dirs().online().filter(|dir| dir.is_full());
+        CatchUpObstacles {
+            full_dirs: full.map(|dir| dir.index()).collect(),
+            is_store_failing: store_trouble(broker).is_some(),
+        }
+    }
+
+    /// Only a replica that started empty needs the object store to join the ISR.
+    fn block(&self, image: &Image, key: TopicIdPartition, state: &PartitionState, id: BrokerId) -> bool {
+        let needs_store = state.started_empty.contains(&id)
+            && image
+                .topic(key.topic_id)
+                .is_some_and(|topic| topic.may_have_remote_data);
+        self.full_dirs.contains(&state.directory_of(id)) || (self.is_store_failing && needs_store)
+    }
+}
+
 /// Describes the broker's replicas that still have to catch up with their leaders. Replicas that a reassignment adds
 /// are ignored, since the partition has its other replicas. So are partitions without a leader: when a whole cluster
 /// starts, the brokers would otherwise wait for each other.
-fn catching_up(image: &Image, id: BrokerId) -> Option<String> {
+fn catching_up(image: &Image, id: BrokerId, obstacles: &CatchUpObstacles) -> Option<String> {
     let broker = image.broker(id)?;
     let lags = |state: &PartitionState| {
         state.replicas.contains(&id)
@@ -75,7 +101,9 @@ fn catching_up(image: &Image, id: BrokerId) -> Option<String> {
             && state.leader.is_some()
             && replica_is_online(broker, state)
     };
-    let mut behind = image.partitions().filter(|(_, state)| lags(state));
+    let mut behind = image
+        .partitions()
+        .filter(|(key, state)| lags(state) && !obstacles.block(image, *key, state, id));
     let (first, _) = behind.next()?;
     let topic = image.topic(first.topic_id)?;
     let (name, partition) = (&topic.name, first.partition);
@@ -92,7 +120,7 @@ fn catching_up(image: &Image, id: BrokerId) -> Option<String> {
 /// restart continues only when this broker can replace the next one. If replicas lag later, it stays ready.
 ///
 /// A full disk does not fail a probe, since reads, deletions and leader changes still work. Restarting the broker or
-/// holding up a rolling restart would only make things worse.
+/// holding up a rolling restart would only make things worse. The broker still waits for the replicas on its other disks.
 pub(crate) async fn report_health(
     component: &'static str,
     broker: Broker,
@@ -104,6 +132,7 @@ pub(crate) async fn report_health(
     loop {
         let mut next_check = DISK_CHECK_INTERVAL;
         let session = *status.borrow_and_update();
+        let is_restoring = restore_state(&broker).is_some();
         if session.is_ahead {
             probes.set_not_ready(
                 component,
@@ -115,14 +144,22 @@ pub(crate) async fn report_health(
             let reason = "no lease: neither the active controller nor a majority of the brokers answers";
             probes.set_not_ready(component, reason);
             next_check = SYNC_CHECK_INTERVAL;
-        } else if let Some(trouble) = troubles(&broker) {
-            probes.set_degraded(component, trouble);
-        } else if let Some(lag) = (!has_caught_up)
-            .then(|| catching_up(&broker.metadata().image(), broker.id()))
+        } else if let Some(lag) = (!has_caught_up && !is_restoring)
+            .then(|| {
+                catching_up(
+                    &broker.metadata().image(),
+                    broker.id(),
+                    &CatchUpObstacles::of(&broker),
+                )
+            })
             .flatten()
         {
-            probes.set_not_ready(component, lag);
+            let also = troubles(&broker).map(|trouble| format!(". Also, {trouble}"));
+            probes.set_not_ready(component, format!("{lag}{}", also.unwrap_or_default()));
             next_check = SYNC_CHECK_INTERVAL;
+        } else if let Some(trouble) = troubles(&broker) {
+            has_caught_up |= !is_restoring;
+            probes.set_degraded(component, trouble);
         } else {
             has_caught_up = true;
             match broker.metadata().peek().broker(broker.id()) {
@@ -196,10 +233,24 @@ mod tests {
     }
 
     #[test]
+    fn a_fault_excuses_only_the_replicas_that_it_blocks() {
+        let (image, id) = (with_partitions(&[partition(1, &[1])]), BrokerId(2));
+        let mut obstacles = CatchUpObstacles {
+            full_dirs: Vec::new(),
+            is_store_failing: true,
+        };
+        assert!(catching_up(&image, id, &obstacles).is_some());
+        obstacles
+            .full_dirs
+            .extend(image.partitions().map(|(_, state)| state.directory_of(id)));
+        assert_eq!(catching_up(&image, id, &obstacles), None);
+    }
+
+    #[test]
     fn a_broker_waits_for_replicas_that_can_catch_up() {
         let behind = partition(1, &[1]);
         let image = with_partitions(&[partition(1, &[1, 2]), behind.clone()]);
-        let lagging = |image: &Image, id| catching_up(image, BrokerId(id));
+        let lagging = |image: &Image, id| catching_up(image, BrokerId(id), &CatchUpObstacles::default());
         assert_eq!(
             lagging(&image, 2).as_deref(),
             Some("the replica of orders-1 is not in sync yet")
