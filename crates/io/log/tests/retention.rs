@@ -381,3 +381,28 @@ fn retention_does_not_disturb_readers() {
     });
     assert!(log.quarantined().is_none() && dir.failure().is_none());
 }
+
+#[test]
+fn the_epoch_file_of_another_partition_deletes_nothing() {
+    for mutation in [Mutation::AdvanceStart(7), Mutation::RestartAt(20)] {
+        let disk = FaultStorage::default();
+        let (dir, _) = on(&disk, manual());
+        let other = dir.log(id(1), "u", small()).unwrap();
+        append(&other, 10, 10).unwrap();
+        filled(&dir, small());
+        other.mutate(mutation).unwrap();
+        let disk = disk.after_kill();
+        let path = |n| root().join(format!("{}/leader-epoch-checkpoint", id(n)));
+        let source = disk.open(&path(1), false).unwrap();
+        let len = usize::try_from(source.size().unwrap()).unwrap();
+        let (bytes, target) = (
+            source.read_at(0, len).unwrap(),
+            disk.open(&path(0), true).unwrap(),
+        );
+        target.set_len(0).unwrap();
+        assert_eq!(target.write_at(&[std::io::IoSlice::new(&bytes)], 0).unwrap(), len);
+        let (dir, _) = on(&disk, manual());
+        let log = dir.log(id(0), "t", small()).unwrap();
+        assert_eq!(read_all(&log, 10, 1 << 20).len(), 10);
+    }
+}

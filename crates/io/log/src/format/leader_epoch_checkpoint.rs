@@ -1,9 +1,12 @@
 //! The layout of `leader-epoch-checkpoint`, a log's epoch file. It has the log's epochs, how far the log is compacted,
 //! and what has changed since the directory's last checkpoint.
+//!
+//! Releases before 0.5 refuse further lines, but take any negative offset as absent. So an absent `recovery-cap` or
+//! `reset-at` is written as `-2 - owner`. One of them is always absent, because a reset discards the recovery point.
 
 use std::fmt::Write;
 
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 
 use crate::checksummed_text::{number, value, verified_lines, with_checksum};
 use crate::epoch_cache::EpochCache;
@@ -16,6 +19,8 @@ pub(crate) const EPOCH_FILE: &str = "leader-epoch-checkpoint";
 /// The contents of the epoch file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct LeaderEpochCheckpoint {
+    /// The CRC-32C of the partition's id. Files of releases before 0.5 have none.
+    pub(crate) owner: Option<u32>,
     pub(crate) epochs: EpochCache,
     /// The checkpoint to which the three values below are changes. Later checkpoints include them.
     pub(crate) checkpoint_seq: u64,
@@ -31,13 +36,25 @@ pub(crate) struct LeaderEpochCheckpoint {
 }
 
 impl LeaderEpochCheckpoint {
+    pub(crate) fn owner_of(id: TopicIdPartition) -> u32 {
+        crc32c::crc32c(id.to_string().as_bytes())
+    }
+
+    /// Also `None` for the file of another partition, whose log start would delete records of this one.
+    pub(crate) fn decode_for(id: TopicIdPartition, bytes: &[u8]) -> Option<Self> {
+        Self::decode(bytes).filter(|file| file.owner.is_none_or(|owner| owner == Self::owner_of(id)))
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
+        let absent = self.owner.map_or(-1, |owner| -2 - i64::from(owner));
         let mut text = format!(
             "{VERSION_LINE}\ncheckpoint-seq {}\nrecovery-cap {}\nlog-start {}\nreset-at {}\njournal-seq {}\nepochs {}\n",
             self.checkpoint_seq,
-            self.recovery_cap.unwrap_or(-1),
+            self.recovery_cap
+                .filter(|_| self.reset_at.is_none())
+                .unwrap_or(absent),
             self.log_start.unwrap_or(-1),
-            self.reset_at.unwrap_or(-1),
+            self.reset_at.unwrap_or(absent),
             self.journal_seq,
             self.epochs.entries().len()
         );
@@ -98,6 +115,7 @@ impl LeaderEpochCheckpoint {
             }
         };
         lines.next().is_none().then_some(LeaderEpochCheckpoint {
+            owner: u32::try_from((-2_i64).saturating_sub(recovery_cap.min(reset_at))).ok(),
             epochs: EpochCache::from_entries(entries),
             checkpoint_seq,
             recovery_cap: (recovery_cap >= 0).then_some(recovery_cap),
@@ -143,15 +161,19 @@ mod tests {
     #[test]
     fn the_file_reads_back_or_is_refused() {
         let file = LeaderEpochCheckpoint {
+            owner: Some(u32::MAX),
             epochs: EpochCache::from_entries(vec![(LeaderEpoch(1), 0), (LeaderEpoch(5), 7)]),
             checkpoint_seq: 9,
-            recovery_cap: Some(3),
+            recovery_cap: None,
             log_start: None,
             reset_at: Some(0),
             journal_seq: 6,
             cleaned: CleanerCheckpoint::default(),
         };
         let compacted = LeaderEpochCheckpoint {
+            owner: None,
+            recovery_cap: Some(3),
+            reset_at: None,
             cleaned: CleanerCheckpoint {
                 end: 5,
                 tombstones_until_ms: 8,

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use strom_types::Offset;
+use strom_types::{Offset, TopicIdPartition};
 
 use super::{Log, LogFiles, LogState, Phase};
 use crate::epoch_cache::EpochCache;
@@ -75,7 +75,7 @@ impl LogFiles {
         epochs: &EpochCache,
         name: &'static str,
     ) -> Result<StagedEpochFile, LogError> {
-        let bytes = state.epoch_file(epochs).encode();
+        let bytes = state.epoch_file(self.id, epochs).encode();
         let path = self.path.join(name);
         let write = || -> std::io::Result<Arc<dyn StorageFile>> {
             let file = self.dir.storage.open(&path, true)?;
@@ -133,7 +133,7 @@ impl Log {
 }
 
 impl LogState {
-    fn epoch_file(&self, epochs: &EpochCache) -> LeaderEpochCheckpoint {
+    fn epoch_file(&self, id: TopicIdPartition, epochs: &EpochCache) -> LeaderEpochCheckpoint {
         let EpochFileUpdate {
             seq,
             recovery_cap,
@@ -141,6 +141,7 @@ impl LogState {
             reset_at,
         } = self.epoch_file.update;
         LeaderEpochCheckpoint {
+            owner: Some(LeaderEpochCheckpoint::owner_of(id)),
             epochs: epochs.clone(),
             checkpoint_seq: seq,
             recovery_cap,

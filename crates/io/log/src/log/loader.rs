@@ -98,7 +98,9 @@ impl LogLoader<'_> {
         let path = self.files.path.join(EPOCH_FILE);
         let bytes = read_file(&*self.files.dir.storage, &path, EPOCH_FILE_BYTES_MAX)
             .map_err(|error| LogError::io("read", &path, error))?;
-        let file = bytes.as_deref().map(LeaderEpochCheckpoint::decode);
+        let file = bytes
+            .as_deref()
+            .map(|bytes| LeaderEpochCheckpoint::decode_for(self.files.id, bytes));
         let epochs_lost = !matches!(file, Some(Some(_)));
         let file = file.flatten().unwrap_or_default();
         let current = !epochs_lost && file.checkpoint_seq >= self.files.dir.checkpoints.loaded_seq();

@@ -235,7 +235,7 @@ impl Replay<'_> {
     fn recovery_point(&self, id: TopicIdPartition, dir: &Path) -> Option<Offset> {
         let entry = self.checkpoint.logs.get(&id)?;
         let bytes = read_file(self.storage, &dir.join(EPOCH_FILE), EPOCH_FILE_BYTES_MAX).ok()??;
-        let file = LeaderEpochCheckpoint::decode(&bytes)?;
+        let file = LeaderEpochCheckpoint::decode_for(id, &bytes)?;
         let is_cut =
             file.checkpoint_seq >= self.checkpoint.seq && file.recovery_cap.or(file.reset_at).is_some();
         (!is_cut).then_some(entry.recovery.offset)
