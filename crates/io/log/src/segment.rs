@@ -112,6 +112,11 @@ pub(crate) struct Segment {
     pub(crate) created_ms: Option<i64>,
     /// The age of a sealed segment's records, cached at first use.
     pub(crate) newest: Option<NewestTimestamp>,
+    /// Set until retention has checked a time index that was found on the disk. It may lack the batches after this offset,
+    /// and those after its last entry.
+    pub(crate) times_unchecked_from: Option<Offset>,
+    /// A timestamp that this check has found, and that is later than all in the time index.
+    pub(crate) unindexed_ms: Option<i64>,
     /// The newest entry of the write-ahead log that holds some of its bytes, or 0.
     pub(crate) wal_seq: u64,
 }
@@ -128,6 +133,8 @@ impl Segment {
             first_timestamp: None,
             created_ms: None,
             newest: None,
+            times_unchecked_from: None,
+            unindexed_ms: None,
             wal_seq: 0,
         }
     }
@@ -136,6 +143,7 @@ impl Segment {
     pub(crate) fn sealed(base_offset: Offset, size: u64) -> Self {
         Segment {
             index: None,
+            times_unchecked_from: Some(Offset::MAX),
             size,
             ..Segment::new(base_offset)
         }
@@ -144,11 +152,12 @@ impl Segment {
     /// The largest timestamp of its records, if it is known. A segment without timestamps counts as new while it takes
     /// appends, and afterwards as old as its file.
     pub(crate) fn newest_timestamp(&self) -> Option<i64> {
-        match &self.index {
+        let indexed = match &self.index {
             Some(index) if index.max_timestamp < 0 => Some(i64::MAX),
             Some(index) => Some(index.max_timestamp),
             None => self.newest.map(NewestTimestamp::ms),
-        }
+        };
+        indexed.max(self.unindexed_ms)
     }
 
     /// Adds a batch at the end.

@@ -406,3 +406,29 @@ fn the_epoch_file_of_another_partition_deletes_nothing() {
         assert_eq!(read_all(&log, 10, 1 << 20).len(), 10);
     }
 }
+
+#[test]
+fn a_short_time_index_deletes_no_new_records_before_an_older_tail() {
+    let config = LogConfig {
+        index_interval_bytes: 0,
+        ..LogConfig::default()
+    };
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = dir.log(id(0), "t", config).unwrap();
+    for timestamp in [1_000, 2_000, 20_000, 500, 500] {
+        log.append_as_leader(batch(1, 100, timestamp, 1), lead(0))
+            .unwrap();
+        write_and_flush(&dir);
+    }
+    dir.close(BrokerEpoch(1)).unwrap();
+    let path = root().join(format!("{}/{:020}.timeindex", id(0), 0));
+    disk.open(&path, false).unwrap().set_len(12).unwrap();
+    let (dir, _) = on(&disk.after_kill(), manual());
+    let log = dir.log(id(0), "t", config).unwrap();
+    log.preload().unwrap();
+    log.append_as_leader(batch(1, 100, 3_000, 1), lead(0)).unwrap();
+    write_and_flush(&dir);
+    assert_eq!(retain(&dir, &log, BY_AGE, 20_100), 0);
+    assert_eq!(retain(&dir, &log, BY_AGE, 20_101), 6);
+}

@@ -1,7 +1,10 @@
 //! Retention: finds the new log start and removes segments below it.
 
+mod time_check;
+
 use strom_types::{Offset, WallMs};
 
+use self::time_check::TimeIndexCheck;
 use super::{Log, LogFiles, LogState, Phase};
 use crate::error::LogError;
 use crate::format::log_checkpoint::CheckpointEntry;
@@ -62,8 +65,18 @@ impl Log {
                     return Ok(false);
                 }
                 self.ensure_open(&mut state)?;
-                match new_log_start(state.facts(), keep, Offset::MAX, now) {
-                    Ok(start) => return Ok(start.is_some() || state.has_dead_segments()),
+                let due = new_log_start(state.facts(), keep, Offset::MAX, now);
+                match due {
+                    Ok(None) => return Ok(state.has_dead_segments()),
+                    Ok(Some(start)) => {
+                        let checks = TimeIndexCheck::before(&state, start);
+                        drop(state);
+                        if keep.ms.is_none() || checks.is_empty() {
+                            return Ok(true);
+                        }
+                        checks.iter().try_for_each(|check| check.run(self))?;
+                        continue;
+                    }
                     Err(unknown) => unknown,
                 }
             };

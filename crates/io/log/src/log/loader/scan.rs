@@ -214,6 +214,7 @@ impl LogLoader<'_> {
         }
         // The scan adds the batch of the last entry again.
         index.truncate(start.offset);
+        segment.times_unchecked_from = index.last_time().map(|entry| entry.offset);
         let head = file
             .read_at(0, HEADER_LEN)
             .map_err(|error| self.files.io_error("read", base, error))?;
