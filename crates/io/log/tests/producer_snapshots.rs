@@ -176,3 +176,15 @@ fn producers_outlive_the_segments_that_are_deleted_before_a_power_loss() {
         assert!(knows_last_batch(&disk.after_power_loss(seed)), "{seed}");
     }
 }
+
+#[test]
+fn producers_outlive_a_recovery_on_a_full_disk_and_a_second_crash() {
+    let (disk, _dir, _log) = rolled_after_checkpoint(1);
+    let disk = disk.after_kill();
+    let (dir, _) = on(&disk, manual());
+    disk.set_capacity(0);
+    let log = dir.log(id(0), "t", small()).unwrap();
+    disk.set_capacity(u64::MAX);
+    log.set_log_start_offset(6).unwrap();
+    assert!(knows_last_batch(&disk.after_kill()));
+}

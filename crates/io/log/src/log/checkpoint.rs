@@ -98,6 +98,9 @@ impl Checkpointer<'_> {
             if !state.checkpoint_dirty {
                 return Ok(LogCheckpoint::Unchanged);
             }
+            while let Some(base) = state.snapshots.unwritten.keys().next().copied() {
+                self.log.files.write_recovered_snapshot(&mut state, base)?;
+            }
             state.checkpoint_dirty = false;
             state
                 .segments
@@ -185,6 +188,23 @@ impl Checkpointer<'_> {
 }
 
 impl LogFiles {
+    /// Writes the snapshot that recovery has rebuilt for the segment at `base`, if it is still only in memory.
+    pub(super) fn write_recovered_snapshot(
+        &self,
+        state: &mut LogState,
+        base: Offset,
+    ) -> Result<(), LogError> {
+        if let Some(encoded) = state.snapshots.unwritten.get(&base) {
+            let path = snapshot_path(&self.path, base);
+            replace_file(&*self.dir.storage, &path, encoded, false)
+                .map_err(|error| LogError::io("write", &path, error))?;
+            state.snapshots.unwritten.remove(&base);
+            state.snapshots.offsets.retain(|offset| *offset != base);
+            state.snapshots.offsets.push(base);
+        }
+        Ok(())
+    }
+
     fn entry(&self, state: &LogState) -> CheckpointEntry {
         CheckpointEntry {
             topic: self.topic.clone(),

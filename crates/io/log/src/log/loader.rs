@@ -25,7 +25,7 @@ use crate::format::log_checkpoint::CheckpointEntry;
 use crate::partition_dirs::check_owner;
 use crate::producers::encode_snapshot;
 use crate::segment::{LogPosition, Segment, SegmentFile, offset_of_name, snapshot_path};
-use crate::storage::{read_file, replace_file};
+use crate::storage::read_file;
 
 /// Opens a log's files, like Kafka's `LogLoader`.
 pub(super) struct LogLoader<'a> {
@@ -196,17 +196,13 @@ impl LogLoader<'_> {
                 continue;
             }
             state.snapshots.offsets.retain(|snapshot| *snapshot != base);
-            let (path, encoded) = (
-                snapshot_path(&self.files.path, base),
-                encode_snapshot(&state.producers, 0),
-            );
-            if let Err(error) = replace_file(&*self.files.dir.storage, &path, &encoded, false) {
+            let encoded = encode_snapshot(&state.producers, 0);
+            state.snapshots.unwritten.insert(base, encoded);
+            if let Err(error) = self.files.write_recovered_snapshot(state, base) {
                 tracing::warn!(partition = %self.files.id, %error, "cannot write a producer snapshot");
-                return Ok(false);
             }
-            state.snapshots.offsets.push(base);
         }
-        Ok(true)
+        Ok(state.snapshots.unwritten.is_empty())
     }
 
     /// Removes snapshots that are not in `good`. Returns whether there were any.

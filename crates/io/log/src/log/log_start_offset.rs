@@ -102,7 +102,6 @@ impl Log {
             return Ok(MutationStep::done(state.offsets.start));
         }
         let offset = offset.max(state.offsets.start);
-        rolled.extend(self.files.snapshot_of_first_segment(&state, offset));
         let staged = match self.stage_start(&mut state, offset) {
             Err(error) if error.is_disk_full() => {
                 self.files.drop_indexes_before(&state, offset);
@@ -110,6 +109,7 @@ impl Log {
             }
             staged => staged,
         }?;
+        rolled.extend(self.files.snapshot_of_first_segment(&state, offset));
         state.queued.start = None;
         Ok(MutationStep {
             staged,
@@ -119,6 +119,10 @@ impl Log {
     }
 
     fn stage_start(&self, state: &mut LogState, offset: Offset) -> Result<Option<StagedEpochFile>, LogError> {
+        let first = state.segment_at(offset).and_then(|at| state.segments.get(at));
+        if let Some(base) = first.map(|segment| segment.base_offset) {
+            self.files.write_recovered_snapshot(state, base)?;
+        }
         let epochs = state.epochs.clone();
         self.files
             .stage_for_mutation(state, &epochs, |update| update.log_start = Some(offset))

@@ -110,8 +110,9 @@ impl SegmentReplacer<'_> {
     fn remove_snapshots_before(&self, offset: Offset) -> Result<(), LogError> {
         let _io = self.log.io.lock();
         let snapshots = {
-            let state = self.log.state.lock();
+            let mut state = self.log.state.lock();
             self.log.files.check_open(&state)?;
+            state.snapshots.unwritten.retain(|base, _| *base >= offset);
             state.snapshots.offsets.clone()
         };
         for snapshot in snapshots.iter().filter(|snapshot| **snapshot < offset) {
@@ -166,6 +167,10 @@ impl SegmentReplacer<'_> {
             // The snapshots at the segment's ends are enough to begin a replay from.
             let is_inside = |snapshot: &mut Offset| (base + 1..end).contains(snapshot);
             let snapshots: Vec<_> = state.snapshots.offsets.extract_if(.., is_inside).collect();
+            state
+                .snapshots
+                .unwritten
+                .retain(|at, _| !(base + 1..end).contains(at));
             state.recent_producers.forget_before(end);
             (removed, snapshots)
         };

@@ -207,6 +207,7 @@ impl LogFiles {
         state.forget_unsynced(&segments);
         // Snapshots this old are useless, except the newest one, from which the producer state is rebuilt.
         let start = state.log_start_of_segments();
+        state.snapshots.unwritten.retain(|base, _| *base >= start);
         let newest = state.snapshots.offsets.iter().copied().max();
         let is_old = |snapshot: &mut Offset| *snapshot < start && Some(*snapshot) != newest;
         let snapshots = state.snapshots.offsets.extract_if(.., is_old).collect();

@@ -1,6 +1,6 @@
 //! Everything that a log keeps in memory, and the order of its offsets.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -116,6 +116,8 @@ pub(crate) struct EpochFileChanges {
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     pub(crate) offsets: Vec<Offset>,
+    /// Snapshots at the starts of segments that recovery could not write. The log start waits for the one that it needs.
+    pub(crate) unwritten: BTreeMap<Offset, Vec<u8>>,
     /// Bytes of batches since the newest snapshot. May be too high, never too low.
     pub(crate) bytes_since: u64,
 }

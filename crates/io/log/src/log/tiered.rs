@@ -118,7 +118,7 @@ impl TieredLog<'_> {
             return Ok(Some(encode_snapshot(&producers, 0)));
         }
         if !state.snapshots.offsets.contains(&offset) {
-            return Ok(None);
+            return Ok(state.snapshots.unwritten.get(&offset).cloned());
         }
         drop(state);
         let path = snapshot_path(&self.log.files.path, offset);

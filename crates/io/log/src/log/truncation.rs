@@ -300,6 +300,7 @@ impl Truncation<'_> {
             self.files.remove(&snapshot_path(&self.files.path, *snapshot))?;
         }
         state.snapshots.offsets.retain(|snapshot| *snapshot <= offset);
+        state.snapshots.unwritten.retain(|base, _| *base <= offset);
         state.recent_producers.truncate(offset);
         Ok(())
     }
@@ -344,6 +345,7 @@ impl LogState {
         self.epochs.clear();
         self.producers = Producers::default();
         self.recent_producers = RecentProducers::default();
+        self.snapshots.unwritten.clear();
         self.snapshots.bytes_since = 0;
         self.offsets.start = offset;
         self.end_at(LogPosition::start_of(offset));
