@@ -12,6 +12,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "balancer",
         "health",
         "links",
+        "recovery",
         "controller",
         "raft",
         "broker",

@@ -120,6 +120,11 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/VoteOnSettings", &[Controller]),
     ("Raft/Send", &[Controller]),
     ("Raft/InstallSnapshot", &[Controller]),
+    // The operator uses a controller's certificate, because users and ACLs may be lost with the metadata.
+    ("Recovery/Recover", &[Controller]),
+    ("Recovery/Survey", &[Controller]),
+    ("Recovery/ReadMetadata", &[Controller]),
+    ("Recovery/Promise", &[Controller]),
 ];
 
 /// The roles that may call the method at `path` (`/strom.v1.Service/Method`).

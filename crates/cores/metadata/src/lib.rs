@@ -14,11 +14,13 @@ mod features;
 mod image;
 mod inherited_configs;
 mod liveness;
+mod log_comparison;
 mod log_levels;
 mod partition_change;
 mod placement;
 mod range_repair;
 mod reassignment;
+pub mod recovery;
 mod sessions;
 #[cfg(test)]
 mod testing;

@@ -19,7 +19,7 @@ pub struct Lineage {
 }
 
 impl Lineage {
-    pub(super) fn position(&self) -> Option<MetadataPosition> {
+    pub(crate) fn position(&self) -> Option<MetadataPosition> {
         self.last
     }
 
@@ -30,6 +30,11 @@ impl Lineage {
             .last
             .is_some_and(|last| seen.index.timeline() < last.index.timeline());
         !is_given_up && self.lacks(seen)
+    }
+
+    /// Whether this history has the entry, or may have forgotten it. Unlike the active controller's, it may be outdated.
+    pub fn includes(&self, seen: MetadataPosition) -> bool {
+        self.last.is_some_and(|last| seen.index <= last.index) && !self.lacks(seen)
     }
 
     /// Whether this history goes back far enough to judge the entry.
@@ -75,7 +80,7 @@ impl Lineage {
         }
     }
 
-    pub(super) fn to_record(&self) -> Option<v1::LineageRecord> {
+    pub(crate) fn to_record(&self) -> Option<v1::LineageRecord> {
         let ends = self.former.iter().copied().chain([self.last?]);
         Some(v1::LineageRecord {
             ends: ends.map(Into::into).collect(),
