@@ -84,7 +84,7 @@ impl<'a> Layout<'a> {
         self.replicas.get(at).map_or(&[], Vec::as_slice)
     }
 
-    fn topic(&self, at: usize) -> usize {
+    pub(crate) fn topic(&self, at: usize) -> usize {
         self.topics.get(at).copied().unwrap_or_default()
     }
 

@@ -435,3 +435,44 @@ fn an_imbalance_that_racks_cause_starts_no_rebalance() {
     assert_ne!(rebalance(&brokers, &partitions).moves, []);
     assert_eq!(rebalance_if_uneven(&brokers, &partitions).moves, []);
 }
+
+fn led_of_topic(partitions: &[Partition], topic: &str, id: i32) -> usize {
+    let leads = |one: &&Partition| &*one.key.topic == topic && one.replicas[0] == id;
+    partitions.iter().filter(leads).count()
+}
+
+#[test]
+fn a_new_broker_leads_its_share_of_each_topic() {
+    let brokers: Vec<Broker> = (0..4).map(|id| broker(id, None)).collect();
+    let topics = [("audit", 48), ("clicks", 24), ("invoices", 12), ("payments", 12)];
+    for seed in 0..20 {
+        let (mut random, mut partitions) = (Random(seed), Vec::new());
+        for (topic, count) in topics {
+            partitions.extend((0..count).map(|n| partition(topic, n, pick(&mut random, &[0, 1, 2], 3), 0)));
+        }
+        let balanced = after(&partitions, &rebalance(&brokers, &partitions));
+        assert_eq!(spread(&brokers, &balanced)[1], (24, 24), "seed {seed}");
+        for (topic, count) in topics {
+            let led = [0, 1, 2, 3].map(|id| led_of_topic(&balanced, topic, id));
+            let is_even = led.iter().all(|led| led.abs_diff(count as usize / 4) <= 1);
+            assert!(is_even, "seed {seed}: {topic} {led:?}");
+        }
+    }
+}
+
+#[test]
+fn topics_trade_leaders_if_only_the_totals_are_even() {
+    let brokers: Vec<Broker> = (0..3).map(|id| broker(id, None)).collect();
+    let topics = [("a", 0), ("b", 1), ("c", 2)];
+    let mut partitions = Vec::new();
+    for (topic, id) in topics {
+        partitions.extend((0..4).map(|n| partition(topic, n, vec![id, (id + 1) % 3], 1)));
+    }
+    let plan = rebalance(&brokers, &partitions);
+    assert!(plan.moves.iter().all(|planned| planned.bytes == 0));
+    let balanced = after(&partitions, &plan);
+    assert_eq!(
+        topics.map(|(topic, id)| led_of_topic(&balanced, topic, id)),
+        [2; 3]
+    );
+}
