@@ -10,6 +10,7 @@ pub mod log_dirs;
 pub mod mirrors;
 pub mod quotas;
 pub mod reassignments;
+pub mod replica_counts;
 pub mod schema_registry;
 pub mod share_groups;
 pub mod share_state;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use strom_kafka_client::admin::cluster::{describe_cluster, describe_quorum};
+use strom_kafka_client::admin::replica_counts::ReplicaCounts;
 use strom_kafka_client::{Client, PartitionView, TopicView};
 use strom_kafka_codec::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use strom_kafka_codec::messages::describe_quorum_response::{PartitionData as QuorumState, ReplicaState};
@@ -94,7 +95,8 @@ impl Overview {
         let cluster = describe_cluster(client).await?;
         let topics = client.all_topics().await?;
         let active = active_brokers(&cluster);
-        let (quorum, min_isr, log_dirs) = tokio::join!(
+        let (counts, quorum, min_isr, log_dirs) = tokio::join!(
+            ReplicaCounts::for_display(quorum_client, &topics),
             describe_quorum(quorum_client),
             ClusterHealth::fetch_min_isr(client, &topics),
             describe_log_dirs(client, &active, LOG_DIRS_TIMEOUT),
@@ -110,7 +112,7 @@ impl Overview {
         health.add_partitions(&topics, &min_isr.unwrap_or_default());
         health.healthy = health.reasons.is_empty();
         let sizes = topic_sizes(&log_dirs);
-        let of = |topic: &TopicView| Topic::of(topic, sizes.get(topic.name.as_str()).copied());
+        let of = |topic: &TopicView| Topic::of(topic, &counts, sizes.get(topic.name.as_str()).copied());
         let brokers = summarize_brokers(&cluster, &topics, &log_dirs).into_iter();
         Ok(Overview {
             as_of: now_ms,
@@ -159,13 +161,13 @@ fn topic_sizes(log_dirs: &LogDirs) -> HashMap<&str, u64> {
 }
 
 impl Topic {
-    pub(crate) fn of(topic: &TopicView, bytes: Option<u64>) -> Self {
+    pub(crate) fn of(topic: &TopicView, counts: &ReplicaCounts, bytes: Option<u64>) -> Self {
         let partitions = || topic.partitions.values();
         Topic {
             name: topic.name.clone(),
             internal: topic.internal,
             partitions: topic.partitions.len(),
-            replicas: partitions().map(|one| one.replicas.len()).max().unwrap_or(0),
+            replicas: counts.factor(topic),
             bytes,
             offline: partitions().filter(|one| one.leader < 0).count(),
             under_replicated: partitions()

@@ -1,10 +1,12 @@
 //! The existing topics, users, ACLs and quotas of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use strom_config::{Scope, SourceConfig, registry};
 use strom_kafka_client::admin::configs::ConfigEntry;
 use strom_kafka_client::admin::quotas::QuotaEntity;
+use strom_kafka_client::admin::replica_counts::ReplicaCounts;
 use strom_kafka_client::admin::users::Credential;
 use strom_kafka_client::{Client, KafkaError, TopicView};
 use strom_security::acl::{AclBinding, AclFilter};
@@ -43,8 +45,10 @@ pub struct TopicState {
     /// Whether the cluster creates the topic for itself.
     pub is_internal: bool,
     pub partitions: usize,
-    /// The largest number of replicas of a partition.
+    /// The replication factor once the running reassignments end.
     pub replicas: usize,
+    /// Set if `replicas` is an estimate, because the user may not list reassignments.
+    pub possible_replicas: Option<RangeInclusive<usize>>,
     /// The configs that are set for this topic.
     pub configs: BTreeMap<String, String>,
     /// Configs of older Kafka versions that the cluster does not report, even after it has accepted them.
@@ -52,19 +56,27 @@ pub struct TopicState {
 }
 
 impl TopicState {
-    fn of(view: &TopicView, entries: &[ConfigEntry]) -> Self {
+    pub(crate) fn may_have_replicas(&self, count: usize) -> bool {
+        count == self.replicas
+            || self
+                .possible_replicas
+                .as_ref()
+                .is_some_and(|range| range.contains(&count))
+    }
+
+    fn of(view: &TopicView, counts: &ReplicaCounts, entries: &[ConfigEntry]) -> Self {
         let own = entries
             .iter()
             .map(SourceConfig::from)
             .filter(|config| config.is_own);
         let retired = registry().all_retired().filter(|key| key.scope == Scope::Topic);
         let is_reported = |name: &str| entries.iter().any(|entry| entry.key == name);
-        let replicas = view.partitions.values().map(|partition| partition.replicas.len());
         TopicState {
             id: view.id,
             is_internal: view.internal,
             partitions: view.partitions.len(),
-            replicas: replicas.max().unwrap_or(0),
+            replicas: counts.factor(view),
+            possible_replicas: counts.possible_factors(view),
             configs: own
                 .filter_map(|config| Some((config.key.to_owned(), config.value?.to_owned())))
                 .collect(),
@@ -135,7 +147,10 @@ async fn topics(
     client: &Client,
     with_configs: impl Fn(&str) -> bool,
 ) -> Result<BTreeMap<String, TopicState>, KafkaError> {
-    let all = client.all_topics().await?;
+    let earlier = client.all_topics().await?;
+    let counts = ReplicaCounts::fetch(client).await?;
+    let mut all = client.all_topics().await?;
+    ignore_new_moves(&mut all, &earlier);
     let names: Vec<String> = all
         .iter()
         .map(|topic| topic.name.clone())
@@ -147,9 +162,27 @@ async fn topics(
             .remove(&view.name)
             .and_then(Result::ok)
             .unwrap_or_default();
-        (view.name.clone(), TopicState::of(view, &entries))
+        (view.name.clone(), TopicState::of(view, &counts, &entries))
     };
     Ok(all.iter().map(topic).collect())
+}
+
+/// A move that began after the reassignments were listed would count as a replica. The earlier metadata lacks it.
+fn ignore_new_moves(topics: &mut [TopicView], earlier: &[TopicView]) {
+    let earlier: BTreeMap<_, _> = earlier
+        .iter()
+        .map(|topic| ((topic.id, topic.name.clone()), topic))
+        .collect();
+    for topic in topics {
+        let Some(before) = earlier.get(&(topic.id, topic.name.clone())) else {
+            continue;
+        };
+        for (now, before) in topic.partitions.values_mut().zip(before.partitions.values()) {
+            if before.replicas.len() < now.replicas.len() {
+                now.clone_from(before);
+            }
+        }
+    }
 }
 
 async fn acls(client: &Client) -> Result<BTreeSet<AclBinding>, KafkaError> {

@@ -94,7 +94,7 @@ impl Comparison<'_> {
         }
         if let Some(replicas) = &topic.value.replicas {
             let (has, wanted) = (present.replicas, replicas.value);
-            if usize::try_from(wanted) != Ok(has) {
+            if !usize::try_from(wanted).is_ok_and(|count| present.may_have_replicas(count)) {
                 plan.refusals.push(replicas.location.wrong(format!(
                     "topic {name} has {has} replicas of each partition, not {wanted}; write replicas: {has}, or first \
                      change that with kafka-reassign-partitions.sh"

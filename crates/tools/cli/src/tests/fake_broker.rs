@@ -11,7 +11,7 @@ use strom_kafka_codec::messages::metadata_response::{
 };
 use strom_kafka_codec::messages::{
     ApiVersionsResponse, DescribeBalancerResponse, DescribeHealthResponse, DescribeSchemaRegistryResponse,
-    FindCoordinatorResponse, MetadataRequest, MetadataResponse,
+    FindCoordinatorResponse, ListPartitionReassignmentsResponse, MetadataRequest, MetadataResponse,
 };
 use strom_kafka_codec::{
     ApiKey, Decoder, FrameReader, Request, RequestFrame, Response, encode_response_frame,
@@ -66,6 +66,7 @@ impl Call {
                 port: i32::from(self.port),
                 ..Default::default()
             }),
+            ApiKey::ListPartitionReassignments => self.reply(&ListPartitionReassignmentsResponse::default()),
             other => panic!("no answer in the script for {other}"),
         }
     }

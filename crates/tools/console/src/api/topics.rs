@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
+use strom_kafka_client::admin::replica_counts::ReplicaCounts;
 use strom_kafka_client::admin::topic_changes::{NewTopic, create_topic, delete_topic, set_partition_count};
 use strom_kafka_client::{Client, KafkaError, Target};
 use strom_kafka_codec::messages::metadata_request::MetadataRequestTopic;
@@ -89,6 +90,7 @@ pub(super) async fn describe(
 ) -> Result<Json<TopicDetails>, ApiError> {
     let client = &user.session.client;
     let topic = client.topic(&name).await?;
+    let counts = ReplicaCounts::for_display(client, std::slice::from_ref(&topic)).await;
     let found = user
         .session
         .overview_soon(app.clock.wall().0, query.is_true("fresh"))
@@ -97,7 +99,7 @@ pub(super) async fn describe(
     let rights = rights_of(client, &name).await?;
     let history = app.history();
     Ok(Json(TopicDetails {
-        topic: Topic::of(&topic, known.and_then(|known| known.bytes)),
+        topic: Topic::of(&topic, &counts, known.and_then(|known| known.bytes)),
         id: kafka_uuid(topic.id),
         rights,
         activity: history.topic(&name),

@@ -329,3 +329,14 @@ fn normalized_values_are_equal() {
         assert!(!is_same(has, wanted), "{has} {wanted}");
     }
 }
+
+#[test]
+fn a_replication_factor_that_a_hidden_move_explains_is_accepted() {
+    let mut current = cluster();
+    current.topics.get_mut("orders").unwrap().possible_replicas = Some(2..=3);
+    let refusals = [1, 2, 3, 4].map(|count| {
+        let text = format!("kind: KafkaTopic\nmetadata: {{name: orders}}\nspec: {{replicas: {count}}}");
+        plan(&text, &current, &[]).refusals.len()
+    });
+    assert_eq!(refusals, [1, 0, 0, 1]);
+}

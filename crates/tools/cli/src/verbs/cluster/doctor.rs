@@ -35,6 +35,7 @@ use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::kafka::KafkaError;
 use crate::kafka::admin::configs::Resource;
+use crate::kafka::admin::replica_counts::ReplicaCounts;
 use crate::local_node::{LocalNode, LocalNodeArgs, LocalNodeExaminer};
 use crate::output::{Block, Output, Table, Tone, View, finding_details};
 
@@ -298,8 +299,9 @@ impl Findings {
                 return None;
             }
         };
+        let counts = ReplicaCounts::for_display(&client, &topics).await;
         match settings::topic_configs(&client, &topics).await {
-            Ok(configs) => self.settings(&topics, &configs, &up),
+            Ok(configs) => self.settings(&topics, &counts, &configs, &up),
             Err(error) => self.request_failed("replication", "topics", &error),
         }
         self.balance(&topics, &up);

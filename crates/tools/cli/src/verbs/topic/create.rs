@@ -7,6 +7,7 @@ use strom_types::{ErrorCode, kafka_uuid};
 use crate::args::{KeyValue, NoConfirmation, TopicNames};
 use crate::changes::outcome::report_failures;
 use crate::exit::Error;
+use crate::kafka::admin::replica_counts::ReplicaCounts;
 use crate::kafka::admin::topic_changes::{NewTopic, create_topic};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, Table, View, or_dash};
@@ -106,17 +107,13 @@ async fn create_one(args: &CreateArgs, client: &Client, name: &str) -> Result<Cr
         Ok(topic) => topic,
         Err(error) if args.if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists) => {
             let found = client.topic(name).await?;
-            let factor = found
-                .partitions
-                .values()
-                .next()
-                .and_then(|p| i16::try_from(p.replicas.len()).ok());
+            let counts = ReplicaCounts::for_display(client, std::slice::from_ref(&found)).await;
             return Ok(CreatedTopic {
                 name: name.to_owned(),
                 result: "exists",
                 id: (!found.id.is_nil()).then(|| kafka_uuid(found.id)),
                 partitions: i32::try_from(found.partitions.len()).ok(),
-                replication_factor: factor,
+                replication_factor: i16::try_from(counts.factor(&found)).ok(),
                 error: None,
             });
         }

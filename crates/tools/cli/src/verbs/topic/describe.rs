@@ -8,6 +8,7 @@ use strom_types::kafka_uuid;
 use crate::args::TopicNames;
 use crate::exit::Error;
 use crate::kafka::admin::configs::Resource;
+use crate::kafka::admin::replica_counts::ReplicaCounts;
 use crate::kafka::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
 use crate::output::{Block, Output, Table, View, joined, or_dash};
@@ -138,9 +139,10 @@ fn partition_table(partitions: &[Partition], offsets: bool) -> Block {
 
 pub(super) async fn run(args: &DescribeArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
     let topics = client.topics(&args.topics.list()).await?;
+    let counts = ReplicaCounts::for_display(client, &topics).await;
     let mut described = Vec::new();
     for topic in &topics {
-        described.push(describe(topic, args.offsets, client).await?);
+        described.push(describe(topic, &counts, args.offsets, client).await?);
     }
     output.show(&Descriptions {
         topics: described,
@@ -148,7 +150,12 @@ pub(super) async fn run(args: &DescribeArgs, client: &Client, output: &mut Outpu
     })
 }
 
-async fn describe(topic: &TopicView, offsets: bool, client: &Client) -> Result<TopicDescription, KafkaError> {
+async fn describe(
+    topic: &TopicView,
+    counts: &ReplicaCounts,
+    offsets: bool,
+    client: &Client,
+) -> Result<TopicDescription, KafkaError> {
     let entries = client.describe_configs(&Resource::topic(&topic.name)).await?;
     let deletion = entries.iter().find(|entry| entry.key == DELETION_PENDING);
     let pending_deletion = deletion.and_then(|entry| entry.value.clone());
@@ -178,12 +185,7 @@ async fn describe(topic: &TopicView, offsets: bool, client: &Client) -> Result<T
         name: topic.name.clone(),
         id: kafka_uuid(topic.id),
         internal: topic.internal,
-        replication_factor: topic
-            .partitions
-            .values()
-            .map(|p| p.replicas.len())
-            .max()
-            .unwrap_or(0),
+        replication_factor: counts.factor(topic),
         pending_deletion,
         configs: configs
             .map(|c| Config {

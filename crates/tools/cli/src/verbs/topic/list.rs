@@ -6,6 +6,7 @@ use strom_java_regex::NameFilter;
 use strom_types::kafka_uuid;
 
 use crate::exit::Error;
+use crate::kafka::admin::replica_counts::ReplicaCounts;
 use crate::kafka::{Client, TopicView};
 use crate::output::{Block, Output, View};
 
@@ -86,10 +87,11 @@ impl View for TopicList {
 pub(super) async fn run(args: &ListArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
     let filter = args.filter()?;
     let all = client.all_topics().await?;
+    let counts = ReplicaCounts::for_display(client, &all).await;
     let shown = all
         .iter()
         .filter(|topic| (args.internal || !topic.internal) && filter.selects(&topic.name));
-    let topics: Vec<ListedTopic> = shown.map(listed).collect();
+    let topics: Vec<ListedTopic> = shown.map(|topic| listed(topic, &counts)).collect();
     if topics.is_empty() && !args.patterns.is_empty() {
         let patterns = args.patterns.join(" or ");
         output.note(&format!(
@@ -102,17 +104,12 @@ pub(super) async fn run(args: &ListArgs, client: &Client, output: &mut Output) -
     })
 }
 
-fn listed(topic: &TopicView) -> ListedTopic {
+fn listed(topic: &TopicView, counts: &ReplicaCounts) -> ListedTopic {
     ListedTopic {
         name: topic.name.clone(),
         id: kafka_uuid(topic.id),
         partitions: topic.partitions.len(),
-        replication_factor: topic
-            .partitions
-            .values()
-            .map(|p| p.replicas.len())
-            .max()
-            .unwrap_or(0),
+        replication_factor: counts.factor(topic),
         internal: topic.internal,
     }
 }

@@ -7,6 +7,7 @@ use strom_operations::partition_names::named;
 
 use super::{Findings, Verdict};
 use crate::kafka::admin::configs::ConfigEntry;
+use crate::kafka::admin::replica_counts::ReplicaCounts;
 use crate::kafka::{Client, KafkaError, TopicView};
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -41,7 +42,13 @@ fn value<'a>(entries: &'a [ConfigEntry], key: &str) -> Option<&'a str> {
 }
 
 impl Findings {
-    pub(super) fn settings(&mut self, topics: &[TopicView], configs: &TopicConfigs, up: &BTreeSet<i32>) {
+    pub(super) fn settings(
+        &mut self,
+        topics: &[TopicView],
+        counts: &ReplicaCounts,
+        configs: &TopicConfigs,
+        up: &BTreeSet<i32>,
+    ) {
         let before = self.0.len();
         let hidden: Vec<String> = configs
             .iter()
@@ -53,7 +60,7 @@ impl Findings {
         }
         let topic_safety: Vec<TopicSafety<'_>> = topics
             .iter()
-            .filter_map(|topic| topic_safety(topic, configs))
+            .filter_map(|topic| topic_safety(topic, counts, configs))
             .collect();
         let several = up.len() > 1;
         self.flaw(Verdict::Warning, MORE_COPIES, &topic_safety, |topic| {
@@ -135,11 +142,15 @@ impl Findings {
     }
 }
 
-fn topic_safety<'a>(topic: &'a TopicView, configs: &TopicConfigs) -> Option<TopicSafety<'a>> {
+fn topic_safety<'a>(
+    topic: &'a TopicView,
+    counts: &ReplicaCounts,
+    configs: &TopicConfigs,
+) -> Option<TopicSafety<'a>> {
     let entries = configs.get(&topic.name)?.as_ref().ok()?;
     Some(TopicSafety {
         name: &topic.name,
-        copies: topic.partitions.values().map(|p| p.replicas.len()).min()?,
+        copies: counts.of_partitions(topic).min()?,
         min_isr: value(entries, MIN_ISR)?.parse().ok()?,
         unclean: value(entries, UNCLEAN) == Some("true"),
     })
