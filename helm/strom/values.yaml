@@ -134,7 +134,7 @@ broker:
     storageClass: ""
     # A volume that is 70 % full grows up to this size, if its storage class allows it (docs/deploying/volumes.md). Empty: never.
     maxSize: ""
-    # Give a broker a new volume if the old one was on a node that no longer exists, and no partition needs it.
+    # Give a broker or controller a new volume if the old one was on a node that no longer exists, and is not needed.
     replaceLost: false
     # How long that must be so.
     replaceLostAfter: 5m

@@ -11,3 +11,15 @@
 {{- define "strom.operator" -}}
 {{- or (include "strom.operator.resources" .) (include "strom.operator.volumes" .) -}}
 {{- end -}}
+
+{{/* The names of the pods of some tiers, as JSON: (list ROOT "broker" …). */}}
+{{- define "strom.pod.names" -}}
+{{- $root := first . -}}
+{{- $pods := list -}}
+{{- range $tier := rest . -}}
+{{- range until (include "strom.replicas" (dict "root" $root "tier" $tier) | int) -}}
+{{- $pods = append $pods (printf "%s-%s-%d" (include "strom.fullname" $root) $tier .) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $pods -}}
+{{- end -}}

@@ -1,13 +1,11 @@
-{{- /* The operator's rights on volumes. It can change only the claims and pods of this release's brokers. */ -}}
+{{- /* The operator's rights on volumes. It can change only the claims and pods of this release. */ -}}
 {{- if include "strom.operator.volumes" . }}
 {{- $full := include "strom.fullname" . -}}
 {{- $name := printf "%s-operator-volumes-%s" $full .Release.Namespace -}}
 {{- $labels := printf "%s\napp.kubernetes.io/component: operator" (include "strom.labels" .) -}}
 {{- $persistence := .Values.broker.persistence -}}
-{{- $pods := list -}}
-{{- range until (include "strom.replicas" (dict "root" . "tier" "broker") | int) }}
-{{- $pods = append $pods (printf "%s-broker-%d" $full .) }}
-{{- end }}
+{{- $tiers := $persistence.replaceLost | empty | ternary (list "broker") (list "broker" "controller") -}}
+{{- $pods := include "strom.pod.names" (prepend $tiers .) | fromJsonArray }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -18,8 +16,8 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     resourceNames: [data-{{ join ", data-" $pods }}]
-    verbs: [get{{ if $persistence.maxSize }}, patch{{ end }}{{ if $persistence.replaceLost }}, delete{{ end }}]
-  - { apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $full }}-broker], verbs: [get] }
+    verbs: [get, patch{{ if $persistence.replaceLost }}, delete{{ end }}]
+  - { apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $full }}-{{ join (printf ", %s-" $full) $tiers }}], verbs: [get] }
   - { apiGroups: [""], resources: [events], verbs: [create] }
 {{- if $persistence.replaceLost }}
   - { apiGroups: [""], resources: [pods], resourceNames: [{{ join ", " $pods }}], verbs: [get, delete] }

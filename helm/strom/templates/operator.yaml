@@ -1,4 +1,4 @@
-{{- /* Runs `strom operator`, which applies KafkaTopic and KafkaUser resources, and grows and replaces the brokers' volumes. */ -}}
+{{- /* Runs `strom operator`, which applies KafkaTopic and KafkaUser resources, and grows and replaces volumes. */ -}}
 {{- if include "strom.operator" . }}
 {{- /* With --reuse-values, values from an older chart have no defaults for this section. */ -}}
 {{- $values := merge (dict) (.Values.resources | default dict) (dict "terminationGracePeriodSeconds" 15 "resyncInterval" "2m") -}}
@@ -71,6 +71,8 @@ spec:
             {{- end }}
             {{- if $persistence.replaceLost }}
             - --replace-lost-volumes-after={{ $persistence.replaceLostAfter | default "5m" }}
+            - --controllers={{ .Release.Namespace }}/{{ include "strom.fullname" . }}-controller
+            - --first-controller-id={{ int .Values.controller.nodeIdBase }}
             {{- end }}
             {{- end }}
           env:

@@ -191,6 +191,18 @@ def check_taking_over(helm):
             assert "Prune=false" in manifest["metadata"]["annotations"]["argocd.argoproj.io/sync-options"], key
 
 
+def check_claims_are_protected(helm):
+    """A job annotates all claims after each sync, and may change nothing else."""
+    found = named(manifests(helm, SECURE, openshift.OPENSHIFT))
+    claims = [f"data-test-strom-{tier}-{n}" for tier in ("broker", "controller") for n in range(3)]
+    rule, = found["Role", "test-strom-claims"]["rules"]
+    assert (rule["resourceNames"], rule["verbs"]) == (claims, ["get", "patch"]), rule
+    pod = found["Job", "test-strom-claims"]["spec"]["template"]["spec"]
+    assert pod["containers"][0]["args"][0].splitlines()[-1].split() == ["exec", "strom", "protect-claims", *claims], pod
+    assert ("ServiceAccount", pod["serviceAccountName"]) in found
+    openshift.check_pod("claims", pod)
+
+
 def check_returning_to_helm(helm):
     """Helm keeps the type of the Secrets that the job has filled, which cannot change."""
     live = [manifest | {"type": "Opaque"} for (kind, _), manifest in named(render(helm, SECURE)).items() if kind == "Secret"]
@@ -235,6 +247,7 @@ def checks(helm):
         "Argo CD: values that cannot change": (check_fixed_values, helm),
         "Argo CD: the first sync": (check_first_sync, helm),
         "Argo CD: taking over a release": (check_taking_over, helm),
+        "Argo CD: claims are protected": (check_claims_are_protected, helm),
         "Argo CD: returning to Helm": (check_returning_to_helm, helm),
         "Argo CD: changed ACLs": (check_changed_acls, helm),
         "Argo CD: no lasting differences": (check_no_lasting_differences, helm),

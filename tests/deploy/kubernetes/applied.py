@@ -75,6 +75,8 @@ class Applied:
         output("kubectl", "label", "namespace", NAMESPACE, "pod-security.kubernetes.io/enforce=restricted")
         self.upgrade()
         assert kubectl("exec", f"{RELEASE}-broker-0", "--", "id", "-u").strip() == str(USER_ID)
+        for claim in json.loads(kubectl("get", "pvc", "-o", "json"))["items"]:
+            assert claim["metadata"]["annotations"]["argocd.argoproj.io/sync-options"] == "Prune=false,Delete=false", claim
         self.log_in()
         self.cluster.create_topic(TOPIC, seconds=60)
         self.start_load()

@@ -20,6 +20,7 @@ pub(crate) mod mirror;
 pub(crate) mod operator;
 pub(crate) mod produce;
 pub(crate) mod profile;
+pub(crate) mod protect_claims;
 pub(crate) mod quorum;
 pub(crate) mod quota;
 pub(crate) mod schema;

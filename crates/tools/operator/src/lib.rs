@@ -1,6 +1,6 @@
 //! Applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace to a Kafka cluster continuously. A
-//! separate loop in `volumes` grows and replaces the volumes of the brokers, and `generated_secret` stores what the Helm
-//! chart generates in the cluster.
+//! separate loop in `volumes` grows and replaces the volumes. `generated_secret` and `claim_protection` do the work of
+//! the Helm chart's jobs.
 //!
 //! `watch` lists the resources of a kind whenever one changes. `task` decides what each one needs, `spec` translates it
 //! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. These four do no I/O.
@@ -9,6 +9,7 @@
 //! The resources are listed after each change instead of being cached, so that a topic is never deleted because of an
 //! outdated view. `tests/deploy/operator/run` tests the operator with a real API server.
 
+mod claim_protection;
 mod generated_secret;
 mod kind;
 mod kubernetes;
@@ -32,10 +33,11 @@ use futures::future::join_all;
 use strom_kafka_client::Client;
 use strom_types::WallMs;
 
+pub use claim_protection::protect_claims;
 pub use generated_secret::{ExistingKeys, fill_secret};
 pub use kind::ResourceKind;
 pub use task::Policy;
-pub use volumes::{InvalidQuantity, Quantity, VolumePolicy};
+pub use volumes::{InvalidQuantity, Quantity, StorageTier, VolumePolicy};
 
 use kubernetes::{KubernetesClient, KubernetesError};
 use reconcile::Reconciler;
@@ -62,7 +64,7 @@ impl ApiServer {
 pub struct Config {
     pub api_server: ApiServer,
     pub resources: Option<ResourceConfig>,
-    pub volumes: Option<VolumePolicy>,
+    pub volumes: Vec<VolumePolicy>,
 }
 
 /// Where the operator finds its resources, and which of them it applies.
@@ -112,7 +114,7 @@ pub async fn run(
             loops.push(watch::run(reconciler, resources.resync_interval).boxed_local());
         }
     }
-    if let Some(policy) = &config.volumes {
+    for policy in &config.volumes {
         let volumes = VolumeLoop {
             kubernetes: client_for(Some(policy.namespace.clone()))?,
             policy: policy.clone(),

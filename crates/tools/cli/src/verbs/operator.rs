@@ -1,10 +1,10 @@
 //! `strom operator`: applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace continuously, and
-//! looks after the volumes of the brokers.
+//! looks after the volumes of brokers and controllers.
 
 use std::cell::RefCell;
 
 use clap::{ArgGroup, Args, ValueEnum};
-use strom_operator::{Config, Policy, Quantity, ResourceConfig, ResourceKind, VolumePolicy};
+use strom_operator::{Config, Policy, Quantity, ResourceConfig, ResourceKind, StorageTier, VolumePolicy};
 use strom_types::WallMs;
 
 use crate::args::kubernetes::KubernetesArgs;
@@ -65,24 +65,49 @@ struct VolumeArgs {
     /// Id of the broker in the StatefulSet's first pod
     #[arg(long, value_name = "ID", default_value_t = 0)]
     first_broker_id: i32,
+    /// StatefulSet of the controllers whose volumes to replace
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name, requires = "replace_lost_volumes_after")]
+    controllers: Option<(String, String)>,
+    /// Id of the controller in the StatefulSet's first pod
+    #[arg(long, value_name = "ID", default_value_t = 9000)]
+    first_controller_id: i32,
     /// Size up to which a volume grows when it is 70 % full, such as 2Ti
     #[arg(long, value_name = "SIZE", group = "volume_changes")]
     max_volume_size: Option<Quantity>,
-    /// Time after which a volume is replaced if its node no longer exists and no partition needs it
+    /// Time after which a volume is replaced if its node no longer exists and the cluster does not need it
     #[arg(long, value_name = "TIME", group = "volume_changes")]
     replace_lost_volumes_after: Option<TimeSpan>,
 }
 
 impl VolumeArgs {
-    fn policy(self) -> Option<VolumePolicy> {
-        let (namespace, stateful_set) = self.brokers?;
-        Some(VolumePolicy {
-            namespace,
-            stateful_set,
-            first_broker_id: self.first_broker_id,
-            size_max: self.max_volume_size,
-            replace_after: self.replace_lost_volumes_after.map(|time| time.0),
-        })
+    fn policies(self) -> Vec<VolumePolicy> {
+        let replace_after = self.replace_lost_volumes_after.map(|time| time.0);
+        let tiers = [
+            (
+                StorageTier::Brokers,
+                self.brokers,
+                self.first_broker_id,
+                self.max_volume_size,
+            ),
+            (
+                StorageTier::Controllers,
+                self.controllers,
+                self.first_controller_id,
+                None,
+            ),
+        ];
+        let policies = tiers.into_iter().filter_map(|(tier, name, first_id, size_max)| {
+            let (namespace, stateful_set) = name?;
+            Some(VolumePolicy {
+                namespace,
+                tier,
+                stateful_set,
+                first_id,
+                size_max,
+                replace_after,
+            })
+        });
+        policies.collect()
     }
 }
 
@@ -143,7 +168,7 @@ pub(crate) async fn run(args: OperatorArgs, output: &mut Output) -> Result<(), E
             },
             resync_interval: args.resync_interval.0,
         }),
-        volumes: args.volumes.policy(),
+        volumes: args.volumes.policies(),
     };
     let output = RefCell::new(output);
     let operator = strom_operator::run(

@@ -1,5 +1,7 @@
 //! Reads and changes a StatefulSet's pods and their storage.
 
+use std::collections::BTreeMap;
+
 use kube::core::Request;
 use kube::core::params::{DeleteParams, GetParams, ListParams, Patch, Preconditions};
 use serde::Deserialize;
@@ -21,7 +23,7 @@ pub(crate) enum CoreKind {
 
 #[derive(Deserialize)]
 struct Nodes {
-    items: Vec<IgnoredAny>,
+    items: Vec<Object>,
 }
 
 impl CoreKind {
@@ -73,17 +75,46 @@ impl KubernetesClient {
         self.call(request).await.map(|IgnoredAny| ())
     }
 
-    /// Whether a node has this label, or the label's value as its name. A node that has joined again gets the labels
-    /// of a storage driver only later. This lists nodes, because a 404 could also come from a proxy.
-    pub(crate) async fn has_node(&self, label: &str, value: &str) -> Result<bool, KubernetesError> {
-        let by_label = ListParams::default().labels(&format!("{label}={value}"));
-        let by_name = ListParams::default().fields(&format!("metadata.name={value}"));
-        for params in [by_label, by_name] {
-            let nodes: Nodes = self.call(Request::new("/api/v1/nodes").list(&params)?).await?;
-            if !nodes.items.is_empty() {
-                return Ok(true);
-            }
+    /// Sends no request if the claim has these annotations.
+    pub(crate) async fn annotate_claim(
+        &self,
+        claim: &Object,
+        annotations: &[(&str, &str)],
+    ) -> Result<(), KubernetesError> {
+        if annotations
+            .iter()
+            .all(|(key, value)| claim.annotation(key) == Some(*value))
+        {
+            return Ok(());
         }
-        Ok(false)
+        let annotations: BTreeMap<&str, &str> = annotations.iter().copied().collect();
+        let patch = Patch::Merge(json!({
+            "metadata": {"resourceVersion": claim.metadata.resource_version, "annotations": annotations},
+        }));
+        let claims = CoreKind::Claim.collection(&self.namespace);
+        let request = claims.patch(claim.name(), &patch_params(), &patch)?;
+        self.call(request).await.map(|IgnoredAny| ())
+    }
+
+    /// Whether a node has this label, or the label's value as its name. A node that has joined again gets the labels
+    /// of a storage driver only later.
+    pub(crate) async fn has_node(&self, label: &str, value: &str) -> Result<bool, KubernetesError> {
+        let labelled = self.nodes_with(&format!("{label}={value}")).await?;
+        Ok(!labelled.is_empty() || self.node(value).await?.is_some())
+    }
+
+    /// This lists nodes, because a 404 could also come from a proxy.
+    pub(crate) async fn node(&self, name: &str) -> Result<Option<Object>, KubernetesError> {
+        let params = ListParams::default().fields(&format!("metadata.name={name}"));
+        Ok(self.nodes(&params).await?.pop())
+    }
+
+    pub(crate) async fn nodes_with(&self, labels: &str) -> Result<Vec<Object>, KubernetesError> {
+        self.nodes(&ListParams::default().labels(labels)).await
+    }
+
+    async fn nodes(&self, params: &ListParams) -> Result<Vec<Object>, KubernetesError> {
+        let nodes: Nodes = self.call(Request::new("/api/v1/nodes").list(params)?).await?;
+        Ok(nodes.items)
     }
 }

@@ -8,11 +8,13 @@ use strom_types::datetime::rfc3339;
 use strom_types::{Mono, WallMs};
 use tokio::time::{Instant, sleep};
 
-use super::broker_pod::BrokerPod;
 use super::event::{Event, Reason, RecentEvents};
 use super::growth::Growth;
 use super::replacement::{Replacement, Replicas, Step};
+use super::storage_pod::StoragePod;
+use super::zone::{ZONE_ANNOTATION, ZONE_LABEL};
 use super::{VolumePolicy, survey};
+use crate::claim_protection::PROTECTION;
 use crate::kubernetes::{CoreKind, KubernetesClient, KubernetesError, NewEvent, Object};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -58,12 +60,21 @@ impl VolumeLoop<'_> {
                 stateful_set: Object::default(),
                 events: Vec::new(),
             };
-            let pods = Box::pin(self.broker_pods(&mut round)).await;
+            let pods = Box::pin(self.storage_pods(&mut round)).await;
             if let Some(growth) = &mut growth {
                 Box::pin(self.grow(growth, &pods, &mut round)).await;
             }
             if let Some(replacement) = &mut replacement {
                 Box::pin(self.replace(replacement, &pods, &mut round)).await;
+            }
+            for pod in &pods {
+                match Box::pin(self.annotate(pod)).await {
+                    Ok(()) | Err(KubernetesError::Conflict) => {}
+                    Err(error) => round.add_failure(format!(
+                        "cannot annotate the claim of pod {}: {error}",
+                        pod.ordinal
+                    )),
+                }
             }
             recent.begin_round();
             for (kind, object, event) in &round.events {
@@ -76,7 +87,7 @@ impl VolumeLoop<'_> {
     }
 
     /// Reads the StatefulSet, and returns those of its pods that can be read.
-    async fn broker_pods(&self, round: &mut Round) -> Vec<BrokerPod> {
+    async fn storage_pods(&self, round: &mut Round) -> Vec<StoragePod> {
         let name = &self.policy.stateful_set;
         round.stateful_set.metadata.name = Some(name.clone());
         let found = self.kubernetes.get(CoreKind::StatefulSet, name).await;
@@ -87,7 +98,7 @@ impl VolumeLoop<'_> {
         let replicas = round.stateful_set.spec.get("replicas").and_then(Value::as_i64);
         let mut pods = Vec::new();
         for ordinal in 0..replicas.and_then(|count| count.try_into().ok()).unwrap_or(0) {
-            match survey::broker_pod(&self.kubernetes, &self.policy, ordinal).await {
+            match survey::storage_pod(&self.kubernetes, &self.policy, ordinal).await {
                 Ok(pod) => pods.push(pod),
                 Err(error) => round.add_failure(format!(
                     "cannot check the volume of pod {name}-{ordinal}: {error}"
@@ -97,7 +108,19 @@ impl VolumeLoop<'_> {
         pods
     }
 
-    async fn grow(&self, growth: &mut Growth, pods: &[BrokerPod], round: &mut Round) {
+    /// Records the zone while the node exists. Also protects the claim, since no job of the chart follows a replacement.
+    async fn annotate(&self, pod: &StoragePod) -> Result<(), KubernetesError> {
+        if let (Some(host), Some(claim)) = (&pod.host, &pod.claim)
+            && let Some(node) = self.kubernetes.node(host).await?
+        {
+            let mut annotations = PROTECTION.to_vec();
+            annotations.extend(node.label(ZONE_LABEL).map(|zone| (ZONE_ANNOTATION, zone)));
+            self.kubernetes.annotate_claim(claim, &annotations).await?;
+        }
+        Ok(())
+    }
+
+    async fn grow(&self, growth: &mut Growth, pods: &[StoragePod], round: &mut Round) {
         let disks = survey::disks(&self.kafka).await.unwrap_or_else(|error| {
             round.add_failure(format!("cannot read the usage of the disks: {error}"));
             Default::default()
@@ -117,13 +140,13 @@ impl VolumeLoop<'_> {
         }
     }
 
-    async fn replace(&self, replacement: &mut Replacement, pods: &[BrokerPod], round: &mut Round) {
+    async fn replace(&self, replacement: &mut Replacement, pods: &[StoragePod], round: &mut Round) {
         let replicas = match pods.iter().any(|pod| pod.lost_volume().is_some()) {
             // An earlier connection may lead to a gateway that is cut off from the controllers.
             true => survey::replicas(&self.kafka.with_own_connections(Duration::MAX)).await,
             false => Ok(Replicas::default()),
         };
-        let replicas = replicas.map_err(|error| format!("the state of the partitions is unknown: {error}"));
+        let replicas = replicas.map_err(|error| format!("the state of the cluster is unknown: {error}"));
         for step in replacement.steps(pods, replicas.as_ref().map_err(String::as_str), round.now) {
             let (kind, object, event, done) = match step {
                 Step::Wait(claim, event) => (CoreKind::Claim, claim, event, Ok(())),
@@ -154,8 +177,8 @@ impl VolumeLoop<'_> {
 
     /// Checks the pod and the node again. The node may have returned while the cluster was asked, and the claim's
     /// version would not show that.
-    async fn delete_claim(&self, pod: &BrokerPod, claim: &Object) -> Result<(), KubernetesError> {
-        let again = survey::broker_pod(&self.kubernetes, &self.policy, pod.ordinal).await?;
+    async fn delete_claim(&self, pod: &StoragePod, claim: &Object) -> Result<(), KubernetesError> {
+        let again = survey::storage_pod(&self.kubernetes, &self.policy, pod.ordinal).await?;
         again.lost_volume().ok_or(KubernetesError::Conflict)?;
         self.kubernetes.delete(CoreKind::Claim, claim).await
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use strom_types::{Mono, WallMs};
 
 use super::Quantity;
-use super::broker_pod::{BoundClaim, BrokerPod};
 use super::event::{Event, Reason};
+use super::storage_pod::{BoundClaim, StoragePod};
 use super::timers::Timers;
 
 const USED_PERCENT_MAX: u128 = 70;
@@ -56,17 +56,14 @@ impl Growth {
     /// The disks must be newer than the claims. Otherwise, a volume that has just grown looks too small.
     pub(super) fn steps<'a>(
         &mut self,
-        pods: &'a [BrokerPod],
+        pods: &'a [StoragePod],
         disks: &BTreeMap<i32, Disk>,
         now: Mono,
         wall: WallMs,
     ) -> Vec<Step<'a>> {
         self.resizes.begin_round();
         self.silences.begin_round();
-        let claims = || {
-            pods.iter()
-                .filter_map(|pod| Some((pod.broker_id, pod.bound_claim()?)))
-        };
+        let claims = || pods.iter().filter_map(|pod| Some((pod.id, pod.bound_claim()?)));
         let largest = claims().map(|(_, claim)| claim.capacity).max();
         let largest = largest.unwrap_or_default().min(self.size_max);
         let is_new = |claim: &BoundClaim<'_>| {
@@ -182,7 +179,7 @@ fn cannot_grow(claim: BoundClaim<'_>, message: String) -> Step<'_> {
 mod tests {
     use serde_json::json;
 
-    use super::super::broker_pod::tests::broker;
+    use super::super::storage_pod::tests::broker;
     use super::*;
 
     const OLD: WallMs = WallMs(24 * 60 * 60 * 1000);
@@ -200,7 +197,7 @@ mod tests {
         steps.iter().map(show).collect()
     }
 
-    fn step_of(pod: BrokerPod, total_gib: u64, usable_gib: u64) -> String {
+    fn step_of(pod: StoragePod, total_gib: u64, usable_gib: u64) -> String {
         let disk = Disk {
             total_bytes: total_gib * GIB,
             usable_bytes: usable_gib * GIB,
@@ -239,7 +236,7 @@ mod tests {
 
     #[test]
     fn only_a_new_claim_with_room_is_raised_to_the_largest_volume() {
-        let sizes = |largest: BrokerPod, usable_gib: u64, wall| {
+        let sizes = |largest: StoragePod, usable_gib: u64, wall| {
             let disk = Disk {
                 total_bytes: 100 * GIB,
                 usable_bytes: usable_gib * GIB,
@@ -266,7 +263,7 @@ mod tests {
     fn a_resize_is_reported_if_it_fails_or_takes_long() {
         let (mut growth, mut pods) = (growth(), [broker(0, "150Gi", "100Gi")]);
         let mut report =
-            |pods: &[BrokerPod], after| shown(&growth.steps(pods, &BTreeMap::new(), Mono(0) + after, OLD));
+            |pods: &[StoragePod], after| shown(&growth.steps(pods, &BTreeMap::new(), Mono(0) + after, OLD));
         assert!(report(&pods, Duration::ZERO).is_empty());
         assert_eq!(
             report(&pods, RESIZE_MAX),

@@ -7,34 +7,42 @@ use strom_kafka_client::admin::acls::check_all_topics_visible;
 use strom_kafka_client::admin::cluster::{describe_cluster, describe_quorum, eligible_leaders};
 use strom_kafka_client::{Client, KafkaError};
 use strom_operations::brokers::active_brokers;
-use strom_operations::health::{ClusterHealth, health_report};
+use strom_operations::health::{ClusterHealth, health_report, silent_voters};
 
 use super::VolumePolicy;
-use super::broker_pod::{BrokerPod, VolumeNode, is_unscheduled, only_node};
 use super::growth::Disk;
 use super::replacement::Replicas;
+use super::storage_pod::{StoragePod, VolumeNode, is_unscheduled, only_node, text};
+use super::voters::Voters;
+use super::zone::{ZONE_LABEL, accepts, zone_of};
 use crate::kubernetes::{CoreKind, KubernetesClient, KubernetesError};
 
 /// The chart mounts the claim here. A broker may have further log directories on other volumes.
 const MOUNT_PATH: &str = "/var/lib/strom";
 
-pub(super) async fn broker_pod(
+pub(super) async fn storage_pod(
     kubernetes: &KubernetesClient,
     policy: &VolumePolicy,
     ordinal: i32,
-) -> Result<BrokerPod, KubernetesError> {
+) -> Result<StoragePod, KubernetesError> {
     let name = format!("{}-{ordinal}", policy.stateful_set);
     // A StatefulSet creates the claim before the pod. In this order, a new pod is never seen without its claim.
     let pod = match policy.replace_after {
         Some(_) => kubernetes.get(CoreKind::Pod, &name).await?,
         None => None,
     };
-    let mut found = BrokerPod {
+    let mut found = StoragePod {
         ordinal,
-        broker_id: policy.first_broker_id.saturating_add(ordinal),
+        tier: policy.tier,
+        id: policy.first_id.saturating_add(ordinal),
+        host: pod
+            .as_ref()
+            .and_then(|pod| text(&pod.spec, "/nodeName"))
+            .map(str::to_owned),
         unscheduled_pod: pod.filter(is_unscheduled),
         claim: kubernetes.get(CoreKind::Claim, &format!("data-{name}")).await?,
         node: None,
+        nodes_in_zone: Vec::new(),
     };
     if found.unscheduled_pod.is_some()
         && let Some(claim) = found.bound_claim()
@@ -46,6 +54,14 @@ pub(super) async fn broker_pod(
             true => VolumeNode::Exists(node.to_owned()),
             false => VolumeNode::Lost(node.to_owned()),
         });
+    }
+    if found.lost_volume().is_some()
+        && let Some(pod) = &found.unscheduled_pod
+        && let Some(zone) = zone_of(&found)
+    {
+        let nodes = kubernetes.nodes_with(&format!("{ZONE_LABEL}={zone}")).await?;
+        let usable = nodes.iter().filter(|node| accepts(node, pod));
+        found.nodes_in_zone = usable.map(|node| node.name().to_owned()).collect();
     }
     Ok(found)
 }
@@ -85,7 +101,21 @@ pub(super) async fn disks(kafka: &Client) -> Result<BTreeMap<i32, Disk>, KafkaEr
 
 pub(super) async fn replicas(kafka: &Client) -> Result<Replicas, KafkaError> {
     // A gateway that cannot reach the controllers answers all other requests from outdated metadata.
-    describe_quorum(kafka).await?;
+    let quorum = describe_quorum(kafka).await?;
+    let lagging = quorum
+        .current_voters
+        .iter()
+        .filter(|voter| voter.log_end_offset < quorum.high_watermark);
+    let voters = Voters {
+        has_leader: quorum.leader_id >= 0,
+        all: quorum
+            .current_voters
+            .iter()
+            .map(|voter| voter.replica_id)
+            .collect(),
+        silent: silent_voters(&quorum).into_iter().collect(),
+        lagging: lagging.map(|voter| voter.replica_id).collect(),
+    };
     check_all_topics_visible(kafka).await?;
     let brokers = describe_cluster(kafka).await?.brokers;
     let topics = kafka.all_topics().await?;
@@ -95,6 +125,8 @@ pub(super) async fn replicas(kafka: &Client) -> Result<Replicas, KafkaError> {
     Ok(Replicas {
         may_be_safe_mode: report
             .is_some_and(|report| report.nodes.is_none_or(|nodes| nodes.safe_mode.is_some())),
+        voters,
+        registered_brokers: brokers.iter().map(|broker| broker.broker_id).collect(),
         fenced_brokers: fenced.map(|broker| broker.broker_id).collect(),
         min_isr: min_isr
             .filter_map(|(topic, value)| Some((topic, value.parse().ok()?)))

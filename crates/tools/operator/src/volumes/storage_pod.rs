@@ -1,9 +1,9 @@
-//! What Kubernetes says about a broker's pod, its claim and its volume.
+//! What Kubernetes says about the pod of a broker or controller, its claim and its volume.
 
 use serde_json::Value;
 use strom_types::{WallMs, datetime};
 
-use super::Quantity;
+use super::{Quantity, StorageTier};
 use crate::kubernetes::Object;
 
 /// Labels that have another value on each node. A volume that is bound to a zone outlives all of the zone's nodes.
@@ -14,14 +14,20 @@ const NODE_LABELS: [&str; 3] = [
 ];
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct BrokerPod {
+pub(super) struct StoragePod {
     pub(super) ordinal: i32,
-    pub(super) broker_id: i32,
+    pub(super) tier: StorageTier,
+    /// The id of the broker or controller.
+    pub(super) id: i32,
+    /// The node on which the pod is scheduled.
+    pub(super) host: Option<String>,
     /// Set if the pod exists, and waits for a node.
     pub(super) unscheduled_pod: Option<Object>,
     pub(super) claim: Option<Object>,
     /// Set if the pod is unscheduled, and only one node can use its volume.
     pub(super) node: Option<VolumeNode>,
+    /// If the volume is lost, the nodes in its zone that accept the pod.
+    pub(super) nodes_in_zone: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +44,7 @@ pub(super) struct BoundClaim<'a> {
     pub(super) capacity: Quantity,
 }
 
-impl BrokerPod {
+impl StoragePod {
     /// The claim and the node of its volume, if the pod waits for a node that Kubernetes does not have.
     pub(super) fn lost_volume(&self) -> Option<(&Object, &str)> {
         match (&self.unscheduled_pod, &self.node) {
@@ -99,7 +105,7 @@ fn only(list: &Value) -> Option<&Value> {
     list.as_array().filter(|items| items.len() == 1)?.first()
 }
 
-fn text<'a>(value: &'a Value, path: &str) -> Option<&'a str> {
+pub(super) fn text<'a>(value: &'a Value, path: &str) -> Option<&'a str> {
     value.pointer(path)?.as_str()
 }
 
@@ -109,21 +115,21 @@ pub(super) mod tests {
 
     use super::*;
 
-    fn object(value: Value) -> Object {
+    pub(in crate::volumes) fn object(value: Value) -> Object {
         serde_json::from_value(value).unwrap()
     }
 
     /// A running broker, whose claim was created at the start of 1970.
-    pub(in crate::volumes) fn broker(broker_id: i32, requested: &str, capacity: &str) -> BrokerPod {
+    pub(in crate::volumes) fn broker(id: i32, requested: &str, capacity: &str) -> StoragePod {
         let claim = json!({
-            "metadata": {"uid": format!("claim-{broker_id}"), "creationTimestamp": "1970-01-01T00:00:00Z"},
+            "metadata": {"uid": format!("claim-{id}"), "creationTimestamp": "1970-01-01T00:00:00Z"},
             "spec": {"resources": {"requests": {"storage": requested}}},
             "status": {"phase": "Bound", "capacity": {"storage": capacity}},
         });
-        BrokerPod {
-            broker_id,
+        StoragePod {
+            id,
             claim: Some(object(claim)),
-            ..BrokerPod::default()
+            ..StoragePod::default()
         }
     }
 
