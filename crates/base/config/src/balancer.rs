@@ -5,8 +5,6 @@ use std::time::Duration;
 use crate::effective::Effective;
 use crate::layers::BrokerLayers;
 
-const DEFAULT_RATE: u64 = 50 << 20;
-
 /// `strom.balancer.mode`. Each mode includes the ones before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum BalancerMode {
@@ -39,6 +37,9 @@ pub struct BalancerConfig {
 }
 
 impl BalancerConfig {
+    /// The rate while the balancer is on.
+    pub const DEFAULT_RATE: u64 = 50 << 20;
+
     pub fn of(layers: BrokerLayers<'_>) -> Self {
         let from = Effective::broker(layers);
         let name = from.text("strom.balancer.mode").unwrap_or_default();
@@ -50,7 +51,7 @@ impl BalancerConfig {
             broker_timeout: from.millis("strom.balancer.broker.timeout.ms"),
             disk_percent: from.positive("strom.balancer.disk.percent"),
             interval: from.millis("strom.internal.balancer.interval.ms"),
-            rate: rate.or(mode.map(|_| DEFAULT_RATE)),
+            rate: rate.or(mode.map(|_| Self::DEFAULT_RATE)),
         }
     }
 }

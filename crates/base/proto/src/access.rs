@@ -92,6 +92,7 @@ const TABLE: &[(&str, &[Role])] = &[
     // Requests of clients.
     ("Controller/RegisterGateway", &[Gateway]),
     ("Controller/UnregisterBroker", &[Gateway]),
+    ("Controller/AlterMoves", &[Gateway]),
     ("Controller/AlterSafeMode", &[Gateway]),
     ("Controller/DeleteTopics", &[Gateway]),
     ("Controller/CreatePartitions", &[Gateway]),

@@ -106,6 +106,7 @@ impl Image {
             }
             Record::ClusterTime(record) => self.safeguards.cluster_time = Some(record.clone()),
             Record::ClusterSettings(record) => self.safeguards.settings = Some(Arc::new(record.clone())),
+            Record::Moves(record) => self.moves = Arc::new(record.clone()),
             Record::SafeMode(record) => self.safeguards.safe_mode = record.safe_mode,
             Record::ObjectStore(record) => self.safeguards.apply_object_store(record)?,
             Record::BulkPartitionChange(record) => {

@@ -19,6 +19,7 @@ mod elect_leaders;
 mod forget_removed_topics;
 mod gateways;
 mod mirrors;
+mod move_requests;
 mod producer_ids;
 mod record_manifests;
 mod register_broker;
@@ -61,6 +62,9 @@ use crate::features::{FeatureRange, SECURITY_LEVEL, STROM_VERSION};
 use crate::image::{Image, ImageError};
 use crate::sessions::BrokerSessions;
 use crate::topic_settings::ClusterConfigs;
+use create_partitions::create_partitions;
+use forget_removed_topics::forget_removed_topics;
+use unregister_broker::unregister_broker;
 
 /// A change of the metadata. It contains all random ids, because the evaluation is deterministic.
 #[derive(Clone, PartialEq, Debug)]
@@ -94,6 +98,9 @@ pub enum Command {
     AlterPartitionReassignments(v1::AlterPartitionReassignmentsRequest),
     /// Begins the balancer's moves, except those that are outdated.
     Balance(Vec<BalancerMove>),
+    AlterMoves(v1::AlterMovesRequest),
+    /// Ends the requests that the balancer has completed, unless there is a newer version.
+    UpdateMoves(v1::MovesRecord),
     AllocateProducerIds(v1::AllocateProducerIdsRequest),
     AssignReplicasToDirs(v1::AssignReplicasToDirsRequest),
     ForgetRemovedTopics(v1::ForgetRemovedTopicsRequest),
@@ -317,17 +324,13 @@ fn dispatch(
         Command::CreateTopics(request) => create_topics::create_topics(builder, context, &request),
         Command::DeleteTopics(request) => delete_topics::delete_topics(builder, context, &request),
         Command::CompleteDeletions(ids, point) => delete_topics::complete(builder, context, &ids, point),
-        Command::CreatePartitions(request) => {
-            create_partitions::create_partitions(builder, context, &request)
-        }
+        Command::CreatePartitions(request) => create_partitions(builder, context, &request),
         Command::AlterConfigs(request) => alter_configs::alter_configs(builder, context, &request),
         Command::ElectLeaders(request) => elect_leaders::elect_leaders(builder, context, &request),
         Command::RebalanceLeaders => elect_leaders::rebalance(builder),
         Command::ElectLeaderless => elect_leaders::elect_leaderless(builder, context),
         Command::RegisterBroker(request) => register_broker::register_broker(builder, context, &request),
-        Command::UnregisterBroker(request) => {
-            unregister_broker::unregister_broker(builder, context, &request)
-        }
+        Command::UnregisterBroker(request) => unregister_broker(builder, context, &request),
         Command::ChangeBroker(change) => change_broker::change_broker(builder, context, &change),
         Command::DemoteBroker(demotion) => demote_broker::demote_broker(builder, context, demotion),
         Command::DropDamaged {
@@ -342,13 +345,13 @@ fn dispatch(
             alter_partition_reassignments::alter_partition_reassignments(builder, context, &request)
         }
         Command::Balance(moves) => balance::balance(builder, context, &moves),
+        Command::AlterMoves(request) => move_requests::alter(builder, &request),
+        Command::UpdateMoves(record) => move_requests::update(builder, record),
         Command::AllocateProducerIds(request) => producer_ids::allocate(builder, &request),
         Command::AssignReplicasToDirs(request) => {
             assign_replicas_to_dirs::assign_replicas_to_dirs(builder, &request)
         }
-        Command::ForgetRemovedTopics(request) => {
-            forget_removed_topics::forget_removed_topics(builder, &request)
-        }
+        Command::ForgetRemovedTopics(request) => forget_removed_topics(builder, &request),
         Command::RecordManifests(request) => record_manifests::record_manifests(builder, request),
         Command::AlterMirror(request) => mirrors::alter(builder, context, &request),
         Command::FollowMirror(request) => mirrors::follow(builder, context, &request),

@@ -103,6 +103,9 @@ pub(crate) const POSTPONED_PARTITIONS_LEVEL: i32 = 10;
 /// The nodes' files vote on the settings for durability and deletion. Older processes would follow their own files.
 pub(crate) const CLUSTER_SETTINGS_LEVEL: i32 = 10;
 
+/// The controller carries out drains and rebalances. Older processes cannot read their record.
+pub(crate) const MOVES_LEVEL: i32 = 10;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

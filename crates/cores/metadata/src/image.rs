@@ -9,6 +9,7 @@ mod error;
 mod gateway;
 mod lineage;
 mod mirror;
+mod moves;
 mod partition;
 mod pending_deletions;
 mod producer_ids;
@@ -100,6 +101,7 @@ pub struct Image {
     next_producer_id: i64,
     restore_point: Option<RestorePointImage>,
     pub(crate) safeguards: Safeguards,
+    pub(crate) moves: Arc<strom_proto::v1::MovesRecord>,
     partition_count: usize,
 }
 
@@ -134,6 +136,7 @@ impl Image {
             next_producer_id: 0,
             restore_point: None,
             safeguards: Safeguards::default(),
+            moves: Arc::default(),
             partition_count: 0,
         }
     }

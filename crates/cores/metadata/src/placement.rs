@@ -47,9 +47,18 @@ fn besides(cordoned: usize) -> String {
 /// Whether all log directories of the broker are cordoned (KIP-1066). `*` applies at once, also to a broker that is
 /// down. For other values of `cordoned.log.dirs`, the broker reports which directories they match.
 pub(crate) fn is_cordoned(image: &Image, broker: &BrokerImage) -> bool {
-    let own = image.config(&ConfigResource::Broker(broker.id));
+    has_dynamic_cordon(image, broker.id) || broker.all_online(|dir| dir.cordoned)
+}
+
+pub(crate) fn has_dynamic_cordon(image: &Image, id: BrokerId) -> bool {
+    let own = image.config(&ConfigResource::Broker(id));
     let names_all = |value: &String| value.split(',').any(|path| path.trim() == "*");
-    own.and_then(|own| own.get(CORDONED)).is_some_and(names_all) || broker.all_online(|dir| dir.cordoned)
+    own.and_then(|own| own.get(CORDONED)).is_some_and(names_all)
+}
+
+/// A drain ends when its broker is uncordoned.
+pub(crate) fn is_draining(image: &Image, id: BrokerId) -> bool {
+    image.moves.draining.contains(&id.get()) && (image.broker(id).is_none() || has_dynamic_cordon(image, id))
 }
 
 /// Why a reassignment cannot add a replica to the broker now.

@@ -61,6 +61,7 @@ mod list_offsets;
 mod list_partition_reassignments;
 mod list_transactions;
 mod metadata;
+mod moves;
 mod mutation_quota;
 mod nodes;
 mod offset_commit;

@@ -149,7 +149,8 @@ impl Delta {
         touched
             .configs
             .retain(|resource| config_differs(old, new, resource));
-        if old.safeguards.settings != new.safeguards.settings {
+        let pace = |image: &Image| (image.moves.throttle, image.moves.is_paced);
+        if old.safeguards.settings != new.safeguards.settings || pace(old) != pace(new) {
             touched.configs.push(ConfigResource::BrokerDefault);
             sort_unique(&mut touched.configs);
         }

@@ -106,6 +106,7 @@ impl Image {
             self.raise_level_in_use(record.level_in_use);
             if record.level < SAFE_MODE_LEVEL {
                 self.safeguards = Safeguards::default();
+                self.moves = Arc::default();
                 self.restore_losses = super::RestoreLosses::default();
             }
         }

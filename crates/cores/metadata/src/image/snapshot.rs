@@ -80,6 +80,7 @@ impl Image {
             .chain(self.security_records())
             .chain(self.restore_records())
             .chain(self.mirror_records())
+            .chain(self.moves_record())
             .chain(self.safeguards.to_records())
             .map(|record| v1::MetadataRecord { record: Some(record) })
     }

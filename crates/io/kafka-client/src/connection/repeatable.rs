@@ -42,6 +42,7 @@ pub(crate) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::EndTxn
             // Every action leads to a state.
             | ApiKey::AlterMirror
+            | ApiKey::AlterMoves
             | ApiKey::AlterSafeMode
             | ApiKey::DescribeMirrors
             // A member repeats its requests under its own id.

@@ -65,6 +65,10 @@ impl Controller for Service {
         Ok(Response::new(self.heartbeats(caller, peer, request.into_inner())))
     }
 
+    async fn alter_moves(&self, request: Request<v1::AlterMovesRequest>) -> Answer<v1::ChangeReply> {
+        change!(self, request.into_inner(), AlterMoves => Change)
+    }
+
     async fn alter_safe_mode(&self, request: Request<v1::AlterSafeModeRequest>) -> Answer<v1::ChangeReply> {
         change!(self, request.into_inner(), AlterSafeMode => Change)
     }

@@ -45,6 +45,7 @@ rows! { SERIAL:
     AlterClientQuotas => client_quotas::alter, [AlterConfigs Cluster];
     AlterConfigs => alter_configs::start, [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster];
     AlterMirror => alter_mirror::start, (cluster Alter);
+    AlterMoves => moves::alter, (cluster Alter);
     AlterPartitionReassignments => alter_partition_reassignments::start, (cluster Alter);
     AlterReplicaLogDirs => alter_replica_log_dirs::start, [Alter Cluster];
     AlterSafeMode => alter_safe_mode::start, (cluster Alter);
@@ -73,6 +74,7 @@ rows! { SERIAL:
     DescribeHealth => describe_health::start, [Describe Cluster, Describe Group, Describe Topic];
     DescribeLogDirs => describe_log_dirs::start, (cluster Describe);
     DescribeMirrors => describe_mirrors::start, (cluster Describe);
+    DescribeMoves => moves::describe, (cluster Describe);
     DescribeProducers => describe_producers::start, [Read Topic];
     DescribeQuorum => describe_quorum::start, (cluster Describe);
     DescribeSchemaRegistry => describe_schema_registry::start, [Describe Cluster];

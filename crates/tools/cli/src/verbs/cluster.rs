@@ -2,6 +2,7 @@
 
 pub(crate) mod doctor;
 mod health;
+mod moves;
 mod rebalance;
 mod safe_mode;
 mod scale;
@@ -27,6 +28,7 @@ enum ClusterVerb {
     Health(health::HealthArgs),
     Doctor(doctor::DoctorArgs),
     Rebalance(rebalance::RebalanceArgs),
+    Moves(moves::MovesArgs),
     Scale(Box<scale::ScaleArgs>),
     SafeMode(safe_mode::SafeModeArgs),
 }
@@ -41,6 +43,7 @@ pub(crate) async fn run(
         ClusterVerb::Health(verb) => health::run(&verb, &args.connect, output).await,
         ClusterVerb::Doctor(verb) => doctor::run(&verb, &args.connect, examiner, output).await,
         ClusterVerb::Rebalance(verb) => rebalance::run(&verb, &args.connect, output).await,
+        ClusterVerb::Moves(verb) => moves::run(&verb, &args.connect, output).await,
         ClusterVerb::Scale(verb) => scale::run(&verb, &args.connect, output).await,
         ClusterVerb::SafeMode(verb) => safe_mode::run(&verb, &args.connect, output).await,
     }

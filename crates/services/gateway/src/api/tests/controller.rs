@@ -234,6 +234,13 @@ impl Controller for FakeController {
         )
     }
 
+    async fn alter_moves(
+        &self,
+        request: Request<v1::AlterMovesRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        change!(self, request, AlterMoves, Change)
+    }
+
     async fn alter_safe_mode(
         &self,
         request: Request<v1::AlterSafeModeRequest>,

@@ -73,6 +73,8 @@ pub(super) async fn cluster_wide(round: &mut Round) {
         })
         .await;
     round.api(|_| ListConfigResourcesRequest::default()).await;
+    round.api(|_| AlterMovesRequest::default()).await;
+    round.api(|_| DescribeMovesRequest::default()).await;
     round.api(|_| AlterSafeModeRequest::default()).await;
     round.api(|_| DescribeBackupRequest::default()).await;
     round.api(|_| DescribeBalancerRequest::default()).await;
