@@ -1,14 +1,17 @@
 //! The balancer: replaces lost replicas, relieves full disks and evens out brokers, with ordinary reassignments.
 //!
-//! It stores nothing. A new active controller begins with a new balancer, whose timers start again.
+//! It also carries out the drains and rebalances of operators, even while it is off. Only these requests are stored. A new
+//! active controller begins with a new balancer, whose timers start again.
 
 mod full_disks;
 mod moves;
 mod obstacle;
 mod outages;
 mod reports;
+mod requests;
 mod round;
 mod rules;
+mod stalls;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -19,15 +22,17 @@ use strom_config::{BalancerConfig, BalancerMode, ConfigMap};
 use strom_proto::v1;
 use strom_types::Mono;
 
-use crate::features::{BALANCER_LEVEL, STROM_VERSION};
+use crate::features::{BALANCER_LEVEL, MOVES_LEVEL, STROM_VERSION};
 use crate::image::Image;
 use crate::topic_settings::ClusterConfigs;
 use moves::Moves;
 use obstacle::{Obstacle, Reason};
 use outages::Outages;
 use reports::Reports;
+use requests::MoveRequests;
 use round::Round;
 use rules::Rules;
+use stalls::Stalls;
 
 pub use moves::{BalancerMove, BalancerRule};
 
@@ -35,13 +40,26 @@ pub use moves::{BalancerMove, BalancerRule};
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 /// The same while moves wait, so that small partitions follow each other quickly.
 const BUSY_PAUSE: Duration = Duration::from_millis(200);
+/// Time between two plans while an operator waits. Plans of large clusters cost more, so each partition adds to it.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
+const REQUEST_INTERVAL_PER_PARTITION: Duration = Duration::from_micros(200);
 
 /// The balancer's settings: the cluster's dynamic defaults over the controller's static configuration.
 fn balancer_config(image: &Image, static_configs: &ConfigMap) -> BalancerConfig {
     BalancerConfig::of(ClusterConfigs::of(image, static_configs).layers())
 }
 
-/// What stops the balancer altogether.
+fn plan_interval(image: &Image, config: &BalancerConfig) -> Duration {
+    if !image.has_move_requests() {
+        return config.interval;
+    }
+    let partitions = u32::try_from(image.partition_count()).unwrap_or(u32::MAX);
+    config
+        .interval
+        .min(REQUEST_INTERVAL + REQUEST_INTERVAL_PER_PARTITION * partitions)
+}
+
+/// What stops all moves that no operator has requested.
 fn obstacle_in(image: &Image) -> Option<Obstacle> {
     if image.feature_level() < BALANCER_LEVEL {
         let message =
@@ -58,7 +76,11 @@ pub struct Balancer {
     config: BalancerConfig,
     reports: Reports,
     outages: Outages,
-    rules: Rules,
+    stalls: Stalls,
+    /// `None` while only requested moves are allowed.
+    rules: Option<Rules>,
+    requests: MoveRequests,
+    plan_interval: Duration,
     moves: Moves,
     /// `None` until the step after a plan, so that a slow plan is not outdated at once.
     next_plan: Option<Mono>,
@@ -74,7 +96,10 @@ impl Balancer {
             static_configs,
             reports: Reports::default(),
             outages: Outages::new(now),
-            rules: Rules::default(),
+            stalls: Stalls::default(),
+            rules: None,
+            requests: MoveRequests::new(0, now),
+            plan_interval: REQUEST_INTERVAL,
             moves: Moves::default(),
             next_plan: Some(now),
             obstacles: Vec::new(),
@@ -99,9 +124,19 @@ impl Balancer {
         let config = balancer_config(image, &self.static_configs);
         let mut is_outdated = std::mem::replace(&mut self.config, config) != config;
         is_outdated |= self.outages.follow(image, &config, now);
-        let obstacle = obstacle_in(image);
-        if config.mode == BalancerMode::Off || obstacle.is_some() {
-            self.stay_off(obstacle, now);
+        self.plan_interval = plan_interval(image, &config);
+        if self.requests.version != image.moves.version {
+            self.requests = MoveRequests::new(image.moves.version, now);
+            is_outdated = true;
+        }
+        let obstacle = obstacle_in(image).filter(|_| config.mode != BalancerMode::Off);
+        let is_on = config.mode != BalancerMode::Off && obstacle.is_none();
+        if is_on != self.rules.is_some() {
+            self.rules = is_on.then(Rules::default);
+            is_outdated = true;
+        }
+        if !is_on && !image.has_move_requests() {
+            self.stay_off(obstacle.as_ref(), now);
             return Vec::new();
         }
         self.reports.expire(image, &config, now);
@@ -114,21 +149,31 @@ impl Balancer {
             self.plan(image, now);
             Vec::new()
         } else {
-            self.next_plan.get_or_insert(now + config.interval);
+            self.next_plan.get_or_insert(now + self.plan_interval);
             let mut moves = self.moves.cancel_blocked(image, &self.reports);
             moves.extend(self.moves.start(image, config.mode, now));
             moves
         };
         self.status = self.moves.describe(image, &self.reports, &config, now);
-        let obstacles = self.obstacles.iter().map(Obstacle::to_proto);
+        let obstacles = self.obstacles.iter().chain(&obstacle).map(Obstacle::to_proto);
         self.status.obstacles.extend(obstacles);
+        self.requests.describe(image, &mut self.status);
         started
+    }
+
+    /// The record to submit as `Command::UpdateMoves` after a step with this image that has returned no moves.
+    pub fn updated_record(&self, image: &Image) -> Option<v1::MovesRecord> {
+        let mut record = self.requests.unfinished(image);
+        // Switching the balancer off must not speed up its running copies.
+        record.is_paced = self.config.mode != BalancerMode::Off
+            || (record.is_paced && image.partitions().any(|(_, state)| state.is_reassigning()));
+        (image.feature_level() >= MOVES_LEVEL && record != *image.moves()).then_some(record)
     }
 
     /// Time until the next step.
     pub fn pause(&self) -> Duration {
         let pause = self.moves.waiting_rule().map_or(IDLE_PAUSE, |_| BUSY_PAUSE);
-        pause.min(self.config.interval / 4)
+        pause.min(self.plan_interval.min(self.config.interval) / 4)
     }
 
     /// The state after the last step.
@@ -138,29 +183,37 @@ impl Balancer {
 
     fn plan(&mut self, image: &Image, now: Mono) {
         self.outages.find_replicas(image, &self.config, now);
+        self.stalls
+            .follow(image, &self.reports, &self.outages, &self.config, now);
         let round = Round {
             image,
             config: &self.config,
             reports: &self.reports,
             outages: &self.outages,
+            stalls: &self.stalls,
             moves: &self.moves,
             now,
         };
-        let (planned, obstacles) = self.rules.plan(&round);
+        let automatic = self.rules.as_mut().map(|rules| rules.plan(&round));
+        let (mut planned, obstacles) = automatic.unwrap_or_default();
+        let requested = self.requests.plan(&round);
+        let can_wait = planned.iter().all(|next| next.rule == BalancerRule::Balance);
+        if can_wait && (image.moves.is_rebalancing || !requested.is_empty()) {
+            planned = requested;
+        }
         self.obstacles = obstacles;
         self.moves.replace_waiting(planned, &self.config, now);
         self.next_plan = None;
     }
 
-    fn stay_off(&mut self, obstacle: Option<Obstacle>, now: Mono) {
+    fn stay_off(&mut self, obstacle: Option<&Obstacle>, now: Mono) {
         self.reports = Reports::default();
-        self.rules = Rules::default();
+        self.stalls = Stalls::default();
         self.moves.replace_waiting(Vec::new(), &self.config, now);
         self.next_plan = Some(now);
-        let obstacle = obstacle.filter(|_| self.config.mode != BalancerMode::Off);
         self.status = v1::DescribeBalancerReply {
             mode: self.config.mode.name().to_owned(),
-            obstacles: obstacle.iter().map(Obstacle::to_proto).collect(),
+            obstacles: obstacle.into_iter().map(Obstacle::to_proto).collect(),
             ..Default::default()
         };
     }

@@ -123,15 +123,19 @@ impl BalancerTask {
                     .for_each(|(report, at)| balancer.report(report, *at));
                 let moves = balancer.step(&image, now);
                 moves.iter().for_each(|planned| log_move(&image, planned));
-                (balancer, moves)
+                let command = match moves.is_empty() {
+                    true => balancer.updated_record(&image).map(Command::UpdateMoves),
+                    false => Some(Command::Balance(moves)),
+                };
+                (balancer, command)
             });
-            let moves;
-            (balancer, moves) = step.await?;
+            let command;
+            (balancer, command) = step.await?;
             self.handle.publish(balancer.status());
-            if !moves.is_empty()
-                && let Err(error) = self.active.submit(Command::Balance(moves)).await
+            if let Some(command) = command
+                && let Err(error) = self.active.submit(command).await
             {
-                warn!(error = error.message, "cannot start the balancer's moves");
+                warn!(error = error.message, "cannot submit the balancer's change");
             }
             sleep(balancer.pause()).await;
         }

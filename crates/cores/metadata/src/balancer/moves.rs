@@ -11,8 +11,11 @@ use super::outages::DAY_INTERVALS;
 use super::reports::Reports;
 use crate::image::{Image, PartitionState};
 
-/// Number of replicas that a broker copies at a time. Partitions below their minimum ISR have as many for themselves.
+/// Number of replicas that a broker copies at a time in each [`CopyClass`].
 const COPIES_MAX: usize = 4;
+/// The same for small replicas that an operator waits for. Their time goes into round trips.
+const SMALL_COPIES_MAX: usize = 50;
+const SMALL_BYTES_MAX: u64 = 16 << 20;
 /// Limits the leader changes of one step.
 const STARTS_MAX: usize = 100;
 /// Moves are stalled after this many intervals without progress.
@@ -23,6 +26,10 @@ const STALL_INTERVALS: u32 = 60;
 pub enum BalancerRule {
     Repair,
     FreeSpace,
+    /// An operator's drain.
+    Drain,
+    /// An operator's rebalance.
+    Rebalance,
     Balance,
 }
 
@@ -31,6 +38,8 @@ impl BalancerRule {
         match self {
             BalancerRule::Repair => "repair",
             BalancerRule::FreeSpace => "free_space",
+            BalancerRule::Drain => "drain",
+            BalancerRule::Rebalance => "rebalance",
             BalancerRule::Balance => "balance",
         }
     }
@@ -40,6 +49,8 @@ impl BalancerRule {
         match self {
             BalancerRule::Repair => mode >= BalancerMode::Repair,
             BalancerRule::FreeSpace => mode >= BalancerMode::Repair && !image.is_pinned(topic),
+            BalancerRule::Drain => !image.moves.draining.is_empty(),
+            BalancerRule::Rebalance => image.moves.is_rebalancing && !image.is_pinned(topic),
             BalancerRule::Balance => mode == BalancerMode::Full && !image.is_pinned(topic),
         }
     }
@@ -58,9 +69,20 @@ pub struct BalancerMove {
     pub bytes: u64,
     /// The partition is below its minimum ISR.
     pub is_urgent: bool,
+    /// The first replica of `to` becomes leader at once.
+    pub elects_first: bool,
 }
 
 impl BalancerMove {
+    fn copies_max(&self) -> usize {
+        match self.rule {
+            BalancerRule::Drain | BalancerRule::Rebalance if self.bytes <= SMALL_BYTES_MAX => {
+                SMALL_COPIES_MAX
+            }
+            _ => COPIES_MAX,
+        }
+    }
+
     pub fn new_replicas(&self) -> impl Iterator<Item = BrokerId> + Clone + '_ {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
@@ -71,6 +93,24 @@ impl BalancerMove {
         let place = |id: &BrokerId| self.to.contains(id).then_some(*id).or_else(|| new.pop());
         let to = self.from.iter().filter_map(place).collect();
         BalancerMove { to, ..self }
+    }
+}
+
+/// Copies wait only for others of their class.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum CopyClass {
+    BelowMinIsr,
+    Repair,
+    Other,
+}
+
+impl CopyClass {
+    fn of(is_urgent: bool, is_repair: bool) -> Self {
+        match (is_urgent, is_repair) {
+            (true, _) => CopyClass::BelowMinIsr,
+            (false, true) => CopyClass::Repair,
+            (false, false) => CopyClass::Other,
+        }
     }
 }
 
@@ -156,6 +196,7 @@ impl Moves {
                 from: own.to.clone(),
                 to: state.settled_replicas().collect(),
                 bytes: 0,
+                elects_first: false,
                 ..own.clone()
             })
         };
@@ -167,17 +208,26 @@ impl Moves {
 
     /// Takes the next moves whose brokers can copy another replica. Drops those that are outdated.
     pub(super) fn start(&mut self, image: &Image, mode: BalancerMode, now: Mono) -> Vec<BalancerMove> {
-        let mut busy: BTreeMap<(BrokerId, bool), usize> = BTreeMap::new();
-        let running = self.running.iter().filter_map(|key| image.partition(*key));
-        for state in running.filter(|state| state.leader.is_some()) {
+        let mut busy: BTreeMap<(BrokerId, CopyClass), usize> = BTreeMap::new();
+        for key in &self.running {
+            let Some(state) = image.partition(*key).filter(|state| state.leader.is_some()) else {
+                continue;
+            };
+            let is_repair = match self.started.get(key) {
+                Some(own) => own.rule == BalancerRule::Repair,
+                // An earlier controller may have begun it.
+                None => state.removing.iter().any(|id| !state.isr.contains(id)),
+            };
+            let class = CopyClass::of(state.is_below_min_isr(), is_repair);
             for id in copies(state) {
-                *busy.entry((id, state.is_below_min_isr())).or_default() += 1;
+                *busy.entry((id, class)).or_default() += 1;
             }
         }
         let mut started = Vec::new();
         self.waiting.retain(|next| {
-            let slots = next.new_replicas().map(|id| (id, next.is_urgent));
-            let is_free = |slot| busy.get(&slot).is_none_or(|count| *count < COPIES_MAX);
+            let class = CopyClass::of(next.is_urgent, next.rule == BalancerRule::Repair);
+            let slots = next.new_replicas().map(|id| (id, class));
+            let is_free = |slot| busy.get(&slot).is_none_or(|count| *count < next.copies_max());
             if started.len() >= STARTS_MAX || !slots.clone().all(is_free) {
                 return true;
             }
@@ -247,6 +297,7 @@ impl Moves {
             bytes_left: transfers.received.values().copied().fold(0, u64::saturating_add),
             time_left_ms: transfers.time_ms(reports),
             obstacles: stall.iter().map(Obstacle::to_proto).collect(),
+            ..Default::default()
         }
     }
 

@@ -49,7 +49,7 @@ impl Reason {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Obstacle {
-    reason: Reason,
+    pub(super) reason: Reason,
     broker: Option<BrokerId>,
     message: String,
 }

@@ -17,6 +17,9 @@ const SETTLE_INTERVALS: u32 = 20;
 const STOPS_MAX: usize = 4;
 const STOPS_INTERVALS: u32 = 120;
 pub(super) const DAY_INTERVALS: u32 = 2880;
+/// A broker is in a crash loop if it stops this often within [`CRASH_LOOP_TIMEOUTS`].
+const CRASH_LOOP_STOPS: usize = 3;
+const CRASH_LOOP_TIMEOUTS: u32 = 4;
 
 /// A log directory of a broker.
 pub(super) type Location = (BrokerId, DirectoryIndex);
@@ -49,7 +52,7 @@ pub(super) struct Outages {
     disturbance: (Mono, Disturbance),
 }
 
-fn is_down(image: &Image, (id, index): Location) -> bool {
+pub(super) fn is_down(image: &Image, (id, index): Location) -> bool {
     let broker = image.broker(id);
     broker.is_none_or(|broker| broker.fenced || broker.demoted || !directory_is_online(broker, index))
 }
@@ -235,6 +238,12 @@ impl Outages {
                 Obstacle::of_broker(Reason::UnstableBroker, id, &predicate)
             })
         })
+    }
+
+    pub(super) fn is_in_crash_loop(&self, id: BrokerId, config: &BalancerConfig, now: Mono) -> bool {
+        let history = self.brokers.get(&id);
+        let first = history.and_then(|history| history.stops.get(CRASH_LOOP_STOPS - 1));
+        first.is_some_and(|at| now.since(*at) < config.broker_timeout.saturating_mul(CRASH_LOOP_TIMEOUTS))
     }
 
     /// For how long the broker's state has not changed.

@@ -155,20 +155,30 @@ impl Reports {
 
     /// The bytes that a replica has copied since its report, or has yet to copy. Replicas in sync can differ in size
     /// for good, because each broker compacts its own log.
-    pub(super) fn missing_bytes(&self, id: BrokerId, key: TopicIdPartition, state: &PartitionState) -> u64 {
+    pub(super) fn missing_bytes(
+        &self,
+        id: BrokerId,
+        key: TopicIdPartition,
+        state: &PartitionState,
+        size: u64,
+    ) -> u64 {
         let was_behind = self
             .0
             .get(&id)
             .is_some_and(|report| report.catching_up.contains(&key));
         match self.replica_size(id, key) {
             Some(_) if !was_behind && state.isr.contains(&id) => 0,
-            here => self.partition_size(key, state).saturating_sub(here.unwrap_or(0)),
+            here => size.saturating_sub(here.unwrap_or(0)),
         }
     }
 
     /// The size of the largest replica in sync. 0 if it is unknown.
     pub(super) fn partition_size(&self, key: TopicIdPartition, state: &PartitionState) -> u64 {
+        self.known_size(key, state).unwrap_or(0)
+    }
+
+    pub(super) fn known_size(&self, key: TopicIdPartition, state: &PartitionState) -> Option<u64> {
         let sizes = state.isr.iter().filter_map(|id| self.replica_size(*id, key));
-        sizes.max().unwrap_or(0)
+        sizes.max()
     }
 }

@@ -11,6 +11,7 @@ use super::moves::{BalancerMove, BalancerRule, Moves};
 use super::obstacle::{Obstacle, Reason};
 use super::outages::Outages;
 use super::reports::{REPORT_INTERVALS, Reports};
+use super::stalls::Stalls;
 use super::survey::Survey;
 use crate::features::LINKS_LEVEL;
 use crate::image::{Image, PartitionState};
@@ -25,6 +26,7 @@ pub(super) struct Round<'a> {
     pub(super) config: &'a BalancerConfig,
     pub(super) reports: &'a Reports,
     pub(super) outages: &'a Outages,
+    pub(super) stalls: &'a Stalls,
     pub(super) moves: &'a Moves,
     pub(super) now: Mono,
 }
@@ -35,7 +37,7 @@ impl Round<'_> {
     }
 
     pub(super) fn is_unstable(&self, id: BrokerId) -> bool {
-        self.outages.instability(id, self.config, self.now).is_some()
+        self.outages.instability(id, self.config, self.now).is_some() || self.stalls.is_avoided(id)
     }
 
     pub(super) fn has_stray_risk(&self, id: BrokerId) -> bool {
@@ -52,12 +54,13 @@ impl Round<'_> {
         brokers
     }
 
-    pub(super) fn is_lost(&self, state: &PartitionState, id: BrokerId) -> bool {
+    pub(super) fn is_lost(&self, key: TopicIdPartition, state: &PartitionState, id: BrokerId) -> bool {
         self.outages
             .is_lost((id, state.directory_of(id)), self.config, self.now)
+            || self.stalls.is_stalled(key, id)
     }
 
-    fn partition(&self, name: &TopicPartition) -> Option<(TopicIdPartition, &PartitionState)> {
+    pub(super) fn partition(&self, name: &TopicPartition) -> Option<(TopicIdPartition, &PartitionState)> {
         let topic = self.image.topic_by_name(&name.topic)?;
         let state = topic.partitions.get(&name.partition)?;
         Some((TopicIdPartition::new(topic.id, name.partition), state))
@@ -70,13 +73,13 @@ impl Round<'_> {
         let mut moves: BTreeMap<TopicPartition, Move> = moves.map(|one| (one.key.clone(), one)).collect();
         let mut stuck = Vec::new();
         for partition in partitions.iter().filter(|one| plan.stuck.contains_key(&one.key)) {
-            let Some((_, state)) = self.partition(&partition.key) else {
+            let Some((key, state)) = self.partition(&partition.key) else {
                 continue;
             };
             let planned = moves.remove(&partition.key).map(|planned| planned.to);
             let mut to = planned.unwrap_or_else(|| partition.replicas.clone());
             if partition.has_leader {
-                to = self.without_lost_targets(state, &to);
+                to = self.without_lost_targets(key, state, &to);
             }
             let leaving = to.iter().copied().filter(|id| partition.leaving.contains(id));
             stuck.push(Partition {
@@ -98,13 +101,18 @@ impl Round<'_> {
         stuck
     }
 
-    fn without_lost_targets(&self, state: &PartitionState, target: &[i32]) -> Vec<i32> {
+    fn without_lost_targets(
+        &self,
+        key: TopicIdPartition,
+        state: &PartitionState,
+        target: &[i32],
+    ) -> Vec<i32> {
         let mut spare: Vec<BrokerId> = state
             .settled_replicas()
             .filter(|id| !target.contains(&id.get()))
             .collect();
         spare.sort_by_key(|id| state.isr.contains(id));
-        let keep = |id: BrokerId| match state.adding.contains(&id) && self.is_lost(state, id) {
+        let keep = |id: BrokerId| match state.adding.contains(&id) && self.is_lost(key, state, id) {
             true => spare.pop(),
             false => Some(id),
         };
@@ -120,7 +128,8 @@ impl Round<'_> {
     pub(super) fn set_mobility(&self, survey: &mut Survey<'_>, rule: BalancerRule) {
         survey.prepare(|key, state, partition| {
             let must_stay = self.image.is_pinned(key.topic_id) || self.reports.cannot_copy(key, state);
-            partition.mobility = if state.is_reassigning() || must_stay {
+            let lags = rule == BalancerRule::Balance && state.isr.len() < state.replicas.len();
+            partition.mobility = if state.is_reassigning() || must_stay || lags {
                 Mobility::Pinned
             } else if rule == BalancerRule::Balance && self.moves.is_recent(key) {
                 Mobility::LeaderOnly
@@ -134,12 +143,17 @@ impl Round<'_> {
         let ids = |brokers: Vec<i32>| brokers.into_iter().map(BrokerId).collect();
         let convert = |planned: Move| {
             let (key, state) = self.partition(&planned.key)?;
+            let mut to: Vec<BrokerId> = ids(planned.to);
+            let is_reorder = to.iter().all(|id| planned.from.contains(&id.get()));
+            let evens_leaders = is_reorder && rule >= BalancerRule::Rebalance;
+            let elects_first = self.change_source(key, state, &mut to) || evens_leaders;
             Some(BalancerMove {
                 key,
                 rule,
                 partition_epoch: state.partition_epoch,
                 from: ids(planned.from),
-                to: ids(planned.to),
+                to,
+                elects_first,
                 bytes: self.reports.partition_size(key, state),
                 is_urgent: state.is_below_min_isr(),
             })
@@ -147,11 +161,30 @@ impl Round<'_> {
         moves.into_iter().filter_map(convert).collect()
     }
 
-    /// Set if balancing must wait, although all replicas are on brokers that run.
+    /// The leader may be the reason why a copy has stalled. Puts another in-sync replica first, and returns whether it did.
+    fn change_source(&self, key: TopicIdPartition, state: &PartitionState, to: &mut [BrokerId]) -> bool {
+        let has_stalled = state.adding.iter().any(|id| self.stalls.is_stalled(key, *id));
+        let is_source = |id: &BrokerId| has_stalled && state.isr.contains(id) && state.leader != Some(*id);
+        let Some(at) = to.iter().position(is_source) else {
+            return false;
+        };
+        to.rotate_left(at);
+        true
+    }
+
+    /// Set if balancing must wait, although it expects no broker to return.
     pub(super) fn reason_to_wait(&self) -> Option<Obstacle> {
         let wait = |message: String| Obstacle::new(Reason::Unsettled, message);
-        let lags = |state: &PartitionState| state.settled_replicas().any(|id| !state.isr.contains(&id));
-        let lagging = self.image.partitions().filter(|(_, state)| lags(state)).count();
+        let lags = |key, state: &PartitionState| {
+            state
+                .settled_replicas()
+                .any(|id| self.stalls.is_awaited(key, id, self.now))
+        };
+        let lagging = self
+            .image
+            .partitions()
+            .filter(|(key, state)| lags(*key, state))
+            .count();
         let mut active = self.image.brokers().filter(|broker| broker.is_active());
         if let Some(obstacle) = self.outages.unsettled(self.config, self.now) {
             Some(obstacle)
@@ -179,7 +212,7 @@ impl Round<'_> {
     }
 
     /// A broker that nobody can call still copies replicas, and would become the leader of those that exist only once.
-    fn is_untested(&self, id: BrokerId) -> bool {
+    pub(super) fn is_untested(&self, id: BrokerId) -> bool {
         self.image.feature_level() >= LINKS_LEVEL && self.outages.unchanged_for(id, self.now) < LINK_TEST
     }
 
@@ -195,8 +228,7 @@ impl Round<'_> {
                     format!("reports {fault}, so it gets no replicas"),
                 )),
                 None if is_due => {
-                    let predicate =
-                        "does not report its sizes, so it gets no replicas; check its strom.balancer.mode";
+                    let predicate = "does not report its sizes, so it gets no replicas";
                     Some((Reason::NoReport, predicate.to_owned()))
                 }
                 _ => None,

@@ -33,6 +33,7 @@ impl Rules {
         let mut survey = Survey::of(image, round.reports);
         let mut obstacles = outages.awaited(image, config, now);
         let large_outage = outages.large(image, config, now);
+        let awaits_brokers = large_outage.is_some() || !obstacles.is_empty();
         let is_in_flux = large_outage.is_some() || outages.awaits_stable_broker(config, now);
         let mut moves = repair(round, &mut survey, large_outage.is_some(), &mut obstacles);
         obstacles.extend(large_outage);
@@ -45,7 +46,9 @@ impl Rules {
                 .moves
                 .running_rule()
                 .is_none_or(|rule| rule == BalancerRule::Balance);
-        if config.mode == BalancerMode::Full && is_idle && !outages.any() {
+        // Repairs get any room that becomes free.
+        let lacks_room = obstacles.iter().any(|obstacle| obstacle.reason == Reason::NoRoom);
+        if config.mode == BalancerMode::Full && is_idle && !awaits_brokers && !lacks_room {
             match round.reason_to_wait() {
                 Some(obstacle) => obstacles.push(obstacle),
                 None => moves = self.balance(round, &mut survey),
@@ -90,12 +93,14 @@ fn repair(
     only_urgent: bool,
     obstacles: &mut Vec<Obstacle>,
 ) -> Vec<BalancerMove> {
-    if !round.outages.any() {
+    if !round.outages.any() && !round.stalls.any() {
         return Vec::new();
     }
-    survey.prepare(|_, state, partition| {
+    survey.prepare(|key, state, partition| {
         if !only_urgent || state.is_below_min_isr() {
-            let lost = state.target_replicas().filter(|id| round.is_lost(state, *id));
+            let lost = state
+                .target_replicas()
+                .filter(|id| round.is_lost(key, state, *id));
             partition.leaving.extend(lost.map(BrokerId::get));
         }
     });

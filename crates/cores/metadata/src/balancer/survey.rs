@@ -47,25 +47,34 @@ impl<'a> Survey<'a> {
             survey.contents.extend(empty);
         }
         for topic in image.topics() {
+            let size = |index: i32, state: &PartitionState| {
+                reports.known_size(TopicIdPartition::new(topic.id, index), state)
+            };
+            // A partition without a report counts like the largest one of its topic.
+            let sizes = topic
+                .partitions
+                .iter()
+                .filter_map(|(index, state)| size(*index, state));
+            let assumed = sizes.max().unwrap_or(0);
             for (index, state) in &topic.partitions {
                 let name = TopicPartition {
                     topic: topic.name.clone(),
                     partition: *index,
                 };
-                survey.add(name, TopicIdPartition::new(topic.id, *index), state);
+                let bytes = size(*index, state).unwrap_or(assumed);
+                survey.add(name, TopicIdPartition::new(topic.id, *index), state, bytes);
             }
         }
         survey
     }
 
-    fn add(&mut self, name: TopicPartition, key: TopicIdPartition, state: &'a PartitionState) {
-        let bytes = self.reports.partition_size(key, state);
+    fn add(&mut self, name: TopicPartition, key: TopicIdPartition, state: &'a PartitionState, bytes: u64) {
         for id in state.target_replicas() {
             let contents = self.contents.entry((id, state.directory_of(id))).or_default();
             let here = self.reports.replica_size(id, key).unwrap_or(0);
             contents.partitions.push(self.partitions.len());
             contents.bytes += i128::from(here);
-            contents.incoming += i128::from(self.reports.missing_bytes(id, key, state));
+            contents.incoming += i128::from(self.reports.missing_bytes(id, key, state, bytes));
         }
         self.states.push((key, state));
         self.partitions.push(Partition {

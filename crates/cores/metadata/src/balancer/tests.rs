@@ -5,3 +5,5 @@ mod cluster;
 mod free_space;
 mod random;
 mod repair;
+mod requests;
+mod stalls;

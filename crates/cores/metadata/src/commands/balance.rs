@@ -8,6 +8,7 @@ use super::{CommandError, Context, Reply, broken};
 use crate::balancer::{BalancerMove, BalancerRule};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::image::{Image, PartitionState};
+use crate::placement::is_draining;
 use crate::reassignment::Assignment;
 
 /// Drops outdated moves without an error, because the balancer plans again.
@@ -26,8 +27,7 @@ pub(super) fn balance(
         };
         let assignment = Assignment::towards(state, &planned.to);
         let mut change = reassign(assignment, configs.topic(image, planned.key.topic_id));
-        change.prefer_first =
-            planned.rule == BalancerRule::Balance && planned.new_replicas().next().is_none();
+        change.prefer_first = planned.elects_first;
         builder
             .change(planned.key, &change)
             .map_err(|error| broken(&error))?;
@@ -40,6 +40,7 @@ fn is_current(image: &Image, mode: BalancerMode, state: &PartitionState, planned
     let mut new = planned.to.iter().filter(|id| !state.replicas.contains(id));
     state.partition_epoch == planned.partition_epoch
         && planned.rule.applies(image, mode, planned.key.topic_id)
+        && (planned.rule != BalancerRule::Drain || state.replicas.iter().any(|id| is_draining(image, *id)))
         && new.all(|id| image.broker(*id).is_some())
         && check_new_replicas(image, state, &planned.to).is_ok()
 }

@@ -99,7 +99,7 @@ impl Partitions {
         quotas.leader.set_rate(leader);
         quotas.follower.set_rate(follower);
         quotas.mirror.set_rate(mirror);
-        let rate = self.with_layers(image, BalancerConfig::of).rate;
+        let rate = image.reassignment_rate(&self.with_layers(image, BalancerConfig::of));
         let rate = rate.and_then(|rate| i64::try_from(rate).ok()).unwrap_or(i64::MAX);
         quotas.reassignment_out.set_rate(rate);
         quotas.reassignment_in.set_rate(rate);

@@ -37,6 +37,13 @@ impl Service {
     }
 
     pub(super) fn balancer_status(&self) -> Result<v1::DescribeBalancerReply, Status> {
-        self.inner.balancer.status().ok_or_else(|| self.not_controller())
+        let mut status = self
+            .inner
+            .balancer
+            .status()
+            .ok_or_else(|| self.not_controller())?;
+        // The balancer's last step may be older than the caller's request.
+        status.requests = Some(self.inner.log.image().moves().clone());
+        Ok(status)
     }
 }

@@ -32,6 +32,9 @@ impl Balancing {
             ctx.trace.line(ctx.now, format_args!("balancer: {planned:?}"));
             ctx.balancer_moves.push(ctx.now);
         }
-        (!moves.is_empty()).then_some(Command::Balance(moves))
+        match moves.is_empty() {
+            true => self.balancer.updated_record(image).map(Command::UpdateMoves),
+            false => Some(Command::Balance(moves)),
+        }
     }
 }

@@ -26,6 +26,8 @@ pub(super) struct Cluster {
     /// Bytes of other files on each broker's disk.
     pub(super) other_bytes: BTreeMap<i32, u64>,
     pub(super) rate: u64,
+    /// Whether a follower can copy from a leader.
+    pub(super) can_copy: fn(i32, i32) -> bool,
     /// Changes each report. The broker sends none if this returns false.
     pub(super) tamper: fn(&mut v1::ReportLoadRequest, Mono) -> bool,
     pub(super) started: Vec<BalancerMove>,
@@ -51,6 +53,7 @@ impl Cluster {
             sizes: BTreeMap::new(),
             other_bytes: BTreeMap::new(),
             rate: RATE,
+            can_copy: |_, _| true,
             tamper: |_, _| true,
             started: Vec::new(),
             stored: BTreeMap::new(),
@@ -126,6 +129,8 @@ impl Cluster {
         self.started.extend(moves.iter().cloned());
         if !moves.is_empty() {
             self.world.run(Command::Balance(moves)).unwrap();
+        } else if let Some(record) = self.balancer.updated_record(&self.world.image) {
+            self.world.run(Command::UpdateMoves(record)).unwrap();
         }
     }
 
@@ -154,6 +159,9 @@ impl Cluster {
                 let budget = budgets.entry(*id).or_insert(self.rate * TICK_SECONDS);
                 if state.isr.contains(id) {
                     *stored = self.sizes[&key];
+                    continue;
+                }
+                if !(self.can_copy)(id.get(), state.leader.unwrap().get()) {
                     continue;
                 }
                 let copied = self.sizes[&key].saturating_sub(*stored).min(*budget);

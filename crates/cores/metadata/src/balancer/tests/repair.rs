@@ -251,6 +251,9 @@ fn a_move_does_not_overwrite_a_manual_reassignment() {
 #[test]
 fn moves_without_progress_are_reported() {
     let (mut cluster, first) = four_brokers("repair");
+    let configs = &mut cluster.world.settings.static_configs;
+    configs.insert("strom.balancer.broker.timeout.ms".into(), "3600000".into());
+    cluster.replace_controller();
     cluster.rate = 0;
     cluster.reassign(first, &[1, 2, 3]);
     cluster.run(29);

@@ -1,0 +1,103 @@
+//! The drains and rebalances of operators, and the pace of their copies.
+
+use strom_config::ConfigMap;
+use strom_proto::v1;
+
+use super::cluster::{Cluster, GIB, RATE};
+use crate::balancer::balancer_config;
+use crate::commands::Command;
+use crate::features::MOVES_LEVEL;
+use crate::image::Image;
+
+fn with_an_empty_broker(mode: &str) -> Cluster {
+    let mut cluster = Cluster::new(mode, "    ");
+    cluster.world = cluster.world.at_level(MOVES_LEVEL);
+    cluster.fill(3, 40, GIB);
+    cluster
+}
+
+/// Without brokers, this is about a rebalance.
+fn request(cluster: &mut Cluster, brokers: &[i32], cancel: bool) {
+    let request = v1::AlterMovesRequest {
+        brokers: brokers.to_vec(),
+        rebalance: brokers.is_empty(),
+        throttle: 1000,
+        cancel,
+    };
+    cluster.world.run(Command::AlterMoves(request)).unwrap();
+}
+
+/// The rate of a broker that has read a snapshot, and has no key of the balancer in its file.
+fn rate(cluster: &Cluster) -> Option<u64> {
+    let image = Image::from_records(cluster.world.image.index, cluster.world.image.to_records()).unwrap();
+    image.reassignment_rate(&balancer_config(&image, &ConfigMap::new()))
+}
+
+#[test]
+fn requests_survive_a_failover_in_safe_mode_and_leave_no_throttle() {
+    for (brokers, expected) in [(&[0][..], [0, 40, 40, 40]), (&[][..], [30; 4])] {
+        let mut cluster = with_an_empty_broker("off");
+        let safe_mode = v1::AlterSafeModeRequest { is_on: true };
+        cluster.world.run(Command::AlterSafeMode(safe_mode)).unwrap();
+        request(&mut cluster, brokers, false);
+        cluster.run(2);
+        assert_eq!(rate(&cluster), Some(1000));
+        cluster.replace_controller();
+        cluster.run(30);
+        assert_eq!([0, 1, 2, 3].map(|id| cluster.replicas_on(id)), expected);
+        assert!(rate(&cluster).is_none() && !cluster.world.image.has_move_requests());
+    }
+}
+
+#[test]
+fn a_drain_respects_pins_and_waits_for_room() {
+    let mut cluster = with_an_empty_broker("off");
+    let pinned = cluster
+        .world
+        .create("pinned", &[&[0]], &[("strom.balancer.pinned", "true")]);
+    cluster
+        .sizes
+        .insert(strom_types::TopicIdPartition::new(pinned, 0), GIB);
+    cluster.other_bytes.insert(3, 800 * GIB);
+    request(&mut cluster, &[0], false);
+    cluster.run(2);
+    assert_eq!(cluster.balancer.status().drains[0].stuck, 41);
+    cluster.other_bytes.clear();
+    cluster.run(30);
+    assert_eq!(cluster.replicas_on(0), 1);
+    assert!(
+        cluster.balancer.status().drains[0].first_stuck[0]
+            .reason
+            .contains("pinned")
+    );
+}
+
+#[test]
+fn a_cancelled_drain_starts_no_more_moves() {
+    let mut cluster = with_an_empty_broker("off");
+    request(&mut cluster, &[0], false);
+    cluster.run(1);
+    let (started, outdated) = (cluster.started.len(), cluster.world.image.moves().clone());
+    request(&mut cluster, &[0], true);
+    cluster.world.run(Command::UpdateMoves(outdated)).unwrap();
+    cluster.run(10);
+    assert_eq!((cluster.started.len(), rate(&cluster)), (started, None));
+}
+
+#[test]
+fn running_copies_keep_their_rate_when_the_balancer_is_switched_off() {
+    let mut cluster = with_an_empty_broker("full");
+    cluster.rate = 1;
+    cluster.run(12);
+    cluster
+        .world
+        .settings
+        .static_configs
+        .insert("strom.balancer.mode".into(), "off".into());
+    cluster.replace_controller();
+    cluster.run(2);
+    assert_eq!(rate(&cluster), Some(RATE));
+    cluster.rate = RATE;
+    cluster.run(5);
+    assert_eq!(rate(&cluster), None);
+}
